@@ -20,6 +20,7 @@ from swarm.core.variants import VARIANTS_TAG, conditions_in, why_no_variant
 from swarm.scheduler.config import SchedulerConfig
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.levels import LEVEL, LEVEL_0_1, LEVEL_0_2, level_of, why_too_old
+from swarm.wire.orders import without_attachment
 
 SCRIPTS_MAX: Final = 8
 ASK_FIRST_S: Final = 1.0
@@ -353,6 +354,8 @@ class Worker:
 
     def may_build(self, need: bytes, now: float) -> bool:
         """Return whether it has not lately failed to build an environment, or to find a program."""
+        if self.failed_builds:
+            need = without_attachment(need)
         return need not in self.failed_builds or self.failed_builds[need][0] <= now
 
     def takes(self, can_be_retried: bool) -> bool:

@@ -9,6 +9,9 @@ may get ``[part, digest]`` for the payload.
 
 An input with ENCODING_GROUP names a group, whose description went ahead as an object of that encoding:
 ``[digest, is_sliced, members]``, each member as an input.
+
+From level 5 on, an environment may have an *attachment*, which belongs to one job. It is then a zero byte,
+the u32 length of the description, the description and the attachment.
 """
 
 from __future__ import annotations
@@ -26,6 +29,25 @@ from swarm.wire.task_checkpoints import TaskCheckpoint, task_checkpoint_untruste
 PAYLOAD_AT: Final = 6
 REFERRED_BYTES_MIN: Final = 4096
 """A payload of this size is not sent to a node that has it in a part."""
+_DESCRIPTION_AT: Final = 5
+
+
+def with_attachment(description: bytes, attachment: bytes) -> bytes:
+    """Return an environment that has both."""
+    return b"\0" + len(description).to_bytes(4, "little") + description + attachment
+
+
+def without_attachment(environment: bytes) -> bytes:
+    """Return the description of an environment, which is equal for tasks that can share an executor."""
+    if not environment or environment[0]:
+        return environment
+    size = int.from_bytes(environment[1:_DESCRIPTION_AT], "little")
+    return environment[_DESCRIPTION_AT : _DESCRIPTION_AT + size]
+
+
+def attachment_of(environment: bytes) -> bytes:
+    """Return the attachment of an environment, b"" for none."""
+    return environment[_DESCRIPTION_AT + len(without_attachment(environment)) :]
 
 
 @final

@@ -4,7 +4,7 @@ Files are cut where their content says, as in LBFS (Muthitacharoen et al., 2001)
 chunks around it. A file's *recipe* is its digest, followed by those of its chunks if it has several.
 
 A pack is `MAGIC` and then records: a digest, a u32 length, a byte that is 1 for zlib, and the bytes. A length
-of 0 ends it.
+of 0 ends it. The first record of a job's pack is its manifest.
 """
 
 from __future__ import annotations
@@ -73,6 +73,19 @@ def record_of(digest: bytes, chunk: bytes) -> bytes:
     is_compressed = len(zlib.compress(sample, 1)) < 0.95 * len(sample)
     body = zlib.compress(chunk, 4) if is_compressed else chunk
     return _HEAD.pack(digest, len(body), is_compressed) + body
+
+
+def pack_start(manifest: bytes) -> bytes:
+    """Return what comes before the chunks in the pack of a job."""
+    return MAGIC + _HEAD.pack(digest_of(manifest), len(manifest), False) + manifest
+
+
+def manifest_in(file: IO[bytes]) -> bytes:
+    """Read the manifest from the pack of a job, or from a file that has nothing else."""
+    start = file.read(size := len(MAGIC) + _HEAD.size)
+    if start.startswith(MAGIC) and len(start) == size:
+        return file.read(_HEAD.unpack_from(start, len(MAGIC))[1])
+    return start + file.read()
 
 
 @final

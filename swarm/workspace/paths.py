@@ -48,16 +48,19 @@ class Relocation:
         forms = [re.escape(one) for one in sorted(sources, key=len, reverse=True)]
         forms[:0] = [r"(?:/[^/\n\0:'\"]+){1,32}?" + re.escape(name)] * of_trees
         self._marks = [os.fsencode(one) for one in (*sources, *[name] * of_trees)]
-        self._pattern = re.compile(rf"{_BEFORE}({'|'.join(forms)}){_AFTER}((?:\\[^\\\n'\"]+)*)")
+        self._pattern = rf"{_BEFORE}({'|'.join(forms)}){_AFTER}((?:\\[^\\\n'\"]+)*)"
 
     def is_in(self, data: bytes | mmap.mmap) -> bool:
         """Return whether some bytes may have such a path."""
-        return max(map(data.find, self._marks)) >= 0
+        for mark in self._marks:  # every call is searched
+            if data.find(mark) >= 0:
+                return True
+        return False
 
     def text(self, text: str) -> str:
         """Return a text with the paths replaced."""
         is_there = self.is_in(text.encode(errors="replace"))
-        return self._pattern.sub(self._replacement, text) if is_there else text
+        return re.sub(self._pattern, self._replacement, text) if is_there else text
 
     def printed(self, data: bytes) -> bytes:
         """Return output with the paths replaced, unless it is binary."""

@@ -68,6 +68,7 @@ class Workspace:
     Attributes:
         selection: what the work names. Nodes before 0.5.0 get only this.
         returned: names that tasks have written, which are no secrets of this computer.
+        is_for_one_task: whether its job is one script or command.
     """
 
     def __init__(
@@ -83,7 +84,7 @@ class Workspace:
         relocate: bool = True,
         scan_bytes: int = UNASKED_BYTES_MAX,
     ) -> None:
-        self._relocates = relocate
+        self._relocates, self.is_for_one_task = relocate, False
         self.root: Final = Path(root or ".").resolve()
         self.is_detached, self.is_in_place, self.is_whole, self.is_live = detached, in_place, whole, live
         self.selection: Final = Selection(flag, scan_bytes)

@@ -106,11 +106,10 @@ def test_fine(place: Place, words: list[str], extra: list[str]) -> None:
 def test_failed(place: Place) -> None:
     code, _, err = place.run("logs", "-f", place.failed)
     assert (code, err) == (1, "broken\n")
-    assert place.run("logs", place.failed, "0")[::2] == (0, "broken\n"), "its index before 0.5.0"
     code, out, _ = place.run("logs", "-f", "--json", place.failed)
     assert code == 1
     assert json.loads(out.splitlines()[0]) == {
-        "task": place.node.ask("job", {"job": place.failed})["tasks_detail"][0]["task"],
+        "task": 0,
         "name": "sh",
         "attempt": 1,
         "stream": 2,

@@ -216,6 +216,8 @@ def _workspace_of_script(words: tuple[str, ...], payload: dict[str, Any], given:
 def _with_files(work: Work, workspace: Workspace | None) -> Work:
     """Let some work know what is sent; `workspace` is None with --working-dir."""
     files = workspace.selection.files if workspace else {}
+    if workspace is not None:
+        workspace.is_for_one_task = True
     work = replace(work, workspace=workspace)
     return replace(work, was_sent=lambda _task, name, path: files.get(name) == absolute(path))
 

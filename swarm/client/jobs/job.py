@@ -394,10 +394,10 @@ class ClientJob(FutureSource):
         for callback in list(self.on_change):
             callback(self)
 
-    def ticket(self) -> bytes:
-        """Return the input by which its tasks reach this client."""
+    def ticket(self) -> tuple[str, bytes]:
+        """Return its short id and the ticket by which its tasks reach this client; empty if they cannot."""
         desk = None if self.builder.is_detached else getattr(self._owner, "desk", None)
-        return b"" if desk is None else b"%b %b" % (short(self.job).encode(), desk.ticket())
+        return ("", b"") if desk is None else (short(self.job), desk.ticket())
 
     def lowest_level(self) -> int:
         """Return the lowest feature level in the mesh; that of this build where there is no mesh."""

@@ -51,10 +51,6 @@ def job_details(ask: Ask, identity: str, named: str | None = None, say: Say = wa
     if named is not None:
         by_name = [row for row in rows if named in (row["name"], numbered(row))]
         rows = by_name or [row for row in rows if str(row["task"]) == named]
-        if not rows and named.isdecimal() and len(named) < 10 and details.get("tasks", {}).get("total") == 1:
-            # Its index counts the files and packages before it, of which earlier releases sent fewer.
-            only = job_details(ask, identity)["tasks_detail"]
-            rows = [row for row in only if int(named) < row["task"]]
         if rows and not by_name and rows[0]["name"].isdigit():  # as in a map over a range: easily mistaken
             say(f"no task is named {named!r}; using task {rows[0]['name']!r}, which has that index")
         if not rows:

@@ -1,7 +1,7 @@
 """Answers what tasks ask of the program that submitted them: files and packages that were not sent ahead.
 
-A *ticket* is an input of each such task: the pid of the desk's endpoint, a token that admits to it, and the
-public key with which it signs replies. So the signature of a task also covers all that it fetches later.
+A *ticket* is in the environment of each such task: the pid of the desk's endpoint, a token that admits to it,
+and the public key with which it signs replies. So a task's signature also covers all that it fetches later.
 
 A request is the token, a topic, a zero byte and a payload. A reply is a signature, a byte that is 1 for
 success, and the answer or the text of an error.

@@ -20,6 +20,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import functools
+import io
 import json
 import os
 import sys
@@ -47,7 +48,9 @@ from swarm.exec.ipc.environment import (
     LOCKED,
     NEEDS_VARIABLE,
     PLATFORMS_VARIABLE,
+    Attachment,
     Description,
+    attached,
     described,
     entered_folder,
     is_locked,
@@ -66,6 +69,7 @@ from swarm.wire.job_part import TaskOptions
 from swarm.wire.levels import LEVEL_0_5
 from swarm.wire.messages import ENCODING_PICKLE, ENCODING_RAW, KIND_PYTHON
 from swarm.workspace.manifest import AHEAD, Entry, Manifest, manifest_untrusted
+from swarm.workspace.packs import manifest_in
 from swarm.workspace.project import Workspace
 
 KEYS: Final = ("requirements", "py_modules", "working_dir", "excludes", "ignore_files", "env_vars", "inherit")
@@ -75,6 +79,7 @@ SIZE_MAX: Final = 256 * 1024 * 1024
 _FOUND_VARIABLE: Final = "SWARM_FOUND_MODULES"
 """How many of the last modules of an environment were not asked for."""
 _UNASKED_SIZE_MAX: Final = 100_000_000
+_ATTACHED_BYTES_MAX: Final = 1024 * 1024
 _PICKLES: Final = (".pkl", ".pickle", ".joblib", ".sav")
 _PICKLES_MAX: Final = 16
 
@@ -217,7 +222,15 @@ def module_digests(environment: bytes) -> dict[str, bytes]:
     """Return the digests of the Python files that an environment's workspace sends ahead, by path."""
     if (found := _workspaces.get(described(environment).workspace)) is None:
         return {}
-    entries = found.entries() if isinstance(found, Workspace) else manifest_untrusted(found[1].read()).entries
+    if isinstance(found, Workspace):
+        entries = found.entries()
+    else:
+        with (
+            io.BytesIO(found[-1].data)
+            if found[-1].file is None
+            else Path(found[-1].file.path).open("rb") as file
+        ):
+            entries = manifest_untrusted(manifest_in(file)).entries
     return {
         name: one.data[:DIGEST_SIZE] or digest_of(b"")
         for name, one in entries.items()
@@ -285,7 +298,7 @@ def _read_entered(folder: str) -> bytes:
         Data(Path(folder, str(i)).read_bytes(), ENCODING_RAW, "environment") for i in range(count)
     ]
     if key := described(packed).workspace:
-        files = [Path(folder, str(count + at)) for at in range(2)]
+        files = filter(os.path.lexists, [Path(folder, str(count + at)) for at in range(2)])
         contents = [SourceFile.at(file) if file.is_symlink() else file.read_bytes() for file in files]
         _workspaces[key] = [for_many_tasks(Data(one, ENCODING_RAW, "files")) for one in contents]
     return packed
@@ -489,10 +502,15 @@ def _for_older_nodes(environment: bytes, workspace: Workspace, holder: object) -
     return description.packed() if any(description) else b""
 
 
+def _version_of(workspace: Workspace) -> dict[str, Entry]:
+    pinned = _pinned.get()
+    return pinned[1] if pinned and pinned[0] is workspace else workspace.refresh()
+
+
 class JobHost(Protocol):
     """What the environments of a job need of it and of its session."""
 
-    def ticket(self) -> bytes: ...
+    def ticket(self) -> tuple[str, bytes]: ...
     def lowest_level(self) -> int: ...
     def session_files(self) -> SessionFiles: ...
     def is_lasting(self) -> bool: ...
@@ -521,8 +539,8 @@ class JobEnvironments:
         self._host = host
         self.workspaces: Final[dict[bytes, Workspace]] = {}
         self._placed: dict[bytes, bytes] = {}
-        self._packs: dict[Workspace, tuple[Data, dict[bytes, int], Data]] = {}
-        self._latest: dict[Workspace, tuple[dict[str, Entry], Data]] = {}
+        self._packs: dict[Workspace, tuple[Data, dict[bytes, int]]] = {}
+        self._latest: dict[Workspace, tuple[dict[str, Entry], Data | None]] = {}
         self._is_kept = is_kept
         self._append_data = append_data
         self._append = append
@@ -535,13 +553,44 @@ class JobEnvironments:
             workspace, found = workspace_of(environment), environment
             if workspace is not None and self._host.lowest_level() < LEVEL_0_5:
                 found = _for_older_nodes(environment, workspace, self)
-            elif workspace is not None:
-                description = described(environment)
-                found = description._replace(workspace=description.workspace[:DIGEST_SIZE]).packed()
-                found = found if self.workspaces.get(found, workspace) is workspace else environment
-                self.workspaces[found], _archives[_held(found, self)] = workspace, _archives[environment]
+            elif (description := described(environment)).asks_client:
+                attachment = self._attachment(workspace)
+                found = attachment.packed_with(environment)
+                if workspace is not None:
+                    description = description._replace(workspace=description.workspace[:DIGEST_SIZE])
+                    shared = attachment.packed_with(description.packed())
+                    found = shared if self.workspaces.get(shared, workspace) is workspace else found
+                    self.workspaces[found] = workspace
+                _archives[_held(found, self)] = _archives[environment]
             self._placed[environment] = found
         return self._placed[environment]
+
+    def _attachment(self, workspace: Workspace | None) -> Attachment:
+        if workspace is None:
+            if entered := entered_folder() or os.environ.get(INHERITED_VARIABLE, ""):
+                return Attachment("", Path(entered, "ticket").read_bytes(), is_nested=True)
+            return Attachment(*self._host.ticket())
+        files = self._pack_of(workspace)
+        found = Attachment() if workspace.is_detached else Attachment(*self._host.ticket())
+        # A task that names no files has no input before it, as in all releases: its index is 0.
+        if workspace.is_for_one_task and not workspace.selection.files and files.size <= _ATTACHED_BYTES_MAX:
+            return found._replace(files=files.read())
+        return found
+
+    def _pack_of(self, workspace: Workspace) -> Data:
+        if workspace not in self._packs:
+            entries, is_lasting = _version_of(workspace), workspace.is_detached or self._host.is_lasting()
+            if is_lasting and workspace.is_whole and (rest := workspace.listing()[1]):
+                raise ConfigError(
+                    f"working_dir has more than {SIZE_MAX >> 20} MiB, and detached work cannot fetch "
+                    f"{listed(rest)} later; name what tasks do not need in {IGNORE_FILE}"
+                )
+            files, cached = self._host.session_files().pack_of(workspace, entries, is_lasting)
+            is_for_many = self._is_kept or workspace.is_in_place or workspace.is_whole
+            made = (for_many_tasks(files) if is_for_many else files, cached)
+            if self._packs.setdefault(workspace, made) is made:  # else another thread was first
+                self._latest[workspace] = (entries, None)
+        return self._packs[workspace][0]
 
     def manifest_for(self, environment: bytes) -> Data | None:
         """Return the manifest for a task that is submitted now, None unless it differs from the job's first.
@@ -550,27 +599,14 @@ class JobEnvironments:
         """
         if (workspace := self.workspaces.get(environment)) is None:
             return None
-        pinned, latest = _pinned.get(), self._latest.get(workspace)
-        entries = pinned[1] if pinned and pinned[0] is workspace else workspace.refresh()
+        entries, latest = _version_of(workspace), self._latest.get(workspace)
         if latest is None or latest[0] is not entries:
-            is_for_many = self._is_kept or workspace.is_in_place or workspace.is_whole
-            padded = for_many_tasks if is_for_many else lambda data: data
-            if workspace in self._packs:
-                ahead, cached, _ = self._packs[workspace]
-            else:
-                is_lasting = workspace.is_detached or self._host.is_lasting()
-                if is_lasting and workspace.is_whole and (rest := workspace.listing()[1]):
-                    raise ConfigError(
-                        f"working_dir has more than {SIZE_MAX >> 20} MiB, and detached work cannot fetch "
-                        f"{listed(rest)} later; name what tasks do not need in {IGNORE_FILE}"
-                    )
-                ahead, cached = self._host.session_files().pack_of(workspace, entries, is_lasting)
-            manifest = padded(
-                Data(Manifest(workspace.header, entries, cached).packed(), ENCODING_RAW, "manifest")
+            packed = Manifest(workspace.header, entries, self._packs[workspace][1]).packed()
+            latest = self._latest[workspace] = (
+                entries,
+                for_many_tasks(Data(packed, ENCODING_RAW, "manifest")),
             )
-            self._packs.setdefault(workspace, (padded(ahead), cached, manifest))
-            latest = self._latest[workspace] = (entries, manifest)
-        return None if latest[1] is self._packs[workspace][2] else latest[1]
+        return latest[1]
 
     def prepare(self, environment: bytes, list_nodes: Callable[[], list[dict[str, Any]]]) -> None:
         """Download the wheels of an environment without a lock if this computer can; else a node will.
@@ -607,7 +643,7 @@ class JobEnvironments:
         known = self._inputs.get(environment)
         if known is None:
             known = self._inputs[environment] = self._make(environment)
-        return known if manifest is None else [*known[:-4], self._append_data(manifest, False), *known[-3:]]
+        return known if manifest is None else [*known, self._append_data(manifest, False), 0]
 
     def without_folders(
         self, tasks: list[PendingTask], changed: Callable[..., TaskOptions]
@@ -617,12 +653,13 @@ class JobEnvironments:
             key: described(key)._replace(workspace=one.named_content()).packed()
             for key, one in self.workspaces.items()
         }
-        skipped = {index for key in stable for index in self._inputs.get(key, [])[-6::2]}
+        skipped = {self._inputs[key][-2] for key in stable if key in self._inputs and self._files_of(key)}
         found = [task for index, task in enumerate(tasks) if index not in skipped]
         for at, task in enumerate(found):
             if environment := stable.get(task.options.environment):
                 options = changed(task.options, environment=environment)
-                found[at] = dataclasses.replace(task, options=options, signature=b"")
+                inputs = task.inputs[:-2] if task.inputs and task.inputs[-2] in skipped else task.inputs
+                found[at] = dataclasses.replace(task, inputs=inputs, options=options, signature=b"")
         return found
 
     def _make(self, environment: bytes) -> list[int]:
@@ -634,21 +671,16 @@ class JobEnvironments:
             inputs += (self._append_data(wheels, self._is_kept), 0)
         elif wheels is not None:
             inputs += (self._append(self._collector(described(environment).requirements, *wheels)), 0)
-        for data in self._of_client(environment) if described(environment).asks_client else ():
+        for data in self._files_of(environment):
             inputs += (self._append_data(data, self._is_kept), 0)
         return inputs
 
-    def _of_client(self, environment: bytes) -> list[Data]:
-        """Return the pack and the manifest of an environment's workspace, if it has one, and the ticket."""
+    def _files_of(self, environment: bytes) -> list[Data]:
+        """Return the inputs that an environment has for its workspace."""
         if (workspace := self.workspaces.get(environment)) is not None:
-            ahead, _, manifest = self._packs[workspace]
-            files, ticket = [ahead, manifest], b"" if workspace.is_detached else self._host.ticket()
-        else:
-            inherited = _workspaces.get(described(environment).workspace)
-            files = inherited if isinstance(inherited, list) else []
-            entered = entered_folder() or os.environ.get(INHERITED_VARIABLE, "")
-            ticket = b" " + Path(entered, "ticket").read_bytes() if entered else self._host.ticket()
-        return [*files, Data(ticket, ENCODING_RAW, "ticket")]
+            return [] if attached(environment).files else [self._pack_of(workspace)]
+        inherited = _workspaces.get(described(environment).workspace)
+        return inherited if isinstance(inherited, list) else []
 
     def _collector(self, lines: list[str], platforms: list[str], local: Data | None) -> PendingTask:
         """Return the task that downloads wheels on a node; local packages are its working directory.

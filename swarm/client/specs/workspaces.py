@@ -24,8 +24,8 @@ from swarm.trees.walk import walk
 from swarm.wire.codec import pack, unpack_untrusted
 from swarm.wire.facts import digest_of
 from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX
-from swarm.workspace.manifest import AHEAD, Entry
-from swarm.workspace.packs import MAGIC, chunks_in, record_of, split_digests
+from swarm.workspace.manifest import AHEAD, Entry, Manifest
+from swarm.workspace.packs import chunks_in, pack_start, record_of, split_digests
 from swarm.workspace.project import Workspace
 from swarm.workspace.source import CHUNKS, RECIPES, WRITES
 
@@ -85,10 +85,11 @@ class SessionFiles:
                         cached[digest] = int(index.suffix[1:])
                         wanted = {key: None for key in wanted if key not in chunks}
                         index.touch()
+        start = pack_start(Manifest(workspace.header, entries, cached).packed())
         with self._lock:
-            packs, key = self._packs.setdefault(workspace, {}), digest_of(b"".join(wanted))
+            packs, key = self._packs.setdefault(workspace, {}), digest_of(start)
             if key not in packs:
-                packs[key] = _written_pack(workspace, list(wanted))
+                packs[key] = _written_pack(workspace, start, list(wanted))
             return packs[key], cached
 
     def expect(self, job: str, task: int, workspace: Workspace, future: object, sources: list[int]) -> None:
@@ -172,16 +173,16 @@ class SessionFiles:
         return b"".join([record_of(digest, chunk) for digest, chunk in chunks.items() if chunk])
 
 
-def _written_pack(workspace: Workspace, digests: list[bytes]) -> Data:
+def _written_pack(workspace: Workspace, start: bytes, digests: list[bytes]) -> Data:
     path = workspace.source.folder / f"{os.urandom(8).hex()}.pack"
     try:
         with path.open("wb") as file:
-            file.write(MAGIC)
+            file.write(start)
             file.writelines(record_of(digest, workspace.source.chunk(digest)) for digest in digests)
         data = Data(SourceFile.at(path), ENCODING_RAW, "files")
     except OSError as error:
         raise ConfigError(f"cannot write {path}: {error.strerror}; set TMPDIR to another folder") from None
-    if data.size <= INLINE_SIZE_MAX:
+    if data.size <= INLINE_SIZE_MAX or not digests:
         return Data(data.read(), ENCODING_RAW, "files")
     with contextlib.suppress(OSError, ConfigError):  # then it is sent again next time
         default_home().mkdir(0o700, parents=True, exist_ok=True)

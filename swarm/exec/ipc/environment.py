@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Final, NamedTuple
 
 from swarm.wire.codec import pack, unpack_untrusted
+from swarm.wire.orders import attachment_of, with_attachment, without_attachment
 
 INHERITED_VARIABLE: Final = "SWARM_ENVIRONMENT"
 """Tells a script the folder with the environment that it runs in: what it submits runs in the same."""
@@ -48,10 +49,10 @@ class Description(NamedTuple):
         working_dir: digest of its archive, b"" for none.
         modules: digests of the archives of modules.
         requirements: lines as in a requirements file of pip, or one that stands for a lock.
-        workspace: names the project whose tree is the working directory, b"" for none. A pack and the
-            manifest follow the archives, so that an executor keeps its tree from one job to the next.
-        asks_client: the last input is the short id of a job, a space, and the ticket that holds for that
-            job, or for any if there is no id (`swarm.client.processes.desk`).
+        workspace: names the project whose tree is the working directory, b"" for none. Its files are an
+            input behind the archives, so that an executor keeps its tree from one job to the next. A task
+            that sees a later version has that manifest as a further input.
+        asks_client: whether the mesh gets it with an `Attachment`.
     """
 
     variables: dict[str, str]
@@ -65,13 +66,35 @@ class Description(NamedTuple):
         """Return the bytes for `TaskOptions.environment`."""
         return pack(list(self if self.asks_client else self[:4]))  # releases before 0.5 take only four
 
-    def input_count(self) -> int:
-        """Return how many inputs of a task belong to its environment."""
-        return self.archive_count() + 2 * bool(self.workspace) + self.asks_client
-
     def archive_count(self) -> int:
-        """Return how many of those are the same for all its tasks; they come first."""
+        """Return how many inputs are the same for all its tasks; they follow those of the task itself."""
         return bool(self.working_dir) + len(self.modules) + bool(self.requirements)
+
+
+class Attachment(NamedTuple):
+    """What an environment has of one job. As inputs it would slow tiny tasks, and move their indexes.
+
+    Attributes:
+        job: the short id of the job for which the ticket holds, "" for any.
+        ticket: see `swarm.client.processes.desk`; b"" if no client waits.
+        is_nested: whether a task has submitted the job.
+        files: the pack of the workspace, b"" if that is an input.
+    """
+
+    job: str = ""
+    ticket: bytes = b""
+    is_nested: bool = False
+    files: bytes = b""
+
+    def packed_with(self, description: bytes) -> bytes:
+        """Return the bytes for `TaskOptions.environment`."""
+        return with_attachment(description, pack(list(self)))
+
+
+def attached(packed: bytes) -> Attachment:
+    """Return the attachment of an environment, an empty one if it has none."""
+    fields: Any = unpack_untrusted(data) if (data := attachment_of(packed)) else ()
+    return Attachment(*fields)
 
 
 def is_locked(requirements: list[str]) -> bool:
@@ -81,5 +104,5 @@ def is_locked(requirements: list[str]) -> bool:
 
 def described(packed: bytes) -> Description:
     """Return what the bytes of a description say."""
-    fields: Any = unpack_untrusted(packed)
+    fields: Any = unpack_untrusted(without_attachment(packed))
     return Description(*fields)

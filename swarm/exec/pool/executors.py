@@ -56,6 +56,7 @@ from swarm.wire.executor_frames import (
 )
 from swarm.wire.facts import Failure
 from swarm.wire.messages import ERROR_NODE, ERROR_TASK, KIND_PROCESS
+from swarm.wire.orders import without_attachment
 
 RESTART_DELAY_S: Final = 0.5
 """Between the death of a fork server and the start of the next."""
@@ -175,11 +176,12 @@ class ExecutorPool:
         if tasks[0].units:
             link.resources = [name for name, _ in tasks[0].units]
         if link.group is not None:
-            is_made = link.environment == tasks[0].environment  # what makes it may need more than the task
+            environment = without_attachment(tasks[0].environment)
+            is_made = link.environment == environment  # what makes it may need more than the task
             cpus = tasks[0].cpus  # the watchdog alone keeps a process to a fraction, after its start
             cpus = whole_cores(cpus) if tasks[0].kind == KIND_PROCESS else cpus
             link.group.bound(tasks[0].memory_bytes if is_made else 0, cpus)
-            link.environment = tasks[0].environment
+            link.environment = environment
         if not link.send_nowait(tasks):
             self._counts["queue_full"] += 1
             self.kill_nowait(executor, "did not take its tasks: too many bytes are waiting")

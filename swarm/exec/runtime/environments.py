@@ -24,6 +24,7 @@ from swarm.exec.ipc.cached_files import mark_used
 from swarm.exec.ipc.environment import (
     INHERITED_VARIABLE,
     Description,
+    attached,
     described,
     note_entered,
 )
@@ -40,6 +41,10 @@ from swarm.exec.runtime.packages.task_packages import TaskPackages
 from swarm.exec.runtime.preload import unload_shadowed
 from swarm.serialization import serialize
 from swarm.serialization.folders.archives import unpack_files
+from swarm.wire.facts import digest_of
+from swarm.wire.messages import ENCODING_RAW
+from swarm.wire.orders import without_attachment
+from swarm.workspace.packs import MAGIC
 
 if TYPE_CHECKING:
     from swarm.exec.runtime.workspace.task_tree import TaskTree
@@ -74,8 +79,8 @@ class ExecutorEnvironment:
         self._made = MadeFolders(store.parent / ENVIRONMENTS)
         self._entered = b""
         self.packages: Final = TaskPackages(home, self._made, store, fetch)
-        self._input_count, self._asks_client = 0, False
-        self._kept: list[object] | None = None
+        self._input_count = 0
+        self._last: tuple[bytes, str, list[object]] = (b"", "", [])  # environment, job and its inputs
 
     def enter(self, packed: bytes, inputs: list[TaskInput]) -> list[TaskInput]:
         """Prepare for a task, and return its inputs without those of its environment.
@@ -83,25 +88,34 @@ class ExecutorEnvironment:
         Raises:
             AttemptFailed: the environment cannot be made here.
         """
-        if packed != self._entered:
+        (known, job, given), own_count = self._last, len(inputs) - self._input_count
+        if packed != known or _job() != job or _contents(inputs[own_count:]) != given:
+            self._last = (b"", "", [])
+            self._input_count = self._change_to(packed, inputs)
+            own_count = len(inputs) - self._input_count
+            self._last = (packed, _job(), _contents(inputs[own_count:]))
+        return inputs[:own_count]
+
+    def _change_to(self, packed: bytes, inputs: list[TaskInput]) -> int:
+        """Take what a job brings, as that of an earlier one goes with it; return how many inputs that is."""
+        key, description, attachment = without_attachment(packed), described(packed), attached(packed)
+        ticket[0] = attachment.ticket if attachment.job in ("", _job()) else b""  # else it is a retry
+        count = archive_count = description.archive_count()
+        if description.workspace and not attachment.files:
+            count += 1 if inputs[-1].read(len(MAGIC)) == MAGIC else 2
+        archives = inputs[len(inputs) - count :]
+        if files := attachment.files:
+            archives.append(TaskInput([digest_of(files), ENCODING_RAW, files, None], self._store))
+        self._update_files(description, archives[archive_count:], attachment.is_nested)
+        if key != self._entered:
             assert not self._entered, "an executor serves one environment"
-            description = described(packed)
-            count, self._asks_client = description.input_count(), description.asks_client
-            self._take_ticket(inputs)
             try:
-                self._enter(description, inputs[len(inputs) - count :])
+                self._enter(description, archives)
             except EnvironmentFailed as error:
                 raise build_failure(error) from None
-            self._entered, self._input_count = packed, count
-        own_count = len(inputs) - self._input_count
-        archives = inputs[own_count:]  # of this job: those of an earlier one go with it
-        self._take_ticket(inputs)
-        if (kept := [ticket[0], _job(), *[one.data or one.file for one in archives]]) != self._kept:
-            self._kept = None
-            self._update_tree(archives)
-            self._keep_for_scripts(packed, archives)
-            self._kept = [*kept]
-        return inputs[:own_count]
+            self._entered = key
+        self._keep_for_scripts(key, archives)
+        return count
 
     def is_removed(self) -> bool:
         """Return whether a job whose files this executor has was removed; it has to end then."""
@@ -111,10 +125,16 @@ class ExecutorEnvironment:
         remove_unmarked(self._store, self._cached)
         return True
 
-    def _update_tree(self, inputs: list[TaskInput]) -> None:
+    def _update_files(self, description: Description, files: list[TaskInput], is_nested: bool) -> None:
+        self._cached = [
+            one.hex() for one in (description.working_dir, description.workspace, *description.modules) if one
+        ]
         self._marks = [mark_used(self._store, _job(), name) for name in self._cached]
-        if self.tree is not None:
-            self.tree.update(inputs[-3], inputs[-2], inputs[-1].read(1) == b" ")
+        if description.workspace:
+            from swarm.exec.runtime.workspace.task_tree import TaskTree  # most executors have none
+
+            self.tree = self.tree or TaskTree(description.workspace, self._home, self._store, self._fetch)
+            self.tree.update(files[0], files[-1], is_nested)
 
     def _use_tree(self, tree: TaskTree) -> None:
         """Let tasks import from the tree. It may have any names, so the standard library comes before it."""
@@ -132,16 +152,12 @@ class ExecutorEnvironment:
         programs.work_in(tree)
         tree.watch()
 
-    def _take_ticket(self, inputs: list[TaskInput]) -> None:
-        if self._asks_client:
-            job, _, given = inputs[-1].read().partition(b" ")
-            ticket[0] = given if frames[0][8].startswith(job.decode()) else b""  # else it is a retry
-
     def _keep_for_scripts(self, packed: bytes, archives: list[TaskInput]) -> None:
         folder = self._home / "environment"
         folder.mkdir(exist_ok=True)
         (folder / "description").write_bytes(packed)
         (folder / "ticket").write_bytes(ticket[0])
+        (folder / str(len(archives))).unlink(missing_ok=True)  # the later manifest of another task
         for number, archive in enumerate(archives):
             place = folder / str(number)
             place.unlink(missing_ok=True)
@@ -155,14 +171,6 @@ class ExecutorEnvironment:
     def _enter(self, description: Description, archives: list[TaskInput]) -> None:
         remaining = iter(archives)
         importable: list[Path] = []
-        self._cached = [
-            one.hex() for one in (description.working_dir, description.workspace, *description.modules) if one
-        ]
-        if description.workspace and self.tree is None:
-            from swarm.exec.runtime.workspace.task_tree import TaskTree  # most executors have none
-
-            self.tree = TaskTree(description.workspace, self._home, self._store, self._fetch)
-        self._update_tree(archives)
         if description.working_dir:
             working = self._home / "working_dir"
             with next(remaining).open() as archive:
@@ -189,6 +197,10 @@ class ExecutorEnvironment:
             programs.work_beside(self.folder)
         if self.tree is not None:
             self._use_tree(self.tree)
+
+
+def _contents(inputs: list[TaskInput]) -> list[object]:
+    return [one.data or one.file for one in inputs]
 
 
 def _job() -> str:

@@ -36,7 +36,7 @@ from swarm.core.ids import AttemptKey, ObjectName
 from swarm.core.resources import HeldUnits
 from swarm.exec.worker.output_quota import TextRoom
 from swarm.wire.messages import KIND_PROCESS
-from swarm.wire.orders import Assignment
+from swarm.wire.orders import Assignment, without_attachment
 
 
 class RunState(Enum):
@@ -114,7 +114,7 @@ class Run:
         self.width: Final = width
         self.is_process: Final = assignment.kind == KIND_PROCESS
         alone = f"run {order}".encode() if assignment.resources or self.is_process else b""
-        self.environment: Final = alone or assignment.environment
+        self.environment: Final = alone or without_attachment(assignment.environment)
         names: list[ObjectName] = []
         job = assignment.job
         function = assignment.function

@@ -17,6 +17,7 @@ from swarm.wire.codec import unpack_untrusted
 from swarm.wire.facts import Failure
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import KIND_PROGRAM
+from swarm.wire.orders import without_attachment
 
 REBUILD_PAUSE_S: Final = 600.0
 """How long a node that could not build an environment is passed over for the tasks that need it."""
@@ -33,14 +34,14 @@ def note_unfit(job: Job, options: TaskOptions, workers: list[Worker], now: float
             python = options.python_need()
             _note(job, worker, python.encode(), f"Python {worker.python}", python)
         elif not worker.may_build(options.environment, now):
-            _note_passed_over(job, options, worker, options.environment, workers)
+            _note_passed_over(job, options, worker, without_attachment(options.environment), workers)
 
 
 def note_unmet_need(
     job: Job, task: Task, worker: Worker, failure: Failure, workers: list[Worker], now: float
 ) -> None:
     """Have like tasks avoid a node that could not build a task's environment or lacks its program."""
-    need, pause_s = task.spec.options.environment, REBUILD_PAUSE_S
+    need, pause_s = without_attachment(task.spec.options.environment), REBUILD_PAUSE_S
     if failure.is_missing_program():
         job.misses_program = True
         need, pause_s = program_of(job, task), PROGRAM_PAUSE_S
@@ -61,7 +62,7 @@ def program_of(job: Job, task: Task) -> bytes:
     if not isinstance(argv, list):
         return b""
     words = [str(word).strip().partition(" ")[0] for word in argv[:3]]
-    return job.job + " ".join(words if words[1:2] == ["-c"] else words[:1]).encode()
+    return b"program " + job.job + " ".join(words if words[1:2] == ["-c"] else words[:1]).encode()
 
 
 def _note_passed_over(

@@ -39,6 +39,7 @@ from swarm.workspace.gate import Gate
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import WITHHELD, Header, Manifest, manifest_untrusted
 from swarm.workspace.opens import Listener, Request, read_memory
+from swarm.workspace.packs import manifest_in
 from swarm.workspace.source import WRITES
 from swarm.workspace.tree import Tree
 from swarm.workspace.writes import Writes
@@ -112,7 +113,8 @@ class Watcher:
         """Read a manifest; return its header, and the digests and sizes of the cached packs to fetch."""
         client_requests.ticket[0] = ticket
         if manifest.digest != self._digest:
-            self._manifest, self._digest = manifest_untrusted(manifest.read()), manifest.digest
+            with manifest.open() as file:
+                self._manifest, self._digest = manifest_untrusted(manifest_in(file)), manifest.digest
         self._gate = Gate(self._tree, self._manifest.header)
         lacking: list[object] = []
         for digest, size in self._manifest.cached.items():

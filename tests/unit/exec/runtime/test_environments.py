@@ -203,7 +203,7 @@ def test_tasks_get_what_their_environment_needs_once(tmp_path: Path) -> None:
     kinds = [task.kind for task in part.tasks]
     assert kinds == [KIND_DATA, KIND_DATA, KIND_DATA, KIND_PYTHON, KIND_PYTHON, KIND_PYTHON]
     wheels = part.tasks[3]
-    assert (wheels.name, described(wheels.options.environment).input_count(), wheels.inputs) == (
+    assert (wheels.name, described(wheels.options.environment).archive_count(), wheels.inputs) == (
         "wheels",
         0,
         [],
@@ -212,7 +212,7 @@ def test_tasks_get_what_their_environment_needs_once(tmp_path: Path) -> None:
     assert [task.inputs for task in part.tasks[4:]] == [[1, 0, 3, 0]] * len(held)
     description = described(part.tasks[4].options.environment)
     assert (description.variables, description.requirements) == ({"A": "1"}, ["x==1"])
-    assert description.input_count() == 2
+    assert description.archive_count() == 2
 
 
 def test_a_folder_is_made_once_and_again_after_a_failure(tmp_path: Path) -> None:
