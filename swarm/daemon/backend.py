@@ -240,10 +240,10 @@ class MeshWorld:
         """Queue tasks for an executor."""
         checked = None
         for task in effect.tasks:
-            function = task.function and task.function.name
-            if task.inputs or function != checked:
+            names = (task.function and task.function.name, task.inputs and [one.name for one in task.inputs])
+            if names != checked:
                 self._results.check_inputs(task)
-                checked = function
+                checked = names
         self._pool.run_nowait(effect.executor, effect.tasks)
 
     def answer_claim(self, effect: AnswerClaim) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import ctypes
 import os
 import struct
@@ -16,6 +15,7 @@ _CHANGES: Final = 0x2 | _ATTRIB | 0x8 | 0x40 | 0x80 | 0x100 | 0x200
 _OVERFLOW: Final = 0x4000
 _UNWATCHED: Final = 0x8000
 _IS_FOLDER: Final = 0x40000000
+_READ_BYTES: Final = ctypes.c_size_t(4096)
 _EVENT: Final = struct.Struct("iIII")
 
 
@@ -31,7 +31,8 @@ class FolderEvents:
     def __init__(self) -> None:
         self.descriptor = -1
         if sys.platform.startswith(("linux", "android")):
-            self._library = ctypes.CDLL(None)
+            self._library = ctypes.PyDLL(None)
+            self._buffer = ctypes.create_string_buffer(_READ_BYTES.value)
             self.descriptor = self._library.inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC)
         self.is_complete = self.descriptor >= 0
         self._prefixes: dict[int, str] = {}
@@ -49,15 +50,18 @@ class FolderEvents:
         """Return the names that were touched since the last call; None if any may have been."""
         names: set[str] = set()
         is_complete = self.is_complete
-        with contextlib.suppress(BlockingIOError):
-            while self.descriptor >= 0:
-                data, at = os.read(self.descriptor, 4096), 0
-                while at < len(data):
-                    number, mask, _, size = _EVENT.unpack_from(data, at)
-                    at += _EVENT.size + size
-                    is_complete &= not mask & _OVERFLOW
-                    if mask & _UNWATCHED:
-                        self._prefixes.pop(number, None)
-                    elif size and mask != _IS_FOLDER | _ATTRIB and number in self._prefixes:
-                        names.add(self._prefixes[number] + os.fsdecode(data[at - size : at].rstrip(b"\0")))
+        # `os.read` would let the session's thread in after each submit, which then sends many small parts.
+        while (
+            self.descriptor >= 0
+            and (end := self._library.read(self.descriptor, self._buffer, _READ_BYTES)) > 0
+        ):
+            data, at = self._buffer.raw, 0
+            while at < end:
+                number, mask, _, size = _EVENT.unpack_from(data, at)
+                at += _EVENT.size + size
+                is_complete &= not mask & _OVERFLOW
+                if mask & _UNWATCHED:
+                    self._prefixes.pop(number, None)
+                elif size and mask != _IS_FOLDER | _ATTRIB and number in self._prefixes:
+                    names.add(self._prefixes[number] + os.fsdecode(data[at - size : at].rstrip(b"\0")))
         return names if is_complete else None

@@ -252,14 +252,16 @@ class Workspace:
     def refresh(self) -> dict[str, Entry]:
         """Return the version for a task that is submitted now: the same object while nothing has changed."""
         with self._lock:
-            before = self.entries()
+            before = self._entries or self.entries()
             if self._events is None:
                 return before
             touched, began_s = self._events.take(), time.monotonic()
             if touched is None:
                 is_due = self._events.is_complete or began_s >= self._scan_due_s
             else:
-                is_due = any(["/." not in f"/{one}" or one in self._added for one in touched])
+                is_due = bool(touched) and any(
+                    ["/." not in f"/{one}" or one in self._added for one in touched]
+                )
             if not (is_due or self._has_returns):
                 return before
             self._has_returns = False

@@ -94,6 +94,8 @@ def without_failed_builds(job: Job, task: Task, workers: list[Worker], now: floa
         others = [one for one in others if one.may_build(program, now)]
         # If all lack it, a second attempt on one node ends the task.
         workers = _or_all([one for one in workers if one.node in tried], workers, task)
+    elif len(others) == len(workers):
+        return workers
     return _or_all(others, workers, task)
 
 

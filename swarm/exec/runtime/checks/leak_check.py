@@ -45,6 +45,7 @@ class Leftovers:
         self._temporary = temporary
         self._fresh_bytes = self.own_bytes = memory_in_use()[1]
         self.children_bytes = 0
+        self._faults: object = None
         self.due = self.glance_due = self._count_due = 0.0
         most = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
         most = most if 0 < most < _DESCRIPTORS_MAX else _DESCRIPTORS_MAX
@@ -84,8 +85,9 @@ class Leftovers:
             self.measure_memory()
             written = self.temporary_bytes()
             self._count_due = now + _SHARE_MAX * (time.thread_time() - start)
-        else:
-            self.own_bytes = memory_in_use()[1]
+        elif (faults := resource.getrusage(resource.RUSAGE_SELF)[6:8]) != self._faults:
+            # Memory grows only by page faults, and in a workspace each open is slow.
+            self.own_bytes, self._faults = memory_in_use()[1], faults
         kept = self.own_bytes + self.children_bytes - self._fresh_bytes
         if 0 < limits.memory_bytes < kept:  # what it shares with children that it forked counts once
             kept = own_bytes(process_tree(os.getpid()))

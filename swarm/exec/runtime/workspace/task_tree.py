@@ -71,7 +71,7 @@ class TaskTree:
         self, identity: bytes, home: Path, store: Path, fetch: Callable[[list[object]], str]
     ) -> None:
         self.folder: Final = home.resolve() / f"{TREE_PREFIX}{identity[:4].hex()}"
-        self.header, self.is_entered = Header(), False
+        self.header, self.is_entered, self._path = Header(), False, os.fsencode(self.folder)
         self._store, self._fetch, self._returned = store, fetch, home / "returned"
         self._originals: dict[str, Original] | None = None
         self._version: object = None
@@ -134,7 +134,7 @@ class TaskTree:
 
     def enter(self) -> None:
         """Make it the current directory."""
-        os.chdir(self.folder)
+        os.chdir(self._path)
 
     def leave(self) -> str:
         """End a call; return the path of a file that it wrote in vain, "" for none."""
