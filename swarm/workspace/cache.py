@@ -38,6 +38,9 @@ class ContentCache:
         log: the pack to which the job's executors on this node add what they fetch.
         ask: returns the client's answer, given a topic, a payload, and the name of the file.
         reserve: is told the size of the log and by how much it will grow; raises OSError if it may not.
+
+    Attributes:
+        with_paths: the first file that was read and has absolute paths into the client's folder, else "".
     """
 
     def __init__(
@@ -50,6 +53,8 @@ class ContentCache:
     ) -> None:
         self._manifest, self._log_path, self._ask, self._reserve = manifest, log, ask, reserve
         self._packs = [Pack(io.BytesIO()), *map(Pack, packs)]  # the first is the latest reply
+        self.with_paths = ""
+        self._roots = [os.fsencode(f"{root}/") for root in manifest.header.roots.splitlines()]
         self._log: Pack | None = None
         self._recipes: dict[str, bytes | str] = {}
         self._small: dict[str, list[str]] | None = None
@@ -88,6 +93,8 @@ class ContentCache:
                 self._fetch(digests[at : at + _BATCH_CHUNKS], name)
                 if (chunk := self._find(digest)) is None:
                     raise self.unavailable(name, "it has changed since the work was submitted")
+            if not self.with_paths and any([root in chunk for root in self._roots]):
+                self.with_paths = name
             yield chunk
 
     def prefetch(self, names: list[str]) -> None:

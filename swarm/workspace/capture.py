@@ -28,12 +28,14 @@ class Rules(NamedTuple):
         is_whole: the user has named the folder, so only what `ignore` names stays behind.
         named: what the work names literally, in composed Unicode; that is never private.
         left_out: what tasks are not to find.
+        spelled: the paths that the work names, as it spells them.
     """
 
     ignore: IgnoreRules
     is_whole: bool
     named: Collection[str]
     left_out: Collection[str]
+    spelled: Collection[str] = ()
 
 
 def entry_of(path: str, status: os.stat_result, state: int = ON_DEMAND) -> Entry:
@@ -44,7 +46,8 @@ def entry_of(path: str, status: os.stat_result, state: int = ON_DEMAND) -> Entry
             mode = stat.S_IFMT(mode) | mode_for_nodes(Path(path), mode)
     if stat.S_ISDIR(mode):
         return Entry(mode, 0, mtime_ns, 0, state)
-    return Entry(mode, status.st_size, mtime_ns, (status.st_ctime_ns - mtime_ns) % 65521, state)
+    inode = hash((status.st_dev, status.st_ino)) if status.st_nlink > 1 and status.st_ino else 0
+    return Entry(mode, status.st_size, mtime_ns, (status.st_ctime_ns - mtime_ns) % 65521, state, b"", inode)
 
 
 @final
@@ -110,7 +113,7 @@ class Capture:
             return None
         is_ignored = None if state == IGNORED else rules.ignore.matcher(Path(path))
         found: dict[str, Entry] = {}
-        for last in sorted(names):
+        for last in sorted([one if one.isascii() else self._as_spelled(prefix, one, names) for one in names]):
             entry = self._entry(prefix + last, last, state)
             if entry is not None and is_ignored and is_ignored(last, entry.is_folder):
                 entry = None if rules.is_whole else entry._replace(state=IGNORED)
@@ -119,6 +122,12 @@ class Capture:
         if not rules.is_whole:
             self._mark_private(found)
         return found if len(found) <= room else None
+
+    def _as_spelled(self, prefix: str, last: str, names: list[str]) -> str:
+        """Return a decomposed name as the work spells it: macOS finds the file by that, unlike a node."""
+        other = composed(last)
+        is_found = other != last and prefix + other in self._rules.spelled and other not in names
+        return other if is_found and os.path.lexists(f"{self._root}/{prefix}{other}") else last
 
     def _entry(self, name: str, last: str, state: int) -> Entry | None:
         path = f"{self._root}/{name}"

@@ -13,7 +13,7 @@ from typing import final
 from swarm.core.errors import SwarmError
 from swarm.workspace.errors import FileUnavailable
 from swarm.workspace.manifest import WITHHELD, Header
-from swarm.workspace.opens import REMOVE, RUN, Request, may_gain_privileges
+from swarm.workspace.opens import LOOK, REMOVE, RUN, Request, may_gain_privileges
 from swarm.workspace.tree import Tree
 
 
@@ -32,6 +32,7 @@ class Gate:
     def __init__(self, tree: Tree, header: Header) -> None:
         self.appends: dict[str, bool] = {}
         self._tree, self._header = tree, header
+        self._stored: dict[str, str] | None = None
         self._roots: Sequence[str] = [f"{root}/" for root in header.roots.splitlines()]
 
     def prepare(self, request: Request | None) -> None:
@@ -46,6 +47,9 @@ class Gate:
                 tree.lock()
             return
         action, _, path, flags = request
+        if action == LOOK:
+            self._check_spelling(request)
+            return
         is_append = flags & (os.O_APPEND | os.O_TRUNC) == os.O_APPEND
         is_change = flags & os.O_ACCMODE or action == REMOVE
         if is_change and self._header.is_in_place and (name := self._name_of(path)):
@@ -82,18 +86,31 @@ class Gate:
 
     def _check_absent(self, request: Request) -> None:
         """Raise FileUnavailable if the client would find something where the node finds nothing."""
-        tree, given = self._tree, request.given
-        for root in self._roots:
-            if given.startswith(root) and (name := given.removeprefix(root)) in tree.entries:
-                raise FileUnavailable(f"the task opens {given!r}, a path of the client; write it as {name!r}")
-        may_differ = self._header.folds_names and not given.isascii()
-        name = self._name_of(request.path) if tree.sealed or may_differ else ""
+        self._check_spelling(request)
+        tree = self._tree
+        name = self._name_of(request.path) if tree.sealed else ""
         for folder in tree.sealed:
             if f"{name}/".startswith(f"{folder}/"):
                 raise tree.content.unavailable(name, WITHHELD[tree.entries[folder].state])
-        if may_differ and name not in tree.entries and unicodedata.normalize("NFD", name) in tree.entries:
-            cure = "rename the file, or take its name from a listing"
-            raise FileUnavailable(f"the task opens {name!r}, whose accents are stored decomposed; {cure}")
+
+    def _check_spelling(self, request: Request) -> None:
+        """Raise FileUnavailable for a path that leads to a file of the workspace only on the client."""
+        entries, given = self._tree.entries, os.path.normpath(request.given)
+        for root in self._roots:
+            name = given.removeprefix(root)
+            if name != given and name in entries and not os.path.lexists(request.path):
+                raise FileUnavailable(f"the task uses {given!r}, a path of the client; write it as {name!r}")
+        if self._header.folds_names and not given.isascii() and not os.path.lexists(request.path):
+            if self._stored is None:
+                self._stored = {
+                    unicodedata.normalize("NFC", one): one for one in entries if not one.isascii()
+                }
+            name = self._name_of(request.path)
+            if self._stored.get(unicodedata.normalize("NFC", name), name) != name:
+                cure = "rename the file, or take its name from a listing"
+                raise FileUnavailable(
+                    f"the task uses {name!r}, whose accents are stored in another form; {cure}"
+                )
 
     def _name_of(self, path: str) -> str:
         with contextlib.suppress(OSError):

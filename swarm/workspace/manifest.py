@@ -41,6 +41,7 @@ class Entry(NamedTuple):
         stamp: tells apart versions of a file that have the same size and time.
         state: how its content travels. Nothing is known of the inside of a folder that is withheld.
         data: the target of a link; the recipe of a file that has been read (`swarm.workspace.packs`).
+        inode: equal for the hard links to one file; 0 if it has a single name.
     """
 
     mode: int
@@ -49,6 +50,7 @@ class Entry(NamedTuple):
     stamp: int = 0
     state: int = ON_DEMAND
     data: bytes = b""
+    inode: int = 0
 
     @property
     def is_file(self) -> bool:
@@ -73,6 +75,8 @@ class Header(NamedTuple):
         is_whole: whether it is a `working_dir`, in which functions find what earlier ones wrote.
         is_importable: whether child Pythons import from it.
         folds_names: whether the client's disk finds a name in either Unicode form.
+        is_live: whether a call also sees what the calls that it depends on have written.
+        checks_lookups: whether nodes watch `stat` too, as tasks have paths that work only on the client.
     """
 
     roots: str = ""
@@ -83,6 +87,8 @@ class Header(NamedTuple):
     is_whole: bool = False
     is_importable: bool = False
     folds_names: bool = False
+    is_live: bool = False
+    checks_lookups: bool = False
 
 
 class Manifest(NamedTuple):

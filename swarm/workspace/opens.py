@@ -23,6 +23,7 @@ WATCH_VARIABLE: Final = "SWARM_WATCH_OPENS"
 OPEN: Final = 0
 RUN: Final = 1
 REMOVE: Final = 2
+LOOK: Final = 3
 
 
 class _Call(NamedTuple):
@@ -50,6 +51,15 @@ _NUMBERS: Final[Any] = (  # on x86_64, x86, arm, and both aarch64 and riscv64
     (_Call(REMOVE, -1, 1), 82, 38, 38, None),  # rename, which removes its target
     (_Call(REMOVE, 2, 3), 264, 302, 329, 38),  # renameat
     (_Call(REMOVE, 2, 3), 316, 353, 382, 276),  # renameat2
+    (_Call(LOOK, -1, 0), 4, 106, 106, None),  # stat
+    (_Call(LOOK, -1, 0), 6, 107, 107, None),  # lstat
+    (_Call(LOOK, -1, 0), None, 195, 195, None),  # stat64
+    (_Call(LOOK, -1, 0), None, 196, 196, None),  # lstat64
+    (_Call(LOOK, 0, 1), 262, 300, 327, 79),  # fstatat
+    (_Call(LOOK, 0, 1), 332, 383, 397, 291),  # statx
+    (_Call(LOOK, -1, 0), 21, 33, 33, None),  # access
+    (_Call(LOOK, 0, 1), 269, 307, 334, 48),  # faccessat
+    (_Call(LOOK, 0, 1), *[439] * 4),  # faccessat2
 )
 _COLUMNS: Final = {0xC000003E: 0, 0x40000003: 1, 0x40000028: 2, 0xC00000B7: 3, 0xC00000F3: 3}
 _CALLS: Final[dict[int, dict[int, _Call]]] = {
@@ -77,11 +87,12 @@ _NOTICE: Final = struct.Struct("=QIIiIQ6Q")
 _OWN: Final = re.compile(r"/(?:proc/(?:thread-)?self|dev(?=/fd/))(/.*)", re.DOTALL)
 
 
-def install_filter(watcher: int) -> int:
+def install_filter(watcher: int, with_lookups: bool = False) -> int:
     """Have the opens of this thread, and of all that it starts, reported; return the listener's descriptor.
 
     Args:
         watcher: the process that is to read the paths from this one's memory.
+        with_lookups: report `stat` and `access` too, which are far more frequent.
 
     Raises:
         OSError: this node cannot; `strerror` says why.
@@ -93,7 +104,7 @@ def install_filter(watcher: int) -> int:
         raise OSError(errno.EPERM, f"{WATCH_VARIABLE} is 0")
     if system.sysname != "Linux" or release < [5, 5] or not number:
         raise OSError(errno.ENOSYS, "that needs Linux 5.5 or later")
-    code = filter_code()
+    code = filter_code(with_lookups)
     text = ctypes.create_string_buffer(code, len(code))
     program = struct.pack("HP", len(code) // 8, ctypes.addressof(text))
     _prctl(_PR_SET_PTRACER, watcher)
@@ -105,10 +116,11 @@ def install_filter(watcher: int) -> int:
     return listener
 
 
-def filter_code() -> bytes:
+def filter_code(with_lookups: bool = False) -> bytes:
     """Return the filter as the kernel takes it. It refuses io_uring, which opens files unseen."""
     rows = [(_LOAD, 0, 0, 4)]
-    for machine, calls in _CALLS.items():
+    for machine, known in _CALLS.items():
+        calls = [number for number, call in known.items() if with_lookups or call.action != LOOK]
         count = len(calls)
         rules = [
             (_LOAD, 0, 0, 0),
@@ -152,7 +164,7 @@ class Request(NamedTuple):
     """A system call that waits.
 
     Attributes:
-        action: `OPEN`, `RUN` or `REMOVE`.
+        action: `OPEN`, `RUN`, `REMOVE` or `LOOK`.
         given: its path as the task wrote it.
         path: the same file for the watcher.
         flags: as for `os.open`.
@@ -190,7 +202,10 @@ class Listener:
             request = self._request(pid, number, _CALLS[machine][number], arguments)
         except OSError as failure:
             is_void = failure.errno in (errno.EIO, errno.ESRCH)  # a bad pointer, or the caller has died
-            error = errno.EFAULT if is_void or not _exists(pid) else judge(None)
+            if _CALLS[machine][number].action == LOOK:  # it reads no content, and may lack a path
+                error = 0
+            else:
+                error = errno.EFAULT if is_void or not _exists(pid) else judge(None)
         else:
             error = judge(request)
         with contextlib.suppress(FileNotFoundError):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import glob
 import heapq
 import os
 import shlex
@@ -67,6 +68,7 @@ class Workspace:
 
     Attributes:
         selection: what the work names. Nodes before 0.5.0 get only this.
+        translated: the absolute paths into the folder that the work names.
         returned: names that tasks have written, which are no secrets of this computer.
         is_for_one_task: whether its job is one script or command.
     """
@@ -84,16 +86,18 @@ class Workspace:
         relocate: bool = True,
         scan_bytes: int = UNASKED_BYTES_MAX,
     ) -> None:
-        self._relocates, self.is_for_one_task = relocate, False
+        self.is_for_one_task = False
         self.root: Final = Path(root or ".").resolve()
         self.is_detached, self.is_in_place, self.is_whole, self.is_live = detached, in_place, whole, live
         self.selection: Final = Selection(flag, scan_bytes)
+        self.translated: Final[list[str]] = []
         self.returned: Final[set[str]] = set()
         self.ignore: Final = ignore or (
             IgnoreRules(self.root) if whole else IgnoreRules.of_project(self.root)
         )
         self.serial: Final = os.urandom(8)
         self._flag, self._is_partial = flag, not whole and is_home(self.root)
+        self._relocates = relocate and not self._is_partial
         self._added: dict[str, Path] = {}
         self._links: dict[str, Entry] = {}
         self._wanted: list[str] = []
@@ -133,6 +137,12 @@ class Workspace:
         """Send ahead what a command line and its scripts mention, except the paths in `without`."""
         mentions = mentions_of(words, variables)
         self.selection.add_mentioned(mentions, [*without, *self._left_out])
+        for root in self._roots():
+            for path in [one for one in self.selection.withheld if f"{one}/".startswith(f"{root}/")]:
+                self.translated.append(path)
+                del self.selection.withheld[path]
+                self._wanted += [path, *glob.glob(path)]
+                self.selection.named.add(composed(path.removeprefix(f"{root}/")))
         self._inputs.update(without)
         self._made |= mentions.made - self._left_out
         self._left_out |= mentions.made
@@ -212,21 +222,31 @@ class Workspace:
     @functools.cached_property
     def header(self) -> Header:
         """What holds for all its versions."""
-        entries, typed = self.entries(), os.environ.get("PWD", "")
-        roots = {str(self.root), self.root.as_posix()}
-        roots.update([typed] * (os.path.isabs(typed) and os.path.realpath(typed) == str(self.root)))
+        entries, roots = self.entries(), self._roots()
         is_complete = all([one.state == AHEAD or not (one.size or one.state) for one in entries.values()])
         cure = f"to send it, add {self._flag}" + " {}" * ("{" not in self._flag)
+        folds_names = sys.platform == "darwin"
+        checks_lookups = any([self.source.has_text(f"{root}/") for root in roots]) or (
+            folds_names and any([composed(name) != name for name in entries])
+        )
         return Header(
-            "" if self._is_partial or not self._relocates else "\n".join(sorted(roots)),
+            "\n".join(sorted(roots)),
             str(self.root.stat().st_ino),
             "put a copy into the working directory, and submit again" if self.is_whole else cure,
-            self.is_in_place or self.is_live or not is_complete,
+            self.is_in_place or self.is_live or checks_lookups or not is_complete,
             self.is_in_place,
             self.is_whole,
             self.is_whole or self.is_live or any([name.endswith(".py") for name in self.selection.files]),
-            sys.platform == "darwin",
+            folds_names,
+            self.is_live,
+            checks_lookups,
         )
+
+    def _roots(self) -> set[str]:
+        """Return the paths of the folder that nodes translate."""
+        roots, typed = {str(self.root), self.root.as_posix()}, os.environ.get("PWD", "")
+        roots.update([typed] * (os.path.isabs(typed) and os.path.realpath(typed) == str(self.root)))
+        return roots if self._relocates else set()
 
     def identity(self) -> bytes:
         """Return what is equal for workspaces that one executor can serve, one after the other."""
@@ -319,7 +339,9 @@ class Workspace:
     # Capturing
 
     def _capture(self) -> dict[str, Entry]:
-        rules = Rules(self.ignore, self.is_whole, self.selection.named, self._left_out)
+        accented = [PurePosixPath(name) for name in self.selection.files if not name.isascii()]
+        spelled = {str(step) for path in accented for step in (path, *path.parents)}
+        rules = Rules(self.ignore, self.is_whole, self.selection.named, self._left_out, spelled)
         capture = Capture(str(self.root), rules, self._events.watch if self._events else None)
         entries, self._hidden = {} if self._is_partial else capture.entries(), capture.hidden
         if self._is_partial:

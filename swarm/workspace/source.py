@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import mmap
 import os
 import shutil
 import threading
@@ -20,6 +21,9 @@ CHUNKS: Final = "chunks"
 """Asks with digests, and is answered by the records of those chunks that are still there."""
 WRITES: Final = "writes"
 """Brings a piece of the packed directory with what a function wrote."""
+VERSION: Final = "version"
+"""Asks with the job, number and folder inode of a call with inputs, and the digest of the node's manifest.
+The answer is a manifest with what earlier calls wrote, that digest, or nothing if the call's own will do."""
 
 
 @final
@@ -54,6 +58,17 @@ class ContentSource:
             entry = entry._replace(size=file.tell(), data=recipe)
             self.recipes[name, *entry[1:4]] = recipe
         return entry
+
+    def has_text(self, text: str) -> bool:
+        """Return whether a file that was kept contains a text."""
+        with (
+            contextlib.suppress(OSError, ValueError),
+            self._lock,
+            open(self._spool, "rb") as spool,
+            mmap.mmap(spool.fileno(), 0, access=mmap.ACCESS_READ) as content,
+        ):
+            return content.find(os.fsencode(text)) >= 0
+        return False
 
     def recipe(self, name: str, path: str, size: int, mtime_ns: int, stamp: int) -> bytes:
         """Return the recipe of one version of a file, b"" if that is gone."""

@@ -40,6 +40,7 @@ class Tree:
         placeholders: the name in the manifest of each, by inode.
         is_locked: whether they are unreadable, because opens are not watched.
         sealed: the folders whose inside is unknown.
+        twins: all names of each file that has several, by name; the first one gives the content.
         held: files that the executor keeps open from task to task; they are never replaced.
     """
 
@@ -53,6 +54,7 @@ class Tree:
         self.is_locked = False
         self.sealed: set[str] = set()
         self.held: set[str] = set()
+        self.twins: dict[str, list[str]] = {}
         self._events, self._device = events, root.stat().st_dev
         self._signatures: dict[str, int] = {}
         self._digests: dict[str, bytes] = {}
@@ -65,7 +67,8 @@ class Tree:
         """Change to another version."""
         before, self.entries, self.content = self.entries, entries, content
         names = {name for name, entry in entries.items() if before.get(name) != entry}
-        self._unfinished |= names | (before.keys() - entries.keys())
+        self._unfinished |= self._with_twins(names | (before.keys() - entries.keys()))
+        self.twins = _twins_in(entries)
         self._rebuild(set(self._unfinished))
         self._unfinished.clear()
         if self.is_locked:
@@ -89,7 +92,9 @@ class Tree:
                 self._events.watch(path, name)
             elif with_digests and stat.S_ISREG(status.st_mode) and not self.placeholder_at(path, status):
                 with contextlib.suppress(PermissionError), open(path, "rb") as file:
-                    self._adopted[name] = Original(*digest_and_size(file), mtime_ns=status.st_mtime_ns)
+                    self._adopted[name] = Original(
+                        *digest_and_size(file, status.st_size), mtime_ns=status.st_mtime_ns
+                    )
 
     def original(self, name: str) -> Original | None:
         """Return what the task was given at a name."""
@@ -134,12 +139,11 @@ class Tree:
                 os.utime(descriptor, ns=(status.st_atime_ns, status.st_mtime_ns))
             if stat.S_IMODE(status.st_mode) == LOCKED:
                 os.chmod(path, self.entries[name].mode & 0o777)
-            if self._signatures.get(name) == _signature(status):
-                self._signatures[name] = _signature(os.stat(path))
+            self._sign_again(name, path, status)
         except FileNotFoundError:  # the process through which the path leads has died
             return
         del self.placeholders[status.st_ino]
-        self._digests[name] = recipe[:DIGEST_SIZE]
+        self._digests.update(dict.fromkeys(self.twins.get(name, [name]), recipe[:DIGEST_SIZE]))
 
     def pin(self, path: str, status: os.stat_result) -> None:
         """Keep a new file from getting the inode of a placeholder that is about to be removed."""
@@ -167,8 +171,13 @@ class Tree:
                         self.fill(path, status)
                         continue
                 os.chmod(path, LOCKED)
-                if self._signatures.get(name) == _signature(status):
-                    self._signatures[name] = _signature(os.lstat(path))
+                self._sign_again(name, path, status)
+
+    def _sign_again(self, name: str, path: str, before: os.stat_result) -> None:
+        """Keep what this class has done to a file from counting as a task's change."""
+        for one in self.twins.get(name, [name]):
+            if self._signatures.get(one) == _signature(before):
+                self._signatures[one] = _signature(os.stat(path))
 
     # Changes
 
@@ -185,7 +194,7 @@ class Tree:
                 if status and stat.S_ISDIR(status.st_mode):
                     found.update(self._walk(name))
         has_links = any([one and stat.S_ISREG(one.st_mode) and one.st_nlink > 1 for one in found.values()])
-        return self._all_changes() if has_links else found
+        return self._all_changes() if has_links or found.keys() & self.twins.keys() else found
 
     def _all_changes(self) -> Changes:
         found: Changes = dict.fromkeys(self._signatures)
@@ -213,8 +222,16 @@ class Tree:
 
     # Building
 
+    def _with_twins(self, names: set[str]) -> set[str]:
+        return names.union(
+            *{self.twins[name][0]: self.twins[name] for name in names & self.twins.keys()}.values()
+        )
+
     def _rebuild(self, names: set[str]) -> None:
-        names -= self.held | {str(folder) for name in self.held for folder in Path(name).parents}
+        names = self._with_twins(names)
+        names -= self._with_twins(self.held) | {
+            str(folder) for name in self.held for folder in Path(name).parents
+        }
         if not names:
             return
         if any(
@@ -223,17 +240,32 @@ class Tree:
             self._forget(names)
         order, is_first = sorted(names), not (self._signatures or os.listdir(self.root))
         entries = self.entries
+        links = {name: self.twins[name][0] for name in order if self.twins.get(name, [name])[0] != name}
         self.content.prefetch([one for one in order if one in entries and entries[one].state == AHEAD])
         for name in order:
             was_filled = self._digests.pop(name, None) is not None
             if not is_first:
                 self._remove(name)
-            if name in entries:
+            if name in entries and name not in links:
                 self._make(name, entries[name], was_filled and self.is_locked)
+        self._link(links)
         for name in {*names, *[name.rpartition("/")[0] for name in names]}:
             if name in entries and entries[name].is_folder:
                 os.utime(f"{self.root}/{name}", ns=(entries[name].mtime_ns,) * 2)
         self._events.take()
+
+    def _link(self, links: dict[str, str]) -> None:
+        made: set[str] = set()
+        for name, first in links.items():
+            try:
+                os.link(f"{self.root}/{first}", f"{self.root}/{name}")
+            except (OSError, AttributeError):  # Android and FAT have none
+                self._make(name, self.entries[name], False)
+            else:
+                made |= {name, first}
+                if first in self._digests:
+                    self._digests[name] = self._digests[first]
+        self._signatures.update({name: _signature(os.lstat(f"{self.root}/{name}")) for name in made})
 
     def _forget(self, names: Collection[str]) -> None:
         for inode in [inode for inode, name in self.placeholders.items() if name in names]:
@@ -286,6 +318,16 @@ class Tree:
             elif is_needed:
                 with contextlib.suppress(FileUnavailable):
                     self.fill(path, status)
+
+
+def _twins_in(entries: dict[str, Entry]) -> dict[str, list[str]]:
+    groups: dict[tuple[int, ...], list[str]] = {}
+    linked = [
+        name for name, one in entries.items() if one.inode and one.is_file and one.state not in WITHHELD
+    ]
+    for name in sorted(linked, key=lambda name: (entries[name].state != AHEAD, name)):
+        groups.setdefault((entries[name].inode, *entries[name][:3]), []).append(name)
+    return {name: names for names in groups.values() if len(names) > 1 for name in names}
 
 
 def _signature(status: os.stat_result) -> int:

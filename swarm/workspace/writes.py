@@ -25,13 +25,13 @@ class Writes:
 
     Attributes:
         originals: by name.
-        skipped: the names of what cannot travel, such as sockets and links that lead outside.
+        warnings: about what cannot travel, such as sockets and links that lead outside.
     """
 
     def __init__(self, tree: Tree, target: Path, appends: Mapping[str, bool] | None) -> None:
         self._tree, self._target, self._appends = tree, target, appends
         self.originals: dict[str, Original] = {}
-        self.skipped: list[str] = []
+        self.warnings: list[str] = []
 
     def gather(self, changes: Changes) -> None:
         """Gather some changes; FileUnavailable if a renamed placeholder cannot be filled."""
@@ -51,7 +51,7 @@ class Writes:
                     os.path.relpath(goal, path.parent) if goal.is_absolute() else goal
                 )
             else:
-                self.skipped.append(name)
+                self.warnings.append(f"{name!r} is not returned: it is not a readable file")
                 continue
             if name in self._tree.entries and not self._tree.entries[name].is_file:
                 original = Original(b"", 0, DELETED)  # a folder or a link has made way
@@ -65,7 +65,7 @@ class Writes:
             raise tree.content.unavailable(missing, "this node cannot fetch files on demand")
         if entry and mode == LOCKED:
             mode = entry.mode & 0o777
-        size, is_kept = (original.size, missing == name) if original else (0, True)
+        size, is_kept = (original.size, missing in tree.twins.get(name, [name])) if original else (0, True)
         if original and not missing and status.st_size >= size:
             is_kept = original.begins(path)
         if original and is_kept and (status.st_size, status.st_mtime_ns) == (size, original.mtime_ns):
@@ -76,23 +76,29 @@ class Writes:
             is_append &= original is not None and status.st_size > size
         else:  # a file that was written anew may begin as before, and would be doubled by a merge
             is_append &= self._appends.get(name, False)
+        if name in tree.twins and tree.has_inode(name, status):
+            is_append = False  # each name would add it to the client's one file
+            self.warnings.append(f"{name!r} is a hard link, and returns as a separate file")
         if is_append and (missing or self._appends is not None):
-            self._copy(path, name, size, mode)
+            self._copy(path, name, size, status.st_size, mode)
             return Original(b"", 0, APPENDED)
         if missing:
             tree.fill(str(path), status)
         if name in tree.held or status.st_nlink > 1 or not os.access(path.parent, os.W_OK):
-            self._copy(path, name, 0, mode)
+            self._copy(path, name, 0, status.st_size, mode)
         else:
             path.rename(self._place(name)).chmod(mode | stat.S_IRUSR)
         return original._replace(change=APPENDED) if original and is_append else original
 
-    def _copy(self, path: Path, name: str, offset: int, mode: int) -> None:
+    def _copy(self, path: Path, name: str, offset: int, end: int, mode: int) -> None:
         if not os.access(path, os.R_OK):
             path.chmod(mode | stat.S_IRUSR)
         with path.open("rb") as source, self._place(name).open("wb") as target:
             source.seek(offset)
             shutil.copyfileobj(source, target)
+            target.truncate(
+                min(target.tell(), end - offset)
+            )  # what a thread adds meanwhile is the next change
             os.fchmod(target.fileno(), mode | stat.S_IRUSR)
 
     def _place(self, name: str) -> Path:

@@ -14,6 +14,7 @@ import sqlite3
 import subprocess
 import sys
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -100,11 +101,12 @@ def generated(rng):
         Path(name).chmod(rng.choice([0o644, 0o755]))
     Path("log.gz").write_bytes(gzip.compress(b"line\n" * 7))
     Path("link").symlink_to("data/1.txt")
+    os.link("data/2.txt", "twin")
     is_python, lines = rng.random() < 0.5, []
     for step in rng.choices(STEPS, k=6):
         names = {
             "a": rng.choice(NAMES),
-            "b": rng.choice([*NAMES, "new", "link"]),
+            "b": rng.choice([*NAMES, "new", "link", "twin"]),
             "d": rng.choice(["data", "more"]),
         }
         lines.append(
@@ -125,7 +127,7 @@ def test_a_program_gives_the_output_and_files_of_a_local_run_or_names_a_file(lap
             rng, local, back = random.Random(seed), tmp_path / f"local{seed}", tmp_path / f"back{seed}"
             empty(laptop.project)
             command = generated(rng)
-            shutil.copytree(".", local, symlinks=True)
+            subprocess.run(["cp", "-a", ".", local], check=True)
             expected = subprocess.run(command, cwd=local, capture_output=True, check=True).stdout
             Path(".gitignore").write_text("*.secret\n")
             workspace = Workspace(detached=rng.random() < 0.15, in_place=rng.random() < 0.3)
@@ -344,13 +346,82 @@ def test_a_file_that_is_written_anew_with_its_old_beginning_is_no_append(laptop,
     assert tree(".") == dict.fromkeys(["moved", "rewritten", "removed"], "ab")
 
 
-def test_later_calls_see_a_hidden_file_that_a_call_wrote_and_early_ones_are_named(laptop, capfd, tmp_path):
+def test_later_calls_see_a_hidden_file_that_a_call_wrote(laptop):
     count = ["sh", "-c", "echo >> .count; wc -l < .count"]
     with swarm.connect(workspace=True) as mesh:
         assert [int(mesh.submit(subprocess.check_output, count).result()) for _ in range(3)] == [1, 2, 3]
-        assert "result()" not in capfd.readouterr().err
-        first = mesh.submit(os.system, f"until [ -e {tmp_path}/go ]; do sleep 0.1; done; echo > made")
-        second = mesh.submit(abs, first)
+
+
+def test_a_call_sees_what_its_dependencies_wrote_and_else_its_own_version(laptop, tmp_path):
+    def run(line, *_after):
+        return subprocess.check_output(line, shell=True, text=True)
+
+    write({"setting": "early", "old": "", "log": "0"})
+    wait = f"until [ -e {tmp_path}/go ]; do sleep 0.1; done"
+    with swarm.connect(workspace=True) as mesh:
+        first = mesh.submit(run, f"{wait}; mkdir d; printf made > d/a; rm old; printf 1 >> log")
+        second = mesh.submit(run, "printf 2 >> log", mesh.submit(len, first))
+        last = mesh.submit(run, "echo *; cat d/a log setting", second)
+        write({"setting": "late"})
         (tmp_path / "go").touch()
-        second.result()
-    assert "result()" in capfd.readouterr().err
+        assert last.result() == "d log setting\nmade012early"
+
+
+def test_an_actor_keeps_its_files_and_returns_them_with_each_call(laptop):
+    class Shell:
+        def run(self, line):
+            return subprocess.check_output(line, shell=True, text=True)
+
+    write({"log": "0", "old": "x"})
+    with swarm.connect(workspace=True) as mesh:
+        actor = mesh.actor(Shell)
+        for number, log in enumerate(["01", "012", "0123"], 1):
+            actor.run(f"printf {number} >> log; mkdir -p d; printf {number} > d/last; rm -f old").result()
+            assert tree(".") == {"log": log, "d/last": str(number)}
+        assert actor.run("cat log d/last; rm -r d").result() == "01233"
+    assert state(Path()) == {"log": b"0123"}
+
+
+def test_hard_links_are_one_file(laptop):
+    write({"a": "1"})
+    os.link("a", "b")
+    line = "[ a -ef b ] && printf 2 >> b && cat a"
+    assert laptop.run("submit", "--save=.", "--tree", "--command", "--", "sh", "-c", line)[0] == "12"
+    assert tree(".") == {"a": "12", "b": "12"}
+
+
+def test_an_absolute_path_works_as_an_argument_and_is_named_in_a_data_file(laptop):
+    script = "import os, sys\nprint(os.path.exists(open(sys.argv[1].strip('+')).read()))"
+    write({"job.py": script, "list": f"{laptop.project}/a", "a": ""})
+    out, err = laptop.run("submit", "job.py", f"{laptop.project}/list", code=1)
+    assert (out, "write it as 'a'" in err, "not sending" in err) == ("", True, False)
+    assert "'list' has paths" in laptop.run("submit", "job.py", "+list")[1]
+
+
+def test_without_the_filter_python_cannot_hide_that_a_file_is_locked(laptop):
+    code = "try: open(chr(120))\nexcept OSError: pass"
+    write({"x": "1"})
+    environment = Workspace(detached=True).environment({"env_vars": {"SWARM_WATCH_OPENS": "0"}})
+    with swarm.connect(environment=environment) as mesh:
+        for future in (mesh.submit(exec, code, {}), mesh.submit(swarm.program([sys.executable, "-c", code]))):
+            with pytest.raises(TaskFailed, match="needs 'x'"):
+                future.result()
+        assert mesh.submit(os.listdir).result() == ["x"]
+
+
+def test_a_decomposed_name_keeps_its_form_and_a_mac_hears_of_the_other(laptop, monkeypatch):
+    composed, decomposed = "caf\xe9", "cafe\u0301"
+    write({decomposed: "1"})
+    monkeypatch.setattr(project, "sys", SimpleNamespace(platform="darwin"))
+    with swarm.connect(workspace=True) as mesh:
+        mesh.submit(os.system, "for f in *; do cat $f $f > $f.out; done").result()
+        assert tree(".") == {decomposed: "1", f"{decomposed}.out": "11"}
+        with pytest.raises(TaskFailed, match="accents"):
+            mesh.submit(os.path.exists, composed).result()
+
+
+def test_a_script_has_the_index_that_it_had_without_a_workspace(laptop, tmp_path):
+    write({"job.py": "print(1)", "data": "2"})
+    laptop.run("submit", "-o", str(tmp_path), "job.py")
+    laptop.run("submit", "-o", str(tmp_path), "--command", "cat", "data")
+    assert {path.name.partition(".")[0] for path in tmp_path.iterdir()} == {"0-job", "1-cat"}

@@ -124,7 +124,7 @@ def _add_files(
     from swarm.workspace.project import Workspace
 
     follow_settings(opened, command.argv, given)
-    workspace = Workspace(detached=True)
+    workspace = Workspace(detached=True, relocate=False)
     for path in given["shared"]:
         workspace.add(path)
     workspace.scan(command.argv, given["env"])

@@ -32,6 +32,7 @@ from swarm.wire.messages import sending_reason
 if TYPE_CHECKING:
     from swarm.client.specs.workspaces import SessionFiles
     from swarm.wire.facts import Completion
+    from swarm.workspace.manifest import Manifest
     from swarm.workspace.project import Workspace
 
 FINAL_STATES: Final = ("done", "failed", "cancelled")
@@ -414,9 +415,11 @@ class ClientJob(FutureSource):
         """Return whether it may go on after this client has ended, and not just while that sleeps."""
         return not self.is_awaited and (self.meta.get("session") is not True or "owner" in self.meta)
 
-    def _expect_writes(self, task: int, workspace: Workspace, future: object, sources: list[int]) -> None:
+    def _expect_writes(
+        self, task: int, workspace: Workspace, future: object, sources: list[int], version: Manifest | None
+    ) -> None:
         self.writes = self.writes or (self.session_files(), short(self.job))
-        self.writes[0].expect(self.writes[1], task, workspace, future, sources)
+        self.writes[0].expect(self.writes[1], task, workspace, future, sources, version)
 
     def _ran(self, node: object, duration_s: object) -> tuple[str, float] | None:
         if isinstance(node, bytes) and isinstance(duration_s, (int, float)):

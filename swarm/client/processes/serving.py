@@ -24,11 +24,13 @@ from swarm.client.processes.running import crash_of
 from swarm.client.processes.values import load_arguments
 from swarm.core.errors import ConnectionLost, LocalProtocolError
 from swarm.exec.runtime.calls.event_loops import library_of, run_coroutine
+from swarm.exec.runtime.client_requests import return_files
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.resolve_result import unfold
 from swarm.serialization.serialize import dump_value
 from swarm.wire.channel_frames import CALLS, REPLIES
 from swarm.wire.messages import ERROR_FUNCTION, ERROR_TASK
+from swarm.workspace.errors import FileUnavailable
 
 ROOM_PAUSE_S: Final = 0.01
 
@@ -274,6 +276,14 @@ class _Server:
         self._send(request, kind + encoding, data)
 
     def _send(self, request: Event, tag: int, data: bytes) -> None:
+        if return_files:
+            try:
+                return_files[0]()
+            except (AttemptFailed, OSError) as error:
+                if tag != calls.ERROR:  # else the call has failed already
+                    raise FileUnavailable(
+                        error.failure.message if isinstance(error, AttemptFailed) else error
+                    ) from None
         with self._post.lock:
             if self._post.core.peers.get(request.peer.pid) is request.peer:
                 self._post.send(request.peer, REPLIES, tag, request.number, [data])

@@ -497,6 +497,8 @@ def _for_older_nodes(environment: bytes, workspace: Workspace, holder: object) -
         archives, description.variables[SELECTION_VARIABLE] = [_packed_selection(workspace.selection)], "1"
     for line in set(workspace.selection.report()) - set(workspace.selection.report(with_large=False)):
         say(f"swarm: {line}\n")
+    if workspace.translated:
+        say(f"swarm: not sending {listed(workspace.translated)} (nodes before 0.5.0 need a relative path)\n")
     description = description._replace(working_dir=b"".join([one.key[:-1] for one in archives]))
     _archives[_held(description.packed(), holder)] = [*archives, *_archives[environment]]
     return description.packed() if any(description) else b""
@@ -607,6 +609,10 @@ class JobEnvironments:
                 for_many_tasks(Data(packed, ENCODING_RAW, "manifest")),
             )
         return latest[1]
+
+    def latest(self, workspace: Workspace) -> Manifest:
+        """Return the version that :meth:`manifest_for` has seen last."""
+        return Manifest(workspace.header, self._latest[workspace][0], self._packs[workspace][1])
 
     def prepare(self, environment: bytes, list_nodes: Callable[[], list[dict[str, Any]]]) -> None:
         """Download the wheels of an environment without a lock if this computer can; else a node will.

@@ -27,7 +27,7 @@ from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX
 from swarm.workspace.manifest import AHEAD, Entry, Manifest
 from swarm.workspace.packs import chunks_in, pack_start, record_of, split_digests
 from swarm.workspace.project import Workspace
-from swarm.workspace.source import CHUNKS, RECIPES, WRITES
+from swarm.workspace.source import CHUNKS, RECIPES, VERSION, WRITES
 
 _PACKS_MAX: Final = 16
 """Of one folder, whose chunks this computer remembers."""
@@ -56,13 +56,15 @@ class SessionFiles:
         self, handlers: dict[str, Callable[[bytes], bytes]], held_packs: Callable[[], Collection[str]]
     ) -> None:
         handlers.update({RECIPES: self._recipes, CHUNKS: self._chunks, WRITES: self._take_writes})
+        handlers[VERSION] = self._version
         self._held_packs = held_packs
         self._packs: WeakKeyDictionary[Workspace, dict[object, Data]] = WeakKeyDictionary()
         self._writers: dict[Workspace, ResultWriter] = {}
-        self._awaited: dict[tuple[str, int], tuple[Workspace, object]] = {}
+        self._awaited: dict[tuple[str, int], tuple[Workspace, object, list[int], Manifest | None]] = {}
         self._arrived: dict[tuple[str, int], dict[tuple[int, str, bool], Path]] = {}
-        self._with_dependents: set[tuple[str, int]] = set()
-        self._warned: set[str] = set()
+        self._written: dict[Workspace, set[str]] = {}
+        self._merged_last: dict[tuple[str, int], Path] = {}
+        self._merging = threading.Condition()
         self._lock = threading.Lock()
 
     def pack_of(
@@ -92,34 +94,39 @@ class SessionFiles:
                 packs[key] = _written_pack(workspace, start, list(wanted))
             return packs[key], cached
 
-    def expect(self, job: str, task: int, workspace: Workspace, future: object, sources: list[int]) -> None:
-        """Await the writes of a function. Its future is held, or the mesh would not tell how it has ended."""
-        self._awaited[job, task] = (workspace, future)
-        if workspace.is_live:
-            self._with_dependents.update([(job, one) for one in sources if (job, one) in self._awaited])
+    def expect(
+        self,
+        job: str,
+        task: int,
+        workspace: Workspace,
+        future: object,
+        sources: list[int],
+        version: Manifest | None,
+    ) -> None:
+        """Await the writes of a call, given the tasks that it depends on and, if there are any, its manifest.
+
+        Its future is held, or the mesh would not tell how it has ended.
+        """
+        self._awaited[job, task] = (workspace, future, sources, version)
 
     def on_ended(self, job: str, task: int, attempt: int, node: str, is_done: bool, label: str) -> None:
         """Merge the writes of a task's accepted attempt into the folder, and drop those of all others."""
-        awaited, arrived = self._awaited.pop((job, task), None), self._arrived.pop((job, task), None)
-        has_dependents = (job, task) in self._with_dependents
-        self._with_dependents.discard((job, task))
-        if awaited is None or not arrived:
+        awaited, arrived = self._awaited.pop((job, task), None), self._arrived.get((job, task))
+        if not arrived:
             return
-        if has_dependents and is_done and job not in self._warned:
-            self._warned.add(job)
-            say(
-                f"swarm: warning: calls that got the future of {label!r} do not see the files that it wrote, "
-                "but those from before; submit them with its result() instead\n"
-            )
         # A new leader knows the node of a result, and only the number of the task's last attempt.
         fitting = [one for one in arrived if one[2] == is_done and (one[0] == attempt or one[1] == node)]
         try:
-            if fitting:
+            if fitting and awaited is not None:
                 chosen = max(fitting, key=lambda one: (one[1] == node, one[0] == attempt, one))
-                self._merge(awaited[0], arrived[chosen], label, f"{job}.{task}")
+                with self._merging:
+                    self._merge(awaited[0], arrived[chosen], label, f"{job}.{task}")
         except (OSError, ValueError, SwarmError) as error:
             say(f"swarm: cannot save the files of task {label!r}: {error}\n")
         finally:
+            with self._merging:
+                del self._arrived[job, task]
+                self._merging.notify_all()
             for path in arrived.values():
                 path.unlink(missing_ok=True)
 
@@ -140,21 +147,47 @@ class SessionFiles:
                 )
             self._writers[workspace].merge(folder, label, key, originals)
             workspace.note_returned(own)
+            self._written.setdefault(workspace, set()).update(names, originals)
         finally:
             shutil.rmtree(folder, ignore_errors=True)
 
     def _take_writes(self, payload: bytes) -> bytes:
         fields: Any = unpack_untrusted(payload)
-        job, task, attempt, node, is_done, offset, size, piece = fields
+        job, task, attempt, node, is_done, call, offset, size, piece = fields
         if (awaited := self._awaited.get((job, task))) is None:
             raise ConfigError("the task has ended elsewhere, or another task has submitted it")
-        path = awaited[0].source.folder / digest_of(pack(fields[:5])).hex()
+        path = awaited[0].source.folder / digest_of(pack(fields[:6])).hex()
         with path.open("r+b" if offset else "wb") as file:
             file.seek(offset)
             file.write(piece)
-        if offset + len(piece) == size:
-            self._arrived.setdefault((job, task), {})[attempt, node, is_done] = path
+        if offset + len(piece) < size:
+            return b""
+        with self._merging:
+            if call:  # of an actor, which has no other attempt beside it
+                if self._merged_last.get((job, task)) != path:  # a request may come twice
+                    self._merged_last[job, task] = path
+                    self._merge(awaited[0], path, job, path.name)
+                path.unlink(missing_ok=True)
+            elif (job, task) in self._awaited:
+                self._arrived.setdefault((job, task), {})[attempt, node, is_done] = path
         return b""
+
+    def _version(self, payload: bytes) -> bytes:
+        fields: Any = unpack_untrusted(payload)
+        job, task, inode, known = fields
+        if (awaited := self._awaited.get((job, task))) is None:  # its result was lost, and is made again
+            changed = [one for one in list(self._written) if one.header.inode == inode]
+            return Manifest(changed[-1].header, changed[-1].refresh(), {}).packed() if changed else b""
+        workspace, _, sources, version = awaited
+        with self._merging:
+            # Their files came before their results, of which the node may have heard first.
+            self._merging.wait_for(lambda: not any([(job, one) in self._arrived for one in sources]))
+            written = set(self._written.get(workspace, ()))
+            if version is None or not written:
+                return b""
+            entries = _overlaid(version.entries, workspace.refresh(), written)
+        packed = b"" if entries == version.entries else version._replace(entries=entries).packed()
+        return bytes(known) if digest_of(packed) == known else packed
 
     def _recipes(self, payload: bytes) -> bytes:
         fields: Any = unpack_untrusted(payload)
@@ -171,6 +204,16 @@ class SessionFiles:
             key: max([one.chunk(key) for one in sources], default=b"") for key in split_digests(payload)
         }
         return b"".join([record_of(digest, chunk) for digest, chunk in chunks.items() if chunk])
+
+
+def _overlaid(lower: dict[str, Entry], upper: dict[str, Entry], names: set[str]) -> dict[str, Entry]:
+    """Return one version with some names as another has them."""
+    found: dict[str, Entry] = {}
+    for name in sorted({*lower, *names}):
+        entry, parent = (upper if name in names else lower).get(name), name.rpartition("/")[0]
+        if entry is not None and (not parent or (parent in found and found[parent].is_folder)):
+            found[name] = entry
+    return found
 
 
 def _written_pack(workspace: Workspace, start: bytes, digests: list[bytes]) -> Data:

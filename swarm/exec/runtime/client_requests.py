@@ -12,6 +12,8 @@ from swarm.workspace.errors import ClientGone
 
 ticket: Final = [b""]
 """Of the task in progress; empty if no client waits for it."""
+return_files: Final[list[Callable[[], None]]] = []
+"""In a workspace: gives the client what an actor has written so far."""
 
 
 def ask_client(

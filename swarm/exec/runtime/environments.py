@@ -94,6 +94,8 @@ class ExecutorEnvironment:
             self._input_count = self._change_to(packed, inputs)
             own_count = len(inputs) - self._input_count
             self._last = (packed, _job(), _contents(inputs[own_count:]))
+        if self.tree is not None and (own_count or self.tree.is_newer):
+            self.tree.catch_up(own_count > 0)
         return inputs[:own_count]
 
     def _change_to(self, packed: bytes, inputs: list[TaskInput]) -> int:

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import io
+import os
 import pickle
 import random
 import stat
+import unicodedata
 from pathlib import Path
 
 import pytest
@@ -134,3 +136,13 @@ def test_a_folder_that_is_left_out_for_a_mkdir_is_named():
             workspace.add("out")
         workspace.scan(["sh", "-c", "mkdir out new"])
         assert ("out/a" in workspace.entries()) == is_asked != ("--with out" in "".join(workspace.report()))
+
+
+def test_a_name_that_the_disk_lists_decomposed_is_sent_as_the_work_spells_it(monkeypatch):
+    write({"\xe9/\xfc.txt": "1"})
+    workspace, listdir = Workspace(), os.listdir
+    workspace.scan(["cat", "\xe9/\xfc.txt"])
+    monkeypatch.setattr(
+        os, "listdir", lambda path: [unicodedata.normalize("NFD", one) for one in listdir(path)]
+    )
+    assert workspace.listing() == (["\xe9/\xfc.txt"], [])

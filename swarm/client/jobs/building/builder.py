@@ -80,7 +80,6 @@ if TYPE_CHECKING:
     from swarm.client.specs.environments import JobEnvironments, JobHost
     from swarm.client.specs.sent_code import Follower, SettingsFollower
     from swarm.client.specs.signing import JobSigner
-    from swarm.workspace.project import Workspace
 
 PENDING_BYTES_MAX: Final = 32 * 1024 * 1024
 PENDING_COUNT_MAX: Final = 100_000
@@ -123,7 +122,7 @@ class JobBuilder:
         list_nodes: returns the rows of `swarm.Mesh.nodes`; none where the mesh cannot be asked.
         sent_modules: returns the modules that tasks import from an environment.
         is_detached: whether its tasks have to do without this client, even while it is connected.
-        expect_writes: is told each call whose files are merged into a workspace, its future and sources.
+        expect_writes: is told each call whose files are merged into a workspace; see `SessionFiles.expect`.
         is_named: whether its id follows from its content, which then must not depend on this computer.
         following: adds packages and modules to environments; None where there is no mesh.
         settings: likewise for the time zone and variables.
@@ -155,7 +154,7 @@ class JobBuilder:
         self.memory_free: Callable[[], int] = lambda: 0
         self.list_nodes: Callable[[], list[dict[str, Any]]] = list
         self.sent_modules: Callable[[bytes], SentModules | None] = lambda _environment: None
-        self.expect_writes: Callable[[int, Workspace, object, list[int]], None] = lambda *_: None
+        self.expect_writes: Callable[..., None] = lambda *_: None
         self.is_detached = self.is_named = False
         self._offered = ""
         self._fixed_inputs: dict[bytes, list[int]] = {b"": []}  # of environments without a workspace
@@ -701,13 +700,14 @@ class JobBuilder:
             if inputs is not None and (self._number(inputs, pending) or slices):
                 pending.options = at_level(pending.options, LEVEL_0_3)
                 pending.output_count = 1 if slices else pending.output_count
+            own_count = len(flat)
             flat += self._inputs_of(options.environment, manifest) if fixed is None else fixed
             index = self._append(pending)
             future: Future[Any] = Future(self._owner, index) if adopted is None else adopted
             future.index = index
             self._table.register(future)
             if names or fixed is None:
-                self._note_outputs(future, pending, names, slices)
+                self._note_outputs(future, pending, names, slices, own_count)
             if self.is_checkpointed:
                 self._evicted += self._function_data.evict() + self._uploaded.evict()
         self._wake()
@@ -743,7 +743,7 @@ class JobBuilder:
         return found
 
     def _note_outputs(
-        self, future: Future[Any], task: PendingTask, names: tuple[str, ...], slices: int
+        self, future: Future[Any], task: PendingTask, names: tuple[str, ...], slices: int, own_count: int
     ) -> None:
         if names:
             self._output_names[future.index] = names
@@ -752,8 +752,16 @@ class JobBuilder:
         workspace = (
             self._environments.workspaces.get(task.options.environment) if self._environments else None
         )
-        if workspace is not None and workspace.is_in_place and task.kind == KIND_PYTHON:
-            self.expect_writes(future.index, workspace, future, task.inputs[::2])
+        if (
+            workspace is not None
+            and workspace.is_in_place
+            and (task.kind == KIND_PYTHON or workspace.is_live)
+        ):
+            sources: list[int] = []
+            for source in task.inputs[:own_count:2]:
+                sources += self.groups.members_of(source) or [source]
+            version = self._job_environments().latest(workspace) if sources else None
+            self.expect_writes(future.index, workspace, future, sources, version)
 
     def _placed(self, options: TaskOptions) -> TaskOptions:
         """Return options with their environment as the mesh gets it, and with the level that this needs."""

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any, Final, NoReturn, TypeVar, final
 
 from swarm.core.errors import SwarmError
+from swarm.core.ids import DIGEST_SIZE
 from swarm.exec.ipc.cached_files import FAILED, mark_used
 from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.ipc.wheels import wheel_file
@@ -26,17 +27,18 @@ from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.runtime import progress_reporting
 from swarm.exec.runtime.checkpointing import frames
-from swarm.exec.runtime.client_requests import ticket
+from swarm.exec.runtime.client_requests import return_files, ticket
 from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, missing_object, node_failure, sendable
 from swarm.exec.runtime.this_task import RunningTask, was_asked
+from swarm.exec.runtime.workspace import locked_opens
 from swarm.exec.runtime.workspace.watcher import Watcher, receive, send
 from swarm.trees.originals import Original
 from swarm.trees.walk import listed
-from swarm.wire.facts import Failure
+from swarm.wire.facts import Failure, digest_of
 from swarm.wire.live import WARNING
-from swarm.wire.messages import ERROR_TASK, KIND_PYTHON
+from swarm.wire.messages import ENCODING_RAW, ERROR_TASK, KIND_PYTHON
 from swarm.workspace import opens
 from swarm.workspace.errors import ClientGone, ClientRefused
 from swarm.workspace.gate import NeedsPrivileges
@@ -64,6 +66,7 @@ class TaskTree:
 
     Attributes:
         folder: where the tree is.
+        is_newer: whether the tree has another version than the last task was submitted with.
         watcher: the id of that process.
     """
 
@@ -74,7 +77,11 @@ class TaskTree:
         self.header, self.is_entered, self._path = Header(), False, os.fsencode(self.folder)
         self._store, self._fetch, self._returned = store, fetch, home / "returned"
         self._originals: dict[str, Original] | None = None
-        self._version: object = None
+        self._version: tuple[str, bytes] | None = None
+        self._given: tuple[TaskInput, TaskInput, bool] | None = None
+        self.is_newer, self._hooks = False, home / "hooks"
+        self._returning, self._return_count = threading.RLock(), 0
+        return_files[:] = [self._return_so_far]
         self._why_unwatched = self._denied = ""
         self._locked: list[str] = []
         self._unfiltered: ThreadPoolExecutor | None = None
@@ -93,6 +100,23 @@ class TaskTree:
 
     def update(self, ahead: TaskInput, manifest: TaskInput, is_nested: bool) -> None:
         """Bring the tree to the version of the task in progress; `is_nested` if a task has submitted it."""
+        self._given, self.is_newer = (ahead, manifest, is_nested), False
+        self._build(ahead, manifest, is_nested)
+
+    def catch_up(self, has_inputs: bool) -> None:
+        """Give a call what the calls before it have written, if it may depend on them."""
+        assert self._given is not None, "`update` comes first"
+        (ahead, manifest, is_nested), answer = self._given, b""
+        if has_inputs and self.header.is_live and ticket[0] and not is_nested:
+            task = RunningTask(frames[0])
+            answer = self._call("newer", task.job, task.number)
+        if answer:
+            digest = answer if len(answer) == DIGEST_SIZE else digest_of(answer)
+            manifest, self.is_newer = TaskInput([digest, ENCODING_RAW, answer, None], self._store), True
+        self._build(ahead, manifest, is_nested)
+        self.is_newer = bool(answer)
+
+    def _build(self, ahead: TaskInput, manifest: TaskInput, is_nested: bool) -> None:
         job = frames[0][8].partition(".")[0]
         if (job, manifest.digest) == self._version:
             return
@@ -121,7 +145,7 @@ class TaskTree:
             self._unfiltered = ThreadPoolExecutor(1)
             self._unfiltered.submit(int).result()  # a thread inherits the filter only when it starts
         try:
-            listener = opens.install_filter(self.watcher)
+            listener = opens.install_filter(self.watcher, self.header.checks_lookups)
         except OSError as error:
             self._lock(str(error.strerror))
             return
@@ -138,8 +162,7 @@ class TaskTree:
 
     def leave(self) -> str:
         """End a call; return the path of a file that it wrote in vain, "" for none."""
-        # What is written into a `working_dir` stays, and the warning about it is not worth a walk.
-        if (self._events.is_complete or self.header.is_whole) and not self._news.poll(0):
+        if not self._has_news():
             return ""
         try:
             self.check()
@@ -148,10 +171,26 @@ class TaskTree:
             raise
         if not self.header.is_in_place:
             return str(self._call("reset", self.header.is_whole, False))
-        originals = self.gather(self._returned, lambda line: progress_reporting.note(WARNING + line))
+        originals = self.gather(self._returned, _warn)
         if originals or self._returned.exists():
             self._originals, was_asked[0] = originals, True  # which ends a range behind this call
         return ""
+
+    def _has_news(self) -> bool:
+        # What is written into a `working_dir` stays, and the warning about it is not worth a walk.
+        if not (self._events.is_complete or self.header.is_whole) or self._news.poll(0):
+            return True
+        return bool(self._locked) and (self._hooks / locked_opens.LOG).exists()
+
+    def _return_so_far(self) -> None:
+        """End a call of an actor, which keeps what it wrote."""
+        with self._returning:
+            if self.header.is_in_place and self._has_news():
+                self.check()
+                originals = self.gather(self._returned, _warn, goes_on=True)
+                if originals or self._returned.exists():
+                    self._return_count += 1
+                    self._upload(originals, True, self._return_count)
 
     def run_function(self, run: Callable[[], T]) -> T:
         """Run a function's task, and give the client what it wrote before its outcome is told."""
@@ -164,14 +203,15 @@ class TaskTree:
             raise
         finally:
             if self._originals is not None:
-                self._upload(is_done)
+                originals, self._originals = self._originals, None
+                self._upload(originals, is_done)
         return outputs
 
-    def _upload(self, is_done: bool) -> None:
-        task, originals, self._originals = RunningTask(frames[0]), self._originals, None
+    def _upload(self, originals: dict[str, Original], is_done: bool, call: int = 0) -> None:
+        task = RunningTask(frames[0])
         try:
             self._returned.mkdir(exist_ok=True)
-            about = [task.job, task.number, task.attempt, task.node, is_done]
+            about = [task.job, task.number, task.attempt, task.node, is_done, call]
             self._call("upload", self._returned, originals, about)
         finally:
             remove_folder(self._returned)
@@ -201,11 +241,13 @@ class TaskTree:
         """Let what was put into the tree count as given to the task."""
         self._call("reset", True)
 
-    def gather(self, target: Path, warn: Callable[[str], object]) -> dict[str, Original]:
+    def gather(
+        self, target: Path, warn: Callable[[str], object], goes_on: bool = False
+    ) -> dict[str, Original]:
         """Move what the task wrote into a folder, and return the versions that it had."""
-        originals, skipped = self._call("gather", target)
-        for name in skipped:
-            warn(f"{name!r} is not returned: it is not a readable file")
+        originals, warnings = self._call("gather", target, goes_on)
+        for line in warnings:
+            warn(line)
         return dict(originals)
 
     def printed(self, data: bytes) -> bytes:
@@ -219,6 +261,10 @@ class TaskTree:
     def check(self) -> None:
         """Fail the task if it has needed a file that could not arrive."""
         name, self._denied = self._denied, ""
+        if self._locked and (log := self._hooks / locked_opens.LOG).exists():
+            inodes = list(map(int, log.read_bytes().split()))
+            log.unlink()
+            name = self._call("placeholder_among", inodes) or name
         self._call("check")
         if name:
             self._call("refuse", name, f"this node cannot fetch it on demand: {self._why_unwatched}")
@@ -255,13 +301,20 @@ class TaskTree:
             )
             if not opens.obey_modes():
                 raise AttemptFailed(node_failure(f"{text}; run the node as an ordinary user"))
-            progress_reporting.note(WARNING + text)
+            _warn(text)
+            if not self._hooks.exists():
+                self._hooks.mkdir()
+                (self._hooks / "sitecustomize.py").symlink_to(locked_opens.__file__)
+                places = [str(self._hooks), os.environ.get("PYTHONPATH")]
+                os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, places))
+                locked_opens.install(str(self._hooks))
 
     def _call(self, *call: object) -> Any:
         try:
-            send(self._calls, call)
-            while (reply := receive(self._calls)) is None:
-                pass
+            with self._returning:
+                send(self._calls, call)
+                while (reply := receive(self._calls)) is None:
+                    pass
         except BaseException:  # the watcher is gone, or its reply would be taken for that of the next call
             os._exit(1)
         value, error = reply
@@ -287,6 +340,8 @@ class TaskTree:
                 match receive(self._side):
                     case str(waiting):
                         progress_reporting.progress(0.0, waiting)
+                    case Warning() as warning:
+                        _warn(str(warning))
                     case (pid, address):
                         try:
                             send(self._side, opens.read_memory(pid, address))
@@ -315,3 +370,7 @@ class TaskTree:
             traceback.print_exc(file=sys.__stderr__)
         finally:
             os._exit(1)
+
+
+def _warn(text: str) -> None:
+    progress_reporting.note(WARNING + text)

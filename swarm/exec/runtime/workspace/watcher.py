@@ -35,12 +35,13 @@ from swarm.trees.originals import Original, pack_originals
 from swarm.wire.codec import pack
 from swarm.wire.facts import digest_of
 from swarm.workspace.cache import LOG, ContentCache
+from swarm.workspace.errors import ClientGone, ClientRefused, FileUnavailable
 from swarm.workspace.gate import Gate
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import WITHHELD, Header, Manifest, manifest_untrusted
 from swarm.workspace.opens import Listener, Request, read_memory
 from swarm.workspace.packs import manifest_in
-from swarm.workspace.source import WRITES
+from swarm.workspace.source import VERSION, WRITES
 from swarm.workspace.tree import Tree
 from swarm.workspace.writes import Writes
 
@@ -93,6 +94,7 @@ class Watcher:
         self._listener: Listener | None = None
         self._failure: Exception | None = None
         self._events, self._unread_count = events, 0
+        self._warned = ""
         self._ready = select.poll()
         self._ready.register(calls, select.POLLIN)
 
@@ -111,6 +113,8 @@ class Watcher:
 
     def load(self, job: str, ticket: bytes, manifest: TaskInput) -> tuple[Header, list[object]]:
         """Read a manifest; return its header, and the digests and sizes of the cached packs to fetch."""
+        if ticket != client_requests.ticket[0] or not ticket:
+            self._warned = ""
         client_requests.ticket[0] = ticket
         if manifest.digest != self._digest:
             with manifest.open() as file:
@@ -147,6 +151,16 @@ class Watcher:
         self._tree.update(self._manifest.entries, self._content)
         return self._events.is_complete
 
+    def newer(self, job: str, task: int) -> bytes:
+        """Return the client's answer to `VERSION`."""
+        request = pack([job, task, self._manifest.header.inode, self._digest])
+        try:
+            return self._ask(VERSION, request, "the files that earlier calls wrote")
+        except ClientGone:  # as for a detached actor that starts again
+            return b""
+        except ClientRefused as error:
+            raise FileUnavailable(f"the task needs the files that earlier calls wrote, but {error}") from None
+
     def listen(self) -> None:
         """Take the descriptor of the executor's filter, which follows the call."""
         (descriptor,) = socket.recv_fds(self._calls, 1, 1)[1]
@@ -157,12 +171,17 @@ class Watcher:
         """Prepare the tree for tasks whose opens are not seen; return the names that they cannot read."""
         if not self._tree.is_locked:
             self._tree.lock()
+        self._warn_of_paths()
         names = [*self._tree.placeholders.values(), *self._tree.sealed]
         return sorted(names, key=lambda name: (self._tree.entries[name].state in WITHHELD, name))
 
     def refuse(self, name: str, reason: str) -> None:
         """Raise the error of a task that has tried to read one of those."""
         raise self._tree.content.unavailable(name, WITHHELD.get(self._tree.entries[name].state, reason))
+
+    def placeholder_among(self, inodes: list[int]) -> str:
+        """Return the name of the first placeholder that has one of some inodes, else ""."""
+        return next(filter(None, map(self._tree.placeholders.get, inodes)), "")
 
     def check(self) -> None:
         """Raise why the task in progress must fail, once."""
@@ -181,20 +200,24 @@ class Watcher:
         self._gate.appends.clear()
         return min(files, default="")
 
-    def gather(self, target: Path) -> tuple[dict[str, Original], list[str]]:
-        """Move what the task wrote to a folder, and restore the tree; see `Writes` for what is returned."""
+    def gather(self, target: Path, goes_on: bool) -> tuple[dict[str, Original], list[str]]:
+        """Move what the task wrote to a folder, and restore the tree unless it `goes_on`; see `Writes`."""
         tree, is_in_place = self._tree, self._manifest.header.is_in_place
         changes, was_held = tree.take_changes(), tree.held
         held = self._open_to_write() if is_in_place and (changes or was_held) else {}
         tree.held = {*held} & {*changes, *was_held}
-        writes = Writes(tree, target, {**self._gate.appends, **held} if is_in_place else None)
+        appends = {**self._gate.appends, **held}
+        kept, tree.held = tree.held, tree.held.union(changes if goes_on else ())
+        writes = Writes(tree, target, appends if is_in_place else None)
         try:
             writes.gather(changes)
         finally:
-            tree.adopt({name: status for name, status in changes.items() if name in held})
-            tree.restore(changes)
+            tree.adopt({name: status for name, status in changes.items() if name in tree.held})
+            tree.held = kept
+            if not goes_on:
+                tree.restore(changes)
             self._gate.appends.clear()
-        return writes.originals, writes.skipped
+        return writes.originals, writes.warnings
 
     def upload(self, folder: Path, originals: dict[str, Original], about: list[object]) -> None:
         """Send the client what a function wrote, given which attempt that was."""
@@ -230,7 +253,17 @@ class Watcher:
                 with contextlib.suppress(OSError):
                     os.kill(pid, 0 if pid == os.getpid() else signal.SIGKILL)
             return errno.EIO
+        if not self._manifest.header.checks_lookups:
+            self._warn_of_paths()
         return 0
+
+    def _warn_of_paths(self) -> None:
+        """Name a file with paths of the client, where `stat` is not watched."""
+        if (name := self._tree.content.with_paths) and name != self._warned:
+            self._warned, root = name, self._manifest.header.roots.splitlines()[0]
+            if not os.access(f"{root}/{name}", os.F_OK):
+                text = f"{name!r} has paths in {root}, which do not exist on this node; make them relative"
+                send(self._side, Warning(text))
 
     def _read_memory(self, pid: int, address: int) -> bytes:
         with contextlib.suppress(PermissionError):
