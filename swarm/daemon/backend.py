@@ -240,7 +240,10 @@ class MeshWorld:
         """Queue tasks for an executor."""
         checked = None
         for task in effect.tasks:
-            names = (task.function and task.function.name, task.inputs and [one.name for one in task.inputs])
+            names = (
+                task.function and task.function.name,
+                [one.name for one in task.inputs] if task.inputs else None,
+            )
             if names != checked:
                 self._results.check_inputs(task)
                 checked = names

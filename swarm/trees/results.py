@@ -42,6 +42,7 @@ class ResultWriter:
         before_change: Callable[[Path], object] = lambda _path: None,
     ) -> None:
         self._before_change = before_change
+        self._linked: set[tuple[int, int, int]] = set()
         self._root, self._say, self._log, self._keep_after = root, say, SaveLog(log), keep_after
         self._writer = TreeWriter(root, lambda _path: NOT_SENT, say)
         self._extended: dict[str, object] = {}
@@ -107,8 +108,8 @@ class ResultWriter:
 
         def guard(place: Path) -> str:
             if place != target:
-                return NOT_SENT * (not is_forced or has_changed_since(place, self._keep_after))
-            if has_changed_since(place, self._keep_after):
+                return NOT_SENT * (not is_forced or self._is_edited(place))
+            if self._is_edited(place):
                 return EDITED
             if is_forced or (is_output and self._log.has(subject, str(version_at(place)))):
                 return ""
@@ -139,13 +140,19 @@ class ResultWriter:
             if target.is_dir() and not target.is_symlink():
                 with contextlib.suppress(OSError):  # it has files that the task did not see
                     target.rmdir()
-            elif (target.is_symlink() or original.is_at(target)) and not has_changed_since(
-                target, self._keep_after
-            ):
+            elif (target.is_symlink() or original.is_at(target)) and not self._is_edited(target):
                 self._before_change(target)
                 target.unlink()
             else:
                 self._say(f"{target} {EDITED}, so it is kept although a task deleted it")
+
+    def _is_edited(self, path: Path) -> bool:
+        status = path.stat() if path.exists() else path.lstat()
+        version = (status.st_ino, status.st_size, status.st_mtime_ns)
+        is_edited = version not in self._linked and has_changed_since(path, self._keep_after)
+        if status.st_nlink > 1 and not is_edited:  # replacing this name changes the ctime of its others
+            self._linked.add(version)
+        return is_edited
 
     def _append(self, path: Path, target: Path, subject: str, key: str, original: Original) -> bool:
         """Add a task's part to a file that is the original, with or without the parts of other tasks."""

@@ -141,7 +141,7 @@ class Workspace:
             for path in [one for one in self.selection.withheld if f"{one}/".startswith(f"{root}/")]:
                 self.translated.append(path)
                 del self.selection.withheld[path]
-                self._wanted += [path, *glob.glob(path)]
+                self._wanted += [path, *(glob.glob(path) if self.is_detached else ())]
                 self.selection.named.add(composed(path.removeprefix(f"{root}/")))
         self._inputs.update(without)
         self._made |= mentions.made - self._left_out

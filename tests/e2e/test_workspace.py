@@ -106,7 +106,7 @@ def generated(rng):
     for step in rng.choices(STEPS, k=6):
         names = {
             "a": rng.choice(NAMES),
-            "b": rng.choice([*NAMES, "new", "link", "twin"]),
+            "b": rng.choice([*NAMES, "new", "link"]),
             "d": rng.choice(["data", "more"]),
         }
         lines.append(

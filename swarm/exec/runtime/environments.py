@@ -38,7 +38,7 @@ from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.packages.env_cache import EnvironmentFailed, MadeFolders, remove_unmarked
 from swarm.exec.runtime.packages.pip_packages import build_failure, collect_wheels
 from swarm.exec.runtime.packages.task_packages import TaskPackages
-from swarm.exec.runtime.preload import unload_shadowed
+from swarm.exec.runtime.preload import unload_shadowed, want_workspaces
 from swarm.serialization import serialize
 from swarm.serialization.folders.archives import unpack_files
 from swarm.wire.facts import digest_of
@@ -135,6 +135,7 @@ class ExecutorEnvironment:
         if description.workspace:
             from swarm.exec.runtime.workspace.task_tree import TaskTree  # most executors have none
 
+            want_workspaces()
             self.tree = self.tree or TaskTree(description.workspace, self._home, self._store, self._fetch)
             self.tree.update(files[0], files[-1], is_nested)
 

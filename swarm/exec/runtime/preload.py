@@ -2,7 +2,7 @@
 
 Importing the client costs an executor a third of a second and 8 MB more than sharing it. Once one executor
 has needed it, the fork server imports it, and those forked later share its pages. Nodes whose tasks never
-connect do not pay.
+connect do not pay. The same holds for the code of workspaces.
 """
 
 from __future__ import annotations
@@ -19,9 +19,10 @@ from typing import Final
 from swarm.serialization import serialize
 
 MODULES: Final = ("swarm.client.mesh", "swarm.processes")
+_GROUPS: Final = (MODULES, ("swarm.exec.runtime.workspace.task_tree",))
 
 _is_wanted: Final[list[mmap.mmap]] = []
-"""One byte that the fork server shares with its executors."""
+"""A byte for each group, which the fork server shares with its executors."""
 _packages: Final[set[str]] = set()
 """The top-level modules that preloading brought in."""
 
@@ -32,15 +33,22 @@ def want_client() -> None:
         _is_wanted[0][0] = 1
 
 
+def want_workspaces() -> None:
+    """Do the same for the code of workspaces."""
+    if _is_wanted:
+        _is_wanted[0][1] = 1
+
+
 def preload_if_wanted() -> None:
-    """Import the client if an executor has asked for it; the fork server calls this before each fork."""
+    """Import what executors have asked for; the fork server calls this before each fork."""
     if not _is_wanted:
-        _is_wanted.append(mmap.mmap(-1, 1))
-    if not _is_wanted[0][0] or MODULES[-1] in sys.modules:
+        _is_wanted.append(mmap.mmap(-1, len(_GROUPS)))
+    wanted = [name for at, names in enumerate(_GROUPS) if _is_wanted[0][at] for name in names]
+    if all([name in sys.modules for name in wanted]):
         return
     before = set(sys.modules)
     with contextlib.suppress(Exception):  # the executor that imports it reports the error to its task
-        for name in MODULES:
+        for name in wanted:
             importlib.import_module(name)
     _packages.update([name for name in sys.modules if name not in before and "." not in name])
     serialize.prepare()

@@ -79,7 +79,7 @@ class TaskTree:
         self._originals: dict[str, Original] | None = None
         self._version: tuple[str, bytes] | None = None
         self._given: tuple[TaskInput, TaskInput, bool] | None = None
-        self.is_newer, self._hooks = False, home / "hooks"
+        self.is_newer, self._hooks = False, home / "environment/locked"
         self._returning, self._return_count = threading.RLock(), 0
         return_files[:] = [self._return_so_far]
         self._why_unwatched = self._denied = ""
@@ -303,7 +303,7 @@ class TaskTree:
                 raise AttemptFailed(node_failure(f"{text}; run the node as an ordinary user"))
             _warn(text)
             if not self._hooks.exists():
-                self._hooks.mkdir()
+                self._hooks.mkdir(parents=True)
                 (self._hooks / "sitecustomize.py").symlink_to(locked_opens.__file__)
                 places = [str(self._hooks), os.environ.get("PYTHONPATH")]
                 os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, places))

@@ -71,9 +71,6 @@ def receive(line: socket.socket) -> Any:
     return pickle.loads(exactly(_LENGTH.unpack(exactly(_LENGTH.size))[0]))
 
 
-_STARTED: Final = time.time()
-
-
 @final
 class Watcher:
     """See the module's text.
@@ -94,7 +91,7 @@ class Watcher:
         self._listener: Listener | None = None
         self._failure: Exception | None = None
         self._events, self._unread_count = events, 0
-        self._warned = ""
+        self._warned, self._started = "", time.time()
         self._ready = select.poll()
         self._ready.register(calls, select.POLLIN)
 
@@ -223,7 +220,7 @@ class Watcher:
         """Send the client what a function wrote, given which attempt that was."""
         packed = folder.with_suffix(".tar")
         try:
-            pack_directory(folder, packed, pack_originals(originals), _STARTED)
+            pack_directory(folder, packed, pack_originals(originals), self._started)
             with packed.open("rb") as file:
                 for offset in range(0, size := packed.stat().st_size, _PIECE_BYTES):
                     piece = pack([*about, offset, size, file.read(_PIECE_BYTES)])
