@@ -301,13 +301,17 @@ def test_a_working_dir_beyond_the_limit_arrives_on_demand(laptop, monkeypatch):
         assert mesh.submit(swarm.program(["cat", ".small", "large"])).result() == b"1" + b"2" * 9
 
 
-def test_a_mesh_with_an_older_node_gets_what_the_scan_finds(laptop, monkeypatch):
+def test_a_mesh_with_an_older_node_gets_what_the_scan_finds(laptop, monkeypatch, tmp_path):
     monkeypatch.setattr("swarm.client.jobs.job.ClientJob.lowest_level", lambda _job: LEVEL_0_4)
     write({"named": "1", "other": "2"})
     workspace = Workspace()
     workspace.scan(["cat", "named"])
     with swarm.connect(environment=workspace.environment()) as mesh:
         assert mesh.submit(os.listdir).result() == ["named"]
+    (tmp_path / "private").touch()
+    Path("outside").symlink_to(tmp_path)
+    with swarm.connect(environment={"working_dir": "."}) as mesh:
+        assert sorted(mesh.submit(os.listdir).result()) == ["named", "other"]
 
 
 def test_the_pool_of_a_submitted_script_works_in_the_scripts_folder(laptop):

@@ -68,7 +68,7 @@ from swarm.wire.facts import digest_of
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.levels import LEVEL_0_5
 from swarm.wire.messages import ENCODING_PICKLE, ENCODING_RAW, KIND_PYTHON
-from swarm.workspace.manifest import AHEAD, Entry, Manifest, manifest_untrusted
+from swarm.workspace.manifest import AHEAD, OUTSIDE, Entry, Manifest, manifest_untrusted
 from swarm.workspace.packs import manifest_in
 from swarm.workspace.project import Workspace
 
@@ -491,7 +491,8 @@ def _for_older_nodes(environment: bytes, workspace: Workspace, holder: object) -
     if workspace.is_live:
         raise ConfigError("workspace=True needs swarm 0.5.0 on all nodes; run `swarm upgrade`")
     if workspace.is_whole:
-        files = filter(Path.is_file, map(workspace.root.joinpath, workspace.entries()))
+        names = [name for name, one in workspace.entries().items() if one.state != OUTSIDE]
+        files = filter(Path.is_file, map(workspace.root.joinpath, names))
         archives = [_packed_tree(workspace.root, "", "working_dir", lambda _root: files)]
     elif workspace.selection.files:
         archives, description.variables[SELECTION_VARIABLE] = [_packed_selection(workspace.selection)], "1"
