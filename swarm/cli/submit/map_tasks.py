@@ -106,6 +106,8 @@ class MapTasks:
         )
 
     def _fill(self, job: ClientJob) -> Kept:
+        from swarm.client.packages.status import status
+        from swarm.client.progress import is_wanted
         from swarm.wire.levels import LEVEL_0_5
 
         if self._workspace and job.lowest_level() < LEVEL_0_5:
@@ -113,8 +115,14 @@ class MapTasks:
                 "--workspace needs swarm 0.5.0 on all nodes; run `swarm upgrade`, or leave it out"
             )
         kept: Kept = {}
-        for number, (name, row) in enumerate(zip(task_names(self._rows), self._rows, strict=True), 1):
-            kept[name] = job.builder.add_task(self._program(name, row, number))
+
+        def progress() -> str:
+            is_shown = kept and is_wanted()  # the first task may show the progress of its packages
+            return f"reading inputs: {len(kept):,} of {len(self._rows):,} tasks" if is_shown else ""
+
+        with status(progress):
+            for number, (name, row) in enumerate(zip(task_names(self._rows), self._rows, strict=True), 1):
+                kept[name] = job.builder.add_task(self._program(name, row, number))
         for name in [name for name in self._selection.withheld if _is_in(name, self._shared)]:
             del self._selection.withheld[name]
         for line in self._selection.report():
