@@ -802,6 +802,11 @@ class Scheduler:
         for completion in sorted(rest, key=failure_order):
             self._apply_completion(job, completion, False, self.dispatcher.now)
             yield COMPLETION_COST
+        is_sliced = job.is_loading and job.task_count > 0
+        bounds = self.pending.slice_copies(job.job, job.slice_tasks) if is_sliced else []
+        for at in range(1, len(bounds)):  # the last slice is adopted with the attempts
+            self._adopt_rows(job, self.pending.take_copies(job.job, bounds[at - 1], bounds[at]))
+            yield job.slice_tasks
         job.is_loading = False
         self._adopt(job.job)
         for completion in last:
@@ -1167,10 +1172,12 @@ class Scheduler:
 
     def _adopt(self, job_id: JobId) -> None:
         job = self.jobs.get(job_id)
-        if job is None or job.is_loading or not job.task_count:
-            return
-        facts = self._records.facts_of(job_id)
-        found, is_doubted = self.pending.take_found(job_id), job_id in self._doubtful
+        if job is not None and not job.is_loading and job.task_count:
+            self._adopt_rows(job, self.pending.take_found(job_id))
+
+    def _adopt_rows(self, job: Job, found: list[Found]) -> None:
+        job_id = job.job
+        facts, is_doubted = self._records.facts_of(job_id), job_id in self._doubtful
         if job.has_brought and any([_is_brought(job, row) for row in found]):
             self.custody.forgive(job_id)
         for row in adopt_found(job, found, facts, self.dispatcher, is_doubted):

@@ -88,6 +88,24 @@ class Pending:
         self._found_count -= len(found)
         return found
 
+    def slice_copies(self, job: JobId, size: int) -> list[int]:
+        """Return the first task of each slice of about `size` waiting copies.
+
+        The copies of one task stay together, or the replicator would replace those that it has not seen yet.
+        """
+        return sorted([row.task for row in self.found(job) if not row.attempt])[::size]
+
+    def take_copies(self, job: JobId, first: int, end: int) -> list[Found]:
+        """Remove and return the waiting copies of the tasks from `first` up to, but without, `end`."""
+        taken: list[Found] = []
+        left: list[Found] = []
+        for row in self._found.pop(job, []):
+            (taken if first <= row.task < end and not row.attempt else left).append(row)
+        if left:
+            self._found[job] = left
+        self._found_count -= len(taken)
+        return taken
+
     def drop_job(self, job: JobId) -> None:
         """Forget what waits for a job."""
         self.take_held(job)

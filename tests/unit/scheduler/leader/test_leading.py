@@ -505,3 +505,24 @@ def test_large_parts_are_added_in_slices_while_other_jobs_run() -> None:
         env.done(*env.take_given())
         env.wait(0.002)
     assert env.job().counts() == [70, 70, 0, 0]
+
+
+def test_copies_are_adopted_in_slices() -> None:
+    env = SchedulerEnv(2, config=SchedulerConfig(replicas=1, slice_tasks=5))
+    env.submit(bag(40), total=2)
+    copies = []
+    while len(copies) < 40:
+        for given in env.take_given():
+            digest = env.completion_of(given, is_large=True).outputs[0].digest
+            copies.append((JOB, given.order.task, 0, digest))
+            env.done(given, is_large=True)
+        env.wait(0.002)
+    new_leader(env)
+    env.report(ME, objects=copies)
+    env.report(ONE)
+    while env.job().is_loading:
+        waiting = len(env.core.pending.found(JOB))
+        env.wait(0.0005)
+        assert waiting - len(env.core.pending.found(JOB)) <= 5
+    assert all(env.task(index).holders == {ME: True} for index in range(40))
+    env.take_given(0)
