@@ -859,7 +859,8 @@ class Mesh:
         self.allow_groups(job)
         if self.shows_output and not with_output:
             show_output(job)
-        if job.is_named and job.builder.has_workspace() and is_submitted(self, job):
+        may_ask = self._loop.has_thread()  # the event loop of `swarm.aio` cannot wait here
+        if job.is_named and job.builder.describes_client() and may_ask and is_submitted(self, job):
             while job.builder.take_part() is not None:  # the mesh would refuse a later manifest
                 pass
             self.in_session(lambda: self.engine.follow_job(job))

@@ -153,6 +153,29 @@ def test_detached_work_has_the_extras_and_names_what_it_lacks(laptop):
     assert "`import later`" in errors
 
 
+def test_work_with_an_id_names_a_caught_import_and_stays_one_job(laptop):
+    install(laptop.site, "spare")
+    hidden = f"exec({CHECKER.replace('dates', 'spare')!r}); print(VALUE)"
+    (laptop.work / "once.py").write_text(hidden)
+    output, errors = laptop.python("-m", "swarm", "submit", "--id", "a", "once.py")
+    assert output == ["fallback"]
+    assert "`import spare`" in errors
+    source = f"""
+        import networkx, trio, swarm.aio
+        graph = networkx.DiGraph()
+        graph.add_node("a", task=swarm.task(exec, {hidden!r}, {{}}))
+        async def main():
+            async with swarm.aio.connect() as mesh:
+                job = mesh.run_graph(graph, id="b")
+                print(job.id, await job.result())
+        trio.run(main)
+    """
+    first, errors = laptop.run(source)
+    assert "`import spare`" in errors
+    install(laptop.site, "unrelated")
+    assert laptop.run(source)[0] == first
+
+
 def test_installing_and_editing_are_noticed(laptop):
     install(laptop.site, "moving")
     install(laptop.work / "new", "moving", version="2.00")

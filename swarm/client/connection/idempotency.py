@@ -35,3 +35,4 @@ def name_work(job: ClientJob, word: object, keep: Sequence[Hashable] = ()) -> No
     for key in ("parent", "submitted_at", "script", "origins"):
         job.meta.pop(key, None)
     job.rename(digest_of(_DOMAIN + about.encode() + job.builder.content())[:JOB_ID_SIZE])
+    job.builder.add_catalog()

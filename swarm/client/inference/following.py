@@ -20,7 +20,9 @@ from swarm.core.ids import Address
 from swarm.exec.ipc.environment import (
     INHERITED_VARIABLE,
     NEEDS_VARIABLE,
+    PLATFORMS_VARIABLE,
     Description,
+    attached,
     described,
     entered_folder,
 )
@@ -162,13 +164,24 @@ class Following:
             self._with_catalog[key] = self._add_catalog(environment)
         return self._with_catalog[key]
 
-    def _add_catalog(self, environment: bytes) -> bytes:
-        from swarm.client.inference.offer import Offer  # meshes of equal computers need neither
-        from swarm.client.specs.environments import extended, with_variables
+    def naming_catalog(self, environment: bytes) -> bytes:
+        """Return a task's final environment with the catalog, but with no way to ask for what that lists."""
+        given = _described(environment)
+        found = given._replace(variables=given.variables | self._catalog_variables(given)).packed()
+        return attached(environment).packed_with(found) if given.asks_client else found
 
-        given = described(environment) if environment else Description({}, b"", [], [])
-        if not _is_wanted(given.variables):
+    def _add_catalog(self, environment: bytes) -> bytes:
+        from swarm.client.specs.environments import extended, with_variables  # equal computers need none
+
+        if not (variables := self._catalog_variables(_described(environment))):
             return environment
+        return extended(with_variables(environment, variables, self), [], b"", self, asks_client=True)
+
+    def _catalog_variables(self, given: Description) -> dict[str, str]:
+        from swarm.client.inference.offer import Offer  # likewise
+
+        if not _is_wanted(given.variables) or PLATFORMS_VARIABLE in given.variables:  # that only runs pip
+            return {}
         with self._lock:
             self._offer = self._offer or Offer(self._session, self._access, self._handlers(), self._loaded)
         variables = {CATALOG_VARIABLE: self._offer.name_of(self._installation.stamp())}
@@ -177,7 +190,7 @@ class Following:
         if self.node_modules:
             known = given.variables.get(NODE_MODULES_VARIABLE, "").split()
             variables[NODE_MODULES_VARIABLE] = " ".join(sorted(self.node_modules.union(known)))
-        return extended(with_variables(environment, variables, self), [], b"", self, asks_client=True)
+        return variables
 
     def _state(self) -> tuple[str, bool]:
         self.offered()
@@ -209,6 +222,10 @@ def _forward(entered: str, topic: str, request: bytes) -> bytes:
     with contextlib.suppress(ClientGone):
         return ticket and ask_desk(ticket, topic, request, lambda: None)
     return b""
+
+
+def _described(environment: bytes) -> Description:
+    return described(environment) if environment else Description({}, b"", [], [])
 
 
 def _is_wanted(variables: Mapping[str, str]) -> bool:

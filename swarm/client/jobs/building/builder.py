@@ -155,7 +155,7 @@ class JobBuilder:
         self.list_nodes: Callable[[], list[dict[str, Any]]] = list
         self.sent_modules: Callable[[bytes], SentModules | None] = lambda _environment: None
         self.expect_writes: Callable[..., None] = lambda *_: None
-        self.is_detached = self.is_named = False
+        self.is_detached = self.is_named = self._has_catalog = False
         self._offered = ""
         self._fixed_inputs: dict[bytes, list[int]] = {b"": []}  # of environments without a workspace
         self.following: Follower | None = None
@@ -215,9 +215,26 @@ class JobBuilder:
         """Return whether tasks are neither signed nor found again, so that they may depend on timing."""
         return self.signer is None and not self._is_recorded
 
-    def has_workspace(self) -> bool:
-        """Return whether a task has a workspace, of which :meth:`content` covers only what the work names."""
-        return bool(self._environments and self._environments.workspaces)
+    def describes_client(self) -> bool:
+        """Return whether tasks tell more of this computer's files or packages than :meth:`content` does."""
+        return self._has_catalog or bool(self._environments and self._environments.workspaces)
+
+    def add_catalog(self) -> None:
+        """Let the tasks of a named job tell which of this computer's packages they lack.
+
+        It comes after :meth:`content`, so that `pip install` makes no other job of it.
+        """
+        if self.following is None or not self.following.offered():
+            return
+        known: dict[TaskOptions, TaskOptions] = {}
+        for index, task in enumerate(self._pending):
+            if task.kind not in _UNRUN and not task.options.pin:
+                if task.options not in known:
+                    environment = self.following.naming_catalog(task.options.environment)
+                    known[task.options] = at_level(changed(task.options, environment=environment), LEVEL_0_5)
+                task.options, self._has_catalog = known[task.options], True
+                if self.signer is not None:
+                    self.signer.sign(index, task)
 
     def content(self) -> bytes:
         """Return a digest of all tasks that were added and not taken."""

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import importlib
+import os
 import sys
 from collections.abc import Callable
 from functools import partial
@@ -14,11 +15,14 @@ from pathlib import Path
 from typing import TYPE_CHECKING, final
 
 from swarm.exec.ipc.environment import Description
+from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.packages.env_cache import MadeFolders, full_disk_explained
 from swarm.exec.runtime.packages.pip_packages import use_folders
+from swarm.exec.runtime.progress_reporting import note
 from swarm.packages.catalog import CATALOG_VARIABLE, PLUGINS_VARIABLE
 from swarm.wire.facts import Failure
+from swarm.wire.live import WARNING
 
 if TYPE_CHECKING:
     from swarm.exec.runtime.packages.late_imports import LateImports
@@ -40,7 +44,7 @@ class TaskPackages:
         self._late: LateImports | None = None
         self._enter: Callable[[], None] = lambda: None
         self._plugins: list[str] = []
-        self._job, self._is_incomplete = "\0", False
+        self._job, self._why_incomplete = "\0", ""
         use_folders(made)
 
     def install(self, description: Description, given: TaskInput | None) -> None:
@@ -55,8 +59,8 @@ class TaskPackages:
         with full_disk_explained():
             try:
                 self._install(description, given)
-            except OSError:
-                self._is_incomplete = True
+            except OSError as error:
+                self._why_incomplete = error.strerror or repr(error)
                 if given is not None:  # else the tasks may need no package at all
                     self._made.release()  # so that what was unpacked can be evicted
                     raise
@@ -75,8 +79,8 @@ class TaskPackages:
         wheels = NodeWheels(self._made, self._store, self._fetch)
         try:
             prefix = virtual.environment_of(recipe, wheels)
-        except virtual.NoCatalog:
-            self._is_incomplete, recipe = True, recipe._replace(catalog=None)
+        except virtual.NoCatalog as error:
+            self._why_incomplete, recipe = str(error), recipe._replace(catalog=None)
             prefix = virtual.environment_of(recipe, wheels)
         if read_marshalled(str(prefix), SETTINGS)["is_needed"]:
             self._late = LateImports(prefix, recipe, wheels, self._home / "environment/imports")
@@ -90,6 +94,10 @@ class TaskPackages:
         """Prepare for a task, given the stem of its outputs."""
         if not stem.startswith(self._job):
             self._job = stem[: stem.index(".") + 1]
+            if self._why_incomplete:
+                node = os.environ.get(NODE_VARIABLE, "this node")
+                text = f"on {node}, packages that were not sent ahead look absent ({self._why_incomplete})"
+                note(f"{WARNING}{text}; write an `import` for each that the work needs")
             if self._late is not None:
                 self._late.begin_job()
             while self._plugins:
@@ -98,7 +106,7 @@ class TaskPackages:
 
     def is_outdated(self, stem: str) -> bool:
         """Return whether a task needs a fresh executor, because this one's imports suit only another job."""
-        is_tied = self._is_incomplete or (self._late is not None and self._late.is_tied)
+        is_tied = bool(self._why_incomplete) or (self._late is not None and self._late.is_tied)
         return is_tied and self._job != "\0" and not stem.startswith(self._job)
 
     def explained(self, failure: Failure) -> Failure:
