@@ -278,21 +278,18 @@ class JobBuilder:
         function = function.function if isinstance(function, Preset) else function
         check_call(function, args, kwargs)
         if batch is None and type(function) is functools.partial:  # made for this call: cache what is inside
-            made = function
-            function, args, kwargs = made.func, (*made.args, *args), made.keywords | kwargs
+            args, kwargs, function = (*function.args, *args), function.keywords | kwargs, function.func
         data, python, is_constant, has_functions = self.snapshots.take(function, outputs, batch)
         if data is None:  # as an argument it may have futures, in its closure or wherever
-            return self.add_call(
-                operator.call, (function, *args), kwargs, options, name, outputs, needs, batch
-            )
+            args = (function, *args)
+            return self.add_call(operator.call, args, kwargs, options, name, outputs, needs, batch)
         plain = None if args and type(args[0]) is Future else dump_plain_call(args, kwargs)  # failing is slow
         sharing = None
         if (not is_constant or (has_functions and plain is None)) and may_share(args, kwargs):
             sharing = self.snapshots.sharing(function, outputs, batch, (args, kwargs))
         if plain is not None and len(plain) <= INLINE_SIZE_MAX and not (sharing or outputs or needs):
             options = self._pinned(options, python) if python else options
-            last = self._last_call
-            if last is not None and last.given is options and last.function is data:
+            if (last := self._last_call) is not None and last.given is options and last.function is data:
                 if _GLOBAL not in plain and time.monotonic() < last.fresh_until_s:
                     return self._add(KIND_PYTHON, name, data, plain, None, last.followed, (), None, True)
             inputs, payload = None, plain
@@ -308,17 +305,15 @@ class JobBuilder:
             data, python = (data, python) if sharing is None else sharing.snapshot[:2]
             for need in needs:
                 inputs.add(need)
-            options = (
-                self._pinned(options, stricter_python(python, in_args)) if python or in_args else options
-            )
+            if python or in_args:
+                options = self._pinned(options, stricter_python(python, in_args))
             payload += self._trailer(outputs, options) if outputs else b""
         followed = self._followed(options, cast(Data, data), payload, inputs)
         if self.following and self.following.modules != modules:  # what they define now travels by name
             (batch or {}).clear()
             return self.add_call(function, args, kwargs, options, name, outputs, needs, batch)
         future = self._add(KIND_PYTHON, name, data, payload, inputs, followed, outputs)
-        if inputs is None and _GLOBAL not in payload:
-            self._last_call = _PlainCall(data, options, followed)
+        self._last_call = None if inputs or _GLOBAL in payload else _PlainCall(data, options, followed)
         return future
 
     def _followed(
