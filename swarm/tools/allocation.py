@@ -10,7 +10,6 @@ import contextlib
 import json
 import os
 import pickle
-import re
 import signal
 import socket
 import threading
@@ -28,11 +27,13 @@ from swarm.tools.agents import DATA, END, VALUE, Agent, NodeLost, Stream, agent,
 from swarm.tools.commands import read_some, show_output
 from swarm.tools.folders import COMMAND_VARIABLE, fetch_files, keep_folder, subfolders
 from swarm.tools.survey import Site
-from swarm.trees.ignore_files import files_to_send
+from swarm.trees.ignore_files import IgnoreRules
 from swarm.trees.privacy import is_home
-from swarm.trees.selection import Selection
-from swarm.trees.walk import listed, walk
+from swarm.trees.walk import listed
 from swarm.trees.writer import TreeWriter, unless_sent
+from swarm.wire.levels import LEVEL_0_5
+from swarm.workspace.capture import Capture, Rules
+from swarm.workspace.project import Workspace
 
 PATIENCE_S: Final = 2.0
 """How long a node that the mesh suspects may be silent: one missing rank stalls all others."""
@@ -182,12 +183,11 @@ def allocate(
     """Reserve cores on some nodes and send them the current folder; arguments and errors as for `reserve`."""
     by_id, root = {site.node["id"]: site for site in sites}, Path.cwd()
     folders = subfolders(root)
-    files = _files_of(root, folders, say)
-    sent = files.versions()
-    environment = {
-        "working_dir": files,
-        "env_vars": {COMMAND_VARIABLE: json.dumps(words[:100])},
-    }
+    has_workspace = mesh.engine.session.mesh_level >= LEVEL_0_5
+    workspace = _workspace_of(root, has_workspace, say)
+    sent = workspace.selection.versions()
+    environment: dict[str, Any] = {"env_vars": {COMMAND_VARIABLE: json.dumps(words[:100])}}
+    environment |= workspace.environment() if has_workspace else {"working_dir": workspace.selection}
     chosen: dict[str, Any] = {"function": agent, "environment": environment, "on_wait": say}
     held = reserve(bundles, strategy=strategy, nodes=by_id, mesh=mesh, **chosen)
     members = []
@@ -205,21 +205,27 @@ def allocate(
         in_thread(held.release).join(STOP_S)  # the leader may be the node that was lost
 
 
-def _files_of(root: Path, folders: list[str], say: Callable[[str], object]) -> Selection:
-    """Return the files of a folder, and name those among them that other commands would leave out."""
-    # The agents make empty folders, so these need no warning.
-    empty = [
-        one for one in folders if one.isprintable() and not next(walk(root / one, is_strict=False), None)
-    ]
-    excludes = [*["/.*"] * is_home(root), *[f"/{re.escape(name)}/" for name in empty]]
-    selection = Selection()
-    for path in files_to_send(root, excludes, say=say):
-        selection.files[path.relative_to(root).as_posix()] = path
+def _workspace_of(root: Path, keeps_links: bool, say: Callable[[str], object]) -> Workspace:
+    """Return the workspace of a folder, and name the files that other commands would leave out."""
+    rules = IgnoreRules(root, ["/.*"] * is_home(root))
+    workspace = Workspace(root, whole=True, ignore=rules, relocate=False)
+    selection, left_out = workspace.selection, dict[str, str]()
+    for name, entry in Capture(str(root), Rules(rules, True, (), ())).entries().items():
+        path = root / name
+        if any([folder.as_posix() in left_out for folder in Path(name).parents]):
+            continue
+        if os.path.isfile(path) and os.access(path, os.R_OK):  # noqa: PTH113 - a Path may raise
+            selection.files[name] = path
+        elif entry.is_file or entry.state or (path.is_symlink() and (entry.is_folder or not keeps_links)):
+            left_out[name] = f"{name} ({'link' if path.is_symlink() else 'not readable'})"
+    if left_out:  # changed files return whole, so a program must not append to a placeholder of these
+        workspace.leave_out(left_out)
+        say(f"{root} is sent without {listed([*left_out.values()])}; if the program needs one, copy it there")
     if names := [
         one for one in selection.files if not one.endswith("ignore") and not selection.may_send(one)
     ]:
         say(f"also sending {listed(names)} (hidden, ignored or private); .swarmignore leaves files out")
-    return selection
+    return workspace
 
 
 def first_value(stream: Stream) -> Any:
@@ -238,11 +244,14 @@ def _wait_for_all(streams: list[Stream]) -> None:
 
 def _stop_commands(_stream: Stream) -> None:
     """Let the commands remove their shared memory and the like, and then kill them."""
-    signal_trees([], signal.SIGTERM)
+    from swarm.exec.runtime.programs import current_tree  # needs POSIX, and clients import this module
+
+    spared = {tree.watcher} if (tree := current_tree()) else set()
+    signal_trees([], signal.SIGTERM, spared=spared)
     deadline = time.monotonic() + STOP_S
-    while descendants_of(os.getpid()) and time.monotonic() < deadline:
+    while {*descendants_of(os.getpid())} - spared and time.monotonic() < deadline:
         time.sleep(0.01)
-    signal_trees([], signal.SIGKILL)
+    signal_trees([], signal.SIGKILL, spared=spared)
 
 
 def _listen(stream: Stream, address: str) -> None:

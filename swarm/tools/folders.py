@@ -48,7 +48,7 @@ def keep_folder(stream: Stream, folders: list[str]) -> list[str]:
     stream.send(VALUE)
     if not (control := stream.controls.get()):
         return []
-    warnings = outside.collect()
+    warnings = [*_failed_fetches(), *outside.collect()]
     for entry in before.changes():
         if not (entry.is_readable or entry.is_link):
             warnings.append(f"{entry.name!r} is not returned: it is not a readable file")
@@ -61,6 +61,19 @@ def keep_folder(stream: Stream, folders: list[str]) -> list[str]:
                 stream.send(DATA, os.fsencode(entry.path.readlink()))
             stream.send(END)
     return warnings
+
+
+def _failed_fetches() -> list[str]:
+    """Return why the node has killed the command, if it opened a file that could not arrive."""
+    from swarm.exec.runtime.failures import AttemptFailed
+    from swarm.exec.runtime.programs import current_tree  # needs POSIX, and clients import this module
+
+    try:
+        if (tree := current_tree()) is not None:
+            tree.check()
+    except AttemptFailed as error:
+        return [error.failure.message]
+    return []
 
 
 def fetch_files(stream: Stream, node: str, writer: TreeWriter, say: Callable[[str], object]) -> None:

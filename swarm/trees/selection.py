@@ -159,7 +159,6 @@ class Selection:
     def may_send(self, name: str, is_named: bool = False) -> bool:
         """Return whether a path may leave this computer unasked; if not, the report names it."""
         self.named.update(map(composed, [name, *_parents(name)] * is_named))
-        self.named.update(map(composed, [name, *_parents(name)] * is_named))
         return not any(self._is_left_out(step, name) for step in [*reversed(_parents(name)), name])
 
     def report(self, with_large: bool = True) -> list[str]:

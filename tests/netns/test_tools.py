@@ -9,6 +9,7 @@ import re
 import shutil
 import signal
 import struct
+import sys
 import termios
 from pathlib import Path
 
@@ -400,12 +401,24 @@ def test_a_library_of_the_project_writes_one_file_with_mpi_io(boards):
 
 @needs_open_mpi
 def test_mpirun_loses_no_file_on_either_side(boards):
-    boards.sh("mkdir disk empty; echo old >disk/runs; ln -s disk results")
-    script = "mkdir results made; echo new >>results/runs; echo 1 >../up; echo 2 >empty/a; ln -s empty/a last"
+    boards.sh("mkdir ../disk empty; echo old >../disk/runs; ln -s ../disk results; ln -s empty inner")
+    script = "mkdir results made; echo new >>results/runs; echo 1 >../up; echo 2 >inner/a; ln -s empty/a last"
     _, errors = boards.sh(f"swarm mpirun -n 1 --on n1 sh -c '{script}'")
-    assert boards.sh("cat disk/runs disk/runs.n1 _parent/up last; rmdir made")[0] == "old\nnew\n1\n2\n"
+    assert boards.sh("cat results/runs results/runs.n1 _parent/up last; rmdir made")[0] == "old\nnew\n1\n2\n"
     assert "results (link)" in errors
     assert "empty" not in errors
+
+
+@needs_open_mpi
+def test_mpirun_fetches_from_a_folder_that_is_too_large_to_send_ahead(boards):
+    boards.sh("truncate -s 1G unused; seq 5000 >rows")
+    small = "import swarm.workspace.project as p, swarm.cli.main as m; p.AHEAD_BYTES_MAX = 9; m.main()"
+    line = "mpirun -n 2 --spread sh -c 'wc -l <rows; stat -c %s unused; echo 1 >>rows'"
+    assert (
+        sorted(boards.sh(f"{sys.executable} -c '{small}' {line}")[0].split())
+        == [str(2**30)] * 2 + ["5000"] * 2
+    )
+    assert boards.sh("wc -l <rows")[0] == "5001\n"
 
 
 @needs_open_mpi

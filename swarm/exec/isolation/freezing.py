@@ -140,9 +140,11 @@ def _signal_tree(executor: int, number: signal.Signals) -> None:
     signal_trees([executor], number, executor)
 
 
-def signal_trees(groups: Iterable[int], number: signal.Signals, root: int = 0) -> None:
-    """Send a signal to these process groups, and to all descendants of process `root` (0: this one)."""
-    reached: set[int] = set()
+def signal_trees(
+    groups: Iterable[int], number: signal.Signals, root: int = 0, spared: Iterable[int] = ()
+) -> None:
+    """Signal these process groups, and all descendants of process `root` (0: this one) but `spared`."""
+    reached = set(spared)
     for pid in groups:
         with contextlib.suppress(OSError):
             os.killpg(pid, number)

@@ -192,6 +192,11 @@ def work_in(tree: TaskTree) -> None:
     _tree[:] = [tree]
 
 
+def current_tree() -> TaskTree | None:
+    """Return the tree of this executor's workspace, None if it has none."""
+    return _tree[0] if _tree else None
+
+
 def _place_for(scratch: Path, own: Iterable[str]) -> Path:
     """Return where a task runs, without files at the paths that it has of its own."""
     for path in own if _tree else ():
