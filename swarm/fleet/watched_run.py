@@ -143,7 +143,7 @@ class WatchedRun:
     def _fail(self, name: str, listed_as: str) -> None:
         reason = WITHHELD.get(self._unsent.entries[listed_as].state, "not in the snapshot")
         text = f"needs {name!r}, which was not sent ({reason}); to send it, add --with {shlex.quote(name)}"
-        self.failure = self.failure or text
+        self.failure = self.failure or text.encode(errors="backslashreplace").decode()
 
     def _name_of(self, path: Path) -> str:
         return os.path.relpath(os.path.realpath(path), self._unsent.folder)
