@@ -86,11 +86,12 @@ def test_a_file_that_was_not_sent_is_listed_and_stops_its_reader(nodes, command,
     Path("store/rates").write_text("1.25")
     Path("rates.py").write_text(HIDES_ERRORS)
     folder, words = folder_on(nodes["a"]), ["python3", "rates.py"]
-    assert run(["service", "run", "rates", "--tag", "node=a", "--", *words]) == 1
-    assert "needs 'store/rates'" in capsys.readouterr().err
+    run(["service", "run", "rates", "--tag", "node=a", "--delay", "1h", "--", *words])
+    capsys.readouterr()
+    wait_for(lambda: any("needs 'store/rates'" in row["status"] for row in command("service", "ps")))
     command("cron", "add", "timed", "*/2 * * * * *", "--tag", "node=a", then=words)
     command("service", "stop", "rates")
-    wait_for(lambda: "--with store/rates" in command("cron", "list")[0]["status"])
+    wait_for(lambda: not run(["logs", "timed"]) and "--with store/rates" in "".join(capsys.readouterr()))
     wait_for(lambda: lines_of(folder / "seen") == ["['rates'] 4"])
     command("cron", "remove", "timed")
     assert ((folder / "answer").exists(), (folder / "store").exists()) == (False, False)
