@@ -720,7 +720,7 @@ class JobBuilder:
             self._table.register(future)
             if names or fixed is None:
                 self._note_outputs(future, pending, names, slices, own_count)
-            if self.is_checkpointed:
+            if self.is_checkpointed and not is_repeated:  # which has added nothing to the caches
                 self._evicted += self._function_data.evict() + self._uploaded.evict()
         self._wake()
         if adopted is None and self.is_full():
