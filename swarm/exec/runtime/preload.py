@@ -13,6 +13,7 @@ import importlib
 import mmap
 import sys
 from collections.abc import Iterable, Sequence
+from importlib.machinery import PathFinder
 from pathlib import Path
 from typing import Final
 
@@ -64,10 +65,9 @@ def note_preloaded(package: str) -> None:
 def unload_shadowed(folders: Sequence[Path], names: Iterable[str] = ()) -> None:
     """Forget the preloaded packages in these folders or of these names, so that tasks import their own."""
     if _packages:
-        import pkgutil  # few executors get here
-
-        shadowed = _packages.intersection(
-            [*names, *[one.name for one in pkgutil.iter_modules(map(str, folders))]]
-        )
+        shadowed, places = _packages.intersection(names), list(map(str, folders))
+        for name in _packages:
+            if (found := PathFinder.find_spec(name, places)) and found.origin:  # a plain folder hides nothing
+                shadowed.add(name)
         for name in [name for name in sys.modules if name.partition(".")[0] in shadowed]:
             del sys.modules[name]

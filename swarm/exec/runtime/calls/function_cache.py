@@ -141,7 +141,7 @@ class FunctionCache:
 
     def enter(self, job: str) -> None:
         """Begin a task of another job than the one before."""
-        self.job.modules = _take_modules(self.project)
+        self.job.modules = _take_modules(self.project) if self._jobs else {}
         self.job = self._jobs.setdefault(job, JobState())
         self._jobs.move_to_end(job)
         sys.modules.update(self.job.modules)

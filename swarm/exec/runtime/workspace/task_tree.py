@@ -19,7 +19,7 @@ from typing import Any, Final, NoReturn, TypeVar, final
 
 from swarm.core.errors import SwarmError
 from swarm.core.ids import DIGEST_SIZE
-from swarm.exec.ipc.cached_files import FAILED, mark_used
+from swarm.exec.ipc.cached_files import FAILED, USED, mark_used
 from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.exec.isolation import priority
@@ -138,7 +138,7 @@ class TaskTree:
         """Have the opens of all tasks from now on seen, if that is needed and possible."""
         if not self.header.is_watched:
             return
-        if any((self._store.parent / ENVIRONMENTS).glob(f"{RunningTask(frames[0]).job}.{_SETUID}.*")):
+        if (self._store.parent / ENVIRONMENTS / f"{RunningTask(frames[0]).job}.{_SETUID}.{USED}").exists():
             self._lock("the task starts a setuid program")
             return
         if sys.platform == "linux" and opens.may_gain_privileges():
