@@ -27,7 +27,7 @@ from swarm.exec.runtime.start_errors import why_not_started
 from swarm.exec.runtime.this_task import guest_home, this_task
 from swarm.fleet import stopping
 from swarm.fleet.full_folders import bounded_growth
-from swarm.fleet.sent_files import install, remove_placeholders
+from swarm.fleet.sent_files import install
 from swarm.folders import LastingFolder
 from swarm.home.directory import Home
 from swarm.trees.changes import SELECTION_VARIABLE
@@ -83,39 +83,18 @@ class Command(NamedTuple):
         """
         stopping.sleep(0)
         try:
-            folder = Path(self.prepare())
-            with bounded_growth(folder, this_task().job):
-                return self._run_in(folder, {**self.environment(), **more}, timeout_s, on_settled)
+            folder = self.prepare()
+            with bounded_growth(Path(folder), this_task().job):
+                siblings = children_of(os.getpid())
+                variables = {**self.environment(), **more}
+                child = subprocess.Popen(self.argv, cwd=folder, env=variables, stdin=subprocess.DEVNULL)
+                return _supervise(child, siblings, timeout_s, on_settled)
         except OSError as error:
             name, why = error.filename or self.argv[0], str(error)
             if error.filename == self.argv[0]:
                 why = why_not_started(error, self.argv[0], Path(self.folder))
             text = f"could not start {name!r}: {why.replace(str(error), error.strerror or why)}"
             return Ending(text, 1 if error.errno in _PASSING else None)
-
-    def _run_in(
-        self,
-        folder: Path,
-        variables: dict[str, str],
-        timeout_s: float | None,
-        on_settled: Callable[[], None] | None,
-    ) -> Ending:
-        from swarm.fleet.watched_run import WatchedRun  # needs POSIX, and clients import this module
-
-        siblings = children_of(os.getpid())
-        run = WatchedRun(folder, siblings, say)
-        with run.watching(variables) as enter:
-            child = subprocess.Popen(
-                self.argv,
-                cwd=folder,
-                env=variables,
-                stdin=subprocess.DEVNULL,
-                preexec_fn=enter,  # noqa: PLW1509 - it takes no lock
-            )
-            ending = _supervise(child, siblings, timeout_s, on_settled)
-        if run.must_repeat:
-            return self._run_in(folder, variables, timeout_s, on_settled)
-        return Ending(run.failure, 1) if run.failure else ending
 
     def prepare(self) -> str:
         """Put the files that were sent into its folder, and return that; raises OSError."""
@@ -171,7 +150,6 @@ def stoppable(what: str) -> Iterator[None]:
         yield
     except stopping.Stopped as stop:
         say(f"{what} is stopped on {this_task().node}" + (f"; its command {stop}" if str(stop) else ""))
-        remove_placeholders()
         report(STOPPED, str(stop))
         tell_grace(False)
         threading.Event().wait()  # if it ended by itself, the leader would start it again, perhaps here

@@ -8,26 +8,21 @@ import hashlib
 import json
 import os
 import stat
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
-from typing import IO, Final
+from typing import Final
 
 from swarm.deploy.receiving import digest_of_file
 from swarm.trees.changes import Snapshot
-from swarm.trees.writer import Guard, TreeWriter
+from swarm.trees.writer import TreeWriter
 
 OWNER_VARIABLE: Final = "SWARM_SNAPSHOT_OWNER"
 PROJECT_VARIABLE: Final = "SWARM_SNAPSHOT_FOLDER"
 """Which service or schedule the files belong to, and the user's folder that they came from."""
-MANIFEST: Final = ".swarm-manifest"
-"""Comes with the files, and also describes those that were not sent."""
 _LISTS: Final = ".swarm-snapshots"
 """Has a file for each owner, with its project and the names of its files; it is locked while that runs."""
 _RECORD: Final = ".swarm-sent"
 """Has the digest of each file as it was last sent, so that one which was changed on the node is kept."""
-
-_manifests: Final[dict[Path, IO[bytes]]] = {}
-"""That of this process, by its lasting folder."""
 
 
 def digest_at(path: Path) -> str:
@@ -38,26 +33,22 @@ def digest_at(path: Path) -> str:
 def install(source: Path, folder: Path, say: Callable[[str], object]) -> list[str]:
     """On a node: copy new versions of files, and remove those that the owner's snapshot no longer has.
 
-    What its manifest lists besides them gets placeholders.
-
     Returns:
         The files that were not replaced, because the node has changed them or another project uses them.
 
     Raises:
         OSError: the folder cannot be written.
     """
-    from swarm.fleet.unsent_files import register, sweep  # the client may be on Windows
+    import fcntl  # the client may be on Windows
 
-    with _locked(folder) as record:
+    with (folder / _RECORD).open("a+") as record:
+        fcntl.flock(record, fcntl.LOCK_EX)
         record.seek(0)
         sent: dict[str, str] = {}
         with contextlib.suppress(ValueError):  # it is new
             sent = json.load(record)
 
         entries, kept = Snapshot(source).entries, list[str]()
-        if entries.pop(MANIFEST, None) and folder not in _manifests:
-            _manifests[folder] = register(source / MANIFEST, folder)
-        unsent = sweep(folder)
         dropped, taken = _claim(folder, list(entries))
 
         def guard(path: Path) -> str:
@@ -67,9 +58,14 @@ def install(source: Path, folder: Path, say: Callable[[str], object]) -> list[st
             return "" if digest_at(path) == sent.get(name) else "was written on this node and is kept"
 
         writer, before = TreeWriter(folder, guard, say), dict(sent)
-        _drop(dropped, writer, guard, sent)
+        for name in sorted(dropped, reverse=True):
+            with contextlib.suppress(OSError):  # a folder with other files stays
+                if (path := writer.place(name)).is_dir():
+                    path.rmdir()
+                elif not guard(path):
+                    path.unlink()
+                    del sent[name]
         for name, entry in entries.items():
-            unsent.clear(name)
             if entry.is_folder:
                 writer.folder(name)
             elif sent.get(name) != (digest := digest_at(entry.path)) or not (folder / name).exists():
@@ -86,38 +82,7 @@ def install(source: Path, folder: Path, say: Callable[[str], object]) -> list[st
         if sent != before:
             record.truncate(0)
             json.dump(sent, record)
-        unsent.create()
     return kept
-
-
-def _drop(names: set[str], writer: TreeWriter, guard: Guard, sent: dict[str, str]) -> None:
-    for name in sorted(names, reverse=True):
-        with contextlib.suppress(OSError):  # a folder with other files stays
-            if (path := writer.place(name)).is_dir():
-                path.rmdir()
-            elif not guard(path):
-                path.unlink()
-                del sent[name]
-
-
-def remove_placeholders() -> None:
-    """On a node: remove the placeholders that only this process needs."""
-    from swarm.fleet.unsent_files import sweep
-
-    while _manifests:
-        folder, manifest = _manifests.popitem()
-        manifest.close()
-        with contextlib.suppress(OSError), _locked(folder):  # else the next start removes them
-            sweep(folder).create()  # another process may list another version
-
-
-@contextlib.contextmanager
-def _locked(folder: Path) -> Iterator[IO[str]]:
-    import fcntl
-
-    with (folder / _RECORD).open("a+") as record:
-        fcntl.flock(record, fcntl.LOCK_EX)
-        yield record
 
 
 def _claim(folder: Path, names: list[str]) -> tuple[set[str], dict[str, str]]:

@@ -63,7 +63,7 @@ class Gate:
             return
         if stat.S_ISDIR(status.st_mode) and not status.st_mode & 0o700:
             self._check_absent(request)
-        elif action == RUN and gives_privileges(path, status) and may_gain_privileges():
+        elif action == RUN and _gives_privileges(path, status) and may_gain_privileges():
             raise NeedsPrivileges(request.given)
         elif status.st_ino in tree.placeholders:
             with contextlib.suppress(FileNotFoundError):  # the caller has died
@@ -119,8 +119,7 @@ class Gate:
         return ""
 
 
-def gives_privileges(path: str, status: os.stat_result) -> bool:
-    """Return whether a program is setuid or setgid, or has capabilities."""
+def _gives_privileges(path: str, status: os.stat_result) -> bool:
     with contextlib.suppress(OSError):
         return bool(
             status.st_mode & (stat.S_ISUID | stat.S_ISGID) or os.getxattr(path, "security.capability")

@@ -31,7 +31,6 @@ from swarm.cli.text import printable
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
     from swarm.fleet.commands import Command
-    from swarm.workspace.project import Workspace
 
 COMPARED_MAX = 64
 CLOCK_OFF_S = 120
@@ -119,8 +118,7 @@ def _add_files(
     from swarm.client.specs.sendable import readable
     from swarm.fleet import schedules, services
     from swarm.fleet.commands import TAKES_FILES, living
-    from swarm.fleet.sent_files import MANIFEST, OWNER_VARIABLE, PROJECT_VARIABLE, digest_at
-    from swarm.wire.levels import LEVEL_0_5
+    from swarm.fleet.sent_files import OWNER_VARIABLE, PROJECT_VARIABLE, digest_at
     from swarm.workspace.project import Workspace
 
     follow_settings(opened, command.argv, given)
@@ -130,8 +128,6 @@ def _add_files(
     workspace.scan(command.argv, given["env"])
     named = list(workspace.selection.files)
     selection = workspace.snapshot()
-    if workspace.entries() and opened.engine.session.mesh_level >= LEVEL_0_5:
-        selection.files[MANIFEST] = _manifest_of(workspace)
     if selection.files:
         here = readable(str(Path.cwd()))
         names = sorted(named, key=lambda one: one.count("/"))[:COMPARED_MAX]
@@ -152,22 +148,6 @@ def _add_files(
         options.update(environment=selection.environment({"env_vars": variables}), meta=meta, tags=tags)
     for line in workspace.report():
         complain(line)
-
-
-def _manifest_of(workspace: Workspace) -> Path:
-    """Return a temporary file that describes a workspace, and marks the files of its snapshot as sent."""
-    import tempfile
-
-    from swarm.workspace.manifest import AHEAD, ON_DEMAND, Manifest
-
-    entries = dict(workspace.entries())
-    for name, entry in entries.items():
-        is_sent = name in workspace.selection.files
-        if entry.is_file and (is_sent or entry.state == AHEAD):
-            entries[name] = entry._replace(state=AHEAD if is_sent else ON_DEMAND, data=b"")
-    path = Path(click.get_current_context().with_resource(tempfile.TemporaryDirectory()), "manifest")
-    path.write_bytes(Manifest(workspace.header, entries, {}).packed())
-    return path
 
 
 def _start(
