@@ -6,7 +6,6 @@ import json
 import shutil
 import statistics
 import time
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -89,16 +88,6 @@ def search(house):
     return time.monotonic() - began, house[0].received_bytes() - before
 
 
-def at_once(function, *houses):
-    """Return a result for each household. They run together, so that other load slows all alike."""
-    with ThreadPoolExecutor() as pool:
-        return list(pool.map(function, houses))
-
-
-def submit_costs(house):
-    return [float(word) for word in house.sh("python submitting.py")[0].split()]
-
-
 def test_imports_against_release_0_4():
     with household() as new, household() as old:
         for host in (old.client, old[0].host):
@@ -106,14 +95,14 @@ def test_imports_against_release_0_4():
         for house in (new, old):
             house.start()
             house.write("submitting.py", SUBMITTING)
-        first = at_once(search, new, old)
+            search(house)
         assert "0.4.0" in {row["version"] for row in json.loads(old.sh("swarm nodes --json")[0])}
-        pairs = [at_once(search, new, old) for _ in range(7)]
-        rounds = [at_once(submit_costs, new, old) for _ in range(7)]
+        pairs = [(search(new), search(old)) for _ in range(5)]
+        rounds = [[one.sh("python submitting.py")[0].split() for one in (new, old)] for _ in range(3)]
     ratio = statistics.median(ours[0] / theirs[0] for ours, theirs in pairs)
-    costs = [statistics.median(ours[kind] / theirs[kind] for ours, theirs in rounds) for kind in (0, 1)]
-    print(f"\nfirst search: {first}; later ones over 0.4.0: {ratio:.2f} of {pairs}")
-    print(f"CPU for a submit over 0.4.0, without and with NumPy: {costs}, of microseconds {rounds}")
+    costs = [[min(float(one[side][kind]) for one in rounds) for side in (0, 1)] for kind in (0, 1)]
+    print(f"\nsecond search over 0.4.0: {ratio:.2f} of {pairs}")
+    print(f"microseconds of CPU for a submit, now and in 0.4.0, without and with NumPy: {costs}")
     assert pairs[0][0][1] <= 100_000
 
 
@@ -131,6 +120,6 @@ def test_imports_beside_300_other_distributions():
             )
         for house in (full, bare):
             house.start()
-        seconds, size = [ours / theirs for ours, theirs in zip(*at_once(search, full, bare), strict=True)]
+        seconds, size = [ours / theirs for ours, theirs in zip(search(full), search(bare), strict=True)]
     print(f"\nfirst search with 300 other distributions, over none: time {seconds:.2f}, bytes {size:.4f}")
     assert size <= 1.1
