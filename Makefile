@@ -142,7 +142,7 @@ test: $(PURE)/.dev $(PURE)/.swarm  ## the quick tests, on the pure build; needs 
 
 # Real meshes mostly wait and simulations only compute, so they share two cores well.
 test-slow: $(VENV)/.dev $(VENV)/.swarm $(PURE)/.swarm  ## all tests on the compiled build, with namespaces (as root) and parity
-	@$(BIN)/python tools/side_by_side.py netns "$(MAKE) netns" cores "$(MAKE) -k cores sockets parity" \
+	@$(BIN)/python tools/side_by_side.py netns "$(MAKE) -k netns sockets parity" cores "$(MAKE) cores" \
 		$(foreach part,1 2 3,e2e-$(part) "$(MAKE) -k e2e $(AFTER_E2E) PART=$(part)/3")
 
 changed: $(VENV)/.dev $(PURE)/.dev $(PURE)/.docs $(PURE)/.swarm  ## all deterministic checks, and tests with real nodes near the changes since BASE
