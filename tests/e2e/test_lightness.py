@@ -24,6 +24,7 @@ from tests.mesh_processes import (
     finished,
     finished_json,
     finished_well,
+    free_port,
     is_running,
     proportional_bytes,
     wait_for,
@@ -249,3 +250,12 @@ def test_stop_and_leave(host: Host) -> None:
 def new_invitation_of(node: Node) -> str:
     """Return an invitation with the node's address alone, so that a client attaches to no other."""
     return Invitation.from_text(node.ask("invite")["invitation"]).placed([node.address]).to_text()
+
+
+def test_joining_leaves_the_network_libraries_to_the_daemon(host: Host) -> None:
+    node = host.node("light")
+    words = ["join", "--new", "--no-multicast", "--listen=127.0.0.1", f"--port={free_port()}"]
+    words.append(f"--home={node.home.root}")
+    code, _, errors = finished(host.spawn(sys.executable, "-X", "importtime", "-m", "swarm", *words))
+    loaded = {line.rpartition("|")[2].strip() for line in errors.splitlines()}
+    assert (code, loaded & {"click", "trio", "cryptography"}) == (0, {"click"})

@@ -133,12 +133,13 @@ def join_command(
     `scan = false`).
     """
     from swarm.cli.node.host_warnings import host_warnings
-    from swarm.client.connection.locate import parse_address
     from swarm.home.launch import check_can_run_nodes, run_in_foreground
     from swarm.home.options import DaemonOptions
 
     check_can_run_nodes()
     for address in peer:
+        from swarm.client.connection.locate import parse_address  # loads trio and cryptography
+
         parse_address(address)
     options = DaemonOptions(
         home=home, invitation=invitation, peer=peer, interface=interface, tag=tag, **settings
