@@ -7,7 +7,10 @@ The last lines of what failed are said again at the end, where whoever reads onl
 
 from __future__ import annotations
 
+import contextlib
+import os
 import shlex
+import signal
 import subprocess
 import sys
 import threading
@@ -34,10 +37,14 @@ class Lane:
         self._last: deque[str] = deque(maxlen=_REPEATED_LINES)
         self._process = subprocess.Popen(
             shlex.split(command),
+            stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
             errors="replace",
+            # Linux divides the processor among sessions, and each daemon has its own. In one session,
+            # all lanes together would get no more than one busy daemon.
+            start_new_session=True,
         )
         self._thread = threading.Thread(target=self._pass_on)
         self._thread.start()
@@ -46,6 +53,12 @@ class Lane:
         """Wait for the end, and return its exit code."""
         self._thread.join()
         return self._process.wait()
+
+    def send_signal(self, number: int) -> None:
+        """Signal the command and its children, which the terminal's signals do not reach."""
+        if self._thread.is_alive():
+            with contextlib.suppress(ProcessLookupError, PermissionError):
+                os.killpg(self._process.pid, number)
 
     def repeat_if_failed(self) -> None:
         """Say the last lines of a command that failed once more."""
@@ -75,11 +88,24 @@ def main(arguments: list[str]) -> int:
         print(__doc__, file=sys.stderr)
         return _WRONG_USE
     width = max(len(name) for name in names)
-    lanes = [Lane(name, command, width) for name, command in zip(names, commands, strict=True)]
-    try:
-        codes = [lane.join() for lane in lanes]
-    except KeyboardInterrupt:
-        return 130
+    lanes: list[Lane] = []
+    received: list[int] = []
+
+    def forward(number: int, _frame: object) -> None:
+        received.append(number)
+        for lane in lanes:
+            lane.send_signal(number)
+
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(number) is not signal.SIG_IGN:
+            signal.signal(number, forward)
+    for name, command in zip(names, commands, strict=True):
+        lanes.append(Lane(name, command, width))
+        if received:  # while it started
+            lanes[-1].send_signal(received[0])
+    codes = [lane.join() for lane in lanes]
+    if received:
+        return 128 + received[0]
     for lane in lanes:
         lane.repeat_if_failed()
     return 1 if any(codes) else 0

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import os
+import signal
 import subprocess
 import sys
 from pathlib import Path
+
+import pytest
 
 TOOL = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).parents[3])) / "tools" / "side_by_side.py"
 
@@ -43,3 +46,16 @@ def test_what_failed_is_said_again_at_the_end() -> None:
     _, lines = run("bad", "sh -c 'echo the cause; exit 3'", "good", "sh -c 'sleep 0.2; echo fine'")
     assert lines.count("bad  | the cause") == 2
     assert lines[-1] == "bad  | the cause"
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_each_lane_has_a_session_and_a_signal_ends_them_all(number):
+    lane = f"{sys.executable} -uc 'import os, time; print(os.getsid(0)); time.sleep(200)'"
+    with subprocess.Popen([sys.executable, TOOL, "a", lane, "b", lane], stdout=subprocess.PIPE) as tool:
+        sessions = {int(tool.stdout.readline().split()[-1]) for _ in "ab"}
+        tool.send_signal(number)
+        tool.communicate(timeout=100)
+    assert (tool.returncode, len(sessions - {os.getsid(0)})) == (128 + number, 2)
+    for session in sessions:
+        with pytest.raises(ProcessLookupError):
+            os.killpg(session, 0)
