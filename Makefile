@@ -21,8 +21,8 @@ LOWEST ?= $(VENV)-lowest
 DEMO ?= $(VENV)-demo
 ARGS ?=
 PART ?= 1/1
-# More targets for the end-to-end lanes of `test-slow`, which end before the simulations do.
-AFTER_E2E ?=
+# More targets that `test-slow` runs, each in a lane of its own.
+BESIDE ?=
 BOARDS ?= arm64 armhf armel
 PYTHONS ?= python3.11 python3.12 python3.13 python3.14 python3.15
 TARGETS ?= pure $(foreach suite,bookworm trixie,$(addprefix $(suite)-,arm64 armhf amd64))
@@ -142,8 +142,9 @@ test: $(PURE)/.dev $(PURE)/.swarm  ## the quick tests, on the pure build; needs 
 
 # Real meshes mostly wait and simulations only compute, so they share two cores well.
 test-slow: $(VENV)/.dev $(VENV)/.swarm $(PURE)/.swarm  ## all tests on the compiled build, with namespaces (as root) and parity
-	@$(BIN)/python tools/side_by_side.py netns "$(MAKE) -k netns sockets parity" cores "$(MAKE) cores" \
-		$(foreach part,1 2 3,e2e-$(part) "$(MAKE) -k e2e $(AFTER_E2E) PART=$(part)/3")
+	@$(BIN)/python tools/side_by_side.py cores "$(MAKE) -k cores sockets parity" \
+		$(foreach part,1 2 3,nodes-$(part) "$(MAKE) -k netns e2e PART=$(part)/3") \
+		$(foreach target,$(BESIDE),$(target) "$(MAKE) $(target)")
 
 changed: $(VENV)/.dev $(PURE)/.dev $(PURE)/.docs $(PURE)/.swarm  ## all deterministic checks, and tests with real nodes near the changes since BASE
 	@$(PURE_BIN)/python tools/changed.py $(BASE) $(CHANGED_SECONDS) > $(WORK)/changed.txt
@@ -192,7 +193,7 @@ unit: $(VENV)/.dev $(VENV)/.swarm  ## unit and property tests on the compiled bu
 
 cores: $(VENV)/.dev $(VENV)/.swarm  ## what needs no real network, on the compiled build
 	$(call run_tests,1,$(BIN),tests --ignore tests/e2e --ignore tests/integration --ignore tests/netns \
-		-m "not (bench or soak or netns or integration or e2e)")
+		--ignore tests/test_tidy.py -m "not (bench or soak or netns or integration or e2e)")
 
 sockets: $(VENV)/.dev $(VENV)/.swarm  ## real sockets, files and child processes, on the compiled build
 	$(call run_tests,1,$(BIN),tests $(WITHOUT_CORES) -m "integration and not (netns or e2e or bench or soak)")

@@ -22,6 +22,9 @@ from tests.lanes import DURATIONS, MEASURED, lanes_of
 TESTS = Path(__file__).resolve().parent
 MARKED_FOLDERS = ("bench", "e2e", "integration", "netns", "simulation")
 
+# With the default, the collector scans syntax trees and simulated meshes again and again while they grow.
+gc.set_threshold(50_000)
+
 # `fixed` runs the same examples every time; HYPOTHESIS_PROFILE=search looks for new ones.
 settings.register_profile(
     "fixed",

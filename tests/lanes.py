@@ -32,11 +32,12 @@ def record(runs):
             dict.update(found[target], json.loads(path.read_text()))
         if not found[target]:
             sys.exit(f"{runs} has no run of `make {target}`; run .ci/run first")
-        if target != "pure":  # the others run its tests too
+        if target != "pure":  # the others run its tests too, except the rules for the sources
             found["all"].update(found[target])
+    found["all"] = {**found["pure"], **found["all"]}
     kept = {
         target: {file: round(s) for file, s in sorted(found[target].items()) if s >= 1 or target == "all"}
-        for target in ("all", "e2e", "household", "pure")
+        for target in ("all", "e2e", "netns", "pure")
     }
     DURATIONS.write_text(json.dumps(kept, indent=0) + "\n")
 

@@ -32,7 +32,7 @@ POLL_S = 0.02
 HAS_PROC = Path("/proc/self/stat").exists()
 COMMAND_TIMEOUT_S = 240.0
 PATIENCE = 3
-"""Four lanes of tests share two cores: seconds become minutes."""
+"""Five lanes of tests share two cores: seconds become minutes."""
 
 
 def clean_environment(**more: str) -> dict[str, str]:

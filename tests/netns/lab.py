@@ -24,7 +24,7 @@ from tests.mesh_processes import Host, Node, agreed_leader, wait_for
 _numbers = itertools.count()
 
 CROWDED = 3.0
-"""What the goals are multiplied by here, where four lanes of tests share two cores.
+"""What the goals are multiplied by here, where five lanes of tests share two cores.
 
 Whether the goals themselves are met, `make membership` and `make calibrate` say.
 """

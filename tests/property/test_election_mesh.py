@@ -8,6 +8,7 @@ import pytest
 
 from swarm.core.ids import NO_NODE
 from swarm.core.rng import Rng
+from tests.effort import quick_first
 from tests.property.election_mesh import (
     ElectionMesh,
     changes_after,
@@ -34,7 +35,7 @@ def run_with_faults(seed: int) -> ElectionMesh:
     return mesh
 
 
-@pytest.mark.parametrize("batch", range(12))
+@pytest.mark.parametrize("batch", quick_first(range(12)))
 def test_faults_never_break_safety_and_heal_within_ten_seconds(batch: int) -> None:
     for seed in range(batch * 20, batch * 20 + 20):
         mesh = run_with_faults(seed)

@@ -7,6 +7,7 @@ import statistics
 import pytest
 
 from swarm.core.rng import Rng
+from tests.effort import quick_first
 from tests.property.strict_mesh import StrictMesh, new_strict_mesh
 
 FAULTY_S = 60.0
@@ -71,7 +72,7 @@ def run_with_faults(seed: int) -> StrictMesh:
     return mesh
 
 
-@pytest.mark.parametrize("batch", range(8))
+@pytest.mark.parametrize("batch", quick_first(range(8)))
 def test_faults_never_let_two_hold_a_lease_and_heal_within_fifteen_seconds(batch: int) -> None:
     healed = 0
     for seed in range(batch * 10, batch * 10 + 10):

@@ -5,6 +5,7 @@ Its nodes are kept from hearing of each other, so that nothing but the test is o
 
 from __future__ import annotations
 
+import functools
 from typing import Final
 
 from sims.cluster import Cluster, simple_cluster
@@ -16,6 +17,11 @@ from swarm.core.ids import NodeId, ObjectName
 from tests.audit import check_node
 from tests.transport.networks import Heard, Transport, object_name
 from tests.transport.station import content, digest
+
+
+@functools.cache
+def _digest_of(seed: str, size: int) -> bytes:
+    return bytes.fromhex(digest(content(seed, size)))
 
 
 class _Ears(Observer):
@@ -94,11 +100,11 @@ class SimulatedTransport(Transport):
 
     def fetch(self, source: int, task: int, seed: str, size: int, holders: list[int]) -> None:
         sources = [(self.hosts[holder].node_id, [self.hosts[holder].address]) for holder in holders]
-        wanted = bytes.fromhex(digest(content(seed, size)))
+        wanted = _digest_of(seed, size)
         self._perform(source, [FetchObject(object_name(task), wanted, size, sources)])
 
     def store(self, station: int, task: int, seed: str, size: int) -> None:
-        self.hosts[station].store[object_name(task)] = (bytes.fromhex(digest(content(seed, size))), size)
+        self.hosts[station].store[object_name(task)] = (_digest_of(seed, size), size)
 
     def fetched_bytes(self, station: int, task: int) -> int:
         return 1 if len(self.cluster.network.flows) else 0

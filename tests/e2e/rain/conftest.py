@@ -11,7 +11,7 @@ import pytest
 from tests.rain_clusters import Cluster
 
 
-@pytest.fixture(scope="package")
+@pytest.fixture(scope="module")
 def one(tmp_path_factory):
     """A governor with one CPU and some external executors."""
     config = tmp_path_factory.mktemp("rain") / "governor.toml"
@@ -29,7 +29,7 @@ def one(tmp_path_factory):
         yield cluster.start([1], config)
 
 
-@pytest.fixture(scope="package")
+@pytest.fixture(scope="module")
 def three(tmp_path_factory):
     """Governors with 1, 1 and 2 CPUs; the first has an external executor."""
     config = tmp_path_factory.mktemp("rain") / "governor.toml"
