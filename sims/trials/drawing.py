@@ -13,6 +13,7 @@ from sims.trials.faults import FAULTS, FAULTS_OF_CARDS, FAULTS_OF_OWNERS, FAULTS
 from sims.trials.jobs import groups_of, task_count
 from swarm.core.errors import ConfigError
 from swarm.core.rng import Rng
+from swarm.node.barrier import HANG_S
 
 BEGIN_S: Final = 6.0
 LARGE_BYTES: Final = 200_000
@@ -393,13 +394,19 @@ def _lapse(seed: int, rng: Rng) -> Case:
     case = _strict(seed, rng)
     events: list[Event] = []
     jobs: list[JobPlan] = []
+    at_s = 15.0
     for index in case.core:
-        at_s, others = 15.0 + 6.0 * index, tuple([other for other in case.core if other != index])
+        others = tuple([other for other in case.core if other != index])
+        cut_s = at_s + rng.choose([0.0, HANG_S])  # deadlines stop only once a write has taken that long
         plan = JobPlan(at_s=at_s, host=index, shape="bag", width=1, task_s=0.01, size_bytes=10)
-        jobs += [plan, replace(plan, at_s=at_s + rng.choose([2.5, 3.5]), width=8)]
-        events.append(Event(at_s=at_s, kind="stick", targets=(index,), value=4.0))
-        events.append(Event(at_s=at_s, kind="cut", groups=((index,), others)))
-        events.append(Event(at_s=at_s + 4.0, kind="heal"))
+        jobs += [plan, replace(plan, at_s=cut_s + rng.choose([2.5, 3.5]), width=8)]
+        # A new client makes the election look at the clock; the cancellation by an attached one does not.
+        jobs.append(replace(plan, at_s=at_s - 1.0, width=8, task_s=20.0, cancel_s=cut_s - at_s + 3.2))
+        events.append(Event(at_s=at_s, kind="stick", targets=(index,), value=cut_s - at_s + 4.0))
+        events.append(Event(at_s=cut_s, kind="cut", groups=((index,), others)))
+        events.append(Event(at_s=cut_s + 4.0, kind="heal"))
+        at_s = cut_s + 6.0
+    case = replace(case, faults_s=max(case.faults_s, at_s))
     return replace(case, profile="lapse", network=NetworkConfig(), events=tuple(events), jobs=tuple(jobs))
 
 

@@ -18,6 +18,7 @@ QUICK = (
     "vote-before-durable",
     "acknowledged-before-disk",
     "copy-dropped-on-suspicion",
+    "order-after-the-lease",
 )
 
 
