@@ -52,6 +52,7 @@ from swarm.client import deprecated, graph_job, submitter
 from swarm.client import mesh as sync_mesh
 from swarm.client.jobs import futures, open_job
 from swarm.client.jobs.futures import ALL_COMPLETED, FIRST_COMPLETED, FIRST_EXCEPTION, loop_caller
+from swarm.client.jobs.maps.window import Window, in_flight_for
 from swarm.client.local_mesh import LocalMesh
 from swarm.client.local_nodes import LocalNodes
 from swarm.client.management import handle
@@ -59,7 +60,6 @@ from swarm.client.processes import handles, process
 from swarm.client.remote import remote
 from swarm.client.tasks import as_file, program, result_of, task
 from swarm.client.waiting import checked_count, futures_in, split_ready
-from swarm.client.window import Window, in_flight_for
 from swarm.core.errors import SwarmError
 from swarm.exec.runtime.progress_reporting import step_aside
 

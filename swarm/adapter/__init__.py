@@ -104,9 +104,9 @@ def mesh_or_local(cores: float | None = None) -> Iterator[Mesh]:
     Args:
         cores: of that node, by default those of this host.
     """
+    from swarm.client.console.task_output import OUTPUT_VARIABLE
     from swarm.client.local import local
     from swarm.client.mesh import default_mesh
-    from swarm.client.task_output import OUTPUT_VARIABLE
 
     with contextlib.ExitStack() as stack:
         try:

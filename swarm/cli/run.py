@@ -16,7 +16,7 @@ from swarm.cli.jobs.terminal import write_stream
 from swarm.cli.selection import check_selection, choose_nodes, node_options
 from swarm.cli.shared import Duration, complain, connect, json_option, mesh_options, print_json
 from swarm.cli.text import printable
-from swarm.client.task_output import LineCutter
+from swarm.client.console.task_output import LineCutter
 
 if TYPE_CHECKING:
     from swarm.core.errors import SwarmError

@@ -91,7 +91,7 @@ class GraphJob:
         self.mesh.call("cancel", {"job": self.job.job})
 
     def _repr_html_(self) -> str | None:
-        from swarm.client.displays import job_html
+        from swarm.client.views.displays import job_html
 
         return job_html(self.job.job, self.mesh.call)
 

@@ -10,9 +10,9 @@ from typing import Any, Final
 from swarm.client import deprecated
 from swarm.client.connection.locate import Reach
 from swarm.client.connection.transport import NetTransport
+from swarm.client.console.task_output import is_shown
 from swarm.client.local_nodes import LocalNodes
 from swarm.client.mesh import Mesh
-from swarm.client.task_output import is_shown
 
 
 class LocalMesh(Mesh):

@@ -37,6 +37,7 @@ from swarm.client.connection.script_restart import is_submitted, start_again
 from swarm.client.connection.session import Session
 from swarm.client.connection.session_loop import SessionLoop
 from swarm.client.connection.transport import NetTransport
+from swarm.client.console.task_output import is_shown, show_output
 from swarm.client.executor import Executor
 from swarm.client.graph_job import GraphJob
 from swarm.client.inference.following import Following
@@ -47,6 +48,7 @@ from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.futures import Future
 from swarm.client.jobs.graphs import add_graph, new_job
 from swarm.client.jobs.job import ClientJob
+from swarm.client.jobs.maps.window import Window, in_flight_for
 from swarm.client.jobs.open_job import OpenJob
 from swarm.client.jobs.reruns import caller, script_folder, script_job
 from swarm.client.jobs.shared_futures import Loans, share
@@ -58,17 +60,15 @@ from swarm.client.processes.process import Process, ask
 from swarm.client.processes.spawner import Spawner
 from swarm.client.progress import Progress
 from swarm.client.session_jobs import CLOSED, SessionJobs
+from swarm.client.specs.pickling.snapshots import running_in
 from swarm.client.specs.sendable import checked_text, readable
-from swarm.client.specs.sent_code import modules_of
 from swarm.client.specs.shared_future import SharedFuture
 from swarm.client.specs.signatures import open_parameters
 from swarm.client.specs.signing import SigningKey, chosen_key
-from swarm.client.specs.snapshots import running_in
+from swarm.client.specs.source.sent_code import modules_of
 from swarm.client.specs.tasks import Call, Preset, Program, take_options, why_no_more
 from swarm.client.submitter import Start, Submitter
-from swarm.client.task_output import is_shown, show_output
 from swarm.client.waiting import futures_in, wait_for_some
-from swarm.client.window import Window, in_flight_for
 from swarm.core.errors import ConnectionLost, LocalProtocolError, SwarmError
 from swarm.core.ids import GATHERED, JOB_ID_SIZE, Address, JobId, parse_short, short
 from swarm.exec.ipc.environment import described
@@ -82,7 +82,7 @@ from swarm.wire.levels import LEVEL_0_3
 if TYPE_CHECKING:
     from swarm.client.management.handle import JobHandle
     from swarm.client.management.info import JobInfo
-    from swarm.client.node_caches import NodeCaches
+    from swarm.client.management.node_caches import NodeCaches
     from swarm.client.specs.workspaces import SessionFiles
 
 T = TypeVar("T")
@@ -106,7 +106,7 @@ class Mesh:
         following: adds the packages and modules that tasks import to their environments.
         desk: answers what tasks ask of this program.
         is_embedded: whether all its nodes run on this host for this program, as after `swarm.local`.
-        shows_output: whether what tasks print appears on standard error; see `swarm.client.task_output`.
+        shows_output: whether what tasks print appears on stderr; see `swarm.client.console.task_output`.
         signing_key: signs what is submitted, None for unsigned work.
     """
 
@@ -712,7 +712,7 @@ class Mesh:
                     self._site.close(is_patient=False)
 
     def _repr_html_(self) -> str:
-        from swarm.client.displays import mesh_html
+        from swarm.client.views.displays import mesh_html
 
         return mesh_html(self.name, None if self._jobs.is_closing else self.call)
 
@@ -842,7 +842,7 @@ class Mesh:
     def caches(self) -> NodeCaches:
         """The way to what the nodes cache."""
         from swarm.client.inference.nodes import Nodes
-        from swarm.client.node_caches import NodeCaches
+        from swarm.client.management.node_caches import NodeCaches
 
         nodes = Nodes(self._transport.reach.credentials, self.engine.addresses())
         return NodeCaches(nodes, self.engine.session.mesh_level)

@@ -11,6 +11,7 @@ import trio
 from swarm.client.connection.engine import Engine
 from swarm.client.connection.script_restart import submitted_before
 from swarm.client.connection.session_loop import SessionLoop
+from swarm.client.console.task_output import show_output
 from swarm.client.errors import Diverged
 from swarm.client.jobs.closing import CANCEL_TIMEOUT_S, cancel_job, close_job, goes_on, keep_results
 from swarm.client.jobs.futures import Future
@@ -19,7 +20,6 @@ from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.open_job import OpenJob
 from swarm.client.jobs.reruns import Rerun, caller
 from swarm.client.management.session import Session
-from swarm.client.task_output import show_output
 from swarm.core.errors import LocalProtocolError, SwarmError
 
 CLOSED: Final = "this mesh is closed; open another with swarm.connect(), as a forked child has to"

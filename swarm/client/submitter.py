@@ -14,8 +14,8 @@ from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.jobs.maps.ranges import HEAD_COUNT, ArrayTask, fits_ranges
 from swarm.client.processes.options import PROCESS_OPTIONS
 from swarm.client.specs.options import OPTION_NAMES, pinned_to_python
-from swarm.client.specs.shared_objects import may_share
-from swarm.client.specs.snapshots import Batch, LazyBatch, Snapshots
+from swarm.client.specs.pickling.shared_objects import may_share
+from swarm.client.specs.pickling.snapshots import Batch, LazyBatch, Snapshots
 from swarm.client.specs.tasks import Call, Preset, Program, split_options, why_no_more, with_options
 from swarm.core.errors import ConfigError, LocalProtocolError
 from swarm.serialization.sent_modules import SentModules, sending

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, Final, cast
 
-from swarm.client.specs.reads import note_read
+from swarm.client.specs.pickling.reads import note_read
 from swarm.fs import copying
 from swarm.fs.appending import Appender
 from swarm.fs.checking import Check, blocks_of, check

@@ -20,7 +20,7 @@ from fsspec.callbacks import DEFAULT_CALLBACK
 from fsspec.spec import AbstractBufferedFile
 from fsspec.utils import isfilelike, other_paths
 
-from swarm.client.specs.reads import note_read
+from swarm.client.specs.pickling.reads import note_read
 from swarm.formats.file_names import LocalNames
 from swarm.fs.filesystem import FileSystem, Info
 from swarm.fs.moving import move

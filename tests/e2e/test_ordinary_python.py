@@ -11,7 +11,7 @@ from types import ModuleType
 import pytest
 
 import swarm
-from swarm.client.specs import snapshots
+from swarm.client.specs.pickling import snapshots
 
 WAIT_S = 120
 

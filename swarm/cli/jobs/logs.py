@@ -16,10 +16,10 @@ from swarm.cli.jobs.service_names import ended_jobs, living_jobs, only_on
 from swarm.cli.jobs.task_names import TaskNames
 from swarm.cli.jobs.terminal import Terminal
 from swarm.cli.shared import ask, complain, connect, json_option, mesh_options, print_json, size_text
+from swarm.client.console.task_output import LineCutter
 from swarm.client.errors import Refused
 from swarm.client.management.queries import Ask, asker, job_details, job_that_ran
 from swarm.client.management.results import is_text
-from swarm.client.task_output import LineCutter
 from swarm.core.ids import short
 from swarm.home.api_client import CallRefused
 from swarm.wire.live import NO_TASK

@@ -33,8 +33,8 @@ class Terminal:
     def __init__(
         self, label: Callable[[int], str], labelled: Container[int], to_stderr: bool = False
     ) -> None:
+        from swarm.client.console.task_output import LineCutter
         from swarm.client.progress import ProgressBar
-        from swarm.client.task_output import LineCutter
 
         self._label = label
         self._labelled = labelled

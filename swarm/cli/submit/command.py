@@ -121,11 +121,11 @@ def _command(
 def _script(
     words: tuple[str, ...], options: dict[str, Any], given: dict[str, Any], stdin: bool | None
 ) -> Work:
-    from swarm.client.specs.module_script import module_payload
+    from swarm.client.console.task_output import OUTPUT_VARIABLE
     from swarm.client.specs.options import make_options
     from swarm.client.specs.scripts import script_payload
     from swarm.client.specs.sendable import readable
-    from swarm.client.task_output import OUTPUT_VARIABLE
+    from swarm.client.specs.source.module_script import module_payload
 
     if options.get("speculative"):
         raise click.UsageError(

@@ -15,10 +15,10 @@ import trio
 
 from swarm.client.connection.session import Peer, Session
 from swarm.client.connection.uploads import Batch, object_of, put_upload
+from swarm.client.console.stderr import say
 from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.specs.parts import Upload
 from swarm.client.specs.source_files import PackedFiles, SourceFile
-from swarm.client.stderr import say
 from swarm.core.durability import Durability, Targets, borrowers
 from swarm.core.errors import ConfigError, ConnectionLost, SwarmError
 from swarm.core.ids import Address, JobId, NodeId, short

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Final, final
 
-from swarm.client.specs.source_needs import needs_of_source
+from swarm.client.specs.source.source_needs import needs_of_source
 from swarm.packages.active import active
 from swarm.packages.installed import Installed, header, providers_of
 from swarm.packages.platforms import normalized

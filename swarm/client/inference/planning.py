@@ -8,12 +8,12 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Final, final
 
+from swarm.client.console.left_out import say_left_out
+from swarm.client.console.stderr import say, say_once
 from swarm.client.inference.nodes import NO_ROOM, Node
-from swarm.client.left_out import say_left_out
 from swarm.client.packages.downloads import cache_folder, written
 from swarm.client.packages.requirements import Requirements
 from swarm.client.packages.status import status
-from swarm.client.stderr import say, say_once
 from swarm.core.errors import ConfigError
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.packages.installed import Installed

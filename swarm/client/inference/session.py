@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any, Final, final
 
 from swarm.client.connection.session import Session
+from swarm.client.console.stderr import say_once
 from swarm.client.inference.imported import Imported
 from swarm.client.inference.nodes import Node, Nodes
 from swarm.client.inference.planning import Planning, has_all
@@ -25,9 +26,8 @@ from swarm.client.packages.required_python import warn_of_pythons
 from swarm.client.packages.requirements import Requirements
 from swarm.client.specs import environments
 from swarm.client.specs.parts import Data
-from swarm.client.specs.sent_code import sources_of
-from swarm.client.specs.source_needs import needs_of_source
-from swarm.client.stderr import say_once
+from swarm.client.specs.source.sent_code import sources_of
+from swarm.client.specs.source.source_needs import needs_of_source
 from swarm.core.errors import ConfigError
 from swarm.core.ids import Address
 from swarm.exec.ipc.environment import described

@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final
 
-from swarm.client.stderr import say
+from swarm.client.console.stderr import say
 from swarm.exec.ipc.file_identity import unless_visible
 from swarm.exec.ipc.missed_files import MISSED, warning_if_here
 from swarm.wire.live import (

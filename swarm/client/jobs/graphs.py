@@ -33,8 +33,8 @@ from swarm.client.specs.external_calls import executor
 from swarm.client.specs.groups import Group
 from swarm.client.specs.local_inputs import INPUT_FILE_SIZE_MAX
 from swarm.client.specs.options import WISHES
+from swarm.client.specs.pickling.snapshots import Batch
 from swarm.client.specs.sendable import checked_text, readable, shown
-from swarm.client.specs.snapshots import Batch
 from swarm.client.specs.tasks import Call, OutputOf, Preset, Program, ResultOf, call_of, program, result_of
 from swarm.core.errors import ConfigError, GraphError
 from swarm.core.ids import JOB_ID_SIZE

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
+from swarm.client.console.left_out import LeftOut
 from swarm.client.jobs.building.builder import JobBuilder
 from swarm.client.jobs.building.groups import slice_outcomes
 from swarm.client.jobs.events import ItemFeed, TaskNews
@@ -17,7 +18,6 @@ from swarm.client.jobs.future_table import FutureTable
 from swarm.client.jobs.futures import Future
 from swarm.client.jobs.notices.unretrieved import UnretrievedErrors
 from swarm.client.jobs.task_errors import error_of
-from swarm.client.left_out import LeftOut
 from swarm.client.specs.parts import NAMED_PART_TASKS_MAX, Part, Upload
 from swarm.client.specs.signing import SigningKey
 from swarm.core.errors import DecodeError, SwarmError, TaskCancelled

@@ -13,7 +13,7 @@ class Session(Owner, Caller, Protocol):
 
     @property
     def caches(self) -> Any:
-        """A `swarm.client.node_caches.NodeCaches`."""
+        """A `swarm.client.management.node_caches.NodeCaches`."""
 
     def fetch_output(self, job: bytes, task: int, output: int) -> tuple[bytes, int]:
         """Return the bytes and the encoding of a result of any job."""

@@ -13,6 +13,7 @@ from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final, final
 
+from swarm.client.console.stderr import say_once
 from swarm.client.packages.origins import Origins, name_in
 from swarm.client.packages.project_files import (
     dependencies_in,
@@ -23,7 +24,6 @@ from swarm.client.packages.project_files import (
     subtable,
 )
 from swarm.client.packages.requirements import Reader, Requirements
-from swarm.client.stderr import say_once
 from swarm.core.errors import ConfigError
 from swarm.packages.active import active, ignore_shell
 from swarm.packages.installed import Installed, providers_of

@@ -7,8 +7,8 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
+from swarm.client.console.stderr import say_once
 from swarm.client.packages.project_files import header_table, project_file, read_table
-from swarm.client.stderr import say_once
 from swarm.core.errors import ConfigError
 from swarm.packages.specifiers import allows, parsed
 from swarm.serialization.source.python_needs import PYTHON_VERSION

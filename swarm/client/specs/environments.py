@@ -31,13 +31,13 @@ from types import ModuleType
 from typing import Any, Final, Protocol
 from weakref import WeakSet
 
+from swarm.client.console.stderr import say
 from swarm.client.packages.requirements import Requirements, are_installed, read_requirements
 from swarm.client.specs.parts import Data, PendingTask
 from swarm.client.specs.sendable import checked_text
+from swarm.client.specs.source.source_needs import needs_of_source
 from swarm.client.specs.source_files import SourceFile
-from swarm.client.specs.source_needs import needs_of_source
 from swarm.client.specs.workspaces import SessionFiles, for_many_tasks
-from swarm.client.stderr import say
 from swarm.core.errors import ConfigError, SwarmError
 from swarm.core.ids import DIGEST_SIZE
 from swarm.core.machines import TRANSFERS_TAG

@@ -15,6 +15,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, final
 
+from swarm.client.console.stderr import say
 from swarm.client.specs.local_inputs import local_file
 from swarm.client.specs.options import (
     KEYWORD_OPTIONS,
@@ -28,7 +29,6 @@ from swarm.client.specs.parts import Data
 from swarm.client.specs.sendable import checked_text
 from swarm.client.specs.signatures import open_parameters
 from swarm.client.specs.variants import Variant, changes_by_condition
-from swarm.client.stderr import say
 from swarm.core.errors import ConfigError
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE
 from swarm.serialization.serialize import FileOf, Reference, dump_value, function_name

@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Any, Final, final
 from weakref import WeakKeyDictionary
 
+from swarm.client.console.stderr import say
 from swarm.client.specs.parts import Data
 from swarm.client.specs.source_files import SourceFile
-from swarm.client.stderr import say
 from swarm.core.errors import ConfigError, SwarmError
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.home.directory import default_home

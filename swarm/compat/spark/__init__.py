@@ -1,9 +1,9 @@
 """PySpark's RDD programs on a mesh, with no Java: the real `pyspark` over `swarm.datasets`.
 
-pyspark builds its operations in Python and leaves partitions, shuffles and files to a JVM. The modules
-`jvm`, `java_classes`, `application`, `lineage` and `readers` stand in for the JVM's objects; `rdd`,
-`context`, `inputs` and `sql` replace the methods that would exchange bytes with it. `worker` and `steps` run
-in tasks, and do not import pyspark.
+pyspark builds its operations in Python and leaves partitions, shuffles and files to a JVM. The package
+`java` stands in for the JVM's objects, and `api` replaces the methods that would exchange bytes with it.
+What runs in tasks, such as `worker` and `steps`, is pickled by name and so stays directly in this package.
+Those two do not import pyspark.
 """
 
 from __future__ import annotations
@@ -40,7 +40,8 @@ def install() -> None:
         supported = "{}.{} to {}.{}".format(*VERSION_MIN, *VERSION_MAX)
         raise ConfigError(f"swarm supports pyspark {supported}, not {pyspark.__version__}; {_CURE}")
 
-    from swarm.compat.spark import context, estimates, hadoop_formats, inputs, jvm, rdd, sql
+    from swarm.compat.spark.api import context, estimates, hadoop_formats, inputs, rdd, sql
+    from swarm.compat.spark.java import jvm
 
     if not isinstance(pyspark.SparkContext._gateway, (jvm.Gateway, type(None))):
         raise ConfigError("pyspark has started a JVM already; call install() before creating a SparkContext")

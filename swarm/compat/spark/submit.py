@@ -116,7 +116,7 @@ def submit(words: Sequence[str], command: str, detach: Detach | None = None) -> 
     _fix_hash_seed(words)
     install()
     cancel_earlier_runs()
-    from swarm.compat.spark import jvm
+    from swarm.compat.spark.java import jvm
 
     jvm.properties.update(settings)
     # The program may import from --py-files before it has a context.

@@ -29,7 +29,6 @@ from swarm.client.jobs.building.packs import JobPacks
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.futures import Future, FutureProxy
 from swarm.client.jobs.notices.stall_notice import Standstill
-from swarm.client.specs.large_calls import dump_arguments
 from swarm.client.specs.options import at_level, changed, make_options, pinned_to_python
 from swarm.client.specs.parts import (
     PART_TASKS_MAX,
@@ -43,12 +42,13 @@ from swarm.client.specs.parts import (
     Upload,
     bounded_count,
 )
+from swarm.client.specs.pickling.large_calls import dump_arguments
+from swarm.client.specs.pickling.reads import READS, with_reads
+from swarm.client.specs.pickling.shared_objects import may_share
+from swarm.client.specs.pickling.snapshots import Batch, Definitions, Snapshots
 from swarm.client.specs.program_orders import options_of, order_of
-from swarm.client.specs.reads import READS, with_reads
 from swarm.client.specs.sendable import checked_text, packed
-from swarm.client.specs.shared_objects import may_share
 from swarm.client.specs.signatures import check_call
-from swarm.client.specs.snapshots import Batch, Definitions, Snapshots
 from swarm.client.specs.tasks import (
     Call,
     OutputOf,
@@ -78,8 +78,8 @@ from swarm.wire.slices import slices_asked, slices_trailer
 if TYPE_CHECKING:
     from swarm.client.jobs.future_table import FutureTable
     from swarm.client.specs.environments import JobEnvironments, JobHost
-    from swarm.client.specs.sent_code import Follower, SettingsFollower
     from swarm.client.specs.signing import JobSigner
+    from swarm.client.specs.source.sent_code import Follower, SettingsFollower
 
 PENDING_BYTES_MAX: Final = 32 * 1024 * 1024
 PENDING_COUNT_MAX: Final = 100_000
@@ -367,7 +367,7 @@ class JobBuilder:
         self, name: str, payload: Mapping[str, object], options: TaskOptions, stdin: Data | None = None
     ) -> Future[Any]:
         """Add a script that runs inside the mesh and return its future."""
-        from swarm.client.specs.script_syntax import python_for_script  # few programs submit scripts
+        from swarm.client.specs.source.script_syntax import python_for_script  # few programs submit scripts
 
         path = Path(str(self._meta["script"])) if "script" in self._meta else None
         if python := python_for_script(payload, self.list_nodes, path, bool(options.tags)):

@@ -5,8 +5,8 @@ from __future__ import annotations
 import time
 from typing import Final, final
 
+from swarm.client.console.stderr import say
 from swarm.client.specs.sendable import readable
-from swarm.client.stderr import say
 from swarm.serialization.source.python_needs import explain_need
 
 STALL_S: Final = 3.0

@@ -6,7 +6,7 @@ import weakref
 from collections.abc import Callable
 from typing import Final, final
 
-from swarm.client.stderr import say
+from swarm.client.console.stderr import say
 from swarm.core.errors import SwarmError, TaskFailed
 
 PRINTED_MAX: Final = 20

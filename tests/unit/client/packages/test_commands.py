@@ -7,7 +7,7 @@ import shlex
 import pytest
 
 from swarm.client.packages.commands import needs_of_command
-from swarm.client.specs.module_script import module_payload
+from swarm.client.specs.source.module_script import module_payload
 from swarm.core.errors import ConfigError
 
 

@@ -17,7 +17,7 @@ from swarm.client.inference.imported import Imported
 from swarm.client.inference.nodes import Node
 from swarm.client.inference.planning import Planning
 from swarm.client.packages.requirements import read_requirements
-from swarm.client.specs.source_needs import needs_of_source
+from swarm.client.specs.source.source_needs import needs_of_source
 from swarm.core.errors import ConfigError
 from swarm.daemon.storage.wheel_store import evict_packages
 from swarm.exec.ipc.environment import LOCKED, Description

@@ -5,9 +5,9 @@ import sys
 
 import pytest
 
-from swarm.client.specs.script_syntax import python_for_script
 from swarm.client.specs.scripts import script_payload
-from swarm.client.specs.source_needs import needs_of_source
+from swarm.client.specs.source.script_syntax import python_for_script
+from swarm.client.specs.source.source_needs import needs_of_source
 from swarm.core.errors import ConfigError
 from swarm.packages.active import following_shell
 from tests.netns.household_cache import python_of

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from swarm.client.specs.shared_objects import sharing_groups
+from swarm.client.specs.pickling.shared_objects import sharing_groups
 
 
 def positions(*values):

@@ -9,11 +9,11 @@ from typing import Any, Final
 from pyspark import SparkContext
 
 from swarm.compat.spark import record_files, steps
-from swarm.compat.spark.application import Application
-from swarm.compat.spark.context import application_of, source
+from swarm.compat.spark.api.context import application_of, source
+from swarm.compat.spark.api.patches import Patches
 from swarm.compat.spark.errors import ILLEGAL_ARGUMENT, JobFailed
-from swarm.compat.spark.lineage import step_name
-from swarm.compat.spark.patches import Patches
+from swarm.compat.spark.java.application import Application
+from swarm.compat.spark.java.lineage import step_name
 from swarm.datasets import Block, Dataset
 from swarm.datasets.errors import checked_count
 from swarm.datasets.files import check_compression, cut, is_compressed

@@ -9,11 +9,11 @@ from typing import Any, Final
 from pyspark import RDD, SparkContext
 
 from swarm.compat.spark import record_files
-from swarm.compat.spark.context import application_of
+from swarm.compat.spark.api.context import application_of
+from swarm.compat.spark.api.inputs import DELIMITER, records_of_files
+from swarm.compat.spark.api.patches import Patches
+from swarm.compat.spark.api.rdd import codec_in
 from swarm.compat.spark.errors import JobFailed, java_errors, refuse_class
-from swarm.compat.spark.inputs import DELIMITER, records_of_files
-from swarm.compat.spark.patches import Patches
-from swarm.compat.spark.rdd import codec_in
 from swarm.compat.spark.record_files import CODECS, WRITABLES
 
 Conf = Mapping[str, str] | None

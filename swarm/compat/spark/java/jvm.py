@@ -11,7 +11,7 @@ from py4j.clientserver import ClientServer
 
 from swarm.compat.spark.errors import JavaObject, JobFailed, refuse_call
 from swarm.compat.spark.files import say
-from swarm.compat.spark.java_classes import CALLS
+from swarm.compat.spark.java.java_classes import CALLS
 from swarm.datasets import Context
 
 _UNHEEDED: Final = re.compile(

@@ -11,9 +11,9 @@ from typing import Any, Final
 
 from pyspark import StorageLevel
 
-from swarm.compat.spark.application import Application
 from swarm.compat.spark.errors import UNSUPPORTED, JavaObject, JobFailed, java_errors
-from swarm.compat.spark.jvm import Option
+from swarm.compat.spark.java.application import Application
+from swarm.compat.spark.java.jvm import Option
 from swarm.datasets import Dataset
 
 _OWN_MODULES: Final = ("pyspark.core.", "pyspark.join", "pyspark.sql.", "swarm.compat.spark.")

@@ -17,12 +17,12 @@ from pyspark.serializers import AutoBatchedSerializer, BatchedSerializer
 
 import swarm.adapter
 from swarm.compat.spark import steps, worker
-from swarm.compat.spark.application import Application
+from swarm.compat.spark.api.patches import Patches
 from swarm.compat.spark.closures import Broadcast
 from swarm.compat.spark.errors import ILLEGAL_ARGUMENT, JobFailed, java_errors
-from swarm.compat.spark.jvm import Gateway
-from swarm.compat.spark.lineage import JavaRDD, step_name
-from swarm.compat.spark.patches import Patches
+from swarm.compat.spark.java.application import Application
+from swarm.compat.spark.java.jvm import Gateway
+from swarm.compat.spark.java.lineage import JavaRDD, step_name
 from swarm.datasets import Dataset
 from swarm.errors import SwarmError
 

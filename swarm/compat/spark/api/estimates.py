@@ -11,7 +11,7 @@ from pyspark import RDD
 from pyspark.core.rdd import BoundedFloat
 
 from swarm.compat.spark import steps
-from swarm.compat.spark.patches import Patches
+from swarm.compat.spark.api.patches import Patches
 
 patches = Patches()
 

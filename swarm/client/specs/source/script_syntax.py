@@ -8,9 +8,9 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from swarm.client.console.stderr import say
 from swarm.client.packages.newer_syntax import parsed_for_imports, python_for_newer
 from swarm.client.packages.required_python import is_allowed, required_python, unmet_python
-from swarm.client.stderr import say
 from swarm.core.errors import ConfigError
 from swarm.serialization.source.python_needs import (
     explain_need,

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Final, final
 
+from swarm.client.console.stderr import say
 from swarm.client.specs.sendable import readable
-from swarm.client.stderr import say
 from swarm.exec.ipc.environment import NOT_COLLECTED
 from swarm.serialization.source.python_needs import explain_need
 from swarm.wire.codec import Body

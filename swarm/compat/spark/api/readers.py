@@ -16,13 +16,13 @@ from typing import Any, Final
 from pyspark.sql import Row
 
 from swarm.compat.spark import columns, steps
-from swarm.compat.spark.application import Application
+from swarm.compat.spark.api.inputs import blocks_in
 from swarm.compat.spark.columns import Type
 from swarm.compat.spark.csv_rows import Csv
 from swarm.compat.spark.errors import NO_SUCH_INPUT, JavaObject, JobFailed, java_errors, refuse_option
-from swarm.compat.spark.inputs import blocks_in
+from swarm.compat.spark.java.application import Application
+from swarm.compat.spark.java.lineage import JavaRDD, step_name
 from swarm.compat.spark.json_rows import Json
-from swarm.compat.spark.lineage import JavaRDD, step_name
 from swarm.datasets import Block, Dataset
 from swarm.datasets.files import check_compression, cut, is_compressed
 from swarm.datasets.listing import Listing

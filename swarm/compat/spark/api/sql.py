@@ -8,11 +8,11 @@ from typing import Any, Final
 
 from pyspark.sql import SparkSession
 
-from swarm.compat.spark.application import Application
+from swarm.compat.spark.api.patches import Patches
+from swarm.compat.spark.api.readers import Reader
 from swarm.compat.spark.errors import JavaObject, refuse_call
-from swarm.compat.spark.jvm import JavaConf, Option
-from swarm.compat.spark.patches import Patches
-from swarm.compat.spark.readers import Reader
+from swarm.compat.spark.java.application import Application
+from swarm.compat.spark.java.jvm import JavaConf, Option
 
 _DEFAULTS: Final = {
     "spark.sql.catalogImplementation": "in-memory",

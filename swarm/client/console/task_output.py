@@ -13,7 +13,7 @@ import weakref
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final, final
 
-from swarm.client.stderr import relay
+from swarm.client.console.stderr import relay
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob

@@ -7,8 +7,8 @@ import operator
 from typing import Any, Final
 
 from swarm.client.specs.parts import Data, Inputs, Sources
-from swarm.client.specs.shared_objects import sharing_groups
-from swarm.client.specs.snapshots import Definitions, Sharing
+from swarm.client.specs.pickling.shared_objects import sharing_groups
+from swarm.client.specs.pickling.snapshots import Definitions, Sharing
 from swarm.core.errors import SwarmError
 from swarm.serialization.serialize import Reference, dump_call, dump_value, no_input
 from swarm.serialization.source.python_needs import stricter_python

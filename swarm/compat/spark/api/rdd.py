@@ -15,10 +15,10 @@ from pyspark import RDD
 from pyspark.core.rdd import Partitioner, PipelinedRDD
 
 from swarm.compat.spark import barrier, steps, worker
-from swarm.compat.spark.context import application_of
+from swarm.compat.spark.api.context import application_of
+from swarm.compat.spark.api.patches import Patches
 from swarm.compat.spark.errors import java_errors, refuse_call, refuse_class
-from swarm.compat.spark.lineage import JavaRDD, call_site, step_name
-from swarm.compat.spark.patches import Patches
+from swarm.compat.spark.java.lineage import JavaRDD, call_site, step_name
 from swarm.datasets import Dataset, HashPartitioner, RangePartitioner, stable_hash
 from swarm.datasets.lines import joined
 from swarm.datasets.steps import combined_by_key, same, totals

@@ -28,9 +28,9 @@ from swarm.compat.spark import closures, worker
 from swarm.compat.spark.barrier import MeetingPoint
 from swarm.compat.spark.errors import ILLEGAL_ARGUMENT, JavaObject, JobFailed, java_errors
 from swarm.compat.spark.files import AddedFiles, ProgramFiles, pyspark_modules, say
-from swarm.compat.spark.java_classes import LOG_LEVELS, Logger
-from swarm.compat.spark.jobs import DESCRIPTION, GROUP, TAGS, Jobs, Properties
-from swarm.compat.spark.jvm import HadoopConf, JavaConf, Option
+from swarm.compat.spark.java.java_classes import LOG_LEVELS, Logger
+from swarm.compat.spark.java.jobs import DESCRIPTION, GROUP, TAGS, Jobs, Properties
+from swarm.compat.spark.java.jvm import HadoopConf, JavaConf, Option
 from swarm.compat.spark.variables import Variables
 from swarm.datasets import Context, Dataset
 from swarm.datasets.files import parse_path

@@ -1,0 +1,1 @@
+"""Replacements for the methods of pyspark that would exchange data with the JVM, on the client."""

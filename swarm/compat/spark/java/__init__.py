@@ -1,0 +1,1 @@
+"""Python objects that stand in for those of Spark's JVM, on the client."""
