@@ -167,7 +167,6 @@ fmt: $(VENV)/.dev  ## format the code and apply safe fixes
 	$(BIN)/ruff check --fix --exit-zero $(LINTED)
 	$(BIN)/ruff format $(LINTED)
 	$(BIN)/python tools/wire_tables.py
-	$(BIN)/python tools/scenario_tables.py
 
 lint: $(VENV)/.dev  ## format check and ruff
 	$(BIN)/ruff format --check $(LINTED)

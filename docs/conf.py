@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from sims.scenario.reference import with_tables
 from swarm.cli import main
 from swarm.version import __version__
 
@@ -20,7 +21,7 @@ html_show_copyright = False
 
 extensions = ["myst_parser", "sphinx.ext.autodoc", "sphinx.ext.napoleon"]
 myst_enable_extensions = ["deflist"]
-myst_heading_anchors = 3
+myst_heading_anchors = 4
 highlight_language = "text"
 default_role = "literal"
 
@@ -52,10 +53,12 @@ def help_sections(command: click.Command, name: str, parent: click.Context | Non
                 yield from help_sections(child, child_name, context)
 
 
-def insert_commands(_app: Sphinx, page: str, source: list[str]) -> None:
-    """Fill the command reference from the commands themselves."""
+def insert_references(_app: Sphinx, page: str, source: list[str]) -> None:
+    """Fill the command reference and the simulator's tables of keys from the source."""
     if page == "reference/cli":
         source[0] = source[0].replace("<!-- commands -->", "\n".join(help_sections(main.cli, "swarm")))
+    elif page == "simulator/scenarios":
+        source[0] = with_tables(source[0])
 
 
 def skip_plumbing(_app: Sphinx, what: str, name: str, *_rest: object) -> bool | None:
@@ -65,5 +68,5 @@ def skip_plumbing(_app: Sphinx, what: str, name: str, *_rest: object) -> bool | 
 
 def setup(app: Sphinx) -> None:
     """Connect the hooks above."""
-    app.connect("source-read", insert_commands)
+    app.connect("source-read", insert_references)
     app.connect("autodoc-skip-member", skip_plumbing)

@@ -97,7 +97,8 @@ def test_commands_can_be_pasted_into_bash_and_zsh(tmp_path: Path) -> None:
 
 
 def test_the_index_of_examples_has_them_all() -> None:
-    rows = re.findall(r"^\| (`.*?) \|", (DOCS / "examples.md").read_text(encoding="utf-8"), re.MULTILINE)
+    index = (DOCS / "faq.md").read_text(encoding="utf-8").partition("\n## Examples\n")[2]
+    rows = re.findall(r"^\| (`.*?) \|", index, re.MULTILINE)
     listed = {name.strip("`/") for row in rows for name in row.split(", ")}
     assert listed == {path.name for path in (ROOT / "examples").glob("[a-z]*")}
 
@@ -113,3 +114,10 @@ def test_the_readme_leads_to_every_part_of_the_manual() -> None:
     readme = (ROOT / "README.md").read_text(encoding="utf-8")
     parts = {page.relative_to(DOCS).parts[0] for page in DOCS.rglob("*.md")}
     assert [part for part in parts if f"(docs/{part}" not in readme] == []
+
+
+def test_pages_that_the_source_names_exist() -> None:
+    sources = [path for top in ("swarm", "sims", "tools", "examples") for path in (ROOT / top).rglob("*.py")]
+    named = {name for path in sources for name in re.findall(r"docs/[\w/-]+\.md", path.read_text("utf-8"))}
+    assert named
+    assert [name for name in named if not (ROOT / name).exists()] == []

@@ -73,7 +73,7 @@ def check_keys(table: Mapping[str, object], known: list[str], path: Path, source
             listed = (
                 ", ".join(known)
                 if len(known) <= KNOWN_LISTED_MAX
-                else "listed in docs/simulator/node-settings.md"
+                else "under Scenarios in the manual (`make docs`)"
             )
             cure = f"did you mean {close[0]!r}?" if close else f"known are {listed}"
             source.refuse((*path, key), f"unknown key {path_text((*path, key))!r}; {cure}")

@@ -17,7 +17,7 @@
     targets = ["n0", "n1", "n2"]
     for = 40
 
-The pages in docs/simulator list every key. A mistake is one :class:`ScenarioError` that names the file and
+The built manual lists every key. A mistake is one :class:`ScenarioError` that names the file and
 line.
 """
 

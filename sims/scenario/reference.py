@@ -1,7 +1,6 @@
 """The tables of keys in docs/simulator, made from the dataclasses that scenarios are bound to.
 
-Each table stands between ``<!-- keys: NAME -->`` and ``<!-- end -->``; tools/scenario_tables.py writes them,
-and a test sees that they are fresh.
+docs/conf.py puts them in place of the markers ``<!-- keys: NAME -->`` when the manual is built.
 """
 
 from __future__ import annotations
@@ -55,21 +54,17 @@ CLASSES: Final[dict[str, tuple[type, tuple[str, ...]]]] = {
 }
 """Table -> the dataclass that documents its keys, and which of its fields are shown: all for ()."""
 
-_BLOCK: Final = re.compile(r"(<!-- keys: (\S+) -->\n).*?(<!-- end -->)", re.DOTALL)
+_MARKER: Final = re.compile(r"<!-- keys: (\S+) -->")
 _WORDS: Final = {bool: "boolean", int: "integer", float: "number", str: "text"}
 
 
-def rewritten(document: str) -> str:
-    """Return a document with fresh tables.
+def with_tables(document: str) -> str:
+    """Return a document with a table in place of each marker.
 
     Raises:
         KeyError: the document asks for a table that does not exist.
     """
-
-    def fresh(found: re.Match[str]) -> str:
-        return f"{found.group(1)}\n{table(found.group(2))}\n\n{found.group(3)}"
-
-    return _BLOCK.sub(fresh, document)
+    return _MARKER.sub(lambda found: table(found[1]), document)
 
 
 def table(name: str) -> str:

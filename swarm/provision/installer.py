@@ -141,7 +141,7 @@ def _make_release(paths: Sequence[Path], prefix: Path, python: Path, platform: P
             command = "pkg install python-" if platform.system == "android" else "sudo apt install python3-"
             error += f"run `{command}{missing[1]}` first"
         else:
-            error += "add one to the wheels on the member (docs/operations/offline.md)"
+            error += "add one to the wheels on the member (docs/operations/networks.md)"
     raise InstallError(f"{own.file} does not load on {platform}: {error}")
 
 

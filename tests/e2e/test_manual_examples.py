@@ -20,12 +20,13 @@ BLOCK = re.compile(r"^```python\n(.*?)^```", re.MULTILINE | re.DOTALL)
 SHOWN = re.compile(r"^ *print\(.*\)  # ([-\d\[({].*|b'.*)$", re.MULTILINE)
 FIRST_PAGES = ["tasks", "data", "objects", "graphs", "programs"]
 OTHER_PAGES = [
-    *("actors", "bigflow", "checkpoints", "dask", "datasets", "executor", "failures", "files", "joblib"),
-    *("placement", "pregel", "processes", "ray", "schedules", "sharing", "shuffles", "spark"),
+    *("actors", "bigflow", "dask", "datasets", "failures", "files", "joblib"),
+    *("placement", "pregel", "ray", "schedules", "spark"),
 ]
 SKETCHES = (
     "fetch_price(",
     "read_csv(",
+    "submit(train,",
     "input.TextFile(",
     "pipeline.parallelize([1",
     "pipeline.parallelize([(",

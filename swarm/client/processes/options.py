@@ -39,7 +39,7 @@ _NOT_FOR_PROCESSES: Final = {
 
 @final
 class ProcessOptions:
-    """What a process or an actor asks for; docs/guide/processes.md and actors.md describe the options.
+    """What a process or an actor asks for; docs/guide/actors.md describes the options.
 
     Attributes:
         task: the options of the task that it is.

@@ -429,7 +429,7 @@ def _quorum(source: _Source) -> str:
     quorum, where = source.text("quorum", "")
     if quorum and quorum not in QUORUMS:
         raise ConfigError(
-            f"{where} is {quorum!r}; a mesh is {' or '.join(QUORUMS)} (docs/operations/strict-mode.md)"
+            f"{where} is {quorum!r}; a mesh is {' or '.join(QUORUMS)} (docs/operations/nodes.md)"
         )
     return quorum
 

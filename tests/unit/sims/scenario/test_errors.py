@@ -90,7 +90,7 @@ PLAIN = [
     ),
     (
         "[gossip]\nxyzzy = 1",
-        "f.toml: line 2: unknown key 'gossip.xyzzy'; known are listed in docs/simulator/node-settings.md",
+        "f.toml: line 2: unknown key 'gossip.xyzzy'; known are under Scenarios in the manual (`make docs`)",
     ),
     ("[gossip]\npreset = 3", "f.toml: line 2: gossip.preset is 3, it must be a text"),
     ("[election]\npreset = 'fast'", "f.toml: line 2: election.preset is 'fast', it must be one of lan, wan"),

@@ -13,16 +13,17 @@ from sims import Scenario
 from sims.scenario.binding import key_of, types_of
 from sims.scenario.faults import KINDS, Fault
 from sims.scenario.reading import GROUPED, PLAIN, SECTIONS
-from sims.scenario.reference import CLASSES, attribute_texts, rewritten, table
+from sims.scenario.reference import CLASSES, attribute_texts, table, with_tables
 from sims.workload.generators import FAMILIES
 
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[4]))
-PAGES = [ROOT / "docs/simulator/scenarios.md", ROOT / "docs/simulator/node-settings.md"]
-DOCUMENT = "".join(page.read_text(encoding="utf-8") for page in PAGES)
+DOCUMENT = (ROOT / "docs/simulator/scenarios.md").read_text(encoding="utf-8")
 
 
-def test_the_tables_are_fresh() -> None:
-    assert rewritten(DOCUMENT) == DOCUMENT, "run `make fmt`"
+def test_markers_become_tables() -> None:
+    built = with_tables(DOCUMENT)
+    assert "<!--" not in built
+    assert f"\n\n{table('gossip')}\n\n" in built
 
 
 def test_every_section_has_a_table() -> None:
@@ -79,7 +80,7 @@ def test_texts_of_attributes_are_read_from_docstrings() -> None:
 
 def test_an_unknown_table_is_refused() -> None:
     with pytest.raises(KeyError):
-        rewritten("<!-- keys: nothing -->\n<!-- end -->")
+        with_tables("<!-- keys: nothing -->")
 
 
 @pytest.mark.parametrize(
