@@ -193,7 +193,7 @@ class Node:
             config.resources,
             instance_in(config.facts),
         )
-        self.exec.wall_offset_s = config.wall_offset_s
+        self.exec.lifecycle.wall_offset_s = config.wall_offset_s
         self._reported: tuple[Ballot, int] = (NO_BALLOT, 0)
         self._now = 0.0
         self._timers = Timers()

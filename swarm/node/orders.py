@@ -149,7 +149,7 @@ def _find_payload(core: ExecCore, records: JobRecords, row: list[object]) -> byt
     record = records.record(job)
     payload = None if record is None else record.payload_of(task, place.take_index(), place.take_bytes())
     if payload is None:
-        core.give_back((job, task, attempt))
+        core.lifecycle.give_back((job, task, attempt))
     return payload
 
 
@@ -174,6 +174,6 @@ def _assign(
         elif record is None or record.scope is None or record.scope.may_run(assignment.task):
             wanted.append(assignment)
         else:  # the leader has yet to hear of a checkpoint, whose objects a run could overwrite
-            core.give_back((assignment.job, assignment.task, assignment.attempt))
+            core.lifecycle.give_back((assignment.job, assignment.task, assignment.attempt))
     core.assign(wanted, now)
     return [Message(leader, JOB_FORGET, [[records.tombstone(job)]]) for job in ended]

@@ -9,10 +9,19 @@ from mypy_extensions import mypyc_attr
 
 from swarm.core.effects import Effect
 from swarm.core.ids import JobId, NodeId
+from swarm.core.timers import Timers
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.workers import Worker
+
+TIMER_COLLECT: Final = 1  # a new leader stops waiting for reports
+TIMER_REPORT: Final = 2  # a node is asked for its report again
+TIMER_DELAYED: Final = 3  # a pass is due, for example at the end of a backoff
+TIMER_EXPIRE: Final = 4  # an ended job is archived or forgotten
+TIMER_UNLOCATED: Final = 6  # outputs that no node has reported are recomputed
+TIMER_REQUESTS: Final = 8  # requests and losses that had to wait are tried again
+TIMER_SLICE: Final = 20  # a job does the next slice of its postponed work
 
 
 @final
@@ -24,6 +33,7 @@ class Term:
         jobs, workers, names: the leader's jobs, the members, and their names.
         effects: what the parts want done, oldest first.
         touched: the jobs that the next pass looks at.
+        timers: those that the scheduler handles itself.
         is_collecting: whether the leader still waits for reports, and may give no orders.
     """
 
@@ -38,7 +48,13 @@ class Term:
         self.names: Final[dict[NodeId, str]] = {}
         self.effects: Final[list[Effect]] = []
         self.touched: Final[dict[JobId, bool]] = {}
+        self.timers: Final = Timers()
         self.is_collecting = False
+
+    def touch(self, jobs: list[JobId]) -> None:
+        """Mark jobs for the next pass."""
+        for job in jobs:
+            self.touched[job] = True
 
 
 @mypyc_attr(allow_interpreted_subclasses=True)

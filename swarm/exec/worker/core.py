@@ -1,14 +1,15 @@
-"""The execution core of a node: which attempts it holds, what they wait for, who runs them.
+"""The worker of a node as a pure state machine: it routes orders, executor events and object events.
 
-Theory of operation. The leader assigns attempts. Each becomes a *run* that waits until its objects are in
-the object table: brought along, fetched from a holder, or made by an earlier run of this node. A run whose
-objects are all here is ready; ready runs start in the order in which they arrived
-(`swarm.exec.worker.dispatch`). When a run ends, its outputs enter the table, which makes dependents ready at
-once, so that a chain sent as a whole needs no word from the leader. States are in `swarm.exec.worker.states`,
-objects in `swarm.exec.objects.table`.
+Theory of operation
+-------------------
+The leader assigns attempts, and each becomes a *run* (`lifecycle`). A run waits until its inputs are in the
+object table (`inputs`): sent with the assignment, fetched from a holder, or made by an earlier run of this
+node. Ready runs go to executors in order of arrival (`dispatch`). When a run ends, its outputs enter the
+table and its dependents become ready at once, so a chain that was assigned as a whole runs without the
+leader. States are in `states`, objects in `swarm.exec.objects.table`.
 
-What ends is told by `take_reports`; who was cancelled, retracted or forgotten is not. A run that waits for
-an output that will never come (its maker failed or was cancelled) waits until the leader cancels it.
+`take_reports` returns the completions for the leader. A run that was cancelled, retracted or forgotten has
+none. A run whose input will never come, because its producer failed, waits until the leader cancels it.
 
 Effects: SpawnExecutor, RunTasks, RecallTasks, KillExecutor, FreezeExecutors, FetchObject, DropObject, Notify,
 AnswerClaim. Dispatching is done once per batch of inputs, when effects are taken.
@@ -19,8 +20,9 @@ Invariants (`swarm.exec.worker.invariants`; T1..T5 are the table's):
     I2  WAITING: it waits for exactly `missing_count` > 0 objects. Otherwise for none, or its `source`.
     I3  READY: in its lane's heap. The lane's count is the number of its READY runs.
     I4  SENT or RUNNING: in the queue of exactly one BUSY executor, under its present handle; RUNNING if and
-        only if it is the first. Its objects are present, but for that one.
-    I5  An executor is BUSY if and only if its queue is not empty; its first is no ghost, or one recalled.
+        only if it is the first. Its inputs are present, except for the output of its `source`.
+    I5  An executor is BUSY if and only if its queue is not empty; the first entry is a live run, unless
+        the executor has been asked to return it.
     I6  Slots and memory used are the sums over BUSY and DYING executors; slots used <= slots.
     I7  Queues longer than one belong to tiny executors and are at most pipeline_max long.
     I8  A TIMEOUT timer is set if and only if the executor's first run has a timeout.
@@ -38,24 +40,23 @@ import math
 from typing import Final, final
 
 from swarm.core.effects import Effect, SpillObject
-from swarm.core.ids import BORROWED_STEP, NO_BALLOT, Address, AttemptKey, Ballot, JobId, NodeId, ObjectName
+from swarm.core.ids import NO_BALLOT, Address, AttemptKey, Ballot, JobId, NodeId, ObjectName
 from swarm.core.resources import Resources
 from swarm.core.timers import Timers
 from swarm.exec.objects.table import NODE_USER, ObjectTable
 from swarm.exec.worker.blocked_tasks import Beside
 from swarm.exec.worker.claims import Claims
 from swarm.exec.worker.config import ExecConfig
-from swarm.exec.worker.dispatch import TIMER_IDLE, TIMER_STALL, TIMER_TIMEOUT, Dispatcher, reference_of
+from swarm.exec.worker.dispatch import TIMER_IDLE, TIMER_STALL, TIMER_TIMEOUT, Dispatcher
 from swarm.exec.worker.groups import Groups
+from swarm.exec.worker.inputs import Inputs
 from swarm.exec.worker.invariants import check_executors, check_runs
+from swarm.exec.worker.lifecycle import Lifecycle
 from swarm.exec.worker.output_buffer import PrintedRows
 from swarm.exec.worker.pause import TIMER_FROZEN, Holding
-from swarm.exec.worker.pinned_runs import INTERRUPTED, PinnedRuns
 from swarm.exec.worker.reports import (
     ExecCounts,
     Reports,
-    add_times,
-    completion_of,
     failure_of_count,
     failure_of_death,
     failure_of_store,
@@ -63,10 +64,10 @@ from swarm.exec.worker.reports import (
     not_started,
     statistics_of,
 )
-from swarm.exec.worker.runs import EndedAttempts, Runs
+from swarm.exec.worker.runs import Runs
 from swarm.exec.worker.slots import Slots
 from swarm.exec.worker.states import ExecutorState, Run, RunState
-from swarm.wire.facts import Completion, Failure, Output, digest_of_inputs, node_lost
+from swarm.wire.facts import Failure, Output, digest_of_inputs
 from swarm.wire.messages import INLINE_SIZE_MIN, KIND_COMPARISON, KIND_PROCESS
 from swarm.wire.orders import Assignment, InputRef
 from swarm.wire.ranges import MARK
@@ -103,8 +104,6 @@ class ExecCore:
         self._timers: Final = Timers()
         self._runs: Final = Runs()
         self.attempts: Final = self._runs  # how many are here, for the node: len() only
-        self._ended: Final = EndedAttempts(config.ended_count_max, config.ended_bytes_max)
-        self._pinned: Final = PinnedRuns(node_id, instance)
         self._slots: Final = Slots(math.ceil(cpus), config.script_count_max, memory_bytes, resources)
         self.units: Final = self._slots.units  # of resources, for the node: what is free or claimed
         self._table: Final = ObjectTable(node_id, config.bytes_max, config.fetch_count_max, self._effects)
@@ -117,8 +116,7 @@ class ExecCore:
             config, self._slots, self._runs, self._table, self._timers, self._effects
         )
         self.retire: Final = self._dispatcher.retire  # an executor, by its number: to be called
-        self._now, self._order = 0.0, 0
-        self.wall_offset_s = 0.0  # Unix time less the node's; without it completions tell no times
+        self._now = 0.0
         self.is_dirty = False  # something came since the effects were taken
         self.may_report = False  # and since the reports were taken
         self.holding: Final = Holding(self._dispatcher, self._timers, self._effects)
@@ -127,19 +125,31 @@ class ExecCore:
         self.stores_results = False  # the leader's records are short of memory
         self.copies_nothing = False  # its owner's rules forbid it now
         self.quarantine: tuple[Ballot, str] = (NO_BALLOT, "")  # under which it was ordered, and why, if so
-        self._completions: list[tuple[JobId, Completion]] = []
         self.printed: Final = PrintedRows(config.printed_bytes_max)
-        self._returned: list[AttemptKey] = []
         self.saved: Final[dict[tuple[JobId, int], TaskCheckpoint]] = {}  # for the node to tell and clear
         self._counts: Final = ExecCounts()
+        self._inputs: Final = Inputs(node_id, self._runs, self._table, self._dispatcher, self._counts)
+        self.lifecycle: Final = Lifecycle(
+            config,
+            node_id,
+            instance,
+            self._runs,
+            self._slots,
+            self._table,
+            self._dispatcher,
+            self._inputs,
+            self.groups,
+            self.holding,
+            self._counts,
+        )
 
     # Orders of the leader
 
     def assign(self, assignments: list[Assignment], now: float) -> None:
-        """Take attempts to run; one that is here already is ignored, one that just ended is told again."""
+        """Admit attempts; one that is here is ignored, and one that has just ended is reported again."""
         self._advance_clock(now)
         for assignment in assignments:
-            self._assign_one(assignment)
+            self.lifecycle.admit(assignment, now)
 
     def cancel(self, attempts: list[AttemptKey], now: float) -> None:
         """Drop attempts, killing the executors of running ones; nothing is reported about them."""
@@ -149,7 +159,7 @@ class ExecCore:
             if run is None:
                 self._counts.unknown += 1
             else:
-                self._drop_run(run, "cancelled")
+                self.lifecycle.drop(run, "cancelled")
 
     def retract(self, attempts: list[AttemptKey], now: float) -> list[AttemptKey]:
         """Drop those of the attempts that no executor was given yet, and return them."""
@@ -158,7 +168,7 @@ class ExecCore:
         for job, task, attempt in attempts:
             run = self._runs.find(job, task, attempt)
             if run is not None and run.state in (RunState.WAITING, RunState.READY):
-                self._drop_run(run, "retracted")
+                self.lifecycle.drop(run, "retracted")
                 returned.append((job, task, attempt))
         return returned
 
@@ -173,7 +183,7 @@ class ExecCore:
         """Drop everything of a job: attempts, completions remembered, and objects but those `staying`."""
         self._advance_clock(now)
         for run in self._runs.of_job(job):
-            self._drop_run(run, "its job is over")
+            self.lifecycle.drop(run, "its job is over")
         if staying is None:
             self._table.forget_job(job)
         else:
@@ -181,96 +191,13 @@ class ExecCore:
             for entry in self._table.entries([job]):
                 if entry.name not in digests or (entry.is_present and entry.digest != digests[entry.name]):
                     self._table.release(entry.name)
-        self._ended.forget_job(job)
+        self.lifecycle.ended.forget_job(job)
         self.groups.forget_job(job)
 
     def hold_back(self, reason: str, frozen_s: float, now: float) -> None:
         """Start nothing more, or go on when the reason is ""; see `Holding.take`."""
         self._advance_clock(now)
         self.holding.take(reason, frozen_s, now)
-
-    def _give_back_unbegun(self) -> None:
-        for run in self._runs.all():
-            if run.state in (RunState.WAITING, RunState.READY):
-                self.give_back(run.key())
-                self._drop_run(run, "paused")
-
-    def _assign_one(self, assignment: Assignment) -> None:
-        job = assignment.job
-        if self._runs.find(job, assignment.task, assignment.attempt) is not None:
-            self._counts.repeated += 1
-            return
-        key = (job, assignment.task, assignment.attempt)
-        completion = self._ended.find(key)
-        if completion is not None:
-            self._counts.repeated += 1
-            self._completions.append((job, completion))
-            return
-        if assignment.pin and self._refuses_pinned(assignment):
-            return
-        width = 0 if assignment.kind == KIND_PROCESS else self._slots.width_of(assignment.cpus)
-        is_full = len(self._runs) >= self._config.attempts_max
-        if self.holding.is_on() or is_full or not self._slots.could_run(width, assignment.resources):
-            self.give_back(key)
-            return
-        input_count = len(assignment.inputs)
-        unknown = self.groups.resolve(assignment)
-        if unknown >= 0:
-            self._table.report_lost((job, unknown, 0), self.node_id)
-            self.give_back(key)
-            return
-        self._order += 1
-        run = Run(self._order, assignment, width)
-        run.input_count = input_count
-        self._runs.add(run)
-        if assignment.pin:
-            self._pinned.add(assignment)
-        for index in range(len(run.names)):
-            if not self._want(run, index):
-                run.missing_count += 1
-        if run.missing_count == 0:
-            self._dispatcher.make_ready(run)
-        else:
-            run.fetch_began = self._now
-
-    def _refuses_pinned(self, assignment: Assignment) -> bool:
-        """Fail an attempt of a task that may have started before; return whether it was one."""
-        failure = self._pinned.refusal(assignment)
-        if failure is None:
-            return False
-        earlier = self._ended.find((assignment.job, assignment.task, self._pinned.attempt_of(assignment)))
-        if earlier is not None:  # the leader lacks it
-            self._completions.append((assignment.job, earlier))
-        completion = Completion(assignment.task, assignment.attempt, self.node_id, b"", 0.0, None, failure)
-        self._completions.append((assignment.job, completion))
-        return True
-
-    def _fail_interrupted(self) -> None:
-        """End the pinned runs whose executors were killed; other runs start again."""
-        for order in self._dispatcher.interrupted:
-            run = self._runs.get(order)
-            if run is not None:
-                if run.state is RunState.READY:
-                    self._dispatcher.unready(run)
-                self._end(run, 0.0, None, node_lost(INTERRUPTED))
-        self._dispatcher.interrupted = []
-
-    def _want(self, run: Run, index: int) -> bool:
-        """Let the run need one of its objects; return False when it now waits for it."""
-        name = run.names[index]
-        ref = reference_of(run, index)
-        is_here = self._table.want(name, run.order, ref)
-        if not is_here and ref.digest is None and not self._runs.makes(name):
-            self._counts.orphan += 1
-            self._table.report_lost(name, self.node_id)
-        if self._table.settled or self._table.displaced:
-            self._settle()
-        return is_here
-
-    def give_back(self, key: AttemptKey) -> None:
-        """Tell the leader that an attempt will not run here."""
-        self._counts.returned += 1
-        self._returned.append(key)
 
     # Executors
 
@@ -294,7 +221,9 @@ class ExecCore:
             self._effects.append(not_started(executor, reason, last_output))
         run = self._dispatcher.on_exit(place, now)
         if run is not None:
-            self._end(run, max(0.0, now - place.head_since), None, failure_of_death(reason, last_output))
+            self.lifecycle.end(
+                run, max(0.0, now - place.head_since), None, failure_of_death(reason, last_output), now
+            )
 
     def on_task_done(
         self, executor: int, handle: int, outputs: list[Output], duration_s: float, now: float
@@ -314,11 +243,12 @@ class ExecCore:
         self._dispatcher.advance(self._dispatcher.detach(run), now)
         self._dispatcher.durations.observe(assignment, duration_s)
         if len(outputs) == assignment.output_count:
-            self._end(
-                run, duration_s, self._stored(assignment, outputs) if self.stores_results else outputs, None
-            )
+            kept = self._stored(assignment, outputs) if self.stores_results else outputs
+            self.lifecycle.end(run, duration_s, kept, None, now)
         else:
-            self._end(run, duration_s, None, failure_of_count(len(outputs), assignment.output_count))
+            self.lifecycle.end(
+                run, duration_s, None, failure_of_count(len(outputs), assignment.output_count), now
+            )
 
     def _stored(self, assignment: Assignment, outputs: list[Output]) -> list[Output]:
         """Move inline outputs to the store; not those that cannot be made again, or are read on the way."""
@@ -345,7 +275,7 @@ class ExecCore:
             return
         if run.source == 0:
             self._dispatcher.finish(run, failure.message if stops else "", now)
-            self._end(run, duration_s, None, failure)
+            self.lifecycle.end(run, duration_s, None, failure, now)
         else:
             self._dispatcher.restart(run, "its input was cancelled")
 
@@ -400,45 +330,6 @@ class ExecCore:
             return None
         return run
 
-    def _end(
-        self, run: Run, duration_s: float, outputs: list[Output] | None, failure: Failure | None
-    ) -> None:
-        """Report the end of a run that no executor holds any more, and keep its outputs."""
-        assignment = run.assignment
-        completion = completion_of(run, self.node_id, duration_s, outputs, failure)
-        if self.wall_offset_s:
-            add_times(completion, run, self._now, self.wall_offset_s)
-        self._completions.append((assignment.job, completion))
-        self._ended.remember(run.key(), completion)
-        self._remove(run)
-        if outputs is None:
-            self._counts.failed += 1
-            self._dispatcher.drop_outputs(assignment)
-            return
-        self._counts.done += 1
-        if assignment.kind == KIND_COMPARISON:
-            return  # its output would take the place of the task's own
-        for index in range(len(outputs)):
-            self._table.store((assignment.job, assignment.task, index), outputs[index])
-            if self._table.settled or self._table.displaced:
-                self._settle()
-
-    def _drop_run(self, run: Run, reason: str) -> None:
-        if run.assignment.pin and run.executor < 0 and run.order not in self._dispatcher.interrupted:
-            self._pinned.discard(run.assignment)
-        if run.state is RunState.READY:
-            self._dispatcher.unready(run)
-        elif run.state is not RunState.WAITING:
-            self._dispatcher.withdraw(run, reason)
-        self._remove(run)
-
-    def _remove(self, run: Run) -> None:
-        self._runs.remove(run)
-        for name in run.names:
-            self._table.leave(name, run.order)
-            if name[2] >= BORROWED_STEP:
-                self._table.release(name)
-
     # Objects
 
     def set_addresses(self, addresses: dict[NodeId, list[Address]]) -> None:
@@ -451,7 +342,7 @@ class ExecCore:
         self._table.on_fetched(name)
         for order in self._table.settled:
             self._runs.live(order).fetch_ended = now
-        self._settle()
+        self._inputs.update_runs()
 
     def on_object_missing(self, name: ObjectName, holders_failed: list[NodeId], now: float) -> None:
         """A FetchObject failed at these holders (this node: no room, or no leave), or the file is gone."""
@@ -460,23 +351,23 @@ class ExecCore:
         for order in self._table.take_refused():
             run = self._runs.live(order)
             if self.copies_nothing:
-                self.give_back(run.key())
-                self._drop_run(run, "its inputs may not be copied")
+                self.lifecycle.give_back(run.key())
+                self.lifecycle.drop(run, "its inputs may not be copied")
             else:
-                self._end(run, 0.0, None, failure_of_store(name))
-        self._settle()
+                self.lifecycle.end(run, 0.0, None, failure_of_store(name), now)
+        self._inputs.update_runs()
 
     def on_slices_missing(self, name: ObjectName, missing: list[ObjectName], now: float) -> None:
         """A GatherSlices failed, because no holder gave a slice of these members."""
         self._advance_clock(now)
         self._table.on_slices_missing(name, missing)
-        self._settle()
+        self._inputs.update_runs()
 
     def put_object(self, name: ObjectName, output: Output, now: float) -> None:
         """Note an object that somebody else brought: in the store when it has no data, else here."""
         self._advance_clock(now)
         self._table.store(name, output)
-        self._settle()
+        self._inputs.update_runs()
 
     def fetch_object(self, name: ObjectName, ref: InputRef, is_to_stay: bool, now: float) -> bool:
         """Get an object that no run here needs; return whether it is here, else `told` says how that went.
@@ -504,44 +395,7 @@ class ExecCore:
             return None
         return Output(entry.digest, entry.size, entry.encoding, entry.data)
 
-    def _settle(self) -> None:
-        """Move the runs whose objects came, changed or went away since the last call."""
-        table = self._table
-        while table.settled or table.displaced:
-            displaced = table.displaced
-            settled = table.settled
-            table.displaced = []
-            table.settled = []
-            was_on_disk = table.was_displaced_on_disk
-            table.was_displaced_on_disk = False
-            for order in displaced:
-                run = self._runs.get(order)
-                if run is not None:
-                    self._displace(run, was_on_disk)
-            for order in settled:
-                run = self._runs.live(order)
-                run.missing_count -= 1
-                if run.missing_count == 0 and run.state is RunState.WAITING:
-                    self._dispatcher.make_ready(run)
-
-    def _displace(self, run: Run, was_on_disk: bool) -> None:
-        """An object of the run has other content now, or none."""
-        if run.state in (RunState.SENT, RunState.RUNNING) and was_on_disk:
-            self._dispatcher.restart(run, "an input of its task changed")
-        is_given = run.state in (RunState.SENT, RunState.RUNNING)
-        for name in run.names:
-            entry = self._table.find(name)
-            if entry is None or run.order not in entry.users or run.order in entry.waiters:
-                continue
-            if entry.serves(entry.users[run.order]):
-                continue
-            if is_given:
-                self._table.leave(name, run.order)
-            elif self._table.wait_again(name, run.order):
-                run.missing_count += 1
-        if run.missing_count > 0 and run.state is RunState.READY:
-            self._dispatcher.unready(run)
-            run.state = RunState.WAITING
+    # Time, effects and reports
 
     def handle_deadline(self, now: float) -> None:
         """Do what is due."""
@@ -568,7 +422,7 @@ class ExecCore:
         self._dispatcher.detach(run)
         self._dispatcher.kill(executor, "its task ran out of time")
         took_s = max(0.0, now - executor.head_since)
-        self._end(run, took_s, None, failure_of_timeout(run.assignment.timeout_s))
+        self.lifecycle.end(run, took_s, None, failure_of_timeout(run.assignment.timeout_s), now)
 
     def next_deadline(self) -> float:
         """Return when `handle_deadline` is due at latest, `math.inf` for never."""
@@ -579,9 +433,9 @@ class ExecCore:
         if self.is_dirty:
             self.is_dirty, self.may_report = False, True  # reports may have been taken since the input
             if self._dispatcher.interrupted:
-                self._fail_interrupted()
+                self.lifecycle.fail_interrupted(self._now)
             if self.holding.is_on():
-                self._give_back_unbegun()
+                self.lifecycle.give_back_unstarted()
             else:
                 self._dispatcher.run_pass(self._now)
             self._table.start_fetches()
@@ -593,9 +447,9 @@ class ExecCore:
         """Return what the leader should know, new since the last call."""
         self.may_report = self.printed.is_held_back()
         table = self._table
-        told, returned, beside = self._completions, self._returned, self.beside.take_fresh()
+        told, returned, beside = self.lifecycle.completions, self.lifecycle.returned, self.beside.take_fresh()
         reports = Reports(told, self.printed.take(), table.lost, table.copied, returned, beside)
-        self._completions, self._returned = [], []
+        self.lifecycle.completions, self.lifecycle.returned = [], []
         table.lost, table.copied = [], []
         return reports
 
@@ -629,7 +483,7 @@ class ExecCore:
     def check_invariants(self) -> None:
         """Audit everything; raises AssertionError that starts with the number of what is broken."""
         self._runs.check_invariants()
-        self._ended.check_invariants()
+        self.lifecycle.ended.check_invariants()
         self._table.check_invariants()
         check_runs(self._runs.all(), self._table, self._dispatcher)
         assert self.holding.is_on() or not self.holding.is_frozen, "H1: executors stand still for no reason"

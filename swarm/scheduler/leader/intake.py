@@ -2,21 +2,122 @@
 
 from __future__ import annotations
 
-from typing import Final
+from collections.abc import Iterator
+from typing import Final, final
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import NodeId
+from swarm.scheduler.jobs.compaction import apply_checkpoint
 from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import VERDICT_CANCELLED, VERDICT_DONE, VERDICT_FAILED, VERDICTS, Job
 from swarm.scheduler.jobs.task_pages import KEPT, selector
 from swarm.scheduler.jobs.task_states import ASSIGNED, READY, WAITING
-from swarm.scheduler.leader.job_cleanup import bytes_in_memory, why_failed
+from swarm.scheduler.leader.components import Components
+from swarm.scheduler.leader.job_cleanup import (
+    ask_for_ends,
+    bytes_in_memory,
+    why_failed,
+)
+from swarm.scheduler.leader.reports import (
+    drop_released,
+)
+from swarm.scheduler.leader.suspension import take_suspension
+from swarm.scheduler.leader.task_intents import heed_task_intents
 from swarm.scheduler.records.core import JobRecords
-from swarm.scheduler.records.job_facts import JobRecord, News
+from swarm.scheduler.records.job_facts import (
+    NEWS_PART,
+    JobRecord,
+    News,
+)
 from swarm.wire.job_part import job_part_untrusted
-from swarm.wire.messages import INTENT_CANCEL, INTENT_CLOSE, INTENT_END, INTENT_SUSPEND, INTENT_TASKS
+from swarm.wire.messages import (
+    INTENT_CANCEL,
+    INTENT_CLOSE,
+    INTENT_END,
+    INTENT_SUSPEND,
+    INTENT_TASKS,
+)
+from swarm.wire.processes import META_KEY
 
 _AWAITED: Final = selector([WAITING, READY, ASSIGNED], KEPT)
+
+
+@final
+class Intake:
+    """Adds parts and intents to jobs, and updates the components that they concern."""
+
+    def __init__(self, components: Components) -> None:
+        self._config: Final = components.term.config
+        self._me: Final = components.term.me
+        self._records: Final = components.term.records
+        self._jobs: Final = components.term.jobs
+        self._touched: Final = components.term.touched
+        self._effects: Final = components.effects
+        self._counts: Final = components.counts
+        self._dispatcher: Final = components.dispatcher
+        self._pending: Final = components.pending
+        self._background: Final = components.background
+        self._custody: Final = components.custody
+        self._results: Final = components.results
+        self._loans: Final = components.loans
+        self._lost_clients: Final = components.lost_clients
+        self._directory: Final = components.directory
+
+    def read_parts(self, job: Job, record: JobRecord, cost: int = 0) -> Iterator[int]:
+        """Add the parts of a record that its job lacks, as background work; yield the cost of each step."""
+        read: dict[int, bool] = {}
+        while True:
+            yield cost
+            self._touched[job.job], count = True, job.task_count
+            if job.has_waiting():
+                cost = take_waiting(job, self._dispatcher.estimates)
+                continue
+            number = job.parts_added
+            if number not in record.parts or number in read:  # a checkpoint has replaced it, or it is to come
+                number = min([one for one in record.parts if one >= number and one not in read], default=-1)
+            if number < 0:
+                return
+            read[number] = True
+            self.add_part(job, record, News(NEWS_PART, job.job, number, None, None), self._background.now)
+            cost = job.task_count - count + len(record.parts[number]) // 256
+
+    def add_part(self, job: Job, record: JobRecord, item: News, now: float) -> None:
+        """Add one part of a record to its job."""
+        if not job.parts_added and not record.is_kept:
+            self._effects.extend(ask_for_ends([item.job], list(self._dispatcher.workers), self._me))
+        self._custody.note_job(item.job, now)
+        if not take_part(job, record, item, self._dispatcher.estimates):
+            self._counts["malformed"] += 1
+        job.passed_by = record.passed_by
+        self._custody.note_receiving(item.job, job.passed_by.get(item.number, []))
+        self._loans.renew(job, now)
+        if apply_checkpoint(job, self._dispatcher.estimates):
+            self._on_checkpoint(job, now)
+        drop_released(job, self._pending)
+        self._lost_clients.watch(item.job, now, is_found=True)
+
+    def _on_checkpoint(self, job: Job, now: float) -> None:
+        """Make the other components forget the tasks that a checkpoint has removed from a job."""
+        self._dispatcher.cancel_stopped(job)
+        self._dispatcher.planner.forget_job(job.job, now)
+        self._results.note_job(job, now)
+        for index in [index for index in job.early if job.tasks[index].state == READY]:
+            for completion in job.early.pop(index):  # its inputs have winners now
+                self._pending.hold(job.job, completion)
+
+    def apply_intents(self, job: Job, now: float) -> None:
+        """Apply a job's cancellation or suspension, or its end under an earlier leader."""
+        if job.parent:
+            job.inherit(self._jobs)
+        heed_task_intents(job, self._records, self._dispatcher)
+        if take_end(job, self._records):
+            self._custody.withhold(job, now)
+        take_suspension(
+            job, self._records, self._lost_clients.has_stopped(job.job), self._config.unpacked_tasks_max
+        )
+        if META_KEY in job.meta:
+            may_return = self._lost_clients.is_any_lost() or not self._dispatcher.has_all_reports()
+            self._directory.steer(job, may_return, now)
 
 
 def take_part(job: Job, record: JobRecord, item: News, estimates: Estimates) -> bool:

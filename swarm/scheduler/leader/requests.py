@@ -10,30 +10,24 @@ import math
 from collections.abc import Callable
 from typing import Final, TypeAlias, final
 
-from swarm.core.effects import Effect, Message
+from swarm.core.effects import Message
 from swarm.core.errors import DecodeError
-from swarm.core.ids import JOB_ID_SIZE, JobId, ids_beginning
-from swarm.core.timers import Timers
+from swarm.core.ids import JOB_ID_SIZE, ids_beginning
 from swarm.scheduler.jobs.checkpoints import propose
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.leader.files.core import Files
+from swarm.scheduler.leader.components import Components
 from swarm.scheduler.leader.job_rows import submission_time
-from swarm.scheduler.leader.listings import LISTS, Listings
-from swarm.scheduler.leader.processes import Directory
+from swarm.scheduler.leader.listings import LISTS
 from swarm.scheduler.leader.queries import CODE_FAILED, CODE_NO_MESH, answer_question, find_job, why_no_task
 from swarm.scheduler.leader.retention.archive_reader import Request
-from swarm.scheduler.leader.retention.archivist import Archivist
-from swarm.scheduler.leader.subscriptions import Watches
 from swarm.scheduler.leader.suspension import SUSPENDING_OPS, mode_asked, suspend
 from swarm.scheduler.leader.task_intents import cancellation_of, heed_task_intents, intend_for_task, is_needed
 from swarm.scheduler.leader.timeline import running_of
-from swarm.scheduler.placement.dispatch import Dispatcher
-from swarm.scheduler.recovery.loading import Load
+from swarm.scheduler.recovery.takeover import Takeover
 from swarm.scheduler.replication.drain import only_on
-from swarm.scheduler.replication.loans import Loans, failures_for, lost_inputs_untrusted
-from swarm.scheduler.term import Term
+from swarm.scheduler.replication.loans import failures_for, lost_inputs_untrusted
+from swarm.scheduler.term import TIMER_EXPIRE, TIMER_REQUESTS
 from swarm.scheduler.workers import lowest_level
-from swarm.wire.facts import Completion
 from swarm.wire.levels import LEVEL_0_2
 from swarm.wire.messages import ANSWER, INTENT_CANCEL, LEND
 from swarm.wire.processes import META_KEY, PROCESS_OPS
@@ -41,9 +35,6 @@ from swarm.wire.processes import META_KEY, PROCESS_OPS
 Answer: TypeAlias = tuple[bool, object]
 """Whether a request succeeded, and its value or its error."""
 
-TIMER_EXPIRE: Final = 4
-TIMER_REQUESTS: Final = 8
-"""The two of the scheduler's timers that requests change."""
 STILL_READING: Final = "a new leader is still reading the records of jobs; try again in a minute"
 WAITING_MAX: Final = 10_000
 LOOK_S: Final = 0.2
@@ -53,48 +44,25 @@ LOOK_S: Final = 0.2
 class Requests:
     """The requests of one term.
 
-    Args:
-        term, dispatcher, watches, archivist, files, listings, directory, loans: know the answers.
-        loads: the jobs whose records are still being read.
-        timers, effects: those of the scheduler.
-        ask_for_load: has a job read, deferred or not.
-        take_completion: applies a completion that has entered a record.
-
     Attributes:
         waiting: the requests that cannot be answered yet, oldest first.
     """
 
-    def __init__(
-        self,
-        term: Term,
-        dispatcher: Dispatcher,
-        watches: Watches,
-        archivist: Archivist,
-        files: Files,
-        listings: Listings,
-        directory: Directory,
-        loans: Loans,
-        loads: dict[JobId, Load],
-        timers: Timers,
-        effects: list[Effect],
-        ask_for_load: Callable[[JobId, bool, float], None],
-        take_completion: Callable[[JobId, Completion, bool, float], None],
-    ) -> None:
-        self._term: Final = term
-        self._jobs: Final = term.jobs
-        self._records: Final = term.records
-        self._dispatcher: Final = dispatcher
-        self._watches: Final = watches
-        self._archivist: Final = archivist
-        self._files: Final = files
-        self._listings: Final = listings
-        self._directory: Final = directory
-        self._loans: Final = loans
-        self._loads: Final = loads
-        self._timers: Final = timers
-        self._effects: Final = effects
-        self._ask_for_load: Final = ask_for_load
-        self._take_completion: Final = take_completion
+    def __init__(self, components: Components, takeover: Takeover) -> None:
+        self._term: Final = components.term
+        self._jobs: Final = components.term.jobs
+        self._records: Final = components.term.records
+        self._timers: Final = components.term.timers
+        self._dispatcher: Final = components.dispatcher
+        self._watches: Final = components.watches
+        self._archivist: Final = components.archivist
+        self._files: Final = components.files
+        self._listings: Final = components.listings
+        self._directory: Final = components.directory
+        self._loans: Final = components.loans
+        self._effects: Final = components.effects
+        self._takeover: Final = takeover
+        self._loads: Final = takeover.loads
         self.waiting: list[Request] = []
         self._retry_at = math.inf
 
@@ -144,7 +112,7 @@ class Requests:
             if is_process or op == "only_on" or (op == "submitted" and (job.life[0] or not job.meta)):
                 needed.append(job.job)
         for job_id in needed:
-            self._ask_for_load(job_id, False, now)
+            self._takeover.request_load(job_id, False, now)
         return len(needed) > 0
 
     def answer_waiting(self, now: float) -> None:
@@ -202,7 +170,7 @@ class Requests:
             return (False, {"code": CODE_FAILED, "message": f"the list of lost inputs: {error}"})
         for completion in failures_for(job, lost):
             self._records.add_completion(job.job, completion)
-            self._take_completion(job.job, completion, False, now)
+            self._takeover.on_completion(job.job, completion, False, now)
         return (True, self._loans.lacking(job))
 
     def answer_query(self, asked: Request, now: float) -> Answer:
@@ -267,7 +235,7 @@ class Requests:
                 continue
             completion = cancellation_of(task)
             self._records.add_completion(job.job, completion)
-            self._take_completion(job.job, completion, False, now)
+            self._takeover.on_completion(job.job, completion, False, now)
         return {"needed": needed}
 
 

@@ -118,7 +118,7 @@ def test_the_record_of_a_job_that_was_just_forgotten_is_not_copied_on() -> None:
 def test_who_is_overtaken_in_the_same_turn_gives_no_orders() -> None:
     """They would carry the ballot of the new leader, and be obeyed."""
     env = Leading()
-    env.node.scheduler._ask_report(ONE, env.now)
+    env.node.scheduler._takeover.request_report(ONE, env.now)
     counter = env.node.election.ballot()[0]
     news = pack_frame(FACTS, Stamp(ONE, (counter + 1, TWO), 1), [JOB, []])
     env.node.receive_message(ONE, news, env.now)

@@ -1,0 +1,176 @@
+"""How an attempt enters this node and leaves it, and what the leader is told.
+
+Orders may be repeated, also by a new leader, so admission is idempotent: an attempt that is here is ignored,
+and one that has ended recently is reported again. A pinned task starts at most once (`pinned_runs`).
+
+An attempt leaves in one of three ways. It *ends*, with a completion. It is *given back*, for the leader to
+assign again. Or it is *dropped* on the leader's order, without a report.
+"""
+
+from __future__ import annotations
+
+from typing import Final, final
+
+from swarm.core.ids import AttemptKey, JobId, NodeId
+from swarm.exec.objects.table import ObjectTable
+from swarm.exec.worker.config import ExecConfig
+from swarm.exec.worker.dispatch import Dispatcher
+from swarm.exec.worker.groups import Groups
+from swarm.exec.worker.inputs import Inputs
+from swarm.exec.worker.pause import Holding
+from swarm.exec.worker.pinned_runs import INTERRUPTED, PinnedRuns
+from swarm.exec.worker.reports import (
+    ExecCounts,
+    add_times,
+    completion_of,
+)
+from swarm.exec.worker.runs import EndedAttempts, Runs
+from swarm.exec.worker.slots import Slots
+from swarm.exec.worker.states import Run, RunState
+from swarm.wire.facts import Completion, Failure, Output, node_lost
+from swarm.wire.messages import KIND_COMPARISON, KIND_PROCESS
+from swarm.wire.orders import Assignment
+
+
+@final
+class Lifecycle:
+    """Creates and removes the runs of a node; see the module's text.
+
+    Attributes:
+        completions, returned: what has ended or was given back since the last report.
+        ended: recent completions, for repeated assignments.
+        wall_offset_s: Unix time less the node's; without it completions carry no times.
+    """
+
+    def __init__(
+        self,
+        config: ExecConfig,
+        node_id: NodeId,
+        instance: bytes,
+        runs: Runs,
+        slots: Slots,
+        table: ObjectTable,
+        dispatcher: Dispatcher,
+        inputs: Inputs,
+        groups: Groups,
+        holding: Holding,
+        counts: ExecCounts,
+    ) -> None:
+        self._config: Final = config
+        self._node_id: Final = node_id
+        self._runs: Final = runs
+        self._slots: Final = slots
+        self._table: Final = table
+        self._dispatcher: Final = dispatcher
+        self._inputs: Final = inputs
+        self._groups: Final = groups
+        self._holding: Final = holding
+        self._counts: Final = counts
+        self._pinned: Final = PinnedRuns(node_id, instance)
+        self._order = 0
+        self.completions: list[tuple[JobId, Completion]] = []
+        self.returned: list[AttemptKey] = []
+        self.ended: Final = EndedAttempts(config.ended_count_max, config.ended_bytes_max)
+        self.wall_offset_s = 0.0
+
+    def admit(self, assignment: Assignment, now: float) -> None:
+        """Make a run of an assignment, unless it is a duplicate or cannot run here."""
+        job = assignment.job
+        if self._runs.find(job, assignment.task, assignment.attempt) is not None:
+            self._counts.repeated += 1
+            return
+        key = (job, assignment.task, assignment.attempt)
+        completion = self.ended.find(key)
+        if completion is not None:
+            self._counts.repeated += 1
+            self.completions.append((job, completion))
+            return
+        if assignment.pin and self._refuses_pinned(assignment):
+            return
+        width = 0 if assignment.kind == KIND_PROCESS else self._slots.width_of(assignment.cpus)
+        is_full = len(self._runs) >= self._config.attempts_max
+        if self._holding.is_on() or is_full or not self._slots.could_run(width, assignment.resources):
+            self.give_back(key)
+            return
+        input_count = len(assignment.inputs)
+        unknown = self._groups.resolve(assignment)
+        if unknown >= 0:
+            self._table.report_lost((job, unknown, 0), self._node_id)
+            self.give_back(key)
+            return
+        self._order += 1
+        run = Run(self._order, assignment, width)
+        run.input_count = input_count
+        self._runs.add(run)
+        if assignment.pin:
+            self._pinned.add(assignment)
+        self._inputs.request(run, now)
+
+    def _refuses_pinned(self, assignment: Assignment) -> bool:
+        """Fail an attempt of a task that may have started before; return whether it was one."""
+        failure = self._pinned.refusal(assignment)
+        if failure is None:
+            return False
+        earlier = self.ended.find((assignment.job, assignment.task, self._pinned.attempt_of(assignment)))
+        if earlier is not None:  # the leader lacks it
+            self.completions.append((assignment.job, earlier))
+        completion = Completion(assignment.task, assignment.attempt, self._node_id, b"", 0.0, None, failure)
+        self.completions.append((assignment.job, completion))
+        return True
+
+    def end(
+        self, run: Run, duration_s: float, outputs: list[Output] | None, failure: Failure | None, now: float
+    ) -> None:
+        """Report the end of a run that no executor holds any more, and keep its outputs."""
+        assignment = run.assignment
+        completion = completion_of(run, self._node_id, duration_s, outputs, failure)
+        if self.wall_offset_s:
+            add_times(completion, run, now, self.wall_offset_s)
+        self.completions.append((assignment.job, completion))
+        self.ended.remember(run.key(), completion)
+        self._runs.remove(run)
+        self._inputs.release(run)
+        if outputs is None:
+            self._counts.failed += 1
+            self._dispatcher.drop_outputs(assignment)
+            return
+        self._counts.done += 1
+        if assignment.kind == KIND_COMPARISON:
+            return  # its output would take the place of the task's own
+        for index in range(len(outputs)):
+            self._table.store((assignment.job, assignment.task, index), outputs[index])
+            if self._table.settled or self._table.displaced:
+                self._inputs.update_runs()
+
+    def fail_interrupted(self, now: float) -> None:
+        """End the pinned runs whose executors were killed; other runs start again."""
+        for order in self._dispatcher.interrupted:
+            run = self._runs.get(order)
+            if run is not None:
+                if run.state is RunState.READY:
+                    self._dispatcher.unready(run)
+                self.end(run, 0.0, None, node_lost(INTERRUPTED), now)
+        self._dispatcher.interrupted = []
+
+    def drop(self, run: Run, reason: str) -> None:
+        """Remove a run without a completion, and take it from its executor."""
+        if run.assignment.pin and run.executor < 0 and run.order not in self._dispatcher.interrupted:
+            self._pinned.discard(run.assignment)
+        if run.state is RunState.READY:
+            self._dispatcher.unready(run)
+        elif run.state is not RunState.WAITING:
+            self._dispatcher.withdraw(run, reason)
+        self._runs.remove(run)
+        self._inputs.release(run)
+
+    def give_back(self, key: AttemptKey) -> None:
+        """Tell the leader that an attempt will not run here."""
+        self._counts.returned += 1
+        self.returned.append(key)
+
+    def give_back_unstarted(self) -> None:
+        """Return to the leader all runs that no executor has."""
+        for run in self._runs.all():
+            if run.state in (RunState.WAITING, RunState.READY):
+                self.give_back(run.key())
+                self.drop(run, "paused")
