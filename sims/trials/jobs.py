@@ -180,7 +180,7 @@ def consumers_of(plan: JobPlan) -> dict[int, list[int]]:
 
 
 def answers(plan: JobPlan, job: bytes) -> list[bytes]:
-    """Return the digest of every task's output, as simulated tasks make them (docs/simulator/index.md)."""
+    """Return the digest of every task's output, as simulated tasks make them."""
     digests: list[bytes] = []
     groups = groups_of(plan)
     for number, producers in enumerate(needs_of(plan)):

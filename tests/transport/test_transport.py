@@ -1,7 +1,8 @@
 """What nodes rely on, asked of real sockets and of the simulated network alike (a verified fake).
 
 Real is the daemon's transport between network namespaces; where none can be made, over loopback, without the
-tests that cut networks. A difference is a fault of the simulator, or stands in docs/simulator/index.md.
+tests that cut networks. A difference is a fault of the simulator, or is documented in
+docs/internals/simulated-world.md.
 """
 
 from __future__ import annotations
