@@ -1,7 +1,8 @@
-"""The progress bar that swarm's own waits show, for an adapter that counts tasks itself."""
+"""swarm's own progress bar and closing line, for an adapter that counts tasks itself."""
 
 from __future__ import annotations
 
 from swarm.client.progress import ProgressBar
+from swarm.client.views.usage import usage_line
 
-__all__ = ["ProgressBar"]
+__all__ = ["ProgressBar", "usage_line"]

@@ -40,6 +40,7 @@ SECTIONS: Final = {
         "map": ("swarm.cli.submit.map", "Run a command for each of many files, numbers or lines."),
         "run": ("swarm.cli.run", "Run a command on selected nodes now."),
         "cron": ("swarm.cli.fleet.lasting", "Run commands on a schedule."),
+        "service": ("swarm.cli.services", "Keep a command running, or start this node at boot."),
     },
     "Follow and manage jobs": {
         "jobs": ("swarm.cli.jobs.listing", "List jobs."),
@@ -57,7 +58,7 @@ SECTIONS: Final = {
         "actors": ("swarm.cli.actors", "List or stop actors and long-lived processes."),
     },
     "Files and remote access": {
-        "cp": ("swarm.cli.deploy.copy", "Copy files to selected nodes."),
+        "cp": ("swarm.cli.deploy.copy", "Copy files to or from selected nodes."),
         "fs": ("swarm.cli.fs", "Keep files in the mesh."),
         "rsh": ("swarm.cli.tools.rsh", "Run a command or a shell on a node, as ssh does."),
         "forward": ("swarm.cli.tools.rsh", "Forward local TCP ports to a node."),
@@ -69,7 +70,6 @@ SECTIONS: Final = {
         "policy": ("swarm.cli.policy", "Show or change when this node computes."),
         "leave": ("swarm.cli.node.join", "Finish running tasks, then stop this node."),
         "stop": ("swarm.cli.node.join", "Stop this node immediately."),
-        "service": ("swarm.cli.services", "Run or publish services, or start this node at boot."),
         "events": ("swarm.cli.status.events", "Show this node's recent events."),
     },
     "Manage the mesh": {
@@ -88,7 +88,6 @@ SECTIONS: Final = {
         "hadoop": ("swarm.cli.hadoop", "Run Hadoop streaming jobs and file commands, without Java."),
         "storm": ("swarm.cli.storm", "Run Storm topologies of streamparse projects, without Java."),
         "mpirun": ("swarm.cli.tools.mpirun", "Run an MPI program on reserved cores."),
-        "mpiexec": ("swarm.cli.tools.mpirun", "The same as mpirun."),
         "cc": ("swarm.cli.tools.cc", "Run a build whose C and C++ files the nodes compile."),
         "rain": ("swarm.cli.rain.command", "Start and stop clusters for Rain programs."),
         "deploy": ("swarm.cli.deploy.program", "Run a Constellation program."),
@@ -97,6 +96,7 @@ SECTIONS: Final = {
 """The commands by purpose, everyday ones first: each one's module, and its line in `swarm --help`."""
 
 COMMANDS: Final = {name: row for section in SECTIONS.values() for name, row in section.items()}
+COMMANDS["mpiexec"] = COMMANDS["mpirun"]  # an alias, which the help leaves out
 
 
 class Interrupted(Exception):

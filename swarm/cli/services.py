@@ -7,11 +7,12 @@ from __future__ import annotations
 
 import json
 from pathlib import Path
-from typing import Any
+from typing import Any, ClassVar
 
 import click
 
 from swarm.cli.fleet.lasting import ps_command, refresh_command, run_command, stop_command
+from swarm.cli.help_sections import SectionedGroup
 from swarm.cli.node.autostart import install_command, remove_command
 from swarm.cli.shared import complain, home_option, json_option, print_json
 from swarm.cli.tables import print_table, wide_option
@@ -22,13 +23,19 @@ group_option = click.option(
 )
 
 
-@click.group("service")
-def service_command() -> None:
-    """Run, publish and inspect services, or start this node at boot.
+class _ServiceGroup(SectionedGroup):
+    sections: ClassVar = {
+        "Keep a command running on the mesh": "run ps refresh stop",
+        "Announce what this node offers": "publish unpublish list info permanent reload",
+        "Start this node at boot": "install remove",
+    }
 
-    A service has an ID and parameters. Any node can find it with `swarm nodes --service NAME`. Services can
-    also be defined in files. `run`, `ps` and `stop` keep a command running on the mesh. `install` and
-    `remove` manage the node itself as a system service.
+
+@click.group("service", cls=_ServiceGroup)
+def service_command() -> None:
+    """Keep commands running, announce services, or start this node at boot.
+
+    Any node can find a running or announced service with `swarm nodes --service NAME`.
     """
 
 

@@ -62,9 +62,19 @@ def test_map_prints_in_input_order_and_goes_on_past_a_failure(laptop):
     assert "ü | note\n" in err
     assert "task '$(id); x' failed on attic: program './step.sh' exited with 1\n" in err
     assert "failed (2 of 3 tasks succeeded, 1 failed)" in err
+    assert "`swarm retry" in err
     out, err = laptop.run("logs", job_in(err))
     assert out == "a b | a b\n$(id); x | $(id); x\nü | ü\n"
     assert err == "a b | note\n$(id); x | note\nü | note\n"
+
+
+def test_an_error_of_every_task_is_printed_once_and_no_retry_is_advised(laptop):
+    script = 'echo "broken: $(pwd)/a, line 2: item $0" >&2; exit 3'
+    _, err = laptop.run("map", "--range", "1-4", "--", "sh", "-c", script, "{}", code=1)
+    assert (err.count("| broken"), err.count("exited with 3")) == (1, 1)
+    assert "repeated 3 times" in err
+    assert "'2', '3', '4'" in err
+    assert "swarm retry" not in err
 
 
 def test_results_are_handled_as_they_come_and_once_across_restarts(laptop):
@@ -128,9 +138,9 @@ def test_files_have_the_same_names_from_every_command_and_flat_ones_keep_theirs(
     out, err = laptop.run("submit", file)
     assert re.fullmatch(r"a: out.txt.gz \(\d+ B\)\nb: two\n", out)
     job = job_in(err)
-    assert err.endswith(
-        f"(2 of 2 tasks succeeded)\nswarm: `swarm results {job} --save DIR` saves its results\n"
-    )
+    assert f"(2 of 2 tasks succeeded)\nswarm: `swarm results {job} --save DIR` saves its results\n" in err
+    closing = err.splitlines()[-1]
+    assert re.fullmatch(r"swarm: ran on attic: .+ of work in .+x; no other node runs tasks", closing)
     laptop.run("submit", file, "--save", "first", "-o", "flat")
     laptop.run("results", job, "--save", "second", "-o", "flat")
     laptop.run("attach", job, "--save", "third")
@@ -155,7 +165,7 @@ def test_files_of_a_script_come_back_in_a_new_folder(laptop):
         "import beside, pathlib\npathlib.Path('a.txt').write_text(beside.ANSWER)\n"
     )
     _, err = laptop.run("submit", "write.py")
-    assert laptop.files(err.split()[-1]) == {"write.py/a.txt": b"42"}
+    assert laptop.files(re.search("its results are in (.*)", err)[1]) == {"write.py/a.txt": b"42"}
 
 
 def test_changes_to_a_working_directory_come_back(laptop):

@@ -103,7 +103,7 @@ def test_a_table_and_a_list_send_their_files_and_the_named_folder_gets_the_resul
     words = ("--csv", "--header", "--lines", "-", "--", "cp", "{file}", "out/{name}-{3}", ":::", "1", "2")
     err = laptop.run("map", *words, stdin="file;name\r\nin/a b.txt;x\r\nin/c.txt;y\r\n")[1]
     assert tree("out") == {"old": "old", "x-1": "A", "x-2": "A", "y-1": "C", "y-2": "C"}
-    assert err.endswith("its results are in out\n")
+    assert "its results are in out\n" in err
     assert sorted(path.name for path in Path().iterdir()) == ["in", "out"]
 
 

@@ -15,6 +15,7 @@ from swarm.client.views.graph import graph_svg
 from swarm.client.views.job_model import JobModel
 from swarm.client.views.monitor import Row
 from swarm.client.views.timeline import timeline_svg
+from swarm.client.views.usage import job_usage_line
 from swarm.wire.live import NO_TASK
 
 TASKS_LISTED_MAX: Final = 200
@@ -57,7 +58,8 @@ class JobPage:
                 model.refresh(self._feed.call)
                 self._refreshed_at = time.monotonic()
             panel = field(wish, "panel", "")
-            shown = {"job": model.to_json(), "failures": self._first_failures(), "panel": panel}
+            job = {**model.to_json(), "usage_line": job_usage_line(model.summary)}
+            shown = {"job": job, "failures": self._first_failures(), "panel": panel}
             if (task := field(wish, "task", NO_TASK)) != NO_TASK:
                 shown |= {"task": self._task(task), "log": self._log(task)}
             elif panel == "timeline":

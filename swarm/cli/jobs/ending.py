@@ -1,16 +1,17 @@
-"""What submit, map, attach and retry say at their end: results, failures, and the job's id and state."""
+"""What submit, map, attach and retry say at their end: results, failures, and how and where the job ran."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
 from swarm.cli.jobs.failed_files import save_failed_files
 from swarm.cli.shared import complain, print_json, to_json
 from swarm.cli.text import counted, printable
-from swarm.client.management.queries import asker, job_details
+from swarm.client.management.queries import asker, job_details, job_row
 from swarm.client.management.results import Result, list_results
+from swarm.client.views.usage import job_usage_line
 
 if TYPE_CHECKING:
     from swarm.cli.jobs.delivery import Delivery
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
 
 FAILURES_SHOWN_MAX: Final = 20
+NAMES_SHOWN_MAX: Final = 10
 _OLD_NODE: Final = "is neither a file nor its stdout"
 """How a node of 0.1.0 refuses a task that returns the files it creates."""
 
@@ -66,6 +68,7 @@ def show_end(
 
     name = short(job.job)
     total, done, failed, _ = job.counts
+    row = job_row(asker(opened), name)
     tasks = list_results(opened, job.job, say=complain)[1]
     delivery.expect(tasks)
     try:
@@ -80,15 +83,18 @@ def show_end(
     if delivery.as_json:
         counts = {"total": total, "done": done, "failed": failed}
         report = {"job": name, "state": job.state, "tasks": counts, "attempts": job.attempts}
+        report["usage"] = row.get("usage")
         saved = {} if delivery.save is None else {"saved": str(delivery.save)}
         print_json({**report, "results": to_json(delivery.values_by_task()), **saved, **(more or {})})
     if not delivery.as_json or job.state != "done":
         _show_summary(job, name, delivery, tasks)
+        if line := job_usage_line(row):
+            complain(line)
     return 0 if job.state == "done" and not failed and not delivery.lost else 1
 
 
 def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, hint: str) -> None:
-    """Say in one line each which tasks failed; of the first, with its traceback."""
+    """Say each error once, with the tasks that it ended; the first one with its traceback."""
     from swarm.core.ids import short
 
     rows = [
@@ -97,7 +103,11 @@ def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, hint: str) 
     from swarm.serialization.modules.package_versions import PYTHONS_DIFFER
 
     rows.sort(key=lambda row: not row["node"])  # those that never ran are consequences
-    for row in rows[:FAILURES_SHOWN_MAX]:
+    by_error: dict[str, list[dict[str, Any]]] = {}
+    for row in rows:
+        by_error.setdefault(row["error"], []).append(row)
+    groups, listing = list(by_error.values()), f"`swarm job {short(job.job)}` lists them"
+    for row, *others in groups[:FAILURES_SHOWN_MAX]:
         where = f" on {row['node']}" if row["node"] else ""
         cause = row["error"]
         if _OLD_NODE in cause:
@@ -108,8 +118,12 @@ def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, hint: str) 
         is_told = error is None or cause != row["error"] or (is_process and shows_output)
         line += printable("".join(str(error).partition("\n")[0].partition(PYTHONS_DIFFER)[1:]))
         complain(line if is_told else str(error))
-    if len(rows) > FAILURES_SHOWN_MAX:
-        complain(f"{len(rows) - FAILURES_SHOWN_MAX} more failed; `swarm job {short(job.job)}` lists them")
+        if others:
+            names = ", ".join([repr(one["name"]) for one in others[:NAMES_SHOWN_MAX]])
+            more = f", …; {listing}" if len(others) > NAMES_SHOWN_MAX else ""
+            complain(f"{counted(len(others), 'more task')} failed like that: {names}{more}")
+    if unlisted := sum(map(len, groups[FAILURES_SHOWN_MAX:])):
+        complain(f"{unlisted} more failed; {listing}")
     if hint:
         complain(hint)
 
@@ -126,7 +140,24 @@ def _show_summary(job: ClientJob, name: str, delivery: Delivery, tasks: list[lis
     else:
         where = f"`swarm results {name} --save DIR` saves its results"
     complain(f"job {name} {state} ({counts}){why}")
-    lacks_file = any(["FileUnavailable" in str(error) for error in job.failures.copy().values()])
-    if job.state != "done" and not lacks_file:  # a retry would lack it too
+    if job.state != "done" and can_retry_help(job):
         complain(f"`swarm retry {name}{delivery.options()}` runs the tasks that did not succeed")
     complain(where)
+
+
+def can_retry_help(job: ClientJob) -> bool:
+    """Return whether `swarm retry`, which runs the same code on the same files, is worth advising.
+
+    It is not where every task that ran has failed by its own error: there is something to fix, and no result
+    to keep. But a job with ``--id`` can run again in no other way.
+    """
+    from swarm.core.errors import AttemptsExhausted
+
+    errors = list(job.failures.copy().values())
+    if any(["FileUnavailable" in str(error) for error in errors]):  # a retry would lack that file too
+        return False
+    _, done, failed, _ = job.counts
+    is_from_outside = any(
+        [isinstance(error, AttemptsExhausted) or getattr(error, "failure_code", "") for error in errors]
+    )
+    return bool(done) or not failed or is_from_outside or job.is_named

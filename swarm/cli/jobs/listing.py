@@ -20,6 +20,7 @@ from swarm.cli.text import counted, printable, printable_lines
 from swarm.client.management import queries
 from swarm.client.management.queries import Ask, job_details, locate_task
 from swarm.client.views.scripts import as_one, folded, with_work
+from swarm.client.views.usage import job_usage_line
 from swarm.core.errors import SwarmError
 
 WITH_ARGUMENTS_MAX: Final = 1000
@@ -187,7 +188,7 @@ def _head_lines(job: dict[str, Any]) -> list[str]:
         if job.get(f"{word}_at")
     ]
     lines += [", ".join(dates)] if dates else []
-    lines += restart_lines(job)
+    lines += filter(None, [job_usage_line(job), *restart_lines(job)])
     if job.get("parent"):
         lines.append(f"started by job {job['parent']}")
     if "sessions" in job and "work" in job and not job["work"]["jobs"]:

@@ -12,8 +12,8 @@ from swarm.cli.status.node_tasks import scripts_of, stack_of, task_label, work_o
 from swarm.cli.tables import print_table, wide_option
 from swarm.cli.text import printable, printable_lines
 from swarm.client.management.queries import asker, job_details, job_with_task, with_work
-from swarm.client.views.svg import seconds_text
 from swarm.core.errors import SwarmError
+from swarm.formats.terminal import seconds_text
 
 
 @click.command("ps")

@@ -24,7 +24,7 @@ from swarm.cli.text import counted, printable, state_text
 from swarm.client.views.job_model import rough_left_s
 from swarm.client.views.monitor import PRESENT, MeshView, Monitor
 from swarm.client.views.scripts import folded
-from swarm.client.views.svg import seconds_text
+from swarm.formats.terminal import seconds_text
 
 RATES_S: Final = 0.5
 """Between the first two looks: rates need two."""

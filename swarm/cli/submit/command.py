@@ -12,7 +12,7 @@ import click
 from swarm.cli.shared import complain
 from swarm.cli.submit.input_files import absolute, piped_input, shared_inputs, use_workspace, workspace_for
 from swarm.cli.submit.launch import Kept, Work, launch
-from swarm.cli.submit.options import job_options, task_options
+from swarm.cli.submit.options import JobCommand, job_options, task_options
 from swarm.cli.windows_words import local_path, with_slashes
 
 if TYPE_CHECKING:
@@ -24,8 +24,10 @@ SCRIPT_ENDINGS: Final = (".py", ".pyw")
 WORKFLOW_ENDINGS: Final = (".json", ".toml", ".json.gz")
 
 
-class _SubmitCommand(click.Command):
+class _SubmitCommand(JobCommand):
     """Says where the options of a script or command belong."""
+
+    first_section = "What to run"
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         words = list(args)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import re
 import time
 from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
@@ -13,12 +14,13 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, final
 from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.ending import show_detached, show_end
 from swarm.cli.jobs.follow import Follower
+from swarm.cli.jobs.repeated_errors import RepeatedErrors
 from swarm.cli.jobs.restarts import Restarts
 from swarm.cli.jobs.terminal import Terminal
 from swarm.cli.shared import ask, complain, connect
 from swarm.cli.submit.dry_run import dry_run
 from swarm.cli.submit.options import follow_settings
-from swarm.cli.text import printable
+from swarm.cli.text import counted, printable
 from swarm.client.management.queries import asker
 
 if TYPE_CHECKING:
@@ -119,9 +121,8 @@ def launch(work: Work, given: dict[str, Any]) -> int:
             opened.engine.lend_to(job, Path(delivery.save or "").resolve() if is_tree else None)
         shows_output = given["shows_output"] or work.is_script
         with _cancelled_if_incomplete(opened, job):
-            ordered = kept if work.is_map and not as_json else {}
             try:
-                _run(opened, job, work, ordered, delivery, shows_output)
+                _run(opened, job, work, kept, delivery, shows_output)
             except KeyboardInterrupt:
                 _interrupt(opened, job, delivery, given["home"], given["mesh"])
                 raise
@@ -163,27 +164,43 @@ def _tell_how_to_save(job: ClientJob, delivery: Delivery) -> None:
 
 
 def _run(
-    opened: Mesh, job: ClientJob, work: Work, ordered: Kept, delivery: Delivery, shows_output: bool
+    opened: Mesh, job: ClientJob, work: Work, kept: Kept, delivery: Delivery, shows_output: bool
 ) -> None:
     """Start a job and wait for its end."""
+    from swarm.core.ids import short
 
     def step(_job: ClientJob) -> None:
         if work.is_script:
             restarts.look(job)
+        errors.release(time.monotonic())
         in_order.step(follower.drain)
         terminal.show_progress(job)
         delivery.keep_up(opened, job)
 
+    def has_failed(task: int) -> bool | None:
+        future = futures.get(task)
+        return None if future is None or not future.done() else future.failure() is not None
+
+    futures = {future.task: future for future in kept.values()}
+    ordered = kept if work.is_map and not delivery.as_json else {}
     labelled = (2,) if job.builder.run_count > 1 else ()
     terminal = Terminal(lambda task: printable(job.task_name(task)), labelled, delivery.as_json)
     in_order = _InOrder(work, ordered, terminal, delivery.printed, shows_output)
     restarts = Restarts(asker(opened), terminal.write)
-    follower = Follower(job, in_order.take if ordered else terminal.take, step)
+    show = in_order.take if ordered else terminal.take
+    errors = RepeatedErrors(show, job.task_name, has_failed)
+    follower = Follower(job, errors.take if work.is_map and labelled else show, step)
     opened.start_job(job, with_output=shows_output)
     try:
         follower.wait()
     finally:
+        errors.release(math.inf)
         terminal.finish()
+        for task, count in errors.omitted.items():
+            complain(
+                f"the error of task {job.task_name(task)!r} was repeated {counted(count, 'time')}; "
+                f"`swarm logs {short(job.job)}` shows all output"
+            )
 
 
 def _interrupt(opened: Mesh, job: ClientJob, delivery: Delivery, home: Path | None, mesh: str) -> None:

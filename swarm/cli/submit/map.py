@@ -27,7 +27,7 @@ from swarm.cli.submit.map_items import (
 from swarm.cli.submit.map_tables import check_count, read_lines, read_table
 from swarm.cli.submit.map_tasks import MapTasks
 from swarm.cli.submit.map_template import Template, check_syntax, split_sources
-from swarm.cli.submit.options import job_options, task_options
+from swarm.cli.submit.options import JobCommand, job_options, task_options
 from swarm.cli.windows_words import local_paths, with_slashes
 
 _COMMAND: Final = "swarm.map.command"
@@ -45,8 +45,10 @@ _INSTEAD: Final = {
 """What to do in place of GNU parallel's usual options."""
 
 
-class _MapCommand(click.Command):
+class _MapCommand(JobCommand):
     """Keeps the words after ``--`` apart from the inputs, which click would join."""
+
+    first_section = "Inputs"
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         at = args.index("--") if "--" in args else len(args)

@@ -5,10 +5,11 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, ClassVar, Final
 
 import click
 
+from swarm.cli.help_sections import SectionedCommand
 from swarm.cli.jobs.save_options import save_options
 from swarm.cli.shared import C, Duration, json_option, mesh_options, size_option, wait_option
 
@@ -16,6 +17,22 @@ if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
 
 KEEP_MAX_S: Final = 3650 * 86400.0
+
+
+class JobCommand(SectionedCommand):
+    """A command with `job_options`."""
+
+    sections: ClassVar = {
+        "Files, packages and variables": "--workspace --with --keep-paths --working-dir --requirements "
+        "--py-module --env",
+        "Results": "--save --tree --in-place --out-dir --output --task-output --json --keep",
+        "The job": "--wait --dry-run --name --id --priority",
+        "What a task needs": "--cpus --memory --disk --tag --resource",
+        "Failed and slow tasks": "--retries --fail-fast --timeout --checkpoint --speculative",
+        "Checking results by redundant runs (all need --quorum)": "--quorum --copies --max-errors --max-runs "
+        "--deadline --same-platform --tolerance --compare --init-script",
+        "General": "--home --mesh --help",
+    }
 
 
 def job_options(command: C) -> C:
@@ -55,9 +72,7 @@ def job_options(command: C) -> C:
             "nodes are set).",
         ),
         click.option("--priority", type=int, default=0, help="Job priority; higher runs first."),
-        click.option(
-            "--retries", type=click.IntRange(0, 1000), help="Number of times to retry a failed task."
-        ),
+        click.option("--retries", type=click.IntRange(0, 1000), metavar="N", help="Retry a task N times."),
         click.option(
             "--speculative",
             is_flag=True,
@@ -67,7 +82,7 @@ def job_options(command: C) -> C:
         _quorum_options,
         click.option("--checkpoint", metavar="FILE", help="Keep this state file for the next attempt."),
         click.option("--timeout", type=Duration(), help="Time limit per task, e.g. 90s or 1h30m."),
-        click.option("--cpus", type=click.FloatRange(min=0), help="CPU cores per task."),
+        click.option("--cpus", type=click.FloatRange(min=0), metavar="N", help="CPU cores per task."),
         size_option("--memory", "Memory limit per task, e.g. 500M (MB) or 500Mi (MiB)."),
         size_option("--disk", "Disk limit per task, e.g. 500M."),
         click.option(
@@ -117,29 +132,21 @@ def _quorum_options(command: C) -> C:
             metavar="N|adaptive",
             help="Run each task on different nodes until N results agree; adaptive samples trusted nodes.",
         ),
-        click.option(
-            "--copies", type=int, help="With --quorum: runs to start at first (default: the quorum)."
-        ),
-        click.option("--max-errors", type=int, help="With --quorum: runs of a task that may fail."),
-        click.option("--max-runs", type=int, help="With --quorum: fail a task after this many runs."),
-        click.option(
-            "--deadline", type=Duration(), help="With --quorum: start another run when one takes this long."
-        ),
-        click.option(
-            "--same-platform", is_flag=True, help="With --quorum: run all copies on one architecture and OS."
-        ),
-        click.option(
-            "--tolerance", type=float, help="With --quorum: let numbers differ by this fraction, e.g. 1e-9."
-        ),
+        click.option("--copies", type=int, help="Runs to start at first (default: the quorum)."),
+        click.option("--max-errors", type=int, help="Runs of a task that may fail."),
+        click.option("--max-runs", type=int, help="Fail a task after this many runs."),
+        click.option("--deadline", type=Duration(), help="Start another run when one takes this long."),
+        click.option("--same-platform", is_flag=True, help="Run all copies on one architecture and OS."),
+        click.option("--tolerance", type=float, help="Let numbers differ by this fraction, e.g. 1e-9."),
         click.option(
             "--compare",
             metavar="SCRIPT",
-            help="With --quorum: a script that exits with 0 if two results agree.",
+            help="A script that exits with 0 if two results agree.",
         ),
         click.option(
             "--init-script",
             metavar="SCRIPT",
-            help="With --quorum: a script that exits with 0 if a result is valid.",
+            help="A script that exits with 0 if a result is valid.",
         ),
     ]
     for option in reversed(options):

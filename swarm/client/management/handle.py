@@ -7,12 +7,20 @@ import math
 import os
 import time
 from pathlib import Path
-from typing import Any, Final, final
+from typing import Final, final
 
 from swarm.client.errors import Refused
 from swarm.client.management.control import CANCEL, CONTINUE, SUSPEND, change_job, remove_jobs, retry_job
 from swarm.client.management.info import JobInfo, LogEntry, TaskInfo, TaskResult
-from swarm.client.management.queries import Ask, Say, asker, job_details, locate_task, warn, with_work
+from swarm.client.management.queries import (
+    Say,
+    asker,
+    job_details,
+    job_row,
+    locate_task,
+    warn,
+    with_work,
+)
 from swarm.client.management.result_files import ResultFolder, output_path
 from swarm.client.management.results import STDOUT, VALUE, Result, list_results, report_fetched
 from swarm.client.management.session import Session
@@ -38,7 +46,7 @@ def get_job(session: Session, identity: object) -> JobHandle:
     if not isinstance(identity, str) or not identity:
         given = "a JobInfo: pass its `id`" if isinstance(identity, JobInfo) else f"{identity!r:.60}"
         raise ConfigError(f"a job's id is a text such as '3kq7', not {given}; see mesh.list_jobs()")
-    return JobHandle(session, _row_of(asker(session), identity)["job"])
+    return JobHandle(session, job_row(asker(session), identity)["job"])
 
 
 @final
@@ -63,7 +71,7 @@ class JobHandle:
 
     def info(self) -> JobInfo:
         """Return its state and counts."""
-        return JobInfo.from_row(as_one(with_work(self._ask, _row_of(self._ask, self.id))))
+        return JobInfo.from_row(as_one(with_work(self._ask, job_row(self._ask, self.id))))
 
     def tasks(self) -> list[TaskInfo]:
         """Return its tasks, and those that it started if it is a script; warn if some are left out."""
@@ -80,7 +88,7 @@ class JobHandle:
         deadline = time.monotonic() + (math.inf if timeout is None else timeout)
         pause_s = 0.02
         step_aside()
-        while (row := _row_of(self._ask, self.id))["state"] not in ENDED:
+        while (row := job_row(self._ask, self.id))["state"] not in ENDED:
             if (left_s := deadline - time.monotonic()) <= 0:
                 raise TimeoutError(
                     f"job {self.id} is not done after {timeout} s: {row['reason'] or row['state']}"
@@ -168,11 +176,6 @@ class JobHandle:
         if state != "done":
             self._say(f"job {self.id} is in the state {state!r}, so some results are missing")
         return state, tasks
-
-
-def _row_of(ask: Ask, identity: str) -> dict[str, Any]:
-    """Return the row of a job; the empty name matches no task, so none is listed."""
-    return dict(ask("job", {"job": identity, "named": ""}))
 
 
 def _task_result(results: list[Result]) -> TaskResult:

@@ -39,6 +39,11 @@ def warn(text: str) -> None:
     warnings.warn(text, stacklevel=level)
 
 
+def job_row(ask: Ask, identity: str) -> dict[str, Any]:
+    """Return the row of a job; the empty name matches no task, so none is listed."""
+    return dict(ask("job", {"job": identity, "named": ""}))
+
+
 def job_details(ask: Ask, identity: str, named: str | None = None, say: Say = warn) -> dict[str, Any]:
     """Return a job with a row for each task, or for each that `named` means; a name outranks an index.
 

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 from swarm.client.views import svg
 from swarm.client.views.job_model import JobModel
 from swarm.client.views.layout import Place, arrange, columns_of
+from swarm.formats.terminal import seconds_text
 
 TASKS_MAX: Final = 80
 COLUMNS_MAX: Final = 12
@@ -85,7 +86,7 @@ def _groups_of(model: JobModel) -> tuple[dict[int, _Box], set[tuple[int, int]]]:
         counts = {state: getattr(group, state) for state in svg.STATE_COLORS if getattr(group, state)}
         if counts:
             facts = [f"{count:,} {state}" for state, count in counts.items()]
-            facts += [] if group.mean_s is None else [f"{svg.seconds_text(group.mean_s)} each"]
+            facts += [] if group.mean_s is None else [f"{seconds_text(group.mean_s)} each"]
             boxes[number] = _Box(group.name, f"{group.name[:200]}: {', '.join(facts)}", counts)
     return boxes, {
         (one, other) for one, other in model.edges if one != other and {one, other} <= boxes.keys()

@@ -7,8 +7,9 @@ from typing import Any, Final
 
 from swarm.client.views.graph import graph_svg
 from swarm.client.views.job_model import JobModel
-from swarm.client.views.svg import STATE_COLORS, STYLESHEET, escape, heading_of, seconds_text
+from swarm.client.views.svg import STATE_COLORS, STYLESHEET, escape, heading_of
 from swarm.client.views.timeline import timeline_svg
+from swarm.formats.terminal import seconds_text
 
 ROWS_MAX: Final = 20
 _COLORS: Final = {**STATE_COLORS, "alive": STATE_COLORS["done"], "dead": STATE_COLORS["failed"]}

@@ -11,6 +11,8 @@ import re
 import unicodedata
 from typing import Final
 
+from swarm.formats.terminal import seconds_text
+
 PALETTE: Final = (
     "#4c8eda",
     "#f2a33a",
@@ -92,17 +94,6 @@ def shortened(words: str, width: float) -> str:
         return words
     count = max(1, int(len(words) * width / whole) - 1)
     return f"{words[: count - count // 3]}…{words[len(words) - count // 3 :]}"
-
-
-def seconds_text(seconds: float) -> str:
-    """Return a duration as people read it: ``250 ms``, ``4.2 s``, ``3 min 20 s``."""
-    if 0 < seconds < 0.9995:
-        return f"{seconds * 1000:.3g} ms" if seconds >= 1e-6 else "0 ms"
-    if seconds < 59.95:
-        return f"{seconds:.3g} s"
-    large, small = divmod(round(seconds if seconds < 3599.5 else seconds / 60), 60)
-    units = ("min", "s") if seconds < 3599.5 else ("h", "min")
-    return f"{large} {units[0]}" + (f" {small} {units[1]}" if small else "")
 
 
 def text(x: float, y: float, words: str, classes: str = "", anchor: str = "") -> str:

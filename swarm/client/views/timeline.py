@@ -14,6 +14,7 @@ from typing import Final, final
 
 from swarm.client.views import svg
 from swarm.client.views.job_model import RUN_OPEN, JobModel, NodeRuns, Run
+from swarm.formats.terminal import seconds_text
 from swarm.scheduler.jobs.history import RUN_DONE, RUN_FAILED, RUN_LOST
 
 BARS_MAX: Final = 5000
@@ -130,7 +131,7 @@ class _Timeline:
             x = self._left + number * step_s * self._scale
             elements.append(f'<path d="M{x:.1f} {TOP}V{bottom:.1f}" class="grid"/>')
             anchor = "end" if x > self._width - 30 else "middle"
-            elements.append(svg.text(x, bottom + 13, svg.seconds_text(number * step_s), "muted", anchor))
+            elements.append(svg.text(x, bottom + 13, seconds_text(number * step_s), "muted", anchor))
         return elements
 
     def _draw_node(self, node: NodeRuns, rows: dict[int, list[Run]], top: float) -> None:
@@ -143,7 +144,7 @@ class _Timeline:
                     self._bar(box, classes, run, node)
                 else:
                     shade = 0.45 + 0.55 * min(1.0, busy_s / max(run.end - start, 1e-9))
-                    tip = f"{count:,} tasks such as {run.name[:200]}, {svg.seconds_text(busy_s)} in all"
+                    tip = f"{count:,} tasks such as {run.name[:200]}, {seconds_text(busy_s)} in all"
                     self._elements.append(svg.rect(box, classes, tip, f' fill-opacity="{shade:.2f}"'))
             for run in rows[slot]:
                 color = self._model.all_groups[run.group].color
@@ -163,7 +164,7 @@ class _Timeline:
             tasks = len({one.task for one in bunch})
             x, y, width, _ = self._box(start + lag, run.end + lag, top)
             whose = run.name[:200] if tasks == 1 else f"{tasks:,} tasks"
-            tip = f"inputs of {whose} {how} in {svg.seconds_text(run.end - start)}"
+            tip = f"inputs of {whose} {how} in {seconds_text(run.end - start)}"
             self._elements.append(svg.rect((x, y, width, TRANSFER_HEIGHT), "transfer", tip))
             self._marks.add("transfer")
 
@@ -200,7 +201,7 @@ class _Timeline:
     def _bar(self, box: tuple[float, float, float, float], classes: str, run: Run, node: NodeRuns) -> None:
         x, y, width, height = box
         attempt = f", attempt {run.attempt}" if run.attempt > 1 else ""
-        took = _OUTCOMES[run.outcome] + svg.seconds_text(run.duration_s)
+        took = _OUTCOMES[run.outcome] + seconds_text(run.duration_s)
         tip = f"{run.name[:200]} (task {run.task}{attempt}) on {node.name}: {took}"
         self._elements.append(svg.rect(box, classes, tip, ' rx="2"' if width > 5 and height > 6 else ""))
         is_opaque = run.outcome in (RUN_DONE, RUN_FAILED)

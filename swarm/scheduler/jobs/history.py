@@ -42,6 +42,7 @@ class History:
     Attributes:
         runs: rows of `RUN`, in the order in which the leader learnt of them.
         dropped: how many runs came before those.
+        run_s: by node, the seconds of all completed runs, dropped ones too; not archived.
         names, nodes: what the numbers in the rows stand for.
         node_names: of nodes, as an archive recorded them.
         lags: by node, what turns its Unix time into the leader's monotonic time: the least delay with which
@@ -53,6 +54,7 @@ class History:
     def __init__(self) -> None:
         self.runs = bytearray()
         self.dropped = 0
+        self.run_s: Final[dict[NodeId, float]] = {}
         self.names: Final[dict[str, int]] = {}
         self.nodes: Final[dict[NodeId, int]] = {}
         self.node_names: Final[dict[NodeId, str]] = {}
@@ -65,6 +67,7 @@ class History:
         node, ended_at = completion.node, completion.ended_at
         if not ended_at and not completion.duration_s:
             return  # a cancellation
+        self.run_s[node] = self.run_s.get(node, 0.0) + min(completion.duration_s, SECONDS_MAX)
         if ended_at and task.running.get(completion.attempt) == node:
             known = self.lags.get(node)
             if known is None or now - ended_at < known:

@@ -707,6 +707,8 @@ class Job:
             self.running += 1
             self.cpus_running += task.spec.options.cpus
         task.running[attempt] = node
+        if task.spec.options.is_process:  # most are cancelled, and so complete no run
+            self.history.run_s.setdefault(node, 0.0)
         self.note_attempt(task, attempt)
         self.transition(task, ASSIGNED)
         task.ahead, task.is_outdated = is_ahead, False

@@ -54,7 +54,8 @@ class JobEnds:
             self._archivist.note_end(job, len(self._watches.watchers(job_id)) > 0)
             keepers = self._custody.new_keepers(job_id)
             self._effects.extend(finish_job(job, self._dispatcher, self._records, self._me, keepers, now))
-            self._records.add_summary(job_id, summary_to_keep(job, self._jobs, self._records, now))
+            summary = summary_to_keep(job, self._jobs, self._records, self._dispatcher, now)
+            self._records.add_summary(job_id, summary)
             self._custody.withhold(job, now)
         if job.verdict and not self._timers.is_set(TIMER_EXPIRE, job_id):
             self._start_retention(job, now)

@@ -14,13 +14,15 @@ from swarm.scheduler.jobs.parentage import parent_of
 from swarm.scheduler.jobs.task_pages import selector
 from swarm.scheduler.jobs.task_states import FAILED
 from swarm.scheduler.leader.subscriptions import summary_of
+from swarm.scheduler.leader.usage import usage_of
+from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.recovery.loading import verdict_of
 from swarm.scheduler.recovery.script_starts import restarts_of
 from swarm.wire.messages import KIND_SCRIPT
 from swarm.wire.processes import META_KEY
 
-LASTING: Final = ("wall_s", "submitted_at", "ended_at", "sessions", "restarts")
+LASTING: Final = ("wall_s", "submitted_at", "ended_at", "sessions", "restarts", "usage")
 """The fields that only the leader that ended a job knows. They travel with its end and into its tombstone."""
 UPLOAD_S_MAX: Final = 3600.0
 """A job that seems to have taken longer to reach the leader has met a wrong clock."""
@@ -72,12 +74,16 @@ def final_row(job: Job, jobs: dict[JobId, Job], records: JobRecords, now: float)
     return row
 
 
-def summary_to_keep(job: Job, jobs: dict[JobId, Job], records: JobRecords, now: float) -> dict[str, object]:
+def summary_to_keep(
+    job: Job, jobs: dict[JobId, Job], records: JobRecords, dispatcher: Dispatcher, now: float
+) -> dict[str, object]:
     """Return what travels with the end of a job: of a large one all, so that it need not be read."""
-    if len(job.tasks) > job.slice_tasks:
-        return final_row(job, jobs, records, now)
+    is_large = len(job.tasks) > job.slice_tasks
     is_dated = records.archived.wall_offset_s != 0 and not job.is_session
-    return lasting(final_row(job, jobs, records, now)) if is_dated else {}
+    row = final_row(job, jobs, records, now) if is_large or is_dated else {}
+    if is_dated:
+        row["usage"] = usage_of(job, "script" in row, jobs, dispatcher)
+    return row if is_large else lasting(row)
 
 
 def is_script(job: Job) -> bool:

@@ -23,6 +23,7 @@ from swarm.scheduler.leader.retention.archive_reader import Request
 from swarm.scheduler.leader.suspension import SUSPENDING_OPS, mode_asked, suspend
 from swarm.scheduler.leader.task_intents import cancellation_of, heed_task_intents, intend_for_task, is_needed
 from swarm.scheduler.leader.timeline import running_of
+from swarm.scheduler.leader.usage import usage_of
 from swarm.scheduler.recovery.takeover import Takeover
 from swarm.scheduler.replication.drain import only_on
 from swarm.scheduler.replication.loans import failures_for, lost_inputs_untrusted
@@ -195,6 +196,8 @@ class Requests:
             job = find_job(self._jobs, args.get("job"))
             assert isinstance(job, Job), "there was an answer about it"
             value["running"] = running_of(job, self._dispatcher.workers, self._term.names)
+            if "usage" not in value:  # it runs, or is a session
+                value["usage"] = usage_of(job, "script" in value, self._jobs, self._dispatcher)
         return (ok, value)
 
     def _record_intent(self, op: str, args: dict[str, object], now: float) -> str:

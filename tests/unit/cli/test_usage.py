@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -45,7 +47,7 @@ def test_help_lists_every_command(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["--help"]) == 0
     out = capsys.readouterr().out
     for name, (_, text) in COMMANDS.items():
-        assert name in out
+        assert (name in out) == (name != "mpiexec")
         assert text.split(",")[0].split()[0] in out
     places = [
         out.index(words) for words in ("Get started:", "  join ", "Run work:", "  submit ", "  mpirun ")
@@ -57,6 +59,17 @@ def test_help_lists_every_command(capsys: pytest.CaptureFixture[str]) -> None:
 def test_every_command_has_help(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert run([name, "--help"]) == 0
     assert f"swarm {name}" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("name", ["map", "submit", "service"])
+def test_help_in_sections_lists_everything_once(name, capsys):
+    assert run([name, "--help"]) == 0
+    out, command = capsys.readouterr().out, cli.cli.get_command(None, name)
+    options = [one.opts[0] for one in command.params if one.param_type_name == "option" and not one.hidden]
+    sections = re.findall(r"^\S.*:\n((?:  .*\n)+)", out, re.MULTILINE)
+    listed = [re.findall(r"^  ([-a-z]\S*?)[, \n]", section, re.MULTILINE) for section in sections]
+    assert sorted(itertools.chain(*listed)) == sorted(["-h", *options, *getattr(command, "commands", ())])
+    assert max(map(len, listed)) <= 10
 
 
 def test_version(capsys: pytest.CaptureFixture[str]) -> None:

@@ -106,6 +106,7 @@ function totals(job) {
       fact("Done", format.count(done)), fact("Running", format.count(running)),
       fact(isActive(job) ? "Waiting" : "Not run", format.count(rest)),
       fact("Failed", h("span", { class: failed > 0 && "bad" }, format.count(failed)))),
+    job.usage_line && h("p.usage", `${isActive(job) ? "So far it" : "It"} ${job.usage_line}`),
     job.submitted_at && h("p.note", `Submitted ${format.date(job.submitted_at)}`, job.ended_at && `, ended ${format.date(job.ended_at)}`),
     job.reason && !store.topic?.failures?.length && h("p", { class: job.state === "failed" ? "bad" : "warning" }, job.reason));
 }

@@ -167,6 +167,7 @@ function card(node) {
       sparkline([{ curve: nodeCurve(node, "cpu"), colour: isPresent(node) ? "amber" : "grey" }], { top: 1 }),
       cores(node)),
     isPresent(node) && [
+      h(".gauge", h("span.muted", "Python"), h("span"), h("span", orUnknown(node.python))),
       gauge("Memory", node.memory_used, node.memory_total),
       gauge("Swap", node.swap_used, node.swap_total),
       h(".gauge", h("span.muted", "Network"), h("span"), h("span", orUnknown(traffic(node)))),

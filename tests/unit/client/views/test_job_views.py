@@ -9,9 +9,9 @@ import pytest
 from swarm.client.views.graph import graph_svg
 from swarm.client.views.job_model import GROUPS_MAX, OTHERS, JobModel, NodeRuns, Run, group_name
 from swarm.client.views.layout import arrange
-from swarm.client.views.svg import seconds_text
 from swarm.client.views.timeline import BARS_MAX, timeline_svg
 from swarm.core.errors import SwarmError
+from swarm.formats.terminal import seconds_text
 from swarm.scheduler.jobs.history import RUN, RUN_DONE, RUNS_DROPPED, RUNS_MAX, History
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task

@@ -1,0 +1,81 @@
+"""Where a job ran, from the leader's sums to the closing line."""
+
+import pytest
+
+from swarm.adapter.progress import usage_line
+from swarm.client.views.usage import job_usage_line
+from swarm.core.ids import short
+from swarm.scheduler.leader.job_rows import row_of
+from swarm.wire.job_part import TaskOptions, TaskSpec
+from swarm.wire.messages import KIND_SCRIPT
+from tests.unit.client.views.test_job_views import end
+from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, bag, chain, part
+from tests.unit.scheduler.scheduler_env import SchedulerEnv
+
+SCRIPT = part(TaskSpec(KIND_SCRIPT, "train.py", -1, b"", [], 1, TaskOptions(cpus=0.0), True))
+
+
+def two_nodes(**facts):
+    env = SchedulerEnv(0)
+    env.records.archived.wall_offset_s = 1e9
+    env.join(ME, tags=["camera"])
+    env.join(ONE, **facts)
+    env.core.names.update({ME: "me", ONE: "one"})
+    return env
+
+
+def finish(env):
+    while givens := env.take_given():
+        for given in givens:
+            end(env, given)
+    env.wait(1.0)
+    return row_of(env.job(), env.records, env.now)["usage"]
+
+
+def test_run_times_are_summed_by_node_and_outlast_the_leader():
+    env = two_nodes()
+    env.submit(bag(2))
+    usage = finish(env)
+    assert usage == {"nodes": [["me", 1.0], ["one", 1.0]], "node_count": 2, "run_s": 2.0, "why": ""}
+    env.lead()
+    env.join(ME)
+    assert finish(env) == usage
+
+
+@pytest.mark.parametrize(
+    ("work", "facts", "why"),
+    [
+        (bag(2), {"cores": 0}, "no other node runs"),
+        (bag(1), {}, "one task"),
+        (SCRIPT, {}, "started no tasks"),
+        (bag(2), {"held": "on battery"}, "one could not help (on battery)"),
+        (bag(2, options=TaskOptions(tags=("camera",))), {}, "no tag camera"),
+        (chain(2), {"speed": 0.01}, "sooner"),
+    ],
+)
+def test_a_single_node_is_explained(work, facts, why):
+    env = two_nodes(**facts)
+    env.submit(work)
+    assert why in finish(env)["why"]
+
+
+def test_a_script_counts_its_tasks_and_not_its_waiting():
+    env, child = two_nodes(), bytes(reversed(range(len(JOB))))
+    env.submit(SCRIPT)
+    (script,) = env.take_given()
+    env.submit(bag(2, parent=short(JOB)), child)
+    givens = env.take_given(2)
+    run_s = sum([env.completion_of(given).duration_s for given in givens])
+    env.done(*givens)
+    end(env, script)
+    assert (finish(env)["node_count"], finish(env)["run_s"]) == (2, run_s)
+
+
+def test_the_line():
+    assert (
+        usage_line({"a": 12, "b": 36}, 12, "no")
+        == "ran on 2 nodes (b 75%, a 25%): 48 s of work in 12 s, 4.0x"
+    )
+    assert usage_line({"a\x1b": 0}, 0, "why") == "ran on a\\x1b; why"
+    assert "and 2 more)" in usage_line(dict.fromkeys("abcdefg", 1), 1)
+    assert usage_line({}, 1) == job_usage_line({"wall_s": 1.0}) == ""
