@@ -27,13 +27,14 @@ from swarm.exec.runtime.start_errors import why_not_started
 from swarm.exec.runtime.this_task import guest_home, this_task
 from swarm.fleet import stopping
 from swarm.fleet.full_folders import bounded_growth
-from swarm.fleet.sent_files import install
+from swarm.fleet.sent_files import MANIFEST, install
 from swarm.folders import LastingFolder
 from swarm.home.directory import Home
 from swarm.trees.changes import SELECTION_VARIABLE
 from swarm.trees.walk import listed
 from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4, LEVEL_TAG
 from swarm.wire.processes import LIVING
+from swarm.workspace.errors import FileUnavailable
 
 NEW_ENOUGH: Final = f"{LEVEL_TAG}{LEVEL_0_3}"
 """The tag that keeps a process off nodes that lack this package."""
@@ -87,8 +88,25 @@ class Command(NamedTuple):
             with bounded_growth(Path(folder), this_task().job):
                 siblings = children_of(os.getpid())
                 variables = {**self.environment(), **more}
-                child = subprocess.Popen(self.argv, cwd=folder, env=variables, stdin=subprocess.DEVNULL)
-                return _supervise(child, siblings, timeout_s, on_settled)
+
+                def run(enter: Callable[[], None] | None) -> Ending:
+                    child = subprocess.Popen(
+                        self.argv,
+                        cwd=folder,
+                        env=variables,
+                        stdin=subprocess.DEVNULL,
+                        preexec_fn=enter,  # noqa: PLW1509 - it takes no lock
+                    )
+                    return _supervise(child, siblings, timeout_s, on_settled)
+
+                if not Path(MANIFEST).exists():
+                    return run(None)
+                from swarm.fleet.watched_run import WatchedRun  # needs POSIX, and clients import this module
+
+                mark = Path(folder, f".swarm-setuid-{this_task().job}")
+                return WatchedRun(Path(folder), Path(MANIFEST), mark, siblings, _warn).run(run, variables)
+        except FileUnavailable as error:
+            return Ending(str(error), 1)
         except OSError as error:
             name, why = error.filename or self.argv[0], str(error)
             if error.filename == self.argv[0]:
@@ -111,6 +129,11 @@ class Command(NamedTuple):
         path = os.pathsep.join([*os.get_exec_path(), str(Path(sys.executable).parent)])
         own = {"PWD": os.fspath(self.folder), "PATH": path, "SWARM_HOME": str(node_home().root)}
         return {**os.environ, "PYTHONUNBUFFERED": "1", **own, **self.variables}
+
+
+def _warn(text: str) -> None:
+    say(text)
+    report(KEPT, text)
 
 
 def _supervise(

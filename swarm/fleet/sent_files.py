@@ -19,6 +19,8 @@ from swarm.trees.writer import TreeWriter
 OWNER_VARIABLE: Final = "SWARM_SNAPSHOT_OWNER"
 PROJECT_VARIABLE: Final = "SWARM_SNAPSHOT_FOLDER"
 """Which service or schedule the files belong to, and the user's folder that they came from."""
+MANIFEST: Final = ".swarm-manifest"
+"""Comes with the files if some were not sent, and describes those (`swarm.fleet.unsent_files`)."""
 _LISTS: Final = ".swarm-snapshots"
 """Has a file for each owner, with its project and the names of its files; it is locked while that runs."""
 _RECORD: Final = ".swarm-sent"
@@ -49,6 +51,7 @@ def install(source: Path, folder: Path, say: Callable[[str], object]) -> list[st
             sent = json.load(record)
 
         entries, kept = Snapshot(source).entries, list[str]()
+        entries.pop(MANIFEST, None)
         dropped, taken = _claim(folder, list(entries))
 
         def guard(path: Path) -> str:

@@ -7,13 +7,12 @@ import errno
 import os
 import stat
 import unicodedata
-from collections.abc import Sequence
 from typing import final
 
 from swarm.core.errors import SwarmError
 from swarm.workspace.errors import FileUnavailable
 from swarm.workspace.manifest import WITHHELD, Header
-from swarm.workspace.opens import LOOK, REMOVE, RUN, Request, may_gain_privileges
+from swarm.workspace.opens import LOOK, OPEN, REMOVE, RUN, Request, needs_privileges
 from swarm.workspace.tree import Tree
 
 
@@ -33,22 +32,47 @@ class Gate:
         self.appends: dict[str, bool] = {}
         self._tree, self._header = tree, header
         self._stored: dict[str, str] | None = None
-        self._roots: Sequence[str] = [f"{root}/" for root in header.roots.splitlines()]
+        self._roots = tuple([f"{root}/" for root in header.roots.splitlines()])
 
-    def prepare(self, request: Request | None) -> None:
-        """Make the file of a call ready; None is a call whose path cannot be read.
+    def answer(self, request: Request | None) -> int | None:
+        """Make the file of a call ready; see `Listener.answer`.
 
         Raises:
             FileUnavailable, NeedsPrivileges, OSError: the task must not go on.
         """
-        tree = self._tree
         if request is None:
-            if not tree.is_locked:
-                tree.lock()
-            return
-        action, _, path, flags = request
+            if not self._tree.is_locked:
+                self._tree.lock()
+        elif (given := f"{os.path.normpath(request.given)}/").startswith(self._roots):
+            return self._redirect(request, given)
+        else:
+            self._prepare(request)
+        return None
+
+    def _redirect(self, request: Request, given: str) -> int | None:
+        """Answer a call with a path of the client, such as one from a data file, from the tree."""
+        name = given.removeprefix(next(filter(given.startswith, self._roots)))[:-1]
+        path = f"{self._tree.root}/{name}"
+        is_there = os.path.lexists(path) or (
+            request.flags & os.O_CREAT and not os.path.lexists(os.path.dirname(request.path))
+        )
+        if os.path.lexists(request.path) or not is_there:
+            self._prepare(request)
+            return None
+        if request.action in (LOOK, OPEN) and not request.flags & (os.O_ACCMODE | os.O_CREAT):
+            request.path = path
+            self._prepare(request)
+            with contextlib.suppress(OSError):
+                return request.look_at(path) if request.action == LOOK else request.open_at(path)
+        raise FileUnavailable(
+            f"the task uses {given[:-1]!r}, a path of the client; write it as {name or '.'!r}"
+        )
+
+    def _prepare(self, request: Request) -> None:
+        tree, action, path, flags = self._tree, request.action, request.path, request.flags
         if action == LOOK:
-            self._check_spelling(request)
+            if (tree.sealed or self._header.folds_names) and not os.path.lexists(path):
+                self._check_absent(request)
             return
         is_append = flags & (os.O_APPEND | os.O_TRUNC) == os.O_APPEND
         is_change = flags & os.O_ACCMODE or action == REMOVE
@@ -58,19 +82,19 @@ class Gate:
             status = os.lstat(path) if action == REMOVE else os.stat(path)
         except OSError as error:
             if error.errno == errno.ENAMETOOLONG and len(request.given) < 4096 <= len(path):
-                self.prepare(None)
+                self.answer(None)
             self._check_absent(request)
             return
         if stat.S_ISDIR(status.st_mode) and not status.st_mode & 0o700:
             self._check_absent(request)
-        elif action == RUN and _gives_privileges(path, status) and may_gain_privileges():
+        elif action == RUN and needs_privileges(path):
             raise NeedsPrivileges(request.given)
         elif status.st_ino in tree.placeholders:
             with contextlib.suppress(FileNotFoundError):  # the caller has died
                 self._prepare_placeholder(request, status)
 
     def _prepare_placeholder(self, request: Request, status: os.stat_result) -> None:
-        tree, (action, _, path, flags) = self._tree, request
+        tree, action, path, flags = self._tree, request.action, request.path, request.flags
         if action == REMOVE:
             tree.pin(path, status)
         elif (flags & os.O_EXCL and flags & os.O_CREAT) or not tree.placeholder_at(path, status):
@@ -96,10 +120,6 @@ class Gate:
     def _check_spelling(self, request: Request) -> None:
         """Raise FileUnavailable for a path that leads to a file of the workspace only on the client."""
         entries, given = self._tree.entries, os.path.normpath(request.given)
-        for root in self._roots:
-            name = given.removeprefix(root)
-            if name != given and name in entries and not os.path.lexists(request.path):
-                raise FileUnavailable(f"the task uses {given!r}, a path of the client; write it as {name!r}")
         if self._header.folds_names and not given.isascii() and not os.path.lexists(request.path):
             if self._stored is None:
                 self._stored = {
@@ -117,11 +137,3 @@ class Gate:
             before, _, name = os.path.realpath(path).partition(f"{self._tree.root}/")
             return "" if before else name
         return ""
-
-
-def _gives_privileges(path: str, status: os.stat_result) -> bool:
-    with contextlib.suppress(OSError):
-        return bool(
-            status.st_mode & (stat.S_ISUID | stat.S_ISGID) or os.getxattr(path, "security.capability")
-        )
-    return False

@@ -76,7 +76,6 @@ class Header(NamedTuple):
         is_importable: whether child Pythons import from it.
         folds_names: whether the client's disk finds a name in either Unicode form.
         is_live: whether a call also sees what the calls that it depends on have written.
-        checks_lookups: whether nodes watch `stat` too, as tasks have paths that work only on the client.
     """
 
     roots: str = ""
@@ -88,7 +87,6 @@ class Header(NamedTuple):
     is_importable: bool = False
     folds_names: bool = False
     is_live: bool = False
-    checks_lookups: bool = False
 
 
 class Manifest(NamedTuple):

@@ -33,6 +33,7 @@ from swarm.workspace.manifest import (
     WITHHELD,
     Entry,
     Header,
+    Manifest,
     smallest_first,
 )
 from swarm.workspace.packs import chunks_in
@@ -163,13 +164,25 @@ class Workspace:
         """Return an environment whose tasks run in this workspace."""
         return {**(given or {}), "workspace": self}
 
-    def snapshot(self) -> Selection:
-        """Return what is sent ahead as plain files, for work that copies them into a folder of its own."""
+    def snapshot(self, manifest: str = "") -> Selection:
+        """Return what is sent ahead as plain files, for work that copies them into a folder of its own.
+
+        If anything is left out, a further file with the name `manifest` describes it.
+        """
         is_project = self._is_project()
         for name, entry in self.entries().items():
             is_bare = is_project and not (entry.size or entry.state) and (entry.is_file or entry.is_folder)
             if (is_bare or (entry.size and entry.state == AHEAD)) and name.isprintable():
                 self.selection.files.setdefault(name, Path(self._path_of(name)))
+        sent, entries = self.selection.files, self.entries()
+        if manifest and entries.keys() - sent.keys():
+            rest = {
+                name: one._replace(state=ON_DEMAND, data=b"") if one.state == AHEAD else one
+                for name, one in entries.items()
+                if one.is_folder or name not in sent
+            }
+            sent[manifest] = self.source.folder / manifest
+            sent[manifest].write_bytes(Manifest(Header(), rest, {}).packed())
         return self.selection
 
     # What the user is told
@@ -226,20 +239,19 @@ class Workspace:
         is_complete = all([one.state == AHEAD or not (one.size or one.state) for one in entries.values()])
         cure = f"to send it, add {self._flag}" + " {}" * ("{" not in self._flag)
         folds_names = sys.platform == "darwin"
-        checks_lookups = any([self.source.has_text(f"{root}/") for root in roots]) or (
+        has_local_paths = any([self.source.has_text(root) for root in roots]) or (
             folds_names and any([composed(name) != name for name in entries])
         )
         return Header(
             "\n".join(sorted(roots)),
             str(self.root.stat().st_ino),
             "put a copy into the working directory, and submit again" if self.is_whole else cure,
-            self.is_in_place or self.is_live or checks_lookups or not is_complete,
+            self.is_in_place or self.is_live or has_local_paths or not is_complete,
             self.is_in_place,
             self.is_whole,
             self.is_whole or self.is_live or any([name.endswith(".py") for name in self.selection.files]),
             folds_names,
             self.is_live,
-            checks_lookups,
         )
 
     def _roots(self) -> set[str]:

@@ -68,6 +68,37 @@ def test_each_submitter_has_a_folder_that_lasts(nodes, command):
     assert names == {LastingFolder().name, "%2E.%2Feve"}
 
 
+HIDES_ERRORS = """
+import os
+name = "STORE/RATES".lower()
+print(os.listdir(name[:5]), os.path.getsize(name), file=open("seen", "w"), flush=True)
+try:
+    rates = open(name).read()
+except OSError:
+    rates = "none"
+open("answer", "w").write(rates)
+"""
+
+
+@pytest.mark.slow
+def test_a_file_that_was_not_sent_is_listed_and_stops_its_reader(nodes, command, capsys):
+    Path("store").mkdir()
+    Path("store/rates").write_text("1.25")
+    Path("rates.py").write_text(HIDES_ERRORS)
+    folder, words = folder_on(nodes["a"]), ["python3", "rates.py"]
+    assert run(["service", "run", "rates", "--tag", "node=a", "--", *words]) == 1
+    assert "needs 'store/rates'" in capsys.readouterr().err
+    command("cron", "add", "timed", "*/2 * * * * *", "--tag", "node=a", then=words)
+    command("service", "stop", "rates")
+    wait_for(lambda: "--with store/rates" in command("cron", "list")[0]["status"])
+    wait_for(lambda: lines_of(folder / "seen") == ["['rates'] 4"])
+    command("cron", "remove", "timed")
+    assert ((folder / "answer").exists(), (folder / "store/rates").exists()) == (False, False)
+    command("service", "run", "rates", "--tag", "node=a", "--with", "store/rates", then=words)
+    wait_for(lambda: lines_of(folder / "answer") == ["1.25"])
+    command("service", "stop", "rates")
+
+
 @pytest.mark.slow
 def test_a_service_is_published_restarted_and_stopped(nodes, command):
     serve = [sys.executable, "-c", (EXAMPLES / "user_site.py").read_text()]

@@ -394,12 +394,19 @@ def test_hard_links_are_one_file(laptop):
     assert tree(".") == {"a": "12", "b": "12"}
 
 
-def test_an_absolute_path_works_as_an_argument_and_is_named_in_a_data_file(laptop):
-    script = "import os, sys\nprint(os.path.exists(open(sys.argv[1].strip('+')).read()))"
-    write({"job.py": script, "list": f"{laptop.project}/a", "a": ""})
-    out, err = laptop.run("submit", "job.py", f"{laptop.project}/list", code=1)
-    assert (out, "write it as 'a'" in err, "not sending" in err) == ("", True, False)
-    assert "'list' has paths" in laptop.run("submit", "job.py", "+list")[1]
+def test_an_absolute_path_in_a_data_file_can_be_read_and_a_write_names_it(laptop):
+    script = """
+import gzip, os, sys
+path = gzip.open(sys.argv[1].strip("+"), "rt").read()
+print(os.path.getsize(path), os.path.exists(path + "b"), os.listdir(path[:-2]), open(path).read(), flush=True)
+open(path + "b", "w")
+"""
+    write({"job.py": script, "d/e": "content"})
+    Path("list").write_bytes(gzip.compress(f"{laptop.project}/d/e".encode()))
+    for word in (f"{laptop.project}/list", "+list"):
+        out, err = laptop.run("submit", "job.py", word, code=1)
+        assert (out, "write it as 'd/eb'" in err) == ("7 False ['e'] content\n", True)
+        assert "not sending" not in err
 
 
 def test_without_the_filter_python_cannot_hide_that_a_file_is_locked(laptop):

@@ -118,7 +118,8 @@ def _add_files(
     from swarm.client.specs.sendable import readable
     from swarm.fleet import schedules, services
     from swarm.fleet.commands import TAKES_FILES, living
-    from swarm.fleet.sent_files import OWNER_VARIABLE, PROJECT_VARIABLE, digest_at
+    from swarm.fleet.sent_files import MANIFEST, OWNER_VARIABLE, PROJECT_VARIABLE, digest_at
+    from swarm.wire.levels import LEVEL_0_5
     from swarm.workspace.project import Workspace
 
     follow_settings(opened, command.argv, given)
@@ -127,7 +128,8 @@ def _add_files(
         workspace.add(path)
     workspace.scan(command.argv, given["env"])
     named = list(workspace.selection.files)
-    selection = workspace.snapshot()
+    selection = workspace.snapshot(MANIFEST if opened.engine.session.mesh_level >= LEVEL_0_5 else "")
+    click.get_current_context().meta["workspace"] = workspace  # that file goes with it
     if selection.files:
         here = readable(str(Path.cwd()))
         names = sorted(named, key=lambda one: one.count("/"))[:COMPARED_MAX]

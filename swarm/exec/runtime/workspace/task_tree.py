@@ -145,7 +145,7 @@ class TaskTree:
             self._unfiltered = ThreadPoolExecutor(1)
             self._unfiltered.submit(int).result()  # a thread inherits the filter only when it starts
         try:
-            listener = opens.install_filter(self.watcher, self.header.checks_lookups)
+            listener = opens.install_filter(self.watcher)
         except OSError as error:
             self._lock(str(error.strerror))
             return

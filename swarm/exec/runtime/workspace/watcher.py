@@ -238,9 +238,9 @@ class Watcher:
                 found.update({name: bool(flags & os.O_APPEND)} if flags & os.O_ACCMODE else {})
         return found
 
-    def _judge(self, request: Request | None) -> int:
+    def _judge(self, request: Request | None) -> int | None:
         try:
-            self._gate.prepare(request)
+            return self._gate.answer(request)
         except (SwarmError, OSError) as error:
             if self._failure is None:
                 self._failure = error
@@ -249,13 +249,10 @@ class Watcher:
             for pid in process_tree(os.getppid())[1:]:
                 with contextlib.suppress(OSError):
                     os.kill(pid, 0 if pid == os.getpid() else signal.SIGKILL)
-            return errno.EIO
-        if not self._manifest.header.checks_lookups:
-            self._warn_of_paths()
-        return 0
+            return -errno.EIO
 
     def _warn_of_paths(self) -> None:
-        """Name a file with paths of the client, where `stat` is not watched."""
+        """Name a file with paths of the client, where nothing is watched."""
         if (name := self._tree.content.with_paths) and name != self._warned:
             self._warned, root = name, self._manifest.header.roots.splitlines()[0]
             if not os.access(f"{root}/{name}", os.F_OK):
