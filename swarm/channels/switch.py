@@ -64,11 +64,12 @@ class Switch:
             return ONWARD, answer
         return self._sessions.get(asked.source, NOWHERE), answer
 
-    def detach(self, session: int) -> None:
-        """Take that a link has ended."""
+    def detach(self, session: int) -> bytes | None:
+        """Take that a link has ended, and return the pid that it had attached."""
         pid = self._pids.pop(session, None)
         if pid is not None:
             del self._sessions[pid]
+        return pid
 
     def check_invariants(self) -> None:
         """Audit; raises AssertionError with the number of the broken invariant."""

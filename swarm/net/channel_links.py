@@ -15,10 +15,13 @@ import trio
 
 from swarm.channels.switch import ONWARD, Switch
 from swarm.core.errors import ConnectionLost
-from swarm.core.ids import NodeId
+from swarm.core.ids import NO_BALLOT, NO_NODE, NodeId
 from swarm.net.streams.frames import FramedStream
 from swarm.net.streams.tls import TlsStream
 from swarm.wire.channel_frames import FIRST_LINK_SESSION, SWITCH_SESSION, is_channel_frame
+from swarm.wire.codec import Stamp, pack_frame
+from swarm.wire.messages import CLIENT_CALL
+from swarm.wire.processes import HUNG_UP
 
 LINK_COUNT_MAX: Final = 512
 UNSENT_BYTES_MAX: Final = 16 * 1024 * 1024
@@ -83,8 +86,13 @@ class ChannelLinks:
             self._on_open(session, role, identity)
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(_keep_writing, link)
-                with contextlib.suppress(ConnectionLost):
+                try:
                     await self._keep_reading(session, framed)
+                except ConnectionLost as error:
+                    is_closed = stream.is_over or isinstance(error.__cause__, ConnectionError)  # no timeout
+                    if is_closed and (pid := self._switch.detach(session)):
+                        call: list[object] = [0, HUNG_UP, {"pid": pid}]
+                        self._on_frame(session, pack_frame(CLIENT_CALL, Stamp(NO_NODE, NO_BALLOT, 0), call))
                 nursery.cancel_scope.cancel()
         finally:
             del self._links[session]

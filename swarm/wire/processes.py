@@ -16,9 +16,11 @@ COMMAND_NAMESPACES: Final = ("service", "cron")
 ADMIT: Final = "admit_process"
 BEGIN: Final = "begin"
 ANNOUNCE: Final = "announce"
+HUNG_UP: Final = "hung_up"
+"""From a node: the host of a program has closed its link, which a sleeping computer does not do."""
 FIND: Final = "process"
 LIST: Final = "processes"
-PROCESS_OPS: Final = (ADMIT, BEGIN, ANNOUNCE, FIND, LIST)
+PROCESS_OPS: Final = (ADMIT, BEGIN, ANNOUNCE, HUNG_UP, FIND, LIST)
 
 WAITING: Final = "waiting"
 RUNNING: Final = "running"

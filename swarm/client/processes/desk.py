@@ -105,7 +105,7 @@ def ask_desk(ticket: bytes, topic: str, payload: bytes, on_wait: Callable[[], ob
     """In a task: return a desk's answer, for as long as that takes; `on_wait` is called every few seconds.
 
     Raises:
-        ClientGone: its session has ended.
+        ClientGone: its session has ended, or its program was killed.
         ClientRefused: its handler has raised an error, or the reply is not its own.
     """
     pid, key = ticket[:JOB_ID_SIZE], ticket[JOB_ID_SIZE + _TOKEN_SIZE :]
@@ -116,7 +116,7 @@ def ask_desk(ticket: bytes, topic: str, payload: bytes, on_wait: Callable[[], ob
             sent = link.send(pid, [request])
             if reply := b"".join(link.wait(sent, on_wait)):
                 break
-            if sent.peer.fate == EXITED:
+            if sent.peer.fate == EXITED or link.post.rows.get(pid, {}).get("is_gone"):
                 raise ClientGone("the program that submitted the work has ended")
             own_link.renew(link)  # this one does not look for a peer that it has given up
         on_wait()

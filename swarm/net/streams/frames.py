@@ -44,7 +44,7 @@ class FramedStream:
         try:
             chunk = self.stream.read()
         except trio.BrokenResourceError as error:
-            raise ConnectionLost(f"the link broke: {error.__cause__}") from None
+            raise ConnectionLost(f"the link broke: {error.__cause__}") from error.__cause__
         if not chunk and self.stream.is_over:
             raise ConnectionLost("the link has ended")
         self._chunks.append(chunk)

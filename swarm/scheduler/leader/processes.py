@@ -38,6 +38,10 @@ CLAIM_S: Final = 30.0
 """How long a name is kept for a process whose job has not arrived."""
 PROGRAM_S: Final = 600.0
 """How long it is kept where a program was: one that computes, or is stopped, announces nothing."""
+REDIAL_S: Final = 15.0
+"""A program that has closed its link and is not back after this is taken to have ended."""
+HUNG_UP_MAX: Final = 4096
+"""Of those programs, the last are remembered: a task may need its client days later."""
 SOFT_MAX: Final = 100_000
 """Programs, and claims, that are kept; more are refused until some expire."""
 
@@ -53,6 +57,7 @@ class Directory:
         self._jobs: Final = term.jobs
         self._workers: Final = term.workers
         self._programs: dict[bytes, tuple[NodeId, float, str]] = {}  # node, until when, state
+        self._hung_up: dict[bytes, float] = {}  # program -> when
         self._claims: dict[tuple[object, object], tuple[bytes, float]] = {}
         self._expected: dict[bytes, float] = {}  # admitted, and perhaps not here yet -> until when
         self._commands: dict[tuple[str, str], bytes] = {}  # by namespace and name
@@ -78,10 +83,18 @@ class Directory:
                 return True, self._begin(self._jobs.get(pid), sender, Body([args.get("token")]).take_index())
         except DecodeError as error:
             return False, {"code": CODE_USAGE, "message": f"the request {op!r} is malformed: {error}"}
-        if pid in self._programs or len(self._programs) < SOFT_MAX:
-            state = words.EXITED if args.get("is_closing") is True else words.UNKNOWN
-            self._programs[pid] = (sender, now + PROGRAM_S, state)
+        self._note_program(pid, sender, op, args.get("is_closing") is True, now)
         return True, None
+
+    def _note_program(self, pid: bytes, node: NodeId, op: str, is_closing: bool, now: float) -> None:
+        if op == words.HUNG_UP:
+            if pid in self._programs and self._programs[pid][0] == node:  # else it has moved
+                self._hung_up[pid] = now
+            if len(self._hung_up) > HUNG_UP_MAX:
+                del self._hung_up[next(iter(self._hung_up))]
+        elif pid in self._programs or len(self._programs) < SOFT_MAX:
+            self._programs[pid] = (node, now + PROGRAM_S, words.EXITED if is_closing else words.UNKNOWN)
+            self._hung_up.pop(pid, None)
 
     def steer(self, job: Job, may_return: bool, now: float) -> None:
         """Move a process off a node that leaves, if it may restart; else never give it out again.
@@ -190,6 +203,8 @@ class Directory:
         task = None if isinstance(job, str) else task_of(job)
         if isinstance(job, str) or task is None:
             row = self._find_other(wanted if isinstance(wanted, bytes) else b"")
+            if isinstance(wanted, bytes) and now >= self._hung_up.get(wanted, math.inf) + REDIAL_S:
+                row["is_gone"] = True
             members = list(self._workers)
             if row["node_id"] not in members:
                 row["node_id"] = NO_NODE
