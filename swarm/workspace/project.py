@@ -45,6 +45,7 @@ AHEAD_BYTES_MAX: Final = 256 * 1024 * 1024
 _SMALL_BYTES: Final = 256 * 1024
 _RECENT_COUNT: Final = 32
 """A live workspace keeps a copy of so many of the newest small files: a program may rewrite them."""
+_QUIET_S: Final = 0.1
 _SCAN_BURST_S: Final = 1.0
 _SCAN_SHARE: Final = 0.1
 """Without inotify, a live workspace spends this share of the time on looking for changes."""
@@ -110,6 +111,8 @@ class Workspace:
         self._entries: dict[str, Entry] | None = None
         self._events = FolderEvents() if live else None
         self._scan_due_s = 0.0
+        self._skipped_at = 0.0  # when a task last got a version that was not checked
+        self._explained: set[str] = set()  # changes that tasks have made, or that were reported
         self._preserved: set[tuple[object, ...]] = set()
         self._preserved_bytes = 0
         self._lock = threading.RLock()
@@ -295,9 +298,15 @@ class Workspace:
                     ["/." not in f"/{one}" or one in self._added for one in touched]
                 )
             if not (is_due or self._has_returns):
+                if touched is None:
+                    if not self._skipped_at:
+                        threading.Thread(target=self._check_after_burst, name="swarm files").start()
+                    self._skipped_at = time.time()
                 return before
             self._has_returns = False
             entries = self._capture()
+            if self._skipped_at:
+                self._report_missed(before, entries)
             for name, entry in entries.items():
                 if name in before and before[name][:4] == entry[:4] and name not in (touched or ()):
                     entries[name] = before[name] if before[name].data else entry
@@ -305,6 +314,34 @@ class Workspace:
             start_s = max(self._scan_due_s, began_s - _SCAN_BURST_S / _SCAN_SHARE)
             self._scan_due_s = start_s + (time.monotonic() - began_s) / _SCAN_SHARE
             return self._entries
+
+    def _check_after_burst(self) -> None:
+        seen = -1.0
+        while seen:
+            time.sleep(_QUIET_S)
+            with self._lock:
+                if seen == self._skipped_at:
+                    with contextlib.suppress(ConfigError):  # the next task gets that error
+                        self._report_missed(self.entries(), self._capture())
+                    return
+                seen = self._skipped_at
+
+    def _report_missed(self, before: dict[str, Entry], after: dict[str, Entry]) -> None:
+        """Name the files that had changed when a task was given their earlier version."""
+        missed, moment, self._skipped_at = [], self._skipped_at, 0.0
+        for name in {*before, *after} - self._explained - self.returned:
+            old, new = before.get(name, Entry(0)), after.get(name, Entry(0))
+            if old[:4] != new[:4] and not new.is_folder:
+                path = self.root / name
+                with contextlib.suppress(OSError):
+                    status = (path if new.mode else path.parent).lstat()
+                    missed += [name] * (max(status.st_mtime, status.st_ctime) <= moment)
+        if missed:
+            self._explained.update(missed)
+            sys.stderr.write(
+                f"swarm: warning: some calls missed a change of {listed(sorted(missed))}, as they were "
+                "submitted faster than the folder can be checked; pass what changes as an argument\n"
+            )
 
     def python_sources(self) -> dict[str, bytes]:
         """Return the Python files that are sent ahead."""
@@ -328,6 +365,7 @@ class Workspace:
         with self._lock, contextlib.suppress(OSError, ValueError):
             name, status = path.resolve().relative_to(self.root).as_posix(), path.stat()
             entry = self.entries().get(name)
+            self._explained.add(name)
             if (
                 entry
                 and not entry.data

@@ -76,8 +76,8 @@ class Writes:
             is_append &= original is not None and status.st_size > size
         else:  # a file that was written anew may begin as before, and would be doubled by a merge
             is_append &= self._appends.get(name, False)
-        if name in tree.twins and tree.has_inode(name, status):
-            is_append = False  # each name would add it to the client's one file
+        if status.st_nlink > 1 or (name in tree.twins and tree.has_inode(name, status)):
+            is_append &= name not in tree.twins  # each name would add it to the client's one file
             self.warnings.append(f"{name!r} is a hard link, and returns as a separate file")
         if is_append and (missing or self._appends is not None):
             self._copy(path, name, size, status.st_size, mode)

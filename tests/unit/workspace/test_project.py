@@ -7,6 +7,7 @@ import os
 import pickle
 import random
 import stat
+import threading
 import unicodedata
 from pathlib import Path
 
@@ -146,3 +147,18 @@ def test_a_name_that_the_disk_lists_decomposed_is_sent_as_the_work_spells_it(mon
         os, "listdir", lambda path: [unicodedata.normalize("NFD", one) for one in listdir(path)]
     )
     assert workspace.listing() == (["\xe9/\xfc.txt"], [])
+
+
+def test_without_inotify_a_change_that_a_burst_of_calls_misses_is_named(tmp_path, capsys):
+    for name in ("setting", "other"):
+        (tmp_path / name).write_text("1")
+    workspace = Workspace(tmp_path, live=True)
+    first = workspace.entries()
+    workspace._events.is_complete, workspace._scan_due_s = False, float("inf")
+    (tmp_path / "setting").write_text("22")
+    assert workspace.refresh() is first
+    for thread in threading.enumerate():
+        if thread.name == "swarm files":
+            thread.join()
+    warning = capsys.readouterr().err
+    assert ("setting" in warning, "other" in warning) == (True, False)
