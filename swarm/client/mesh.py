@@ -835,7 +835,11 @@ class Mesh:
         from swarm.client.specs.workspaces import SessionFiles  # most programs have none
 
         with _making_files:
-            self._files = self._files or SessionFiles(self.desk.handlers, lambda: self.caches.held())  # noqa: PLW0108 - the addresses change
+            self._files = self._files or SessionFiles(
+                self.desk.handlers,
+                lambda: self.caches.held(),  # noqa: PLW0108 - the addresses change
+                lambda: self.engine.session.peers,
+            )
         return self._files
 
     @property

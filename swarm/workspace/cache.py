@@ -1,4 +1,4 @@
-"""Where a node finds content: in packs that were sent ahead, in what it fetched before, or at the client."""
+"""Where a node finds content: in packs that were sent ahead, in what it fetched, at a peer or the client."""
 
 from __future__ import annotations
 
@@ -18,7 +18,6 @@ from swarm.workspace.manifest import ON_DEMAND, WITHHELD, Entry, Manifest
 from swarm.workspace.packs import CHUNK_BYTES_MAX, MAGIC, Pack, chunks_in
 from swarm.workspace.source import CHUNKS, RECIPES
 
-LOG: Final = "chunks"
 _BATCH_BYTES: Final = 2 * 1024 * 1024
 _BATCH_CHUNKS: Final = 48
 _SMALL_BYTES: Final = 64 * 1024
@@ -38,6 +37,8 @@ class ContentCache:
         log: the pack to which the job's executors on this node add what they fetch.
         ask: returns the client's answer, given a topic, a payload, and the name of the file.
         reserve: is told the size of the log and by how much it will grow; raises OSError if it may not.
+        ask_peer: returns the records to which the client has pointed, b"" if they do not come.
+        node: the name of this one.
 
     Attributes:
         with_paths: the first file that was read and has absolute paths into the client's folder, else "".
@@ -50,7 +51,10 @@ class ContentCache:
         log: Path,
         ask: Callable[[str, bytes, str], bytes],
         reserve: Callable[[int, int], object],
+        ask_peer: Callable[..., bytes],
+        node: str,
     ) -> None:
+        self._ask_peer, self._uses_peers, self._node = ask_peer, True, node
         self._manifest, self._log_path, self._ask, self._reserve = manifest, log, ask, reserve
         self._packs = [Pack(io.BytesIO()), *map(Pack, packs)]  # the first is the latest reply
         self.with_paths = ""
@@ -158,7 +162,7 @@ class ContentCache:
             log.refresh()
             self._find(digests[0])  # which forgets a damaged copy
             if lacking := self._lacking(digests):
-                records = self._request(CHUNKS, b"".join(lacking), name)
+                records = self._records(lacking, f"{self._log_path.parent.name}.{log.end}", name)
                 self._packs[0] = Pack(io.BytesIO(MAGIC + records))
                 with contextlib.suppress(OSError):  # a full disk may still have room for the task's copy
                     self._reserve(log.end, len(records))
@@ -167,6 +171,15 @@ class ContentCache:
                     log.refresh()
         finally:
             fcntl.flock(log.file, fcntl.LOCK_UN)
+
+    def _records(self, digests: list[bytes], place: str, name: str) -> bytes:
+        request = pack([b"".join(digests), self._node, place, self._uses_peers])
+        answer: Any = unpack_untrusted(self._request(CHUNKS, request, name))
+        if isinstance(answer, bytes):
+            return answer
+        records = self._ask_peer(*answer)
+        self._uses_peers = all(map(Pack(io.BytesIO(MAGIC + records)).read, digests))
+        return records if self._uses_peers else self._records(digests, place, name)
 
     def _request(self, topic: str, payload: bytes, name: str) -> bytes:
         try:

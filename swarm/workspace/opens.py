@@ -253,7 +253,7 @@ class Request:
             return -(error.errno or errno.EIO)
         try:
             order = struct.pack("=Q4I", self._serial, 0, descriptor, 0, self.flags & os.O_CLOEXEC)
-            return fcntl.ioctl(self._listener, _ADD_FD, bytearray(order))
+            return int(fcntl.ioctl(self._listener, _ADD_FD, bytearray(order)))
         finally:
             os.close(descriptor)
 

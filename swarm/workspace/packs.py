@@ -20,6 +20,8 @@ from swarm.core.ids import DIGEST_SIZE
 from swarm.wire.facts import digest_of
 
 MAGIC: Final = b"swarm chunks 1\n"
+LOG: Final = "chunks"
+"""The name of the pack to which a node adds what it fetches for a job."""
 CHUNK_BYTES_MIN: Final = 16 * 1024
 CHUNK_BYTES_MAX: Final = 192 * 1024
 
@@ -86,6 +88,25 @@ def manifest_in(file: IO[bytes]) -> bytes:
     if start.startswith(MAGIC) and len(start) == size:
         return file.read(_HEAD.unpack_from(start, len(MAGIC))[1])
     return start + file.read()
+
+
+def index_of(file: IO[bytes]) -> bytes:
+    """Read the heads of all records of a pack; b"" if the file is no pack."""
+    index = bytearray()
+    if file.read(len(MAGIC)) == MAGIC:
+        while len(head := file.read(_HEAD.size)) == _HEAD.size and (size := _HEAD.unpack(head)[1]):
+            index += head
+            file.seek(size, 1)
+    return bytes(index)
+
+
+def records_in(index: bytes) -> Iterator[tuple[bytes, int, int]]:
+    """Yield the head, the offset and the whole size of each record of a pack, given its index."""
+    offset = len(MAGIC)
+    for end in range(_HEAD.size, len(index) + 1, _HEAD.size):
+        head = index[end - _HEAD.size : end]
+        yield head, offset, (size := _HEAD.size + _HEAD.unpack(head)[1])
+        offset += size
 
 
 @final

@@ -18,7 +18,8 @@ from swarm.workspace.packs import recipe_of
 RECIPES: Final = "recipes"
 """Asks with name, size, time and stamp of files. Each is answered by its recipe, or by why there is none."""
 CHUNKS: Final = "chunks"
-"""Asks with digests, and is answered by the records of those chunks that are still there."""
+"""Asks with digests, the node's name, where it will log the answer, and whether a peer will do.
+The answer is the records of those chunks that are still there, or the arguments of `ask_peer`."""
 WRITES: Final = "writes"
 """Brings a piece of the packed directory with what a function wrote."""
 VERSION: Final = "version"

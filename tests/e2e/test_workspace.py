@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gzip
 import io
+import json
 import logging
 import os
 import random
@@ -28,10 +29,11 @@ from swarm.trees.results import ResultWriter
 from swarm.wire.levels import LEVEL_0_4
 from swarm.workspace import project
 from swarm.workspace.project import Workspace
+from swarm.workspace.source import CHUNKS
 from tests.e2e.test_files import ALONE, job_in
 from tests.e2e.test_laptop_apart import HIDE, Laptop, tree, write
 from tests.leaks import without_leaks
-from tests.mesh_processes import Host, wait_for
+from tests.mesh_processes import Host, new_invitation, wait_for
 
 pytestmark = pytest.mark.slow
 
@@ -386,12 +388,46 @@ def test_an_actor_keeps_its_files_and_returns_them_with_each_call(laptop):
     assert state(Path()) == {"log": b"0123"}
 
 
+def test_a_task_fails_with_the_name_of_a_file_once_its_client_is_killed(laptop):
+    write({"a": "1", "b": "2"})
+    line = "cat $(echo A | tr A-Z a-z); kill -9 $0; cat $(echo B | tr A-Z a-z)"
+    start = 'exec "$0" -m swarm submit --no-stdin --name orphan --command -- sh -c "$1" $$'
+    assert subprocess.run(["sh", "-c", start, sys.executable, line], check=False).returncode == -9
+    (job,) = [row["job"] for row in json.loads(laptop.run("jobs", "--json")[0]) if row["name"] == "orphan"]
+    assert "--with b" in laptop.run("attach", job, code=1)[1]
+
+
+def test_content_comes_from_a_peer_unless_its_copy_is_damaged(host, tmp_path, monkeypatch):
+    nodes = [host.node(name, *ALONE, "--cores", "1") for name in "ab"]
+    nodes[0].join(new_invitation(secret=(secret := os.urandom(32))))
+    nodes[1].join(new_invitation(addresses=[nodes[0].address], secret=secret))
+    monkeypatch.chdir(tmp_path)
+    for name in "xy":
+        Path(name).write_bytes(os.urandom(600_000))
+    with swarm.connect(home=nodes[0].home.root, workspace=True) as mesh:
+        wait_for(lambda: len(mesh.engine.session.peers) == 2)
+        answers, answer = [], mesh.files._chunks
+        mesh.desk.handlers[CHUNKS] = lambda request: answers.append(answer(request)) or answers[-1]
+
+        def copies_sent(name, node):
+            answers.clear()
+            future = mesh.options(tags=[f"node={node}"]).submit(Path(name).read_bytes)
+            assert future.result() == Path(name).read_bytes()
+            return len(b"".join(answers)) // 600_000
+
+        assert [copies_sent("x", "a"), copies_sent("x", "b"), copies_sent("y", "a")] == [1, 0, 1]
+        (log,) = nodes[0].home.root.glob("environments/files-*/chunks")
+        log.write_bytes(log.read_bytes()[:-9] + bytes(9))
+        assert copies_sent("y", "b") == 1
+
+
 def test_hard_links_are_one_file(laptop):
     write({"a": "1"})
     os.link("a", "b")
     line = "[ a -ef b ] && printf 2 >> b && cat a"
     assert laptop.run("submit", "--save=.", "--tree", "--command", "--", "sh", "-c", line)[0] == "12"
     assert tree(".") == {"a": "12", "b": "12"}
+    assert "'c' is a hard link" in laptop.run("submit", "--command", "ln", "a", "c")[1]
 
 
 def test_an_absolute_path_in_a_data_file_can_be_read_and_a_write_names_it(laptop):

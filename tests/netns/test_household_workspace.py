@@ -76,6 +76,21 @@ def test_a_setuid_program_and_one_that_hides_its_memory_get_their_files(house):
         assert house.sh("swarm submit id.py")[0] == "12345\ncontent\n"
 
 
+def received(house, line):
+    before = sum(board.received_bytes() for board in house)
+    return house.sh(line)[0], sum(board.received_bytes() for board in house) - before
+
+
+def test_a_second_detached_job_moves_only_what_has_changed(house):
+    content, sizes = os.urandom(4_000_000), []
+    for edit in (b"", b"a new line"):
+        (house.work / "table").write_bytes(content[:999_999] + edit + content[999_999:])
+        out, size = received(house, "swarm submit --id sums --command cksum table")
+        assert out == house.sh("cksum table")[0]
+        sizes.append(size)
+    assert sizes[1] < sizes[0] / 3
+
+
 @pytest.mark.soak
 def test_a_fetch_outlasts_the_sleep_of_the_laptop_and_the_death_of_the_daemon():
     with Household(packages=("cronsim",)) as house:

@@ -29,6 +29,8 @@ from swarm.workspace.packs import chunks_in, pack_start, record_of, split_digest
 from swarm.workspace.project import Workspace
 from swarm.workspace.source import CHUNKS, RECIPES, VERSION, WRITES
 
+_FROM_PEER_BYTES_MIN: Final = 256 * 1024
+"""Less is not worth another connection."""
 _PACKS_MAX: Final = 16
 """Of one folder, whose chunks this computer remembers."""
 _USEFUL_SHARE: Final = 0.25
@@ -50,14 +52,19 @@ class SessionFiles:
     Args:
         handlers: of its desk.
         held_packs: returns the names of the cached objects that the mesh can be relied on for.
+        peers: returns the session's `Peer` for each present node.
     """
 
     def __init__(
-        self, handlers: dict[str, Callable[[bytes], bytes]], held_packs: Callable[[], Collection[str]]
+        self,
+        handlers: dict[str, Callable[[bytes], bytes]],
+        held_packs: Callable[[], Collection[str]],
+        peers: Callable[[], list[Any]] = list,
     ) -> None:
         handlers.update({RECIPES: self._recipes, CHUNKS: self._chunks, WRITES: self._take_writes})
         handlers[VERSION] = self._version
-        self._held_packs = held_packs
+        self._held_packs, self._peers = held_packs, peers
+        self._holders: dict[bytes, tuple[str, str, int]] = {}  # node, place and size, by digest of a request
         self._packs: WeakKeyDictionary[Workspace, dict[object, Data]] = WeakKeyDictionary()
         self._writers: dict[Workspace, ResultWriter] = {}
         self._awaited: dict[tuple[str, int], tuple[Workspace, object, list[int], Manifest | None]] = {}
@@ -65,7 +72,7 @@ class SessionFiles:
         self._written: dict[Workspace, set[str]] = {}
         self._merged_last: dict[tuple[str, int], Path] = {}
         self._merging = threading.Condition()
-        self._lock = threading.Lock()
+        self._lock, self._reading = threading.Lock(), threading.Lock()
 
     def pack_of(
         self, workspace: Workspace, entries: dict[str, Entry], is_lasting: bool
@@ -199,11 +206,22 @@ class SessionFiles:
         return pack(answers)
 
     def _chunks(self, payload: bytes) -> bytes:
+        fields: Any = unpack_untrusted(payload)
+        digests, node, place, uses_peers = fields
         sources = [workspace.source for workspace in list(self._packs)]
-        chunks = {
-            key: max([one.chunk(key) for one in sources], default=b"") for key in split_digests(payload)
-        }
-        return b"".join([record_of(digest, chunk) for digest, chunk in chunks.items() if chunk])
+        with self._reading:  # of two nodes that ask at once, the second is sent to the first
+            holder, there, size = self._holders.get(key := digest_of(digests), (node, "", 0))
+            for peer in [one for one in self._peers() if uses_peers and one.name == holder != node]:
+                self._holders[key] = (node, place, size)
+                return pack([peer.node, *peer.address, there, size])
+            chunks = {
+                digest: max([one.chunk(digest) for one in sources], default=b"")
+                for digest in split_digests(digests)
+            }
+            records = b"".join([record_of(digest, chunk) for digest, chunk in chunks.items() if chunk])
+            if len(records) >= _FROM_PEER_BYTES_MIN:
+                self._holders[key] = (node, place, len(records))
+        return pack(records)
 
 
 def _overlaid(lower: dict[str, Entry], upper: dict[str, Entry], names: set[str]) -> dict[str, Entry]:

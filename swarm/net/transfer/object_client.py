@@ -18,7 +18,7 @@ from swarm.core.effects import PushObject
 from swarm.core.errors import ConnectionLost, RemoteProtocolError, StorageError, TransportError
 from swarm.core.ids import Address, NodeId, ObjectName, object_path
 from swarm.net.dial import race_tls
-from swarm.net.object_files import open_in_store
+from swarm.net.object_files import IncomingObject, open_in_store
 from swarm.net.security.keys import ALPN_HTTP, Credentials
 from swarm.net.security.tls_ring import TlsRing, ring_of
 from swarm.net.streams.bulk import Span
@@ -27,7 +27,7 @@ from swarm.net.streams.http_stream import ACCEPTS_DEFLATE, Exchange, Headers, Ht
 from swarm.net.streams.rates import Rates
 from swarm.net.streams.tls import TlsStream
 from swarm.net.streams.websocket import message_in_untrusted
-from swarm.net.transfer import batches
+from swarm.net.transfer import batches, pack_deltas
 from swarm.net.transfer.block_fetch import ANSWER_SIZE_MAX, BlockFetch, FindAddresses, Source
 from swarm.net.transfer.hard_links import HEADER_FILE, is_object, link_untrusted
 from swarm.net.transfer.partial_downloads import Drafts
@@ -40,6 +40,8 @@ IDLE_TIMEOUT_S: Final = 30.0
 STALL_TIMEOUT_S: Final = 15.0
 """A transfer without a byte for so long goes on at another source. With `dial.DIAL_TIMEOUT_S` it bounds how
 long a silent source can take; there is no bound on a transfer that moves."""
+INDEX_TIMEOUT_S: Final = 10.0
+"""After this, a pack travels whole (`swarm.net.transfer.pack_deltas`)."""
 LINKS_MIN: Final = 128 * 1024
 """Objects of so many bytes are linked within a host; smaller ones are copied as fast."""
 _DRAFT: Final = [(batches.HEADER_DRAFT, b"1")]
@@ -140,7 +142,8 @@ class ObjectClient:
             path.unlink(missing_ok=True)
             open_in_store(path, "wb").close()
         elif size < LINKS_MIN or not await self._link(path, digest, size, sources):
-            await self._copy(path, digest, size, sources)
+            if size < pack_deltas.SIZE_MIN or not await self._fetch_delta(path, digest, size, sources):
+                await self._copy(path, digest, size, sources)
         self._counts["fetched"] += 1
         return path
 
@@ -157,6 +160,53 @@ class ObjectClient:
                     self._counts["linked"] += 1
                     return True
         return False
+
+    async def _fetch_delta(self, path: Path, digest: bytes, size: int, sources: Sequence[Source]) -> bool:
+        """Make a pack from a cached one and what that lacks; return whether that worked."""
+        if not sources or not (base := pack_deltas.base_for(path.parent, size)):
+            return False
+        file, new = IncomingObject(path, id(path), may_replace=True), bytearray()
+        with contextlib.suppress(TransportError, RemoteProtocolError, OSError), contextlib.ExitStack() as end:
+            end.callback(file.abandon)
+            _, index = await self._index(sources[0], path.name)
+            own = index and await trio.to_thread.run_sync(pack_deltas.index_at, path.with_name(base))
+            delta = await trio.to_thread.run_sync(pack_deltas.delta_between, base, own, index, digest, size)
+            if not delta:
+                return False
+            for start, count in [gap for gap in delta.gaps() if gap[1]]:
+                wanted = [(b"range", b"bytes=%d-%d" % (start, start + count - 1))]
+                async with self.request(sources[0], "GET", f"/objects/{path.name}", wanted) as http:
+                    await http.receive_body(new.extend, count)
+            await trio.to_thread.run_sync(delta.apply, path.parent, new, file.write)
+            if file.digest() == digest:
+                file.place()
+                return True
+        return False
+
+    async def _put_delta(
+        self, node: Source, target: str, headers: Headers, span: Span, digest: bytes
+    ) -> bool:
+        """Give a node what it lacks of a pack; return whether it has the whole pack then."""
+        if span.size < pack_deltas.SIZE_MIN or not isinstance(span.source, str):
+            return False
+        if not (index := await trio.to_thread.run_sync(pack_deltas.index_at, Path(span.source))):
+            return False
+        delta = pack_deltas.delta_between(*await self._index(node, str(span.size)), index, digest, span.size)
+        if delta is None:
+            return False
+        headers = [*headers, (pack_deltas.HEADER_DELTA, json.dumps(delta).encode())]
+        spans = [Span(span.source, *gap) for gap in delta.gaps() if gap[1]]
+        return (await self._put(node, target, headers, spans, span.size / pack_deltas.DISK_BYTES_S))[0] == 201
+
+    async def _index(self, node: Source, subject: str) -> tuple[str, bytes]:
+        """Return the name and the index of a node's pack, which are empty if it gives none."""
+        index = bytearray()
+        with trio.move_on_after(INDEX_TIMEOUT_S):
+            async with self.request(node, "GET", f"/packs/{subject}", []) as http:
+                if http.status == 200 and http.size and http.size <= pack_deltas.NEW_BYTES_MAX:
+                    await http.receive_body(index.extend, http.size)
+            return http.headers.get(pack_deltas.HEADER_BASE, b"").decode(errors="replace"), bytes(index)
+        return "", b""
 
     async def _copy(self, path: Path, digest: bytes, size: int, sources: Sequence[Source]) -> None:
         """Copy an object from all sources together, and after a wrong digest from each alone."""
@@ -241,7 +291,10 @@ class ObjectClient:
         """
         target, headers = f"/objects/{object_path(name)}", [(b"x-swarm-encoding", b"%d" % encoding)]
         span = data if isinstance(data, Span) else Span(data, 0, len(data))
-        status, body = await self._put((b"", [address]), target, headers + _DRAFT * is_draft, [span])
+        node, headers = (b"", [address]), headers + _DRAFT * is_draft
+        if await self._put_delta(node, target, headers, span, digest):
+            return
+        status, body = await self._put(node, target, headers, [span])
         if status != 201:
             raise StorageError(f"{address[0]} refused the object: {message_in_untrusted(body)}")
         expected = digest if isinstance(data, Span) else digest or digest_of(data)
@@ -291,10 +344,12 @@ class ObjectClient:
             raise StorageError(f"the node refused the object: {message_in_untrusted(body)}")
         return status == 201
 
-    async def _put(self, node: Source, target: str, headers: Headers, spans: list[Span]) -> tuple[int, bytes]:
+    async def _put(
+        self, node: Source, target: str, headers: Headers, spans: list[Span], wait_s: float = 0.0
+    ) -> tuple[int, bytes]:
         """Send a body if the node will have it; return the status and the body of the answer."""
         headers = [*headers, (b"expect", b"100-continue")]
-        async with self.request(node, "PUT", target, headers, spans) as http:
+        async with self.request(node, "PUT", target, headers, spans, wait_s) as http:
             self._counts["put"] += len(spans) if http.status == 201 else 0
             return http.status, await http.receive_short(ANSWER_SIZE_MAX)
 

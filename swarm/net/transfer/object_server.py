@@ -5,7 +5,7 @@ several blocks (`swarm.net.transfer.block_sender`); ``PUT`` of the same with a l
 0|1|2|3``; ``GET /health``; and ``GET`` of what the daemon answers, such as ``/services/<name>``. Answers that
 are no object are JSON, refusals with a "message". Files are read and written in worker threads, a piece at a
 time. Objects of medium size also travel together (`swarm.net.transfer.batches`), and so do slices of
-indexed objects (`swarm.net.transfer.slices`).
+indexed objects (`swarm.net.transfer.slices`). For workspaces, see `pack_deltas` and `chunk_logs`.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from swarm.net.streams.compression import Compression
 from swarm.net.streams.http_stream import Exchange, HttpStream
 from swarm.net.streams.rates import Rates
 from swarm.net.streams.tls import TlsStream
-from swarm.net.transfer import batches, slices
+from swarm.net.transfer import batches, chunk_logs, pack_deltas, slices
 from swarm.net.transfer.block_fetch import (
     HEADER_OTHERS,
     HEADER_RATE,
@@ -208,6 +208,8 @@ class ObjectServer:
         elif path == batches.BATCH_PATH and method == b"PUT":
             digests = await self._put(http, _parsed(batches.announced_untrusted, listed))
             await http.answer_json(201, {"digests": digests})
+        elif first in ("packs", "chunks") and method == b"GET":
+            await self._get_cached(http, first, rest)
         elif not path.startswith(_PREFIX):
             raise _Refused(404, f"there is nothing at {path[:100]}", "not_found")
         elif is_reading:
@@ -223,6 +225,18 @@ class ObjectServer:
         self._counts["gets"] += 1
         if not http.is_near and (refusal := self._why_closed()):
             raise _Refused(503, f"the owner of this node lets it send no objects now: {refusal}", "closed")
+
+    async def _get_cached(self, http: Exchange, kind: str, name: str) -> None:
+        self._begin_get(http)
+        if kind == "chunks":
+            data, name = await chunk_logs.part_of_log(self._store, name), ""
+        else:
+            if name.isdigit():
+                name = await trio.to_thread.run_sync(pack_deltas.base_for, self._store, _parsed(int, name))
+            else:
+                name = object_path(_parsed(parse_object_path, name))
+            data = await trio.to_thread.run_sync(pack_deltas.index_at, self._store / name) if name else b""
+        await http.answer(200, [(pack_deltas.HEADER_BASE, name.encode())], [Span(data, 0, len(data))])
 
     async def _get_batch(
         self, http: Exchange, header: bytes, locate: Callable[[], tuple[bytes, list[Span]]]
@@ -299,15 +313,21 @@ class ObjectServer:
             raise _Refused(400, "a PUT needs the header X-Swarm-Encoding: 0, 1, 2 or 3", "bad_requests")
         if http.size is None:
             raise _Refused(411, "a PUT needs a Content-Length", "bad_requests")
-        (digest,) = await self._put(http, [batches.Announced(name, http.size, encoding)])
-        await http.answer_json(201, {"digest": digest, "size": http.size})
+        described = http.headers.get(pack_deltas.HEADER_DELTA)
+        delta = _parsed(pack_deltas.delta_untrusted, described) if described else None
+        size = delta.size if delta else http.size
+        (digest,) = await self._put(http, [batches.Announced(name, size, encoding)], delta)
+        await http.answer_json(201, {"digest": digest, "size": size})
 
-    async def _put(self, http: Exchange, objects: list[batches.Announced]) -> list[str]:
+    async def _put(
+        self, http: Exchange, objects: list[batches.Announced], delta: pack_deltas.Delta | None = None
+    ) -> list[str]:
         """Bring the objects in the body of a PUT onto the disk; return their digests, hexadecimal."""
         self._counts["puts"] += 1
         sizes = [item.size for item in objects]
-        if http.size != (size := sum(sizes)):
-            raise _Refused(400, f"the Content-Length of this batch has to be {size}", "bad_requests")
+        size = sum(sizes)
+        if http.size != (length := delta.new_bytes() if delta else size):
+            raise _Refused(400, f"the Content-Length of this batch has to be {length}", "bad_requests")
         await self._check_quota(size)
         self._put_count += 1
         # Another node pushes a replica, and the leader tells this one to look for it.
@@ -319,9 +339,13 @@ class ObjectServer:
         self._incoming_bytes += size
         try:
             self._store.mkdir(parents=True, exist_ok=True)
-            await http.receive_body(batches.cutter(sizes, lambda at, piece: files[at].write(piece)), size)
+            if delta:
+                await http.receive_body((new := bytearray()).extend, length)
+                await trio.to_thread.run_sync(delta.apply, self._store, new, files[0].write)
+            else:
+                await http.receive_body(batches.cutter(sizes, lambda at, piece: files[at].write(piece)), size)
             digests = [file.digest().hex() for file in files]
-            if replica not in (None, digests[0].encode()):
+            if replica not in (None, digests[0].encode()) or (delta and delta.digest != digests[0]):
                 raise _Refused(422, f"the object has the digest {digests[0]}", "bad_requests")
             await batches.keep_together(self._store, files, on_draft is not None)
         except ObjectConflict as error:

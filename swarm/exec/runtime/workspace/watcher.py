@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import importlib
 import io
 import os
 import pickle
@@ -25,6 +26,7 @@ from swarm.core.errors import SwarmError
 from swarm.exec.ipc.cached_files import cache_if_pack, mark_used
 from swarm.exec.ipc.downloads import keep_to_rates, why_none
 from swarm.exec.ipc.store_quota import check_room
+from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.usage import process_tree
@@ -34,13 +36,13 @@ from swarm.serialization.folders.directories import pack_directory
 from swarm.trees.originals import Original, pack_originals
 from swarm.wire.codec import pack
 from swarm.wire.facts import digest_of
-from swarm.workspace.cache import LOG, ContentCache
+from swarm.workspace.cache import ContentCache
 from swarm.workspace.errors import ClientGone, ClientRefused, FileUnavailable
 from swarm.workspace.gate import Gate
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import WITHHELD, Header, Manifest, manifest_untrusted
 from swarm.workspace.opens import Listener, Request, read_memory
-from swarm.workspace.packs import manifest_in
+from swarm.workspace.packs import LOG, manifest_in
 from swarm.workspace.source import VERSION, WRITES
 from swarm.workspace.tree import Tree
 from swarm.workspace.writes import Writes
@@ -144,7 +146,8 @@ class Watcher:
                 packs.append(path.open("rb", buffering=0))
         if self._content is not None:
             self._content.close()
-        self._content = ContentCache(self._manifest, packs, log, self._ask, partial(self._reserve, job, log))
+        reserve, node = partial(self._reserve, job, log), os.environ.get(NODE_VARIABLE, "")
+        self._content = ContentCache(self._manifest, packs, log, self._ask, reserve, self._ask_peer, node)
         self._tree.update(self._manifest.entries, self._content)
         return self._events.is_complete
 
@@ -279,6 +282,11 @@ class Watcher:
         answer = client_requests.ask_client(topic, payload, name, partial(send, self._side))
         keep_to_rates(self._store.parent / ENVIRONMENTS, len(payload), len(answer))
         return answer
+
+    def _ask_peer(self, *place: object) -> bytes:
+        records: bytes = importlib.import_module("swarm.client.processes.peer_chunks").ask_peer(*place)
+        keep_to_rates(self._store.parent / ENVIRONMENTS, 0, len(records))
+        return records
 
     def _reserve(self, job: str, log: Path, size: int, more: int) -> None:
         mark_used(self._store, job, log.parent.name)
