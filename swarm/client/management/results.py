@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import sys
 from dataclasses import dataclass, replace
 from itertools import groupby
 from typing import TYPE_CHECKING, Any, Final
@@ -20,7 +21,7 @@ CREATED: Final = "created"
 """The roles of `swarm.scheduler.leader.results`."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, slots=True)
 class Result:
     """One output of a task.
 
@@ -88,19 +89,16 @@ def list_results(
     state, shift = str(answer["state"]), 0
     found: dict[int, list[Result]] = {}
     seen: list[bytes] = []
-    origins = tuple(map(str, answer.get("origins", ())))
     is_printed = with_printed and answer.get("is_script") and state != "running"
     printed = _printed_by_script(opened, answer["job"], say) if is_printed else None
     while answer["job"] not in seen:
         seen.append(answer["job"])
-        for task, rows in groupby(answer["results"], lambda row: row["task"]):
-            found.setdefault(
-                task + shift, [_result(answer["job"], row, task + shift, origins) for row in rows]
-            )
+        for order, results in groupby(answer["results"], lambda result: result.order):
+            found.setdefault(order, list(results))
         if answer.get("retry_of"):
             shift += answer["shift"]
             try:
-                answer = _all_pages(opened, answer["retry_of"])
+                answer = _all_pages(opened, answer["retry_of"], shift, answer["origins"])
             except Refused as error:
                 say(f"the results from before the retry are missing: {error}")
     if printed is not None:
@@ -129,17 +127,21 @@ def _printed_by_script(opened: Session, job: bytes, say: Say) -> Result | None:
     return Result(job, task, 1, task, script["name"], STDOUT, "", len(data), ENCODING_RAW, data, True)
 
 
-def _all_pages(opened: Session, identity: str | bytes) -> dict[str, Any]:
-    answer = dict(opened.call("results", {"job": identity, "first": 0}, ASK_TIMEOUT_S))
-    while "next" in answer:
-        page = dict(opened.call("results", {"job": answer["job"], "first": answer["next"]}, ASK_TIMEOUT_S))
-        answer["results"].extend(page["results"])
-        answer = {**page, "results": answer["results"]}
-    return answer
+def _all_pages(
+    opened: Session, identity: str | bytes, shift: int = 0, origins: tuple[str, ...] | None = None
+) -> dict[str, Any]:
+    """Return the last page with the results of all. Rows take more memory than results, so none is kept."""
+    page: dict[str, Any] = {"job": identity, "next": 0}
+    results: list[Result] = []
+    while "next" in page:
+        page = dict(opened.call("results", {"job": page["job"], "first": page["next"]}, ASK_TIMEOUT_S))
+        origins = tuple(map(str, page.get("origins", ()))) if origins is None else origins
+        results += [_result(page["job"], row, row["task"] + shift, origins) for row in page["results"]]
+    return {**page, "results": results, "origins": origins}
 
 
 def _result(job: bytes, row: dict[str, Any], order: int, origins: tuple[str, ...]) -> Result:
-    role, path = row.get("role", VALUE), row.get("path", "")  # a leader of 0.1.0 tells neither
+    role, path = sys.intern(row.get("role", VALUE)), row.get("path", "")  # a leader of 0.1.0 tells neither
     return Result(
         job,
         row["task"],
