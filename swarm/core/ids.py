@@ -48,6 +48,7 @@ _BASE32: Final = "abcdefghijklmnopqrstuvwxyz234567"
 NO_BALLOT: Final[Ballot] = (0, b"")
 EVERYWHERE: Final[Address] = ("*", 0)
 """Destination of a packet that goes out by every means of discovery."""
+_HOST_SIZE_MAX: Final = 64
 
 
 def short(identity: bytes) -> str:
@@ -139,3 +140,8 @@ def parse_object_path(text: str) -> ObjectName:
 
 def _is_index(text: str) -> bool:
     return text.isdecimal() and len(text) < 20 and int(text) < INDEX_MAX
+
+
+def is_address(host: str, port: int) -> bool:
+    """Return whether packets could be sent there: a printable host without spaces and a port."""
+    return 0 < len(host) <= _HOST_SIZE_MAX and host.isprintable() and " " not in host and 0 < port < 65536

@@ -34,7 +34,7 @@ from typing import Final
 
 from swarm.core.effects import Effect
 from swarm.core.errors import ConfigError, DecodeError
-from swarm.core.ids import EVERYWHERE, NODE_ID_SIZE, Address, NodeId
+from swarm.core.ids import EVERYWHERE, NODE_ID_SIZE, Address, NodeId, is_address
 from swarm.core.rng import Rng
 from swarm.gossip import invariants
 from swarm.gossip.anti_entropy import AntiEntropy
@@ -66,7 +66,7 @@ from swarm.gossip.table.interning import Interner
 from swarm.gossip.table.members import Member, MemberEntry, SharedTable
 from swarm.gossip.table.membership import Membership
 from swarm.gossip.table.remembered import places_in_turn
-from swarm.gossip.table.rumours import ALIVE, DEAD, SUSPECT, is_address
+from swarm.gossip.table.rumours import ALIVE, DEAD, SUSPECT
 from swarm.wire import messages
 from swarm.wire.codec import Body
 

@@ -20,12 +20,12 @@ from __future__ import annotations
 from typing import Final
 
 from swarm.core.effects import Packet
-from swarm.core.ids import EVERYWHERE, Address, NodeId
+from swarm.core.ids import EVERYWHERE, Address, NodeId, is_address
 from swarm.gossip.context import HELLO, RECONNECT, Context
 from swarm.gossip.table.limits import TokenBucket, choose_some
 from swarm.gossip.table.members import MemberEntry
 from swarm.gossip.table.membership import Membership
-from swarm.gossip.table.rumours import DEAD, is_address
+from swarm.gossip.table.rumours import DEAD
 from swarm.wire.messages import HELLO as HELLO_PACKET
 from swarm.wire.messages import PROTOCOL_MAX, PROTOCOL_MIN, RUMOURS
 

@@ -12,12 +12,11 @@ from __future__ import annotations
 
 from typing import Final, final
 
-from swarm.core.ids import Address, NodeId
+from swarm.core.ids import Address, NodeId, is_address
 from swarm.gossip.context import Context
 from swarm.gossip.table.limits import TokenBucket
 from swarm.gossip.table.members import MemberEntry
 from swarm.gossip.table.membership import Membership
-from swarm.gossip.table.rumours import is_address
 from swarm.wire.messages import PING
 
 CHALLENGE_COUNT_MAX: Final = 64

@@ -16,7 +16,7 @@ from __future__ import annotations
 from typing import Final
 
 from swarm.core.effects import Message
-from swarm.core.ids import EVERYWHERE, NO_NODE, NODE_ID_SIZE, Address, NodeId
+from swarm.core.ids import EVERYWHERE, NO_NODE, NODE_ID_SIZE, Address, NodeId, is_address
 from swarm.gossip.context import (
     PROBE_AGAIN,
     PROBE_DIRECT,
@@ -30,7 +30,7 @@ from swarm.gossip.probe_order import ProbeOrder
 from swarm.gossip.table.limits import choose_some
 from swarm.gossip.table.membership import Membership
 from swarm.gossip.table.round_trip import RoundTrip
-from swarm.gossip.table.rumours import SUSPECT, is_address
+from swarm.gossip.table.rumours import SUSPECT
 from swarm.wire.codec import Body
 from swarm.wire.messages import ACK, NACK, PING, PING_REQ, PUSH_PULL, RUMOURS
 

@@ -14,13 +14,11 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.core.effects import Erase, Persist
-from swarm.core.ids import Address
 from swarm.gossip.table.remembered import places_in_turn
-from swarm.gossip.table.rumours import is_address
-from swarm.home.directory import MODE_FILE, read_json_file
+from swarm.home.directory import MODE_FILE
+from swarm.home.member_addresses import ADDRESS_COUNT_MAX, read_members_file
 from swarm.node.restore import remembered_members
 
-ADDRESS_COUNT_MAX: Final = 128
 _TABLE: Final = "members"
 
 
@@ -59,14 +57,3 @@ class MembersFile:
             draft.touch(MODE_FILE)
             draft.write_text(json.dumps({"addresses": addresses}) + "\n", encoding="ascii")
             draft.replace(self._path)
-
-
-def read_members_file(path: Path) -> list[Address]:
-    """Return the addresses in the file, at most `ADDRESS_COUNT_MAX`; none when it is missing or damaged."""
-    rows = (read_json_file(path) or {}).get("addresses")
-    found: list[Address] = []
-    for row in rows[:ADDRESS_COUNT_MAX] if isinstance(rows, list) else []:
-        match row:
-            case [str(host), int(port)] if is_address(host, port):
-                found.append((host, int(port)))
-    return found

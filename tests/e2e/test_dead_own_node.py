@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from swarm.home.members_file import read_members_file
+from swarm.home.member_addresses import read_members_file
 from tests.mesh_processes import Host, agreed_leader, finished, finished_json, wait_for
 
 ALONE = ("--no-multicast", "--listen", "127.0.0.1", "--cores", "1")

@@ -252,6 +252,17 @@ def new_invitation_of(node: Node) -> str:
     return Invitation.from_text(node.ask("invite")["invitation"]).placed([node.address]).to_text()
 
 
+def test_a_logged_in_client_does_not_load_the_node(host: Host) -> None:
+    (node,), home = make_mesh(host, 1), str(host.folder / "laptop")
+    assert finished(host.swarm("login", new_invitation_of(node), "--home", home))[0] == 0
+    program = f"import sys, swarm\nswarm.connect(home={home!r}).close()\nprint(*sys.modules)"
+    code, output, _ = finished(host.spawn(sys.executable, "-c", program))
+    assert (code, {"swarm.client", "swarm.node", "swarm.gossip.core"} & {*output.split()}) == (
+        0,
+        {"swarm.client"},
+    )
+
+
 def test_joining_leaves_the_network_libraries_to_the_daemon(host: Host) -> None:
     node = host.node("light")
     words = ["join", "--new", "--no-multicast", "--listen=127.0.0.1", f"--port={free_port()}"]

@@ -21,7 +21,7 @@ from swarm.daemon.storage.kept_objects import KeptObjects
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.programs import _ProgramOrder, map_of
 from swarm.home.directory import read_json_file
-from swarm.home.members_file import read_members_file
+from swarm.home.member_addresses import read_members_file
 from swarm.home.options import DaemonOptions
 from swarm.wire.codec import pack, unpack_untrusted
 from tests.fuzz.mutation import JSON, MSGPACK

@@ -20,6 +20,7 @@ from swarm.exec.runtime.preload import want_client
 from swarm.exec.runtime.this_task import guest_home
 from swarm.home.api_client import call_local
 from swarm.home.directory import Home, default_home, read_json_file, write_private
+from swarm.home.member_addresses import read_members_file
 from swarm.net.security.identity import NodeKey
 from swarm.net.security.invitation import Invitation
 from swarm.net.security.keys import Credentials, MeshKeys
@@ -80,8 +81,6 @@ class Reach:
 
     def remembered_addresses(self) -> list[Address]:
         """Return where the node of this home has met other members; none for no node."""
-        from swarm.home.members_file import read_members_file  # it loads gossip, and is seldom needed
-
         return [] if self.file is None else read_members_file(Home(self.file.parent).members)
 
     async def why_own_node_is_away(self) -> str:

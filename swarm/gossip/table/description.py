@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from swarm.core.errors import ConfigError, DecodeError
-from swarm.core.ids import Address
+from swarm.core.ids import Address, is_address
 from swarm.gossip.config import GossipConfig
 from swarm.gossip.context import Context
-from swarm.gossip.table.rumours import Rumour, check_facts, is_address, is_name, make_alive
+from swarm.gossip.table.rumours import Rumour, check_facts, is_name, make_alive
 
 
 def describe(

@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import Final, final
 
 from swarm.core.errors import DecodeError
-from swarm.core.ids import NODE_ID_SIZE, Address, NodeId
+from swarm.core.ids import NODE_ID_SIZE, Address, NodeId, is_address
 from swarm.core.records import Record
 from swarm.gossip.config import GossipConfig
 from swarm.wire.codec import Body, pack, unpack_untrusted
@@ -26,7 +26,6 @@ STATE_NAMES: Final = ["alive", "suspect", "dead", "left"]
 NAME_SIZE_MAX: Final = 64
 _LISTED_SIZE_MAX: Final = NAME_SIZE_MAX + len("node=")
 """Characters of a text in a list: every node has ``node=`` and its name among its tags."""
-_HOST_SIZE_MAX: Final = 64
 _LIST_SIZE_MAX: Final = 64
 _NUMBERS: Final = ("cores", "memory", "speed", "fitness")
 _TEXTS: Final = ("python", "arch", "platform")
@@ -121,11 +120,6 @@ def unpack_rumour_untrusted(packed: bytes, config: GossipConfig) -> Rumour:
 def is_name(name: str) -> bool:
     """Return whether `name` may be a member's: 1 to 64 printable characters."""
     return 0 < len(name) <= NAME_SIZE_MAX and name.isprintable()
-
-
-def is_address(host: str, port: int) -> bool:
-    """Return whether packets could be sent there: a printable host without spaces and a port."""
-    return 0 < len(host) <= _HOST_SIZE_MAX and host.isprintable() and " " not in host and 0 < port < 65536
 
 
 def check_facts(facts: dict[str, object], config: GossipConfig) -> None:

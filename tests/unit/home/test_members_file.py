@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 
 from swarm.core.effects import Erase, Persist
-from swarm.home.members_file import MembersFile, read_members_file
+from swarm.home.member_addresses import read_members_file
+from swarm.home.members_file import MembersFile
 from swarm.wire.codec import pack
 
 FIRST, SECOND = ("10.0.0.1", 7117), ("10.0.0.2", 7117)
