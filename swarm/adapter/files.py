@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -21,9 +22,11 @@ __all__ = [
     "Snapshot",
     "Workspace",
     "can_use_workspace",
+    "is_home",
     "mentions_of",
     "save_files",
     "walk",
+    "with_version",
     "workspace_environment",
     "written_files",
 ]
@@ -32,6 +35,13 @@ __all__ = [
 def can_use_workspace(mesh: Mesh) -> bool:
     """Return whether tasks can see the current folder: it is no home, and no node is older than 0.5.0."""
     return mesh.engine.session.mesh_level >= LEVEL_0_5 and not is_home(Path.cwd())
+
+
+def with_version(workspace: Workspace, version: Any = None) -> AbstractContextManager[None]:
+    """Return a block whose tasks see what a past `workspace.refresh()` returned, or else the present."""
+    from swarm.client.specs.environments import seeing
+
+    return seeing(workspace, workspace.refresh() if version is None else version)
 
 
 def workspace_environment(mesh: Mesh, workspace: object) -> dict[str, Any] | None:

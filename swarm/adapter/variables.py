@@ -7,7 +7,7 @@ import re
 from collections.abc import Collection
 from typing import TYPE_CHECKING, Final
 
-from swarm.client.inference.settings import OF_THIS_COMPUTER
+from swarm.client.inference.settings import OF_THIS_COMPUTER, looks_secret
 from swarm.exec.ipc.time_zones import zone_variables
 from swarm.exec.ipc.variables import LIBRARIES_VARIABLE
 
@@ -34,6 +34,11 @@ def sent_libraries(*names: str) -> dict[str, str]:
 def portable_variables() -> dict[str, str]:
     """Return the variables of this process, except those that describe this computer."""
     return {name: text for name, text in os.environ.items() if not re.fullmatch(OF_THIS_COMPUTER, name)}
+
+
+def is_secret(name: str, value: str) -> bool:
+    """Return whether a variable looks like a secret, which is sent only if the user asks for that."""
+    return looks_secret(name, value)
 
 
 def without_secrets(mesh: Mesh, named: dict[str, str], given: Collection[str], cure: str) -> dict[str, str]:

@@ -58,6 +58,7 @@ class _SubmitCommand(JobCommand):
     default=None,
     help="Wait for standard input, or ignore it (default: send piped input).",
 )
+@click.option("--spread", is_flag=True, help="Run the process pools of a script on all nodes.")
 @job_options
 def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None, **given: Any) -> int:
     """Run a script (.py), a workflow (.json, .toml) or, with --command, a program in the mesh.
@@ -77,6 +78,10 @@ def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None,
         raise click.UsageError("put the command after `--`: swarm submit --command -- python -m MODULE")
     words = tuple(with_slashes(words if is_command else [local_path(words[0]), *words[1:]]))
     options = task_options(given)
+    if given["spread"] and (
+        is_command or not (given["is_module"] or words[0].lower().endswith(SCRIPT_ENDINGS))
+    ):
+        raise click.UsageError("--spread needs a Python script, or -m MODULE")
     if is_command:
         return launch(_command(words, options, given, stdin), given)
     is_script = given["is_module"] or words[0].lower().endswith(SCRIPT_ENDINGS)
@@ -145,6 +150,8 @@ def _script(
         payload = script_payload(Path(words[0]), list(words[1:]))
         workspace = None if given["working_dir"] else _workspace_of_script(words, payload, given)
     use_workspace(workspace, options)
+    if given.get("spread"):
+        payload["spread"] = True
     if given["shows_output"]:
         payload["env"] = {OUTPUT_VARIABLE: "1"}
     piped = _inherited_input(words, payload, given["is_module"]) if stdin is None else piped_input(stdin)

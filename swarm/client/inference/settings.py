@@ -104,7 +104,7 @@ class Settings:
     def may_send(self, name: str, value: str, environment: bytes = b"", text: bytes = b"") -> bool:
         """Return whether a variable may leave unasked; if not, say so once, unless the task has it anyway."""
         is_text = not re.search("[\ud800-\udfff]", name + value)
-        if is_text and not (value and (re.search(_PRIVATE_NAME, name) or re.search(_PRIVATE_VALUE, value))):
+        if is_text and not looks_secret(name, value):
             return True
         is_given = name in self.given or (environment and name in described(environment).variables)
         is_in_task = len(value) >= 8 and os.fsencode(value) in text
@@ -117,6 +117,11 @@ class Settings:
             )
             say(f"swarm: not sending the variable {name} ({why}\n")
         return False
+
+
+def looks_secret(name: str, value: str) -> bool:
+    """Return whether a variable may hold a password or a key."""
+    return bool(value and (re.search(_PRIVATE_NAME, name) or re.search(_PRIVATE_VALUE, value)))
 
 
 @functools.lru_cache(1024)

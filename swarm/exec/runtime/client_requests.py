@@ -14,6 +14,8 @@ ticket: Final = [b""]
 """Of the task in progress; empty if no client waits for it."""
 return_files: Final[list[Callable[[], None]]] = []
 """In a workspace: gives the client what an actor has written so far."""
+discard_files: Final[list[Callable[[], None]]] = []
+"""In a workspace: undoes what the task in progress has written."""
 
 
 def ask_client(

@@ -54,6 +54,7 @@ from swarm.exec.runtime.data.files import InputFiles, inside, keep_place, making
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.start_errors import is_shortage, missing_command, not_found, why_not_started
+from swarm.exec.runtime.startup import with_startup
 from swarm.exec.runtime.workspace.input_status import restore, statuses_in
 from swarm.exec.runtime.workspace.program_files import TreeFiles
 from swarm.serialization.modules.package_versions import python_of_script
@@ -278,6 +279,7 @@ def run_script(
     # Equal hashes in every life, so that what it submits again is written in the same order.
     environment = {"PYTHONHASHSEED": "0", **os.environ, **_script_variables, **variables}
     environment.update({"SWARM_JOB": job, "SWARM_SCRIPT_PARENT": str(os.getpid())})
+    environment = with_startup(environment, {} if order.get("spread") else None)
     argv = [sys.executable, "-u", name, *args]
     label = f"script {name!r}"
     created = _track_files(scratch, None if order.get("created") is None else [*args, source], as_sent)

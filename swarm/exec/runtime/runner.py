@@ -47,7 +47,7 @@ from swarm.exec.runtime.preload import note_preloaded
 from swarm.exec.runtime.programs import Settle, run_program, run_script
 from swarm.exec.runtime.progress_reporting import Teller
 from swarm.exec.runtime.ranges import run_items
-from swarm.exec.runtime.this_task import enter_task
+from swarm.exec.runtime.this_task import enter_task, is_last
 from swarm.wire.executor_frames import (
     DECLINED,
     DONE,
@@ -149,7 +149,7 @@ class Runner:
             if now >= self._results_due:
                 self._outbox.flush()
             is_due = frame[9] or frame[11] or now >= self._leftovers.glance_due
-            if is_due and self._is_spent(frame[11]):
+            if is_last[0] or (is_due and self._is_spent(frame[11])):
                 self._outbox.flush()
                 return
 

@@ -18,6 +18,8 @@ UNITS_FIELD: Final = 14
 
 was_asked: Final = [False]
 """Whether :func:`this_task` was called; no two calls of a range may take its number for their own."""
+is_last: Final = [False]
+"""Whether this executor ends after the task in progress."""
 _homes: Final[list[Path]] = []
 
 

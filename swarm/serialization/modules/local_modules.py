@@ -38,10 +38,12 @@ class LocalModules:
 
     def __init__(self) -> None:
         self._looked_at: set[str] = set()
-        self._local = {"__main__"}
+        self._local = {"__main__", "__mp_main__"}  # the script, also in a spawned process
         self._names: list[bytes] = [b"__main__", *_MOVED]
         self._folders: tuple[str, ...] = ()
         self._lock = threading.Lock()
+        if hasattr(os, "register_at_fork"):  # another thread may hold it
+            os.register_at_fork(after_in_child=lambda: setattr(self, "_lock", threading.Lock()))
 
     def names(self) -> list[bytes]:
         """Return how they are called in pickles, after looking at the modules that are new."""

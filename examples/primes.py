@@ -1,0 +1,14 @@
+"""An ordinary process pool. `swarm python examples/primes.py` runs its calls on every node."""
+
+from math import isqrt
+from multiprocessing import Pool
+
+
+def count_primes(start):
+    numbers = range(max(start, 2), start + 20_000)
+    return sum(all(n % d for d in range(2, isqrt(n) + 1)) for n in numbers)
+
+
+if __name__ == "__main__":
+    with Pool() as pool:
+        print(sum(pool.map(count_primes, range(0, 1_000_000, 20_000))), "primes")

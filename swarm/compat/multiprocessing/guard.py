@@ -1,0 +1,150 @@
+"""Stops a call on a node before it uses something that only the user's computer has.
+
+The client refuses the paths that a call names. This audit hook sees those that Python code computes.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shutil
+import sys
+import tempfile
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+from traceback import walk_stack
+from types import FrameType
+from typing import Any, Final, final
+
+from swarm.compat.multiprocessing.calls import NeedsClient
+
+_PATH_COUNTS: Final = {
+    **dict.fromkeys(["open", "os.listdir", "os.scandir", "os.chdir", "os.mkdir", "os.remove", "os.rmdir"], 1),
+    **dict.fromkeys(["os.rename", "os.link"], 2),
+    "sqlite3.connect": 1,
+}
+_TEMPORARY: Final = ("tempfile.mkstemp", "tempfile.mkdtemp")
+_LOCKS: Final = ("fcntl.flock", "fcntl.lockf")
+_EVENTS: Final = frozenset([*_PATH_COUNTS, *_TEMPORARY, *_LOCKS, "subprocess.Popen", "socket.connect"])
+OF_EVERY_SYSTEM: Final = ("/dev/", "/proc/", "/sys/", "/bin/", "/usr/bin/")
+"""A program that names these means those of the computer that it runs on."""
+_INSTALLED: Final = ("/usr/", "/etc/", "/lib/", "/lib64/", "/System/", "/Library/", "/var/cache/")
+
+
+@final
+class Guard:
+    """Watches the calls of this process, whose workspace is at `root`."""
+
+    def __init__(self, root: str) -> None:
+        self._root, self._temporary = f"{root}/", f"{tempfile.gettempdir()}/"
+        self._node = f"{os.path.dirname(root)}/"
+        self._libraries = (f"{sys.prefix}/", f"{sys.base_prefix}/", os.path.expanduser("~/."), *_INSTALLED)
+        self._is_on, self._reason = False, ""
+        self._others = {thread.ident for thread in threading.enumerate()} - {threading.get_ident()}
+        self._made: set[str] = set()
+        self._created: set[str] = set()
+        self._compiled: set[str] = set()
+        self._databases: dict[str, object] = {}
+        sys.addaudithook(self._on_event)
+
+    @contextlib.contextmanager
+    def watching(self) -> Iterator[None]:
+        """Raise NeedsClient if the block has needed the client, even if it has caught that."""
+        self._is_on, self._reason, self._created = True, "", set()
+        self._made = set(filter(os.path.lexists, self._made))
+        self._databases = {path: _version(path) for path in self._databases}
+        try:
+            yield
+        finally:
+            self._is_on = False
+        for path, version in self._databases.items():
+            if _version(path) != version:
+                raise NeedsClient(f"it writes to the database {path.removeprefix(self._root)!r}")
+        if self._reason:
+            raise NeedsClient(self._reason)
+
+    def check_result(self, pickled: bytes) -> None:
+        """Raise NeedsClient if a result names a temporary file that would stay on this node."""
+        if any([os.path.lexists(path) and os.fsencode(path) in pickled for path in self._made]):
+            raise NeedsClient("it returns a temporary file")
+
+    def take_bytecode(self) -> dict[str, bytes]:
+        """Remove and return what `py_compile` has written into ``__pycache__``, which no workspace has."""
+        found = {}
+        for path in map(Path, filter(os.path.isfile, self._compiled)):
+            found[path.relative_to(self._root).as_posix()] = path.read_bytes()
+            path.unlink()
+        self._compiled.clear()
+        return found
+
+    def _on_event(self, event: str, args: tuple[Any, ...]) -> None:
+        if event in _EVENTS and self._is_on and threading.get_ident() not in self._others:
+            if (reason := self._judge(event, args)) and not _is_machinery(sys._getframe(1)):
+                self._reason = self._reason or reason
+                raise NeedsClient(reason)
+
+    def _judge(self, event: str, args: tuple[Any, ...]) -> str:
+        if event in _TEMPORARY:
+            path = os.fsdecode(args[0])
+            self._made.update([path] * path.startswith(self._temporary))
+            return ""
+        if event in _LOCKS:
+            return "it locks a file" if os.path.realpath(f"/dev/fd/{args[0]}").startswith(self._root) else ""
+        if event == "socket.connect":
+            host = str(args[1][0]) if isinstance(args[1], tuple) else ""
+            is_local = host in ("localhost", "::1") or host.startswith("127.")
+            return f"it connects to {host}" if is_local else ""
+        if event == "subprocess.Popen":
+            program = os.fsdecode(args[0])
+            is_missing = "/" not in program and not args[3] and not shutil.which(program)
+            return f"a node lacks the program {program!r}" if is_missing else ""
+        paths = [os.fsdecode(one) for one in args[: _PATH_COUNTS[event]] if not isinstance(one, int | None)]
+        flags = args[2] if event == "open" else 0
+        return max([self._judge_path(event, path, flags) for path in paths], default="")
+
+    def _judge_path(self, event: str, given: str, flags: int) -> str:
+        path = os.path.abspath(given.removeprefix("file:").partition("?")[0] if event[0] == "s" else given)
+        if not f"{path}/".startswith(self._root):
+            return (
+                "" if self._is_of_node(f"{path}/") else f"it uses {given!r}, which is outside the workspace"
+            )
+        if event == "os.rename" and os.path.dirname(path).endswith("/__pycache__"):
+            if any(
+                [frame.f_globals.get("__name__") == "py_compile" for frame, _ in walk_stack(sys._getframe())]
+            ):
+                self._compiled.add(path)
+        elif event == "sqlite3.connect":
+            self._databases.setdefault(path, _version(path))
+        elif flags & os.O_TRUNC or (flags & os.O_CREAT and not os.path.lexists(path)):
+            self._created.add(path)
+        elif flags & os.O_ACCMODE and not flags & (os.O_APPEND | os.O_EXCL) and path not in self._created:
+            return f"it updates {path.removeprefix(self._root)!r} in place" if os.path.isfile(path) else ""
+        return ""
+
+    def _is_of_node(self, path: str) -> bool:
+        if path.startswith(self._temporary):
+            top = path.removeprefix(self._temporary).partition("/")[0]
+            return not top or self._temporary + top in self._made
+        if path.startswith(tuple([f"{one}/" for one in sys.path if one])) or "-packages/" in path:
+            return True
+        return not path.startswith(self._node) and path.startswith((*OF_EVERY_SYSTEM, *self._libraries))
+
+
+def _version(database: str) -> object:
+    found = [os.stat(path) for path in (database, f"{database}-wal") if os.path.exists(path)]
+    return [(status.st_size, status.st_mtime_ns) for status in found if status.st_size]
+
+
+def _is_machinery(frame: FrameType | None) -> bool:
+    """Return whether an import, a traceback or swarm itself is at work, and not the call."""
+    while frame is not None:
+        name = str(frame.f_globals.get("__name__"))
+        if name.startswith("swarm."):
+            return not name.startswith(f"{__package__}.")
+        if frame.f_code.co_name == "_find_and_load" or name.startswith(
+            ("importlib.metadata", "linecache", "trio.")
+        ):
+            return True
+        frame = frame.f_back
+    return False

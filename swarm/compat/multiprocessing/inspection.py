@@ -1,0 +1,107 @@
+"""What a pickle needs of the user's computer: shared state, paths and environment variables."""
+
+from __future__ import annotations
+
+import mmap
+import os
+import re
+import sys
+from multiprocessing.context import BaseContext
+from types import CodeType, FunctionType, ModuleType
+from typing import Any, Final, NamedTuple, final
+
+from swarm.compat.multiprocessing.calls import NeedsClient
+
+_PATH_IN_PICKLE: Final = re.compile(rb"\x8c(.)(?=[/~.\\]|[A-Z]:[/\\])", re.DOTALL)
+_PATH_IN_COMMAND: Final = re.compile(r"(?:^|[\s=<>'\"])((?:/|~/|\.\./)[^\s'\";|&<>]+)")
+_SEARCHED_BYTES: Final = 64 * 1024
+"""So much of a pickle is searched for the names of variables, besides all its code."""
+_SHARED_MEMORY: Final = "multiprocessing.shared_memory"
+
+
+class Mentions(NamedTuple):
+    """The texts that may be paths, the variables that are named, and whether bytecode is written."""
+
+    paths: set[str]
+    variables: dict[str, str]
+    writes_bytecode: bool
+
+
+@final
+class Inspector:
+    """Sees the objects that are pickled, and raises NeedsClient for one whose copy would be stale."""
+
+    def __init__(self) -> None:
+        self._texts: set[str] = set()
+        self._files: set[object] = set()
+        self._plain: set[type] = set()
+        self._writes_bytecode = False
+
+    def __call__(self, item: Any) -> None:
+        """Take one object."""
+        kind = type(item)
+        if kind in self._plain:
+            return
+        if kind is CodeType:
+            self._read_code(item)
+        elif issubclass(kind, (type, FunctionType, ModuleType)):
+            self._read_definition(item)
+        elif issubclass(kind, getattr(sys.modules.get("numpy"), "ndarray", ())):
+            if _is_mapped(item):
+                raise NeedsClient("it uses an array in shared memory or in a mapped file")
+        elif _is_shared(kind):
+            raise NeedsClient(f"it shares a {kind.__name__} between processes")
+        else:
+            self._plain.add(kind)
+
+    def mentions(self, data: bytes) -> Mentions:
+        """Return what the pickle that was just written mentions."""
+        paths = {
+            data[match.end() : end].decode(errors="replace")
+            for match in _PATH_IN_PICKLE.finditer(data)
+            if data[(end := match.end() + match[1][0]) : end + 1] == b"\x94"
+        }
+        texts, self._texts = self._texts, set()
+        for text in [text for text in texts if "\n" not in text]:
+            paths.update(_PATH_IN_COMMAND.findall(text), [text] * text.startswith(("/", "~", ".")))
+        words = set(re.findall(r"\w+", " ".join(texts)))
+        words.update(map(bytes.decode, re.findall(rb"\x8c.(\w+)\x94", data[:_SEARCHED_BYTES], re.DOTALL)))
+        variables = {name: os.environ[name] for name in words.intersection(os.environ)}
+        return Mentions(paths - self._files, variables, self._writes_bytecode)
+
+    def _read_definition(self, item: Any) -> None:
+        is_module = isinstance(item, ModuleType)
+        home = item.__name__ if is_module else item.__module__
+        if home == _SHARED_MEMORY:
+            raise NeedsClient("it uses shared memory")
+        self._writes_bytecode |= home in ("compileall", "py_compile")
+        variables = vars(item) if is_module else item.__globals__ if type(item) is FunctionType else {}
+        self._files.update([variables.get("__file__"), *variables.get("__path__", ())])
+
+    def _read_code(self, code: CodeType) -> None:
+        if not {"shared_memory", _SHARED_MEMORY}.isdisjoint(code.co_names):
+            raise NeedsClient("it uses shared memory")
+        self._files.add(code.co_filename)
+        constants = list(code.co_consts)
+        for constant in constants:
+            if isinstance(constant, str):
+                self._texts.add(constant)
+            elif isinstance(constant, tuple | frozenset):
+                constants.extend(constant)
+            elif isinstance(constant, CodeType):
+                self._read_code(constant)
+
+
+def _is_shared(kind: type) -> bool:
+    homes = [str(base.__module__).partition(".")[0] for base in kind.__mro__]
+    return ("multiprocessing" in homes or "mmap" in homes) and not issubclass(
+        kind, (BaseContext, BaseException)
+    )
+
+
+def _is_mapped(array: Any) -> bool:
+    while array is not None:
+        if isinstance(array, mmap.mmap) or hasattr(array, "_b_base_"):  # ctypes, as in a `RawArray`
+            return True
+        array = array.obj if isinstance(array, memoryview) else getattr(array, "base", None)
+    return False

@@ -1,0 +1,156 @@
+"""The job of a pool: turns chunks into tasks, and refuses those that need the user's computer."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import os
+import pickle
+import sys
+from pathlib import Path
+from typing import Any, Final, final
+
+import swarm
+from swarm.adapter import OpenJob, task_of
+from swarm.adapter.files import with_version
+from swarm.adapter.serialization import stricter_python
+from swarm.adapter.variables import is_secret, portable_variables
+from swarm.adapter.workers import Name, Pickled, dump_named
+from swarm.compat.multiprocessing.calls import NeedsClient, Outcome
+from swarm.compat.multiprocessing.guard import OF_EVERY_SYSTEM
+from swarm.compat.multiprocessing.inspection import Inspector, Mentions
+from swarm.compat.multiprocessing.process_state import current_state
+from swarm.compat.multiprocessing.session import Session, options
+from swarm.compat.multiprocessing.standby import Standby
+from swarm.compat.multiprocessing.worker import Order, Reply, run_chunk
+
+_READ_EACH_TIME_BYTES: Final = 256 * 1024
+"""A larger layer is passed as a file, which only a new worker reads."""
+_pool_numbers: Final = itertools.count(1)
+
+
+@final
+class Remote:
+    """The workers of one pool on the mesh. Its methods raise NeedsClient and SwarmError.
+
+    Args:
+        standby: has the program's globals. Without it, each call brings those of the script, as in joblib.
+        tasks_max: after so many chunks a worker is replaced; 0 for never.
+    """
+
+    def __init__(self, session: Session, standby: Standby | None, tasks_max: int) -> None:
+        self.session: Final = session
+        self.workspace: Final = session.workspace()
+        self._standby, self._tasks_max = standby, tasks_max
+        self._number, self._chunk_numbers = next(_pool_numbers), itertools.count(1)
+        # An executor serves one environment, so this variable decides who shares a process.
+        is_apart = tasks_max or (standby is not None and standby.has_initializer)
+        owner = {"SWARM_POOL": f"{session.token}.{self._number if is_apart else 0}"}
+        self._environment = self.workspace.environment(
+            {"inherit": session.mesh.environment, "env_vars": owner}
+        )
+        self._folder, self._portable = Path.cwd(), portable_variables()
+        self._variables = dict(self._portable.items() - options.environ.items())
+        self._variables |= {name: os.environ[name] for name in options.variables if name in os.environ}
+        self._state: Any = b"" if standby else pickle.dumps(current_state(False), 5)
+        self._job: OpenJob | None = None
+        self._layers: list[Any] = []
+        self._names: set[Name] = set()
+        self._python = ""
+        self._check_path(str(self._folder))
+
+    def start(self) -> None:
+        """Pickle the initializer."""
+        self._add_layer(set())
+
+    def dump(self, value: object) -> Pickled:
+        """Pickle a function or some items, and have the definitions that they name sent."""
+        try:
+            pickled = dump_named(value, inspector := Inspector(), script_by_value=self._standby is None)
+        except Exception as error:
+            raise NeedsClient(f"a call cannot be sent: {error}") from None
+        self._check(inspector.mentions(pickled.data), pickled.python)
+        if not pickled.names <= self._names:
+            self._add_layer(pickled.names - self._names)
+        return pickled
+
+    def submit(
+        self, function: Pickled, items: Pickled, is_star: bool, budget_s: float, version: Any, **chosen: Any
+    ) -> swarm.Future[Any]:
+        """Submit a chunk that sees a version of the workspace, with some options of tasks."""
+        if self._job is None:
+            self._job = self.session.mesh.open_job(f"{Path(sys.argv[0]).name} pool", in_order=True)
+            self._state = self._job.put(self._state)
+        for at, layer in enumerate(self._layers):
+            if isinstance(layer, bytes):
+                stored = self._job.put(layer)
+                self._layers[at] = swarm.as_file(stored) if len(layer) > _READ_EACH_TIME_BYTES else stored
+        counts = len(self._layers), 1 + len(function.buffers)
+        order = Order(
+            self._number,
+            next(self._chunk_numbers),
+            is_star,
+            budget_s,
+            self._tasks_max,
+            self._variables,
+            *counts,
+        )
+        parts = (*self._layers, function.data, *function.buffers, items.data, *items.buffers)
+        chosen |= {"environment": self._environment, "python": self._python}
+        chosen = {key: value for key, value in chosen.items() if value}
+        with with_version(self.workspace, version):
+            return self._job.submit(task_of(run_chunk, (tuple(order), self._state, *parts), {}, chosen))
+
+    def outcome_of(self, reply: Reply) -> Outcome:
+        """Take what a chunk has returned; raises whatever unpickling does."""
+        for name, content in reply.bytecode.items():
+            (path := self.workspace.root / name).parent.mkdir(exist_ok=True)
+            path.write_bytes(content)
+        outcome: Outcome = pickle.loads(reply.data, buffers=map(bytearray, reply.buffers))
+        self.session.count(reply.node, outcome.seconds)
+        return outcome
+
+    def close(self, cancel: bool) -> None:
+        """End the job; with `cancel`, its running calls are killed."""
+        if self._job is not None:
+            with contextlib.suppress(swarm.SwarmError):
+                self._job.close(cancel)
+
+    def _add_layer(self, names: set[Name]) -> None:
+        if self._standby is not None:
+            layer = self._standby.layer(names)
+            self._check(layer.mentions, layer.python)
+            self._state = layer.state or self._state
+            self._layers.append(layer.data)
+            self._names |= names
+
+    def _check(self, mentions: Mentions, python: str) -> None:
+        for path in mentions.paths:
+            self._check_path(path)
+        for name in mentions.variables.keys() & self._portable.keys() - self._variables.keys():
+            if is_secret(name, self._portable[name]) and "SWARM_JOB" not in os.environ:
+                raise NeedsClient(f"the variable {name} looks like a secret; to send it, add --env {name}")
+            self._variables[name] = self._portable[name]
+        python = stricter_python(
+            self._python, f"3.{sys.version_info.minor}" if mentions.writes_bytecode else python
+        )
+        if python != self._python:
+            wanted = int(python.rstrip("+").split(".")[1])
+            minors = [int(node["python"].split(".")[1]) for node in self.session.nodes() if node["python"]]
+            if not any([one == wanted or (one > wanted and python.endswith("+")) for one in minors]):
+                cure = f"run `swarm upgrade --python 3.{sys.version_info.minor}`"
+                raise NeedsClient(f"it needs Python {python}, which no node has; {cure}")
+            self._python = python
+
+    def _check_path(self, text: str) -> None:
+        """Refuse a text that leads to a file or folder of this computer which the nodes do not see."""
+        if not text.strip("./\\") or "\0" in text or text.startswith(OF_EVERY_SYSTEM):
+            return
+        path, root = Path(os.path.normpath(self._folder / os.path.expanduser(text))), self.workspace.root
+        path = path if path.is_relative_to(root) else Path(os.path.realpath(path))
+        if not path.is_relative_to(root):
+            if any(map(os.path.lexists, [path, *path.parents][:-1])):
+                raise NeedsClient(f"it uses {text!r}, which is outside the workspace")
+        elif "/." in f"/{(name := path.relative_to(root).as_posix())}" and path != root:
+            if os.path.lexists(path) and name not in self.workspace.refresh():
+                raise NeedsClient(f"it uses {name!r}, which is hidden; to send it, add --with {name}")

@@ -1,0 +1,55 @@
+"""Puts the mesh's pools in the place of a library's, when a program under `swarm python` has imported it."""
+
+from __future__ import annotations
+
+import atexit
+import functools
+import importlib
+from typing import Any
+
+
+def adapt(module: Any, settings: dict[str, Any]) -> None:
+    """Replace the public names of a module that was just imported; `settings` are fields of `Options`."""
+    from swarm.compat.multiprocessing.session import options
+
+    vars(options).update(settings)
+    if module.__name__ == "multiprocessing.pool":
+        module.Pool = _own("pool").Pool
+    elif module.__name__ == "concurrent.futures.process":
+        module.ProcessPoolExecutor = _own("executor").ProcessPoolExecutor
+    elif module.__name__ == "joblib":
+        module.register_parallel_backend("loky", _own("parallel").PoolBackend)
+    elif module.__name__ == "dask" and module.config.get("scheduler", None) is None:
+        module.config.set(scheduler=_compute)
+
+
+def _own(name: str) -> Any:
+    return importlib.import_module(f"{__package__}.{name}")
+
+
+@functools.cache
+def _dask_scheduler() -> Any:
+    import swarm
+    from swarm.adapter.files import can_use_workspace
+    from swarm.compat.multiprocessing.session import current_session, options
+
+    if (session := current_session()) is None:
+        return importlib.import_module("dask.threaded").get
+    if session.mesh.is_private:  # else the program has opened one
+        mesh = swarm.connect(
+            workspace=can_use_workspace(session.mesh) and (options.paths or True), output=True
+        )
+        atexit.register(mesh.close)
+    return importlib.import_module("swarm.compat.dask").get
+
+
+def _compute(graph: Any, keys: Any, **options: Any) -> Any:
+    from swarm.compat.multiprocessing.session import may_spread, say
+    from swarm.errors import SerializationError
+
+    try:
+        if may_spread():
+            return _dask_scheduler()(graph, keys, **options)
+    except SerializationError as error:
+        say(f"a Dask graph runs on this computer: {error}")
+    return importlib.import_module("dask.threaded").get(graph, keys, **options)

@@ -1,0 +1,149 @@
+"""An executor as the worker of a pool. It serves one program, and one pool if that has an initializer."""
+
+from __future__ import annotations
+
+import functools
+import logging
+import multiprocessing
+import os
+import pickle
+import sys
+from pathlib import Path
+from types import ModuleType
+from typing import Any, Final, NamedTuple, final
+
+import swarm
+from swarm.adapter import workers
+from swarm.compat.multiprocessing.calls import NeedsClient, Outcome, run_calls
+from swarm.compat.multiprocessing.guard import Guard
+from swarm.compat.multiprocessing.inspection import Inspector
+from swarm.compat.multiprocessing.output import Capture, Output
+from swarm.compat.multiprocessing.process_state import apply_settings, enter_state
+
+_POOLS_MAX: Final = 2
+"""Whose state an executor keeps: it is not told when a pool ends."""
+
+
+class Order(NamedTuple):
+    """How to run a chunk.
+
+    Attributes:
+        pool, number: count the program's pools, and the pool's chunks.
+        tasks_max: after so many chunks the process ends; 0 for never.
+        layer_count, function_count: how many of the task's parts are layers, and belong to the function.
+    """
+
+    pool: int
+    number: int
+    is_star: bool
+    budget_s: float
+    tasks_max: int
+    variables: dict[str, str]
+    layer_count: int
+    function_count: int
+
+
+class Reply(NamedTuple):
+    """From which node a chunk returns, and either its pickled `Outcome` and output, or why it did not run."""
+
+    node: str
+    data: bytes
+    buffers: list[bytes]
+    output: Output
+    bytecode: dict[str, bytes]
+    refusal: str = ""
+
+
+@final
+class _Worker:
+    """The state of one pool in this process."""
+
+    def __init__(self, state: bytes, number: int) -> None:
+        self._state = pickle.loads(workers.paths_for_task(state))
+        enter_state(self._state, os.getcwd())
+        self._folder = self._state.folder
+        self._image = workers.Image()
+        self._variables: dict[str, str] = {}
+        self.task_count = 0
+        process: Any = multiprocessing.current_process()
+        process.name, process._identity = f"MeshPoolWorker-{number}", (number,)
+
+    def run(self, order: Order, parts: tuple[Any, ...], capture: Capture, guard: Guard) -> Outcome:
+        os.chdir(self._folder)
+        os.environ.update(order.variables.items() - self._variables.items())
+        self._variables = order.variables
+        if self._state.levels and not self.task_count:
+            logging.root.addHandler(capture)
+        image = self._image if order.layer_count else workers.Image()  # joblib's calls bring their globals
+        sys.modules.update(image.modules)
+        workers.enter_image(image)
+        layers, middle = (
+            parts[image.layer_count : order.layer_count],
+            order.layer_count + order.function_count,
+        )
+        values = [image.add_layer(workers.paths_for_task(_content(layer))) for layer in layers]
+        sys.modules.update(image.modules)
+        with guard.watching():
+            apply_settings(self._state)
+            for initializer, initargs in filter(None, values):
+                if initializer is not None:
+                    initializer(*initargs)
+            function, items = [
+                image.load(workers.paths_for_task(data), buffers)
+                for data, *buffers in (parts[order.layer_count : middle], parts[middle:])
+            ]
+            apply_settings(self._state)
+            outcome = run_calls(function, order.is_star, items, order.budget_s)
+        self._folder = os.getcwd()
+        self.task_count += 1
+        return outcome
+
+
+_workers: Final[dict[int, _Worker]] = {}
+
+
+@functools.cache
+def _tools() -> tuple[Capture, Guard]:
+    return Capture(), Guard(os.getcwd())
+
+
+def _content(part: bytes | str | Path) -> bytes:
+    return part if isinstance(part, bytes) else Path(part).read_bytes()
+
+
+def run_chunk(fields: tuple[Any, ...], state: bytes, *parts: Any) -> Reply:
+    """Be the task of a chunk, given its `Order`, the `ProcessState`, layers, function and items."""
+    order, (capture, guard), node = Order(*fields), _tools(), swarm.this_task().node
+    try:
+        with capture.capturing() as output:
+            worker = _workers.pop(order.pool) if order.pool in _workers else _Worker(state, order.number)
+            _workers[order.pool] = worker
+            if len(_workers) > _POOLS_MAX:
+                del _workers[next(iter(_workers))]
+            outcome = worker.run(order, parts, capture, guard)
+        for error, _ in outcome.errors.values():
+            if _is_fault_of_node(error):
+                raise error
+        pickled = _dumped(outcome, not order.layer_count)
+        guard.check_result(pickled.data)
+    except BaseException as error:
+        _workers.pop(order.pool, None)
+        workers.discard_writes()
+        reason = str(error) if isinstance(error, NeedsClient) else f"it fails on {node} with {error!r}"
+        return Reply(node, b"", [], [], {}, reason)
+    if worker.task_count == order.tasks_max:
+        workers.retire_executor()
+    return Reply(node, pickled.data, pickled.buffers, output, guard.take_bytecode())
+
+
+def _is_fault_of_node(error: BaseException) -> bool:
+    """Return whether an error may come from this node's memory, packages or version of Python."""
+    is_of_module = isinstance(error, AttributeError) and isinstance(error.obj, ModuleType)
+    return is_of_module or isinstance(error, ImportError | MemoryError)
+
+
+def _dumped(outcome: Outcome, script_by_value: bool) -> workers.Pickled:
+    try:
+        return workers.dump_named(outcome, Inspector(), script_by_value=script_by_value)
+    except Exception as error:
+        raise NeedsClient(f"a result cannot be sent: {error}") from None

@@ -1,0 +1,203 @@
+"""Pickling for workers that keep a copy of a program's globals, as the workers of a process pool do.
+
+Calls and results name the program's functions and classes. Those travel once, by value, in *layers*: pickles
+that share one memo, so that each object is made once and a later layer never resets a variable.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import importlib
+import importlib.machinery
+import io
+import pickle
+import sys
+from collections.abc import Callable, Iterable, Sequence
+from pathlib import Path
+from types import FunctionType, ModuleType
+from typing import Any, Final, NamedTuple, TypeAlias, final
+
+from swarm.serialization.bare_classes import is_installed
+from swarm.serialization.buffers import Buffers
+from swarm.serialization.by_value import ByValuePickler, module_state
+from swarm.serialization.hidden_globals import global_names
+from swarm.serialization.modules.local_modules import LOCAL_MODULES
+from swarm.serialization.modules.needed_modules import DYNAMIC, LAZY, OPTIONAL, with_needs
+from swarm.serialization.namespaces import Namespaces
+from swarm.serialization.serialize import PROTOCOL
+
+Name: TypeAlias = tuple[str, str]
+"""A module, and a qualified name in it."""
+Inspect: TypeAlias = Callable[[Any], object]
+"""Sees each object that is no plain value or container, and may refuse it by raising."""
+
+_DEFINITIONS: Final = (type, FunctionType, type(functools.lru_cache(len)))
+_LOOKUPS: Final = frozenset(["globals", "eval", "exec"])
+
+
+class Pickled(NamedTuple):
+    """A pickle, its large buffers, the Pythons that can load it, and the definitions that it names."""
+
+    data: bytes
+    buffers: list[bytes]
+    python: str
+    names: set[Name]
+
+
+def find(module: str, name: str) -> Any:
+    """Return what has a qualified name in a module."""
+    return functools.reduce(getattr, name.split("."), importlib.import_module(module))
+
+
+def dump_named(value: object, inspect: Inspect = id, *, script_by_value: bool = False) -> Pickled:
+    """Pickle a value for any Python, with the program's definitions by name; raises whatever pickling does.
+
+    With `script_by_value`, what cannot be imported travels by value, as with cloudpickle.
+    """
+    names: set[Name] = set()
+
+    def reduce(item: Any) -> Any:
+        inspect(item)
+        if script_by_value and type(item) is ModuleType and _is_imported(item, item.__name__, ""):
+            return importlib.import_module, (item.__name__,)
+        if not isinstance(item, _DEFINITIONS) or item.__module__ == "builtins" or is_installed(item):
+            return NotImplemented
+        name = (item.__module__, item.__qualname__)
+        if script_by_value:
+            return (find, name) if _is_imported(item, *name) else NotImplemented
+        if "<" in name[1]:
+            raise pickle.PicklingError(f"Can't pickle local object {name[1]!r}")
+        names.add(name)
+        return find, name
+
+    LOCAL_MODULES.names()
+    pickler = ByValuePickler(file := io.BytesIO(), PROTOCOL, "", buffers := Buffers())
+    pickler.first_reducer = reduce
+    pickler.dump(value)
+    pickler.clear_memo()  # the pickler is part of a cycle, and would keep the value alive
+    views, buffers.views = list(map(bytes, buffers.views)), []
+    return Pickled(with_needs(file.getvalue(), pickler.needs), views, pickler.python, names)
+
+
+def _is_imported(item: object, module: str, name: str) -> bool:
+    with contextlib.suppress(AttributeError, KeyError):
+        found = functools.reduce(getattr, filter(None, name.split(".")), sys.modules[module])
+        return found is item and module != "__main__" and LOCAL_MODULES.is_local(module)
+    return False
+
+
+@final
+class ImageWriter(ByValuePickler):
+    """Writes the layers of this process, whose variables must not change between them."""
+
+    def __init__(self, inspect: Inspect) -> None:
+        self._file = io.BytesIO()
+        super().__init__(self._file, PROTOCOL, "", None)
+        self._inspect = inspect
+        self._earlier: set[tuple[int, str]] = set()
+        self._written: set[tuple[int, str]] = set()
+        self._whole: set[str] = set()
+
+    def layer(self, names: Iterable[Name], value: object = None) -> bytes:
+        """Return the next layer, with some definitions and a value. After an error there can be no other."""
+        LOCAL_MODULES.names()
+        self.dump(({name: find(*name) for name in names}, value))
+        pickles = [self._take()]
+        while wanted := self._imported_by_code() - self._whole:
+            self._whole |= wanted
+            self.dump({name: sys.modules[name] for name in sorted(wanted)})
+            pickles.append(self._take())
+        return with_needs(pickle.dumps(pickles, PROTOCOL), self._installed_needs())
+
+    def reducer_override(self, item: Any) -> Any:
+        self._inspect(item)
+        reduced = super().reducer_override(item)
+        if type(item) is ModuleType and isinstance(reduced, tuple) and len(reduced) > 2:
+            self._drop_earlier(reduced[2], vars(item))
+        return reduced
+
+    def _reduce_function(self, function: FunctionType) -> Any:
+        reduced = super()._reduce_function(function)
+        used, names = reduced[2][1]["__globals__"], set(function.__code__.co_names)
+        if "sys" in used and "modules" in names:
+            self.needs |= {DYNAMIC, LAZY + function.__module__}
+        if names & _LOOKUPS and not _LOOKUPS.isdisjoint(global_names(function.__code__)):
+            used.update(module_state(function.__globals__))
+        self._drop_earlier(used, function.__globals__)
+        return reduced
+
+    def _drop_earlier(self, state: dict[str, Any], variables: dict[str, Any]) -> None:
+        for name in list(state):
+            self._written.add((id(variables), name))
+            if (id(variables), name) in self._earlier:
+                del state[name]
+
+    def _take(self) -> bytes:
+        data = self._file.getvalue()
+        self._file.truncate(self._file.seek(0))
+        self._earlier |= self._written
+        return data
+
+    def _installed_needs(self) -> list[str]:
+        return [need for need in self.needs if not LOCAL_MODULES.is_local(need.lstrip(LAZY + OPTIONAL))]
+
+    def _imported_by_code(self) -> set[str]:
+        """Return the program's loaded modules that an import in a worker may reach."""
+        tops = {need[1:].partition(".")[0] for need in self.needs if need[0] in (LAZY, OPTIONAL)}
+        specs = map(importlib.machinery.PathFinder.find_spec, tops - sys.modules.keys())
+        files = [str(spec.origin) for spec in specs if spec and "-packages" not in str(spec.origin)]
+        is_open = DYNAMIC in self.needs or any([Path(file).is_relative_to(Path.cwd()) for file in files])
+        own = filter(LOCAL_MODULES.is_local, list(sys.modules))
+        return {name for name in own if name.partition(".")[0] in tops or (is_open and name[:2] != "__")}
+
+
+@final
+class Image:
+    """A worker's copy of the program.
+
+    Attributes:
+        namespaces: its modules and classes.
+        modules: those that came whole, which belong into `sys.modules`.
+        layer_count: how many layers it has.
+    """
+
+    def __init__(self) -> None:
+        self.namespaces = Namespaces()
+        self.modules: dict[str, ModuleType] = {}
+        self.layer_count = 0
+        self._definitions: dict[Name, object] = {}
+        self._file = io.BytesIO()
+        self._layers = pickle.Unpickler(self._file)
+
+    def add_layer(self, layer: bytes) -> Any:
+        """Load the next layer, and return its value."""
+        with self.namespaces:
+            (definitions, value), *modules = map(self._load_next, pickle.loads(layer))
+        self._definitions |= definitions
+        for some in modules:
+            self.modules |= some
+        self.layer_count += 1
+        return value
+
+    def load(self, data: bytes, buffers: Sequence[bytes] = ()) -> Any:
+        """Return the value of :func:`dump_named`. Variables that the image has keep their values."""
+        unpickler = _Unpickler(io.BytesIO(data), buffers=map(bytearray, buffers))
+        unpickler.definitions = self._definitions
+        with self.namespaces:
+            return unpickler.load()
+
+    def _load_next(self, data: bytes) -> Any:
+        io.BytesIO.__init__(self._file, data)
+        try:
+            return self._layers.load()
+        finally:
+            io.BytesIO.__init__(self._file)
+
+
+class _Unpickler(pickle.Unpickler):
+    definitions: dict[Name, object]
+
+    def find_class(self, module: str, name: str) -> Any:
+        found, known = super().find_class(module, name), self.definitions
+        return (lambda *key: known[key] if key in known else find(*key)) if found is find else found

@@ -1,0 +1,155 @@
+"""Programs that give the same output and files under `python` and `swarm python`."""
+
+HEAD = """import multiprocessing as mp, os, sys, time
+from concurrent.futures import ProcessPoolExecutor
+from pathlib import Path
+fork = mp.get_context("fork")
+"""
+FILES = {
+    "texts/a.txt": "alpha\n",
+    ".env": "hidden\n",
+    ".swarmignore": "ignored.txt\n",
+    "ignored.txt": "ignored\n",
+    "config.py": "print('imported')\nRATE = 1\ndef scaled(n): return RATE * n\n",
+    "counter.py": "import multiprocessing as mp\nhits = mp.RawValue('i')\ndef hit(_): hits.value += 1\n",
+}
+
+SPREAD = {
+    "globals": """
+        import config, dataclasses, decimal, enum, functools, pickle, random
+        @dataclasses.dataclass
+        class Point: x: int
+        class Colour(enum.Enum): RED = 1
+        class Odd(Exception): pass
+        TABLE, seen = [1], None
+        ALIAS = TABLE
+        def setup(first):
+            global seen
+            seen = [first]
+            random.seed(first)
+        def note(point):
+            seen.append(point.x)
+            TABLE.append(0)
+            return pickle.loads(pickle.dumps(Point(len(seen)))), Colour.RED, random.random()
+        def look():
+            import config
+            return seen, ALIAS, config.scaled(2), os.environ["GAIN"], sys.argv[1:], decimal.Decimal(1) / 3
+        @functools.cache
+        def fail(n): raise Odd(n)
+        def named(name): return globals()[name]
+        with fork.Pool() as pool: print(pool.map(named, ["TABLE"]))
+        config.RATE, decimal.getcontext().prec = int(input()), 4
+        with fork.Pool(1, lambda: setup(5)) as pool:
+            TABLE.append("after the fork")
+            rows = pool.map(note, map(Point, range(5)))
+            print(rows, rows[0][0] == Point(2), rows[0][1] is Colour.RED, pool.apply(look))
+            try: pool.map(fail, [7])
+            except Odd as error: print(repr(error), "in fail" in str(error.__cause__))
+        sys.exit(3)
+    """,
+    "spawn": """
+        import collections
+        Row, MODE = collections.namedtuple("Row", "n mode"), "imported"
+        def setup(n):
+            global base
+            base = n
+        def work(n): return Row(base + n, MODE)
+        if __name__ == "__main__":
+            MODE = "main"
+            with mp.get_context("spawn").Pool(2, setup, [1]) as pool: print(pool.map(work, [1]), Row)
+            with ProcessPoolExecutor(None, mp.get_context("forkserver"), setup, [2]) as pool:
+                print([(row, type(row) is Row) for row in pool.map(work, range(5), chunksize=2)])
+    """,
+    "files": """
+        import subprocess, tempfile
+        HERE = Path(__file__).resolve().parent
+        def shout(name):
+            with tempfile.TemporaryDirectory() as scratch:
+                subprocess.run(f"tr a-z A-Z < {name} > {scratch}/loud", shell=True, check=True)
+                (HERE / f"{name}.loud").write_text(Path(scratch, "loud").read_text())
+            with open("log", "a") as log: print(name, file=log)
+            return HERE / f"{name}.loud"
+        def written():
+            for name in "bcd":
+                Path(name).write_text(name)
+                yield name
+        os.chdir("texts")
+        with fork.Pool() as pool:
+            print(pool.apply(shout, ["a.txt"]).read_text())
+            print([(path, path.read_text()) for path in pool.imap(shout, written())])
+        ProcessPoolExecutor(mp_context=fork).submit(shout, "log")
+    """,
+    "output": """
+        import logging
+        logging.basicConfig(level=logging.INFO, stream=sys.stdout, format="%(levelname)s %(message)s")
+        def talk(n):
+            print("call", n, flush=True)
+            logging.info("logged %d", n)
+            time.sleep(n)
+            os.system("echo child")
+        with fork.Pool(1) as pool: pool.map(talk, [0, 2])
+        print("end")
+    """,
+    "life": """
+        import itertools, multiprocessing.pool
+        def pid(_): return os.getpid()
+        def square(n): return n * n
+        def nested(n):
+            with fork.Pool(2) as inner: return inner.map(square, range(n))
+        class Own(multiprocessing.pool.Pool): pass
+        with fork.Pool(2, maxtasksperchild=1) as pool: print(len(set(pool.map(pid, range(4), 1))))
+        with ProcessPoolExecutor(mp_context=fork) as pool: print(pool.submit(nested, 3).result())
+        with multiprocessing.pool.ThreadPool() as pool: print(pool.map(lambda n: -n, [1]))
+        with Own(context=fork) as pool:
+            print(sum(pool.map(square, range(100_000))))
+            print(list(itertools.islice(pool.imap(square, itertools.count()), 5)))
+        pool = fork.Pool()
+        try: pool.apply_async(time.sleep, [600]).get(0.2)
+        except mp.TimeoutError: print("late")
+    """,
+    "joblib": """
+        import joblib, numpy
+        class Sum(float): pass
+        data = numpy.arange(100_000.0)
+        for step in (1, 2):
+            add = joblib.delayed(lambda rows, n: Sum(rows[n::step].sum() + len(os.listdir("texts"))))
+            sums = joblib.Parallel(n_jobs=-1)(add(data, n) for n in range(20))
+            print(sums, type(sums[0]) is Sum)
+    """,
+}
+
+LOCAL = """
+    import counter, joblib, numpy, socket, sqlite3, tempfile, threading
+    def run(function, *items, setup=None):
+        pool = fork.Pool(1, setup)
+        result = pool.map_async(function, items)
+        pool.close()
+        pool.join()
+        return result.get()
+    def read(name): return Path(name).read_text()
+    def put(queue): queue.put(1)
+    def fill(n): array[n] = 1
+    def locked(_):
+        with lock: return 1
+    def computed(_):
+        with open("log", "a") as log: log.write("once\\n")
+        return "outside" in os.listdir(Path.cwd().parent)
+    def temporary(_): return tempfile.mkdtemp()
+    def insert(n):
+        with sqlite3.connect("db") as db: db.execute("insert into t values (?)", [n])
+    def update(n):
+        with open("texts/a.txt", "r+") as file: file.write("A")
+    def secret(_): return os.environ.get("API_TOKEN")
+    def consume(): answers.put(1)
+    lock, array, answers = threading.Lock(), numpy.frombuffer(fork.RawArray("d", 2)), fork.Queue()
+    print(run(counter.hit, 1, 2), counter.hits.value, run(fill, 1), array, run(locked, 1))
+    with fork.Manager() as manager: print(run(put, queue := manager.Queue()), queue.get())
+    with fork.Pool(1, consume): print(answers.get())
+    print(run(read, os.path.abspath("../outside")), run(read, ".env"), run(read, "ignored.txt"))
+    print(run(computed, 1), os.rmdir(*run(temporary, 1)), run(update, 1), run(secret, 1))
+    sqlite3.connect("db").execute("create table t (n)")
+    print(run(insert, 1, 2), sqlite3.connect("db").execute("select * from t").fetchall())
+    print(joblib.Parallel(n_jobs=2)([joblib.delayed(read)("../outside")]))
+"""
+"""Each of its pools stays on the client, for a reason of its own."""
+LOCAL_COUNT = 14

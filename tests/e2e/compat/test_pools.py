@@ -1,0 +1,176 @@
+"""Unchanged programs with process pools, on nodes that cannot see the client's folder."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import textwrap
+from concurrent.futures.process import BrokenProcessPool
+from pathlib import Path
+
+import pytest
+
+import swarm
+from tests.apart import mesh_apart
+from tests.e2e.compat.pool_programs import FILES, HEAD, LOCAL, LOCAL_COUNT, SPREAD
+from tests.mesh_processes import wait_for
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
+
+SWARM = [sys.executable, "-m", "swarm"]
+STAYS, RAN = "a pool runs on this computer", "swarm: ran on"
+
+
+@pytest.fixture(scope="module")
+def rig(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("pools")
+    (folder / "outside").write_text("outside")
+    with mesh_apart(folder) as mesh:
+        yield Rig(mesh, folder / "project")
+
+
+class Rig:
+    def __init__(self, mesh, folder):
+        self.mesh, self.folder = mesh, folder
+        self.variables = os.environ | {"GAIN": "7", "API_TOKEN": "x", "PYTHONWARNINGS": ""}
+
+    def start(self, command, source="", **variables):
+        shutil.rmtree(self.folder, ignore_errors=True)
+        (self.folder / "texts").mkdir(parents=True)
+        for name, text in {**FILES, "job.py": HEAD + textwrap.dedent(source)}.items():
+            (self.folder / name).write_text(text)
+        pipes = dict.fromkeys(["stdin", "stdout", "stderr"], subprocess.PIPE)
+        return subprocess.Popen(
+            command,
+            cwd=self.folder,
+            env=self.variables | variables,
+            text=True,
+            start_new_session=True,
+            **pipes,
+        )
+
+    def run(self, command, source="", **variables):
+        with self.start(command, source, **variables) as process:
+            try:
+                output, errors = process.communicate("3\n", 350)
+            except BaseException:
+                os.killpg(process.pid, signal.SIGKILL)
+                raise
+        return process.returncode, output, errors
+
+    def files(self):
+        paths = [path for path in self.folder.rglob("*") if path.is_file() and path.suffix != ".pyc"]
+        return {path: sorted(path.read_bytes().splitlines()) for path in paths}
+
+    def compare(self, source):
+        """Assert the outcome of a local run, and return standard error."""
+        (*right, errors), files = self.run([sys.executable, "job.py", "--workers"], source), self.files()
+        assert "Traceback" not in errors, errors
+        *seen, errors = self.run([*SWARM, "python", "job.py", "--workers"], source)
+        assert (seen, self.files()) == (right, files), errors
+        return errors
+
+
+@pytest.mark.parametrize("name", SPREAD)
+def test_a_program_gives_the_local_answer_from_the_nodes(rig, name):
+    errors = rig.compare(SPREAD[name])
+    assert RAN in errors, errors
+    assert STAYS not in errors, errors
+    assert "Traceback" not in errors, errors
+
+
+def test_pools_that_need_this_computer_stay_right_and_say_why(rig):
+    errors = rig.compare(LOCAL)
+    assert errors.count(STAYS) == LOCAL_COUNT, errors
+
+
+def test_options_send_hidden_files_and_secrets_and_limit_the_workers(rig):
+    source = """
+        def work(_): return Path(".env").read_text(), os.environ["API_TOKEN"], os.getpid()
+        with fork.Pool() as pool: print([row[:2] for row in set(pool.map(work, range(30)))])
+    """
+    options = ["--with", ".env", "--env=API_TOKEN", "--workers", "1"]
+    _, output, errors = rig.run([*SWARM, "python", *options, "-c", HEAD + textwrap.dedent(source)])
+    assert (output, STAYS in errors) == ("[('hidden\\n', 'x')]\n", False), errors
+
+
+def test_without_a_mesh_the_program_runs_here(rig, tmp_path):
+    source = "with fork.Pool() as pool: print(pool.map(abs, [-1]))"
+    code, output, errors = rig.run([*SWARM, "python", "-m", "job"], source, SWARM_HOME=str(tmp_path))
+    assert (code, output, errors.count("on this computer only")) == (0, "[1]\n", 1), errors
+
+
+@pytest.mark.parametrize("pool", ["fork.Pool()", "ProcessPoolExecutor(mp_context=fork)"])
+def test_output_is_live_and_an_interrupt_ends_the_calls(rig, pool):
+    source = f"""
+        def work(_):
+            print("started")
+            time.sleep(600)
+        with {pool} as pool: list(pool.map(work, range(9)))
+    """
+    with rig.start([*SWARM, "python", "job.py"], source) as process:
+        try:
+            assert process.stdout.readline() == "started\n"
+        finally:
+            os.killpg(process.pid, signal.SIGINT)
+        process.communicate(timeout=60)
+    assert process.returncode == -signal.SIGINT
+    wait_for(lambda: all(job["state"] != "running" for job in rig.mesh.jobs() if "job.py" in job["name"]))
+
+
+def test_a_submitted_script_is_spread_or_told_of_the_flag(rig):
+    source = """
+        def work(n):
+            Path(f"{n}.out").write_text(Path("texts/a.txt").read_text())
+            return mp.current_process().name[:4]
+        with fork.Pool() as pool: print(set(pool.map(work, range(4))), Path("3.out").read_text())
+    """
+    _, output, errors = rig.run([*SWARM, "submit", "--no-stdin", "job.py"], source)
+    assert (output.strip(), errors.count("--spread")) == ("{'Fork'} alpha", 1), errors
+    _, output, errors = rig.run([*SWARM, "submit", "--no-stdin", "--spread", "job.py"], source)
+    assert (output.strip(), errors.count("--spread")) == ("{'Mesh'} alpha", 0), errors
+    assert len(list(rig.folder.glob("swarm-*/**/*.out"))) == 4
+
+
+def test_dask_and_ray_get_the_adapters(rig):
+    source = """
+        import dask, ray, swarm
+        def where(): return swarm.this_task().node[:2]
+        print(dask.delayed(where)().compute(), ray.get(ray.remote(where).remote()))
+    """
+    code, output, errors = rig.run([*SWARM, "python", "job.py"], source)
+    assert (code, output) == (0, "pi pi\n"), errors
+
+
+def test_the_classes_work_under_plain_python(rig):
+    source = """
+        import swarm
+        from swarm.compat.multiprocessing import Pool
+        base = None
+        def setup(n):
+            global base
+            base = n
+        def work(n): return base + n, swarm.this_task().node[:2]
+        with Pool(None, setup, [1], context=fork) as pool: print(pool.map(work, [1]))
+        with swarm.MeshExecutor(initializer=setup, initargs=[2]) as pool: print(list(pool.map(work, [1])))
+    """
+    _, output, errors = rig.run([sys.executable, "job.py"], source)
+    assert output == "[(2, 'pi')]\n[(3, 'pi')]\n", errors
+
+
+def test_an_initializer_that_fails_breaks_the_calls_of_a_mesh_executor(rig):
+    with swarm.MeshExecutor(initializer=int, initargs=["x"]) as executor, pytest.raises(BrokenProcessPool):
+        executor.submit(abs, 1).result()
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("suite", ["pool", "executor"])
+def test_cpythons_own_tests_pass(rig, suite):
+    code, output, errors = rig.run([*SWARM, "python", Path(__file__).with_name("cpython_pools.py"), suite])
+    if code == 77:
+        pytest.skip("this Python lacks its package `test`")
+    print(output, errors)
+    assert (code, RAN in errors) == (0, True)
