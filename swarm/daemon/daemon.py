@@ -1,6 +1,6 @@
 """The process of one node: makes the parts, runs them in one nursery, and ends them in order.
 
-Start: the executors' fork server first (before there are threads), then sockets and links, the local API, the
+Start: the pool of executors, which has no process yet, then sockets and links, the local API, the
 driver, the node; only then the ready file. Stop, by a signal or through the API: finish running tasks if that
 was asked for, say goodbye, cancel the nursery, write the journal, free the lock. A second signal cuts all
 that short. A SIGKILL leaves nothing either: executors die with the fork server, which dies with us, and the
@@ -29,6 +29,7 @@ import trio
 from swarm.core.errors import StorageError, SwarmError
 from swarm.core.hosts import address_for_others, is_numeric
 from swarm.core.ids import Address, short
+from swarm.daemon import housekeeping
 from swarm.daemon.api.operations import Operations, ready_fields
 from swarm.daemon.api.server import LocalApi
 from swarm.daemon.assembly import Assembly
@@ -82,6 +83,7 @@ TRACEBACK_SIZE_MAX: Final = 4000
 
 def main(arguments: Sequence[str], preload: Sequence[str] = (), is_abrupt: bool = False) -> int:
     """Run a node until it is stopped; return the exit code of the process. See `Daemon` for the options."""
+    housekeeping.use_one_heap()
     options, descriptors = parse_arguments(arguments)
     report = StartReport(descriptors.status)
     try:
@@ -406,6 +408,7 @@ class Daemon:
         if not parts.options.temporary:
             nursery.start_soon(reserve.keep_filled, parts.home.root)
         calm_collector()
+        nursery.start_soon(housekeeping.run, parts.driver.shrink_journal)
 
     async def _listen_for_meshes(self) -> None:
         """Before founding a mesh without having been told to, make sure that none is near.

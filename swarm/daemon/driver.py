@@ -112,6 +112,7 @@ class Driver:
         self._barrier: Final = Barrier()
         self._kept: list[tuple[ObjectName, bytes]] = []
         self._sync = 0
+        self._is_shrink_wanted = False
         self._commit_wanted = trio.Event()
         self._durable_wanted = trio.Event()
         self.left: Final = trio.Event()
@@ -304,6 +305,12 @@ class Driver:
         if isinstance(write, Persist) and write.durable:
             self._durable_wanted.set()
 
+    def shrink_journal(self) -> None:
+        """Have the journal return the space of erased rows, after the next batch."""
+        if self._journal.has_erased:
+            self._is_shrink_wanted = True
+            self._commit_wanted.set()
+
     def _input(self, method: str, arguments: tuple[object, ...]) -> float:
         """Return the time at which the input happens; a gap in the clock is told to the node first."""
         now = self._read_clock()
@@ -470,6 +477,9 @@ class Driver:
             await self._commit()
             if self._thread.slow_sync_ms != slow_ms:
                 self.update_facts({SLOW_SYNC: self._thread.slow_sync_ms or None})
+            if self._is_shrink_wanted and not self._durable_wanted.is_set():
+                self._is_shrink_wanted = False
+                await self._thread.shrink()
 
     async def _commit(self) -> None:
         """Write the batch and all rows that wait, then perform what stood behind them."""

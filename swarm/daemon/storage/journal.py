@@ -19,6 +19,7 @@ import contextlib
 import functools
 import math
 import os
+import shutil
 import sqlite3
 import struct
 import time
@@ -42,6 +43,10 @@ Row: TypeAlias = tuple[str, bytes, bytes]
 Write: TypeAlias = Persist | Erase
 
 LAYOUT_VERSION: Final = 1
+SHRINK_BYTES_MIN: Final = 1024 * 1024
+"""Less free space in the database is not worth rewriting it."""
+SHRINK_BYTES_MAX: Final = 16 * 1024 * 1024
+"""A database with more rows is not rewritten: they pass through memory, and commits wait meanwhile."""
 _CREATE: Final = (
     "CREATE TABLE IF NOT EXISTS rows (tab TEXT NOT NULL, key BLOB NOT NULL, value BLOB NOT NULL,"
     " crc INTEGER NOT NULL, PRIMARY KEY (tab, key))"
@@ -108,6 +113,7 @@ class Journal:
     Attributes:
         path: of the database.
         is_damaged: whether a write has met damage; only opening it anew mends that.
+        has_erased: whether rows may have been erased since the last :meth:`shrink`.
         on_committed: is told the writes of each commit that succeeded, in its thread; raises nothing.
     """
 
@@ -115,6 +121,7 @@ class Journal:
         self.path: Final = path
         self._record_bytes_max: Final = record_bytes_max
         self.is_damaged = False
+        self.has_erased = True
         self.on_committed: Callable[[list[Write]], None] = lambda _writes: None
         self._mark: Final = path.with_name(f"{path.name}.unsound")
         self._connection: sqlite3.Connection | None = None
@@ -178,7 +185,29 @@ class Journal:
         self.commit_count += 1
         self.durable_count += 1 if durable else 0
         self.row_count += len(writes)
+        self.has_erased = self.has_erased or Erase in map(type, writes)
         self.on_committed(writes)
+
+    def shrink(self) -> None:
+        """Rewrite the database if at least half of it is free, and empty its log; nothing is raised.
+
+        It is one transaction, so a crash or a failure leaves all rows. On a nearly full disk the journal
+        keeps its space, which it might not get back.
+        """
+        connection, self.has_erased = self._connection, False
+        if connection is None:
+            return
+        with contextlib.suppress(OSError, MemoryError, *_FAILURES):  # the next commit reports a broken disk
+            page_size, page_count, free_count = [
+                connection.execute(f"PRAGMA {name}").fetchone()[0]
+                for name in ("page_size", "page_count", "freelist_count")
+            ]
+            free, used = page_size * free_count, page_size * (page_count - free_count)
+            is_worth_it = free >= max(used, SHRINK_BYTES_MIN) and used <= SHRINK_BYTES_MAX
+            if is_worth_it and shutil.disk_usage(self.path).free > 2 * SHRINK_BYTES_MAX:
+                connection.execute("VACUUM")
+                connection.execute("PRAGMA wal_checkpoint(TRUNCATE)")
+                connection.execute("PRAGMA shrink_memory")
 
     def close(self) -> None:
         """Bring everything into the main file and close it; nothing is raised."""

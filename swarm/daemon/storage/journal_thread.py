@@ -15,7 +15,7 @@ import trio
 
 from swarm.core.effects import Persist
 from swarm.core.errors import StorageError
-from swarm.daemon.storage.journal import Journal, Write
+from swarm.daemon.storage.journal import SHRINK_BYTES_MAX, Journal, Write
 from swarm.node.barrier import HANG_S
 
 HANG_MAX_S: Final = 60.0
@@ -61,6 +61,13 @@ class JournalThread:
         Raises:
             StorageError: it failed, it hangs, or an earlier one still does.
         """
+        await self._run(lambda: self._commit(writes, durable), lambda: _size_of(writes))
+
+    async def shrink(self) -> None:
+        """Do :meth:`Journal.shrink`; raises StorageError if the disk hangs."""
+        await self._run(self._journal.shrink, lambda: 2 * SHRINK_BYTES_MAX)
+
+    async def _run(self, write: Callable[[], None], size_bytes: Callable[[], int]) -> None:
         if self._is_writing:
             raise self._hangs()
         self._is_writing = True
@@ -68,8 +75,8 @@ class JournalThread:
         with trio.CancelScope(shield=True):
             async with trio.open_nursery() as nursery:
                 patience_s = max(HANG_S, min(SYNCS_MAX * self._slow_s, HANG_MAX_S))
-                nursery.start_soon(_watch, writes, patience_s, nursery.cancel_scope)
-                await _in_thread(lambda: self._write(writes, durable, ends), self._limiter)
+                nursery.start_soon(_watch, size_bytes, patience_s, nursery.cancel_scope)
+                await _in_thread(lambda: self._write(write, ends), self._limiter)
                 nursery.cancel_scope.cancel()
         await trio.lowlevel.checkpoint_if_cancelled()
         failure = ends[0] if ends else self._hangs()
@@ -88,19 +95,24 @@ class JournalThread:
         if writes:
             self._journal.commit(writes, durable=True)
 
-    def _write(self, writes: list[Write], durable: bool, ends: list[StorageError | None]) -> None:
-        began_s = self._clock()
+    def _write(self, write: Callable[[], None], ends: list[StorageError | None]) -> None:
         try:
-            self._journal.commit(writes, durable)
+            write()
             ends.append(None)
         except StorageError as error:
             ends.append(error)
+        finally:
+            self._is_writing = False
+
+    def _commit(self, writes: list[Write], durable: bool) -> None:
+        began_s = self._clock()
+        try:
+            self._journal.commit(writes, durable)
         finally:
             took_s = self._clock() - began_s
             self._slow_s = max(took_s, _FADING * self._slow_s)
             if durable:
                 self._note_sync(took_s - _size_of(writes) / SLOWEST_BYTES_S)
-            self._is_writing = False
 
     def _note_sync(self, took_s: float) -> None:
         self._syncs_s = [*self._syncs_s[1:], took_s]
@@ -120,10 +132,10 @@ def _size_of(writes: list[Write]) -> int:
     return sum([ROW_BYTES + (len(row.value) if isinstance(row, Persist) else 0) for row in writes])
 
 
-async def _watch(writes: list[Write], patience_s: float, scope: trio.CancelScope) -> None:
+async def _watch(size_bytes: Callable[[], int], patience_s: float, scope: trio.CancelScope) -> None:
     """Cancel a write that takes too long."""
     await _sleep_awake(patience_s)
-    await _sleep_awake(_size_of(writes) / SLOWEST_BYTES_S)
+    await _sleep_awake(size_bytes() / SLOWEST_BYTES_S)
     scope.cancel()
 
 

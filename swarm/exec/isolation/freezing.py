@@ -61,11 +61,6 @@ class Freezer:
         self._credit_s = 0.0
         self._looked_at = clock()
 
-    @property
-    def is_open(self) -> bool:
-        """Whether executors may run all the time."""
-        return self._share >= 1.0 and not self._is_frozen
-
     def freeze(self, is_frozen: bool) -> None:
         """Let everything stand still, or go on."""
         self._is_frozen = is_frozen

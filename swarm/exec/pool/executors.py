@@ -9,6 +9,8 @@ time:
 * ``on_exit(executor, reason, last_output)`` once per :meth:`ExecutorPool.spawn_nowait`, after everything the
   executor said, and after its whole process group was killed.
 
+The fork server starts with the first executor, and ends `REST_S` after the last.
+
 Callbacks may call the pool back. Should the fork server die, its executors are killed with all that their
 tasks started, these tasks fail by the fault of the node, and another server is started. What a node and its
 fork server left that were killed at once goes when the next node of the same home starts.
@@ -17,6 +19,7 @@ fork server left that were killed at once goes when the next node of the same ho
 from __future__ import annotations
 
 import contextlib
+import math
 import os
 import signal
 import socket
@@ -60,6 +63,8 @@ from swarm.wire.orders import without_attachment
 
 RESTART_DELAY_S: Final = 0.5
 """Between the death of a fork server and the start of the next."""
+REST_S: Final = 60.0
+"""How long a fork server stays without executors."""
 STOP_S: Final = GRACE_S + 2.0
 """Between SIGTERM and SIGKILL for a process, which first gives its command `GRACE_S`."""
 _POLL_S: Final = 0.02
@@ -120,7 +125,10 @@ class ExecutorPool:
         self._finished = trio.Event()
         self.prepared = trio.Event()
         self._server: subprocess.Popen[bytes] | None = None
+        self._server_wanted = trio.Event()
+        self._link_ended = trio.Event()
         self._share = 1.0
+        self._is_frozen = False
         self.fetch_wheels: Callable[[list[tuple[bytes, int]]], Awaitable[str]] | None = None
         names = (
             "spawned",
@@ -158,11 +166,13 @@ class ExecutorPool:
         group = "" if link.group is None else str(link.group.place)
         order = [SPAWN, executor, link.generation, str(self._store), str(home), group]
         self._order(order, link.take_child_ends())
+        self._server_wanted.set()
         self._nursery.start_soon(self._serve_link, link)
 
     def warm_up_nowait(self, modules: Sequence[str] = ()) -> None:
         """Have the fork server load its modules and these now, and set `prepared`: tasks are expected."""
         self._order([PREPARE, list(modules)], [])
+        self._server_wanted.set()
 
     def run_nowait(self, executor: int, tasks: list[ExecutorTask]) -> None:
         """Give tasks to a started executor, which runs them one after the other.
@@ -246,6 +256,7 @@ class ExecutorPool:
 
     def freeze_nowait(self, is_frozen: bool) -> None:
         """Let all executors and everything they started stand still, or go on."""
+        self._is_frozen = is_frozen
         self._watchdog.note_frozen(is_frozen)
         if self._server is not None:
             self._order([FREEZE, is_frozen], [])
@@ -302,13 +313,11 @@ class ExecutorPool:
                 async with trio.open_nursery() as nursery:
                     self._nursery = nursery
                     nursery.start_soon(self._watchdog.run)
-                    control: socket.socket | None = self._start_server()
                     task_status.started()
                     while True:
-                        if control is not None:
+                        await self._server_wanted.wait()
+                        if (control := self._start_server()) is not None:
                             await self._serve(control)
-                        await trio.sleep(RESTART_DELAY_S)
-                        control = self._try_start_server()
         finally:
             self._nursery = None
             pins = [pin for link in self._links.values() for pin in link.pins()]
@@ -330,41 +339,56 @@ class ExecutorPool:
         if self._nursery is not None:
             await self._finished.wait()
 
-    def _start_server(self) -> socket.socket:
-        self._server, ours = start_server(self._limits, self._environment)
-        self._counts["servers"] += 1
-        if self._share < 1.0:
-            self._order([THROTTLE, self._share], [])
-        return ours
-
-    def _try_start_server(self) -> socket.socket | None:
-        """Start the fork server again; None when that fails, and with it every executor that was to start."""
+    def _start_server(self) -> socket.socket | None:
+        """Start the fork server; None when that fails, and with it every executor that was to start."""
         try:
-            return self._start_server()
+            self._server, ours = start_server(self._limits, self._environment)
         except OSError as error:  # out of processes, or an update has taken the interpreter away
             self._counts["server_failures"] += 1
             self._drop_orders()
             for link in list(self._links.values()):
                 self._end(link, f"the fork server does not start: {error}")
             return None
+        self._counts["servers"] += 1
+        self._order([THROTTLE, self._share], [])
+        self._order([FREEZE, self._is_frozen], [])
+        return ours
 
     async def _serve(self, control: socket.socket) -> None:
-        """Talk with the fork server until it dies; then its executors are told as ended."""
+        """Talk with the fork server until it is not needed, or dies; then its executors are told as ended."""
+        is_unused = False
+
+        async def end_when_unused(scope: trio.CancelScope) -> None:
+            nonlocal is_unused
+            while not is_unused:
+                self._link_ended = trio.Event()
+                with trio.move_on_after(math.inf if self._links else REST_S):
+                    await self._link_ended.wait()
+                is_unused = not self._links and not self._link_ended.is_set()
+            self._drop_orders()
+            scope.cancel()
+
         try:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._send_orders, control)
+                nursery.start_soon(end_when_unused, nursery.cancel_scope)
                 await self._hear_server(control)
                 nursery.cancel_scope.cancel()
         finally:
             trio.lowlevel.notify_closing(control)
             control.close()  # whatever happened: this ends the server and all it started
         await self._wait_for_server()
-        self._drop_orders()
+        if not is_unused:
+            await self._end_orphans()
+            await trio.sleep(RESTART_DELAY_S)
+
+    async def _end_orphans(self) -> None:
         for link in self._links.values():
             if link.pid:
                 with contextlib.suppress(OSError):
                     os.killpg(link.pid, signal.SIGKILL)
         await trio.to_thread.run_sync(kill_marked, f"{MARK_VARIABLE}={self._mark}")
+        self._drop_orders()
         for link in list(self._links.values()):
             if link.kill_reason:
                 self._end(link, link.kill_reason)
@@ -399,6 +423,7 @@ class ExecutorPool:
                 self._order_given = trio.Event()
                 await self._order_given.wait()
             await trio.lowlevel.wait_writable(control)
+            await trio.lowlevel.checkpoint_if_cancelled()  # later orders are for the next server
             while self._orders:
                 data, descriptors = self._orders[0]
                 try:
@@ -525,6 +550,7 @@ class ExecutorPool:
             failure = Failure(fault, "", why, link.last_output(), b"")
             self._on_frame(link.executor, [[STOPPED, handle, failure.to_wire(), seen_s]])
         del self._links[link.executor]
+        self._link_ended.set()
         self._counts["ended"] += 1
         if self._nursery is not None:
             self._nursery.start_soon(trio.to_thread.run_sync, _remove_places, link)
@@ -551,6 +577,7 @@ class ExecutorPool:
                 os.close(descriptor)
         self._in_flight.clear()
         self._orders.clear()
+        self._server_wanted = trio.Event()
 
     def _remove_scratch(self) -> None:
         for place in self._scratch.iterdir():

@@ -22,14 +22,10 @@ _HASH_SEED: Final = "0"
 _FAREWELL_S: Final = 8.0
 _ROOT: Final = str(Path(__file__).resolve().parents[3])
 _PROGRAM: Final = """
-import gc, os, select, signal, sys
+import gc, os, signal, sys
 gc.disable()
 for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
     signal.signal(number, signal.SIG_IGN)
-order = select.poll()
-order.register(int(sys.argv[2]), select.POLLIN)
-if order.poll()[0][1] & select.POLLHUP:
-    sys.exit()
 root = sys.argv[1]
 if root not in sys.path:
     sys.path.insert(0, root)
@@ -37,7 +33,6 @@ if root not in sys.path:
 from swarm.exec.runtime.forkserver import main
 main(int(sys.argv[2]))
 """
-"""The fork server waits for its first order, or its end, before it loads anything: idle nodes stay small."""
 
 
 def mark_of(scratch: Path) -> str:

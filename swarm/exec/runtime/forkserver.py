@@ -1,4 +1,4 @@
-"""The fork server: a small process, started early, that makes executors by forking itself.
+"""The fork server: a small process, started for the first task, that makes executors by forking itself.
 
 A daemon full of threads, sockets and buffers is never forked. The fork server inherits nothing but one
 socket; through it the node asks for executors (their descriptors ride along) and for their death, and is
@@ -7,8 +7,7 @@ number can never be mistaken. Each executor leads a process group, killed as a w
 group is adopted and killed as well where the system allows it.
 
 When the socket closes, the node has ended, in whatever way: every executor and everything it started is
-killed, and the server ends. One that has had no executor for a while begins anew, as the small program that
-waits for an order (`swarm.exec.pool.server_process`): what it had loaded would stay in memory for nothing.
+killed, and the server ends. The node also closes it when there has been no executor for a while.
 
 On macOS a fork executes a new interpreter before it becomes an executor. Apple's frameworks, which tasks
 reach through name lookups, proxy settings, Accelerate and Metal, may crash in a fork that has not done so.
@@ -57,9 +56,6 @@ from swarm.exec.runtime.this_task import keep_guest_home
 from swarm.serialization import serialize
 from swarm.wire.executor_frames import ExecutorFrameReader, pack_executor_frame
 
-REST_S: Final = 60.0
-"""Without an executor, until the server begins anew."""
-
 _DESCRIPTORS_MAX: Final = 64
 _FAREWELL_S: Final = 5.0
 _EXECUTOR: Final = "from swarm.exec.runtime.forkserver import executor_main; executor_main(*{!a})"
@@ -73,7 +69,7 @@ class ForkServer:
         wakeup: where signals make themselves felt, readable when a child ended.
         alarm: its other end.
         fence: what tasks may use.
-        environment: with which the server begins anew.
+        environment: of executors that start a new interpreter.
     """
 
     def __init__(
@@ -101,11 +97,7 @@ class ForkServer:
         """Work until the node ends, then kill everything."""
         reader = ExecutorFrameReader()
         while True:
-            is_idle = not self._executors and self._freezer.is_open
-            wait_s = REST_S if is_idle else self._freezer.wait_s()
-            ready, _, _ = select.select([self._control, self._wakeup], [], [], wait_s)
-            if is_idle and not ready:
-                self._begin_anew()
+            ready, _, _ = select.select([self._control, self._wakeup], [], [], self._freezer.wait_s())
             if self._wakeup in ready:
                 self._wakeup.recv(4096)
                 self._reap()
@@ -117,11 +109,6 @@ class ForkServer:
                     self._obey(frame)
             self._freezer.turn()
         self._kill_all()
-
-    def _begin_anew(self) -> NoReturn:
-        """Replace this program by a fresh one with the same socket, in which orders may wait by then."""
-        self._control.set_inheritable(True)
-        os.execve(sys.executable, sys.orig_argv, self._environment)  # noqa: S606 - no shell is wanted
 
     def _receive(self) -> bytes:
         """Return what the node has sent, b"" at its end; keep the descriptors that came along."""
@@ -187,7 +174,7 @@ class ForkServer:
         if self._is_prepared:
             return
         self._is_prepared = True
-        serialize.prepare()  # not before the first executor: an idle node stays small
+        serialize.prepare()
         for name in modules:
             importlib.import_module(name)
         gc.collect()
