@@ -341,6 +341,14 @@ class Assembly:
         entry = self.node.exec.find_entry(name)
         return entry is not None and bool(entry.users)
 
+    def living_members(self) -> dict[bytes, object]:
+        """Return what decides which processes each living member can run, by its id."""
+        return {
+            member.node_id: [member.facts.get(key) for key in ("tags", "cores", "memory", "version")]
+            for member in self.node.gossip.members()
+            if member.state in ("alive", "suspect")
+        }
+
     def _spare_copies(self) -> list[tuple[ObjectName, int]]:
         alive = [member.node_id for member in self.node.gossip.members() if member.state == "alive"]
         return self.node.exec.spare_copies(alive)

@@ -164,6 +164,7 @@ class Daemon:
         driver, credentials = parts.driver, parts.keys.tls
         self.pool = parts.make_pool()
         self.pool.fetch_wheels = lambda wanted: self._wheels.fetch(wanted)  # noqa: PLW0108 - made when needed
+        self.pool.members = parts.living_members
         self.links = PeerLinks(credentials, driver.receive_message, driver.on_peer_lost)
         self._on_session = (parts.inputs.on_session_opened, driver.receive_client, driver.on_client_closed)
         self.sessions = Sessions(*self._on_session)

@@ -14,10 +14,10 @@ from typing import Any, Final
 
 from swarm.core.errors import SwarmError
 from swarm.deploy.receiving import error_text
-from swarm.fleet.commands import node_home
 from swarm.home import maintenance as orders
 from swarm.home.api_client import CallRefused, call_local
 from swarm.home.directory import Home
+from swarm.home.own_node import node_home
 from swarm.provision.installer import own_prefix
 from swarm.provision.interpreters import PythonArchive
 from swarm.provision.successor import make_successor

@@ -1,6 +1,7 @@
 """What schedules and services share: each is a detached process that runs a command as its child.
 
-The command is no job of its own, because a process cannot sign what it submits.
+The command is no job of its own, because a process cannot sign what it submits. On nodes these modules
+must not import the client, which would double the memory of each process.
 """
 
 from __future__ import annotations
@@ -13,28 +14,30 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from swarm.client.mesh import Mesh
 from swarm.client.processes.errors import NameTaken
-from swarm.client.processes.process import Process
-from swarm.client.submitter import Submitter
 from swarm.core.errors import ConfigError
-from swarm.deploy.receiving import is_isolated
 from swarm.exec.isolation.usage import children_of
 from swarm.exec.runtime.progress_reporting import note, progress, tell_grace
+from swarm.exec.runtime.standalone import ask_to_hibernate, woken
 from swarm.exec.runtime.start_errors import why_not_started
-from swarm.exec.runtime.this_task import guest_home, this_task
+from swarm.exec.runtime.this_task import this_task
 from swarm.fleet import stopping
 from swarm.fleet.full_folders import bounded_growth
 from swarm.fleet.sent_files import MANIFEST, install
 from swarm.folders import LastingFolder
-from swarm.home.directory import Home
+from swarm.home.own_node import node_home
 from swarm.trees.changes import SELECTION_VARIABLE
 from swarm.trees.walk import listed
 from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4, LEVEL_TAG
 from swarm.wire.processes import LIVING
 from swarm.workspace.errors import FileUnavailable
+
+if TYPE_CHECKING:
+    from swarm.client.mesh import Mesh
+    from swarm.client.processes.process import Process
+    from swarm.client.submitter import Submitter
 
 NEW_ENOUGH: Final = f"{LEVEL_TAG}{LEVEL_0_3}"
 """The tag that keeps a process off nodes that lack this package."""
@@ -118,7 +121,7 @@ class Command(NamedTuple):
         """Put the files that were sent into its folder, and return that; raises OSError."""
         folder = os.fspath(self.folder)
         if os.environ.get(SELECTION_VARIABLE):
-            if kept := install(Path.cwd(), Path(folder), say):
+            if woken() is None and (kept := install(Path.cwd(), Path(folder), say)):
                 text = f"your lasting folder keeps its own version of {listed(kept)}; the log says why"
                 report(KEPT, text)
             os.environ[SELECTION_VARIABLE] = ""  # once for each start of this process
@@ -168,7 +171,8 @@ def stoppable(what: str) -> Iterator[None]:
     """Enclose the life of a process that runs commands, which the node then stops with SIGTERM."""
     stopping.catch_sigterm()
     tell_grace(True)
-    report("begun", f"on {this_task().node}")  # it hides the reports of earlier starts
+    if woken() is None:
+        report("begun", f"on {this_task().node}")  # it hides the reports of earlier starts
     try:
         yield
     except stopping.Stopped as stop:
@@ -176,6 +180,14 @@ def stoppable(what: str) -> Iterator[None]:
         report(STOPPED, str(stop))
         tell_grace(False)
         threading.Event().wait()  # if it ended by itself, the leader would start it again, perhaps here
+
+
+def hibernate(what: str, until: float, state: object, status: str) -> None:
+    """Inside :func:`stoppable`, do as `ask_to_hibernate` says; it never returns, but may raise `Stopped`."""
+    last_words = (f"swarm: {what} is stopped on {this_task().node}\n", f"{STOPPED}: \n")
+    ask_to_hibernate(until, state, status, last_words)
+    with stopping.waiting():
+        threading.Event().wait()
 
 
 def report(event: str, text: str) -> None:
@@ -198,13 +210,6 @@ def interruption() -> str:
 def show(text: str) -> None:
     """Set the status of this process in the lists."""
     progress(0.0, text)
-
-
-def node_home() -> Home:
-    """Return the home through which this task reaches the local API of its node."""
-    guests = guest_home()
-    assert guests is not None, "only tasks call this"
-    return Home(guests if is_isolated() else Path(guests).parent)
 
 
 def restarting(mesh: Mesh, namespace: str, name: str, options: dict[str, Any]) -> Submitter:

@@ -2,19 +2,25 @@
 
 from __future__ import annotations
 
+import threading
 import time
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from swarm.client.mesh import Mesh, own_mesh
 from swarm.client.processes.errors import NoCapacity
-from swarm.client.processes.process import Process
+from swarm.exec.runtime.standalone import ask_to_hibernate, standalone, woken
 from swarm.exec.runtime.this_task import this_task
-from swarm.fleet.commands import living, restarting
+from swarm.fleet.commands import restarting
+from swarm.home.own_node import ask_mesh
+from swarm.wire.processes import COPIES_SUFFIX, LIST, LIVING
 
-SUFFIX: Final = "-copy"
-"""Makes the namespace of the copies from that of their owner."""
-LOOK_S: Final = 10.0
-"""Between two looks for new nodes."""
+if TYPE_CHECKING:
+    from swarm.client.mesh import Mesh
+    from swarm.client.processes.process import Process
+
+SETTLE_S: Final = 10.0
+"""In this time the client has started the first copies, and the leader knows a node that has joined."""
+LOOK_S: Final = 900.0
+"""Between two looks while the members stay the same: somebody may have cancelled a copy."""
 
 
 class Copies(NamedTuple):
@@ -46,26 +52,52 @@ class Copies(NamedTuple):
 
     def add(self, mesh: Mesh, owner: str) -> NoCapacity | None:
         """Start a copy on each suitable node that has none; if there is no copy at all, return why."""
-        namespace = self.namespace + SUFFIX
-        names = {row["name"] for row in living(mesh, namespace) if row["meta"]["owner"] == owner}
-        refusal = NoCapacity("no node runs tasks")
-        for node in mesh.nodes():
-            name = f"{self.name}-{owner[:6]}@{node['id'][:8]}"
-            if node["state"] == "alive" and node["slots"] and name not in names:
-                tags = [*self.options.get("tags", ()), f"id={node['id']}"]
-                about = {**self.meta, "owner": owner, "node": node["name"], "node_id": node["id"]}
-                chosen = {**self.options, "tags": tags, "meta": about, "owner": owner, "get_if_exists": True}
-                try:
-                    restarting(mesh, namespace, name, chosen).spawn(*self.call)
-                except NoCapacity as error:
-                    refusal = NoCapacity(str(error).replace(name, self.name))
-                else:
-                    names.add(name)
-        return None if names else refusal
+        rows = mesh.processes()
+        refusal: NoCapacity | None = None if self._names(rows, owner) else NoCapacity("no node runs tasks")
+        for name, node in self.missing(mesh.nodes(), rows, owner).items():
+            tags = [*self.options.get("tags", ()), f"id={node['id']}"]
+            about = {**self.meta, "owner": owner, "node": node["name"], "node_id": node["id"]}
+            chosen = {**self.options, "tags": tags, "meta": about, "owner": owner, "get_if_exists": True}
+            try:
+                restarting(mesh, self.namespace + COPIES_SUFFIX, name, chosen).spawn(*self.call)
+            except NoCapacity as error:
+                refusal = refusal and NoCapacity(str(error).replace(name, self.name))
+            else:
+                refusal = None
+        return refusal
+
+    def missing(self, nodes: list[Any], processes: list[Any], owner: str) -> dict[str, Any]:
+        """Return the rows of the nodes that run tasks and have no copy, by the name that theirs would get."""
+        names = self._names(processes, owner)
+        able = [node for node in nodes if node["state"] in ("alive", "suspect") and node["slots"]]
+        named = {f"{self.name}-{owner[:6]}@{node['id'][:8]}": node for node in able}
+        return {name: node for name, node in named.items() if name not in names}
+
+    def _names(self, processes: list[Any], owner: str) -> set[str]:
+        rows = [row for row in processes if row["namespace"] == self.namespace + COPIES_SUFFIX]
+        return {row["name"] for row in rows if row["state"] in LIVING and row["meta"]["owner"] == owner}
 
 
+@standalone
 def keep(copies: Copies) -> None:
-    """On a node, as the owner: give the nodes that join a copy."""
-    while True:
-        time.sleep(LOOK_S)
-        copies.add(own_mesh(), this_task().job)
+    """On a node, as the owner: give the nodes that join a copy, and hibernate in between."""
+    if woken() is not None:
+        _add_missing(copies)
+    time.sleep(SETTLE_S)
+    while not _add_missing(copies):
+        time.sleep(SETTLE_S)
+    ask_to_hibernate(time.time() + LOOK_S, None, watches_members=True)
+    threading.Event().wait()
+
+
+def _add_missing(copies: Copies) -> bool:
+    """Return False if the mesh does not answer."""
+    nodes, processes = ask_mesh("nodes", {}), ask_mesh(LIST, {})
+    if nodes is None or processes is None:
+        return False
+    if copies.missing(nodes, processes, this_task().job):
+        from swarm.client.mesh import connect
+
+        with connect() as mesh:
+            copies.add(mesh, this_task().job)
+    return True

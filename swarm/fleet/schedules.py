@@ -1,7 +1,7 @@
 """`swarm cron`: a process that waits for the times of a cron expression and runs a command at each.
 
 Its checkpoint says which times are dealt with, so the process that replaces it on another node neither
-repeats nor misses a run. cronsim is sent along, so only the client needs it.
+repeats nor misses a run. cronsim is sent along, so only the client needs it. Between runs it hibernates.
 """
 
 from __future__ import annotations
@@ -15,12 +15,11 @@ import zoneinfo
 from datetime import UTC, datetime, tzinfo
 from importlib import resources
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from swarm.client.mesh import Mesh
-from swarm.client.processes.mailbox import process_box, restart_count
 from swarm.core.errors import ConfigError
 from swarm.exec.runtime.checkpointing import save_state
+from swarm.exec.runtime.standalone import restarts, standalone, woken
 from swarm.exec.runtime.this_task import this_task
 from swarm.fleet import copies, stopping
 from swarm.fleet.commands import (
@@ -28,6 +27,7 @@ from swarm.fleet.commands import (
     TAKES_FILES,
     UNSTARTABLE,
     Command,
+    hibernate,
     interruption,
     report,
     restarting,
@@ -38,12 +38,22 @@ from swarm.fleet.commands import (
 )
 from swarm.fleet.expressions import normalized
 from swarm.home.maintenance import boot_clock_s
+from swarm.home.own_node import ask_mesh
 from swarm.wire.processes import FIND
 from swarm.wire.task_checkpoints import DURABLE, PINNED
+
+if TYPE_CHECKING:
+    from swarm.client.mesh import Mesh
 
 NAMESPACE: Final = "cron"
 LOOK_S: Final = 10.0
 """The longest sleep: the clock may be set meanwhile, or the machine suspended."""
+EARLY_S: Final = 30.0
+"""How long before a run it wakes from hibernation, besides the time that its start needs."""
+HIBERNATION_MIN_S: Final = 100.0
+"""A shorter one saves little: the fork server stays for a minute."""
+START_FACTOR: Final = 20
+"""A start is given so many times its CPU time: it may unpack a large snapshot onto a slow card."""
 STARTS_MAX: Final = 5
 """Of one run: it may itself be what ends this process, by exceeding a limit or bringing its machine down."""
 CORRECTION_S: Final = 3 * 3600.0
@@ -181,15 +191,24 @@ def add(
     return str(owner.pid)
 
 
+@standalone
 def keep_schedule(schedule: Schedule, command: Command, timeout_s: float | None, added: float) -> None:
     """On a node: run the command at each due time. Times that pass during a run are skipped.
 
     `added` is a time of the client's clock, which may be far from this node's.
     """
     with stoppable("the schedule"):
-        keeper = _Keeper(schedule, this_task().restored or (_beginning(added), None, 0, ""))
+        before = woken()
+        keeper = (
+            before.state
+            if before
+            else _Keeper(schedule, this_task().restored or (_beginning(added), None, 0, ""))
+        )
         try:
-            keeper.begin(command)
+            if before:
+                keeper.wake()
+            else:
+                keeper.begin(command)
             while (due := keeper.interrupted or keeper.wait()) is not None:
                 keeper.run(due, command, timeout_s)
         except stopping.Stopped:
@@ -199,9 +218,9 @@ def keep_schedule(schedule: Schedule, command: Command, timeout_s: float | None,
 
 def _beginning(added: float) -> float:
     """Return when a schedule without a checkpoint was added, by this node's clock."""
-    if restart_count():  # 0.3.0 saved none before the first run
+    if restarts[0]:  # 0.3.0 saved none before the first run
         return min(added, time.time())
-    row = process_box[0].post.ask(FIND, {"pid": this_task().job}) or {}
+    row = ask_mesh(FIND, {"pid": this_task().job}) or {}
     return time.time() - float(row.get("age_s") or 0.0)
 
 
@@ -220,6 +239,9 @@ class _Keeper:
         self._schedule = schedule
         self._synced_at = -math.inf
         self._is_saved_stale = False
+        self._is_synced = True
+        self._early_s = EARLY_S + START_FACTOR * time.process_time()
+        self._skipped: float | None = None
         self._looked = (time.time(), boot_clock_s())
         self._before_correction = math.inf  # a board that boots in the past may soon get the time
         if self.starts == STALE:
@@ -238,10 +260,15 @@ class _Keeper:
             report(UNSTARTABLE, f"cannot store {error.filename!r}: {error.strerror}")
         report(STARTED, f"{self._schedule.due(self.handled, time.time()) or 0:.0f} {time.time():.0f}")
 
+    def wake(self) -> None:
+        """Go on after hibernation, in which the node has watched the clock."""
+        watched_s = max(0.0, boot_clock_s() - self._looked[1] - LOOK_S)
+        self._looked = (self._looked[0] + watched_s, self._looked[1] + watched_s)
+
     def save(self, kind: int, is_stale: bool = False) -> None:
         """Save the checkpoint."""
         save_state((self.handled, self.interrupted, STALE if is_stale else self.starts, self.last), kind)
-        self._is_saved_stale = is_stale
+        self._is_saved_stale, self._is_synced = is_stale, kind == DURABLE and not is_stale
 
     def run(self, due: float, command: Command, timeout_s: float | None) -> None:
         """Run the command for a due time."""
@@ -271,16 +298,20 @@ class _Keeper:
 
     def wait(self) -> float | None:
         """Return a due time once it has come, None if there is no more."""
-        schedule, told = self._schedule, None
+        schedule = self._schedule
         while True:
             now = self._look()
             due, expected = schedule.due(self.handled, now), schedule.after(self.handled)
             if due is None or due <= now:
                 return due
-            show(f"next {schedule.text(due)}{self.last}")
-            if expected is not None and expected < due and expected != told:
+            show(status := f"next {schedule.text(due)}{self.last}")
+            if expected is not None and expected < due and expected != self._skipped:
                 say(f"the run of {schedule.text(expected)} is skipped: it would start too late")
-                told = expected
+                self._skipped = expected
+            if due - now >= self._early_s + HIBERNATION_MIN_S:
+                if not self._is_synced:  # a stop would do it
+                    self.save(DURABLE)
+                hibernate("the schedule", due - self._early_s, self, status)
             stopping.sleep(min(due - now, 0.5 if self._is_saved_stale else LOOK_S))
             if self._is_saved_stale:  # that was for the disks, and has left by now
                 self.save(PINNED)

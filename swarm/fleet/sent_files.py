@@ -13,8 +13,12 @@ from pathlib import Path
 from typing import Final
 
 from swarm.deploy.receiving import digest_of_file
+from swarm.exec.runtime.this_task import this_task
+from swarm.fleet import stopping
+from swarm.home.own_node import ask_mesh
 from swarm.trees.changes import Snapshot
 from swarm.trees.writer import TreeWriter
+from swarm.wire.processes import FIND, LIVING
 
 OWNER_VARIABLE: Final = "SWARM_SNAPSHOT_OWNER"
 PROJECT_VARIABLE: Final = "SWARM_SNAPSHOT_FOLDER"
@@ -22,7 +26,7 @@ PROJECT_VARIABLE: Final = "SWARM_SNAPSHOT_FOLDER"
 MANIFEST: Final = ".swarm-manifest"
 """Comes with the files if some were not sent, and describes those (`swarm.fleet.unsent_files`)."""
 _LISTS: Final = ".swarm-snapshots"
-"""Has a file for each owner, with its project and the names of its files; it is locked while that runs."""
+"""Has a file for each owner, with its project, the names of its files and its pid."""
 _RECORD: Final = ".swarm-sent"
 """Has the digest of each file as it was last sent, so that one which was changed on the node is kept."""
 
@@ -90,8 +94,6 @@ def install(source: Path, folder: Path, say: Callable[[str], object]) -> list[st
 
 def _claim(folder: Path, names: list[str]) -> tuple[set[str], dict[str, str]]:
     """Record this owner's files; return its former ones, and the projects that use others now."""
-    import fcntl
-
     if OWNER_VARIABLE not in os.environ:  # started by an earlier release
         return set(), {}
     project = os.environ[PROJECT_VARIABLE]
@@ -102,12 +104,16 @@ def _claim(folder: Path, names: list[str]) -> tuple[set[str], dict[str, str]]:
     former, taken = set[str](), dict[str, str]()
     for path in own.parent.iterdir():
         with path.open() as file, contextlib.suppress(ValueError):  # cut short by a power cut
-            other, files = json.load(file)
+            other, files, pid = json.load(file)
             former.update(files if path == own else ())
-            try:
-                fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except BlockingIOError:
-                taken |= dict.fromkeys(files if other != project and path != own else (), other)
-    own.write_text(json.dumps([project, names]))
-    fcntl.flock(os.open(own, os.O_RDONLY), fcntl.LOCK_SH)  # until this process ends
+            if other != project and path != own and _runs_here(pid):
+                taken |= dict.fromkeys(files, other)
+    own.write_text(json.dumps([project, names, this_task().job]))
     return former - {*names, *taken}, taken
+
+
+def _runs_here(pid: str) -> bool:
+    """Return whether a process lives, and not on another node. No lock can tell: it may hibernate."""
+    while (row := ask_mesh(FIND, {"pid": pid})) is None:
+        stopping.sleep(1.0)
+    return row["state"] in LIVING and row.get("node") in (None, this_task().node)

@@ -7,12 +7,11 @@ import os
 import shlex
 import socket
 from collections.abc import Iterator
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from swarm.client.mesh import Mesh
-from swarm.client.processes.mailbox import restart_count
 from swarm.core.errors import SwarmError
 from swarm.core.ids import short
+from swarm.exec.runtime.standalone import restarts, standalone
 from swarm.exec.runtime.this_task import this_task
 from swarm.fleet import copies, stopping
 from swarm.fleet.commands import (
@@ -24,7 +23,6 @@ from swarm.fleet.commands import (
     Command,
     Ending,
     interruption,
-    node_home,
     report,
     restarting,
     say,
@@ -34,7 +32,11 @@ from swarm.fleet.commands import (
 )
 from swarm.fleet.watching import runners, status_of
 from swarm.home.api_client import call_local
+from swarm.home.own_node import node_home
 from swarm.wire.processes import FIND
+
+if TYPE_CHECKING:
+    from swarm.client.mesh import Mesh
 
 NAMESPACE: Final = "service"
 _PORT: Final = ", port "
@@ -92,11 +94,13 @@ def _copies_of(service: Service) -> copies.Copies:
     return copies.Copies(NAMESPACE, service.name, call, meta, service.options)
 
 
+@standalone
 def keep_copies(service: Service) -> None:
     """On a node: give the nodes that join a copy of a service."""
     copies.keep(_copies_of(service))
 
 
+@standalone
 def keep_running(service: Service) -> None:
     """On a node: run the command again whenever it ends, and report how its first run began."""
     port, is_reported = service.port, False
@@ -108,7 +112,7 @@ def keep_running(service: Service) -> None:
         is_reported = True
 
     with stoppable(service.name):
-        if restart_count():
+        if restarts[0]:
             say(f"{service.name} {interruption()}")
             report_once(FAILED, interruption())
         while True:

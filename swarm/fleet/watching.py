@@ -3,17 +3,18 @@
 from __future__ import annotations
 
 import time
-from typing import Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from swarm.client.errors import Refused
-from swarm.client.mesh import Mesh
 from swarm.core.errors import ConfigError
 from swarm.core.ids import short
 from swarm.fleet.commands import STOPPED, living
-from swarm.fleet.copies import SUFFIX
 from swarm.wire.executor_frames import GRACE_S
 from swarm.wire.levels import LEVEL_0_4, level_of
-from swarm.wire.processes import FIND, LIVING, RUNNING
+from swarm.wire.processes import COPIES_SUFFIX, FIND, LIVING, RUNNING
+
+if TYPE_CHECKING:
+    from swarm.client.mesh import Mesh
 
 Row: TypeAlias = dict[str, Any]
 
@@ -31,7 +32,7 @@ def runners(mesh: Mesh, namespace: str, pid: str = "") -> list[Row]:
     """
     owners = {row["pid"]: row for row in living(mesh, namespace) if pid in ("", row["pid"])}
     rows = [row for row in owners.values() if not row["meta"].get("each")]
-    for row in living(mesh, namespace + SUFFIX):
+    for row in living(mesh, namespace + COPIES_SUFFIX):
         if owner := owners.get(row["meta"]["owner"]):
             meta = row["meta"] | {key: text for key, text in owner["meta"].items() if key == "snapshot"}
             rows.append(

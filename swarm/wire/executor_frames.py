@@ -28,6 +28,9 @@ then its signature.
 With ``[GRACE, 1]`` a process asks for SIGTERM, and `GRACE_S` to act on it, before it is killed.
 ``[GRACE, 0]`` says that it has stopped.
 
+With ``[HIBERNATE, handle, until, does it watch the members?, state, status, last output, last note]`` a
+process gives up its executor for a while (`swarm.exec.pool.hibernation`).
+
 An input that is nil is the output of the RUN before. If that one failed or was recalled, the executor answers
 ``[DECLINED, handle]`` and does not run the task.
 """
@@ -55,6 +58,7 @@ DECLINED: Final = 11
 WHEELS: Final = 12
 GRACE: Final = 13
 CLAIM: Final = 14
+HIBERNATE: Final = 15
 
 GRACE_S: Final = 10.0
 

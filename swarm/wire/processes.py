@@ -12,6 +12,8 @@ from typing import Final
 META_KEY: Final = "process"
 COMMAND_NAMESPACES: Final = ("service", "cron")
 """Those of `swarm service run` and `swarm cron add`."""
+COPIES_SUFFIX: Final = "-copy"
+"""Makes the namespace of the copies of `--each` from that of their owner."""
 
 ADMIT: Final = "admit_process"
 BEGIN: Final = "begin"

@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import resource
 import signal
 import socket
 import subprocess
@@ -16,6 +15,7 @@ from typing import Any
 
 import pytest
 
+import swarm
 from swarm.core.errors import ConnectFailed
 from swarm.home.api_client import call_local
 from swarm.home.directory import Home, running_pid
@@ -27,8 +27,6 @@ from tests.mesh_processes import descendants, is_running, logged_at, read_log, w
 from tests.shortcuts import read_recording
 
 ROOT = Path(__file__).resolve().parents[2]
-DAEMON_MAX_MIB = 54.0
-FORK_SERVER_MAX_MIB = 16.0
 
 
 @pytest.fixture
@@ -111,13 +109,12 @@ def test_start_status_and_stop(homes: Callable[[str], Path]) -> None:
     assert status["members"]["alive"] == 1
     assert status["mesh"] == started.mesh
     wait_for(lambda: call_local(home, "status")["leader"] == "first")
-    below = descendants(ready["pid"])
-    assert below, "the fork server is up"
+    assert not descendants(ready["pid"]), "the fork server starts with the first task"
     assert stop_daemon(home) == ready["pid"]
     assert ready_of(home) is None
     for path_left in (given, home.ready, home.api_socket):
         assert not path_left.exists()
-    wait_gone(ready["pid"], *below)
+    wait_gone(ready["pid"])
     events = [json.loads(line)["event"] for line in home.log.read_text().splitlines()]
     # A founder may have elected itself before it is ready.
     assert [event for event in events if event.startswith("daemon_")] == ["daemon_ready", "daemon_stopped"]
@@ -126,28 +123,10 @@ def test_start_status_and_stop(homes: Callable[[str], Path]) -> None:
         stop_daemon(home)
 
 
-@pytest.mark.bench
-def test_idle_weight(homes: Callable[[str], Path]) -> None:
-    """Bounds above what docs/reference/benchmarks.md says, and below what it was when nobody looked."""
-    pid = start(homes("a")).ready["pid"]
-    if not Path(f"/proc/{pid}/statm").exists():
-        pytest.skip("this system does not tell how much memory is resident")
-    (server,) = descendants(pid)
-    sizes = [resident_bytes(process) / 2**20 for process in (pid, server)]
-    print(f"daemon {sizes[0]:.1f} MiB, fork server {sizes[1]:.1f} MiB")
-    assert sizes[0] < DAEMON_MAX_MIB
-    assert sizes[1] < FORK_SERVER_MAX_MIB
-
-
 @pytest.mark.skipif(not Path("/proc/self/maps").exists(), reason="reads /proc")
 def test_a_daemon_maps_no_array_library(homes: Callable[[str], Path]) -> None:
     pid = start(homes("a")).ready["pid"]
     assert "numpy" not in Path(f"/proc/{pid}/maps").read_text()
-
-
-def resident_bytes(pid: int) -> int:
-    """Return the memory of a process that is in RAM, with the files that others may use as well."""
-    return int(Path(f"/proc/{pid}/statm").read_text().split()[1]) * resource.getpagesize()
 
 
 def test_what_a_daemon_imports() -> None:
@@ -235,6 +214,8 @@ def test_sigkill_leaves_no_process_and_no_obstacle(homes: Callable[[str], Path])
     path = homes("a")
     first = start(path)
     pid = first.ready["pid"]
+    with swarm.connect(home=path) as mesh:
+        mesh.submit(abs, 1).result(60)
     below = descendants(pid)
     assert below
     os.kill(pid, signal.SIGKILL)

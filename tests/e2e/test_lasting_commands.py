@@ -12,6 +12,7 @@ import urllib.request
 from datetime import datetime
 from pathlib import Path
 
+import psutil
 import pytest
 
 import swarm
@@ -227,6 +228,7 @@ def test_the_cures_for_a_script_that_cannot_start_work(command, capsys, tmp_path
 def test_a_node_that_joins_gets_a_copy(nodes, command):
     command("service", "run", "nap", "--each", then=["sleep", "600"])
     command("cron", "add", "tick", "* * * * * *", "--each", then=["touch", "ticked"])
+    time.sleep(15)  # their owners hibernate by then
     late = nodes["a"].host.node("late", *OPTIONS)
     late.join(nodes["a"].ask("invite")["invitation"])
     wait_for(lambda: [row["node"] for row in command("service", "ps")] == ["a", "b", "late"], 30)
@@ -247,6 +249,45 @@ def test_a_schedule_on_each_node_can_use_the_mesh(command, capsys):
     assert [(row["name"], row["node"]) for row in command("cron", "list")] == [("both", "a"), ("both", "b")]
     command("cron", "remove", "both")
     wait_for(lambda: not command("actors"))
+
+
+def executors_of(node):
+    return {one.pid for server in psutil.Process(node.pid).children() for one in server.children()}
+
+
+@pytest.mark.slow
+def test_an_idle_schedule_has_no_process(nodes, command, capsys):
+    before, tomorrow = executors_of(nodes["a"]), time.strftime("%M %H * * *", time.gmtime(time.time() - 3600))
+    added = command("cron", "add", "idle", tomorrow, "--tag=node=a", then=["true"])
+    wait_for(lambda: executors_of(nodes["a"]) <= before)
+    wait_for(lambda: [row["status"] for row in command("cron", "list")] == [f"next {added['next']}"])
+    assert run(["cron", "remove", "idle"]) == 0
+    assert capsys.readouterr().err == ""
+
+
+@pytest.mark.soak
+@pytest.mark.timeout(400)
+def test_a_schedule_wakes_for_its_run_and_finds_its_folder_as_it_was(nodes, command):
+    Path("due.sh").write_text("echo $SWARM_CRON_TIME $(cat eaten) > woke")
+    Path("eaten").write_text("again")
+    before, soon = executors_of(nodes["a"]), time.strftime("%S %M %H * * *", time.gmtime(time.time() + 160))
+    added = command("cron", "add", "soon", soon, "--tag=node=a", "--late=2s", then=["sh", "due.sh"])
+    wait_for(lambda: executors_of(nodes["a"]) <= before)
+    (folder_on(nodes["a"]) / "eaten").unlink()
+    assert wait_for(lambda: lines_of(folder_on(nodes["a"]) / "woke"), 200) == [added["next"]]
+    wait_for(lambda: executors_of(nodes["a"]) <= before)
+    assert [row["restarts"] for row in command("actors")] == [0]
+    command("cron", "remove", "soon")
+
+
+@pytest.mark.slow
+def test_a_service_can_be_restarted_like_any_process(command, capsys):
+    script = "echo up; exec sleep 600"
+    pid = command("service", "run", "plain", then=["sh", "-c", script])["pid"]
+    with swarm.connect() as mesh:
+        mesh.kill(pid, restart=True)
+    wait_for(lambda: len(output_of(capsys, "plain")) == 2)
+    command("service", "stop", "plain")
 
 
 @pytest.mark.slow

@@ -32,8 +32,7 @@ def command(host: Host, node: Node, *words: str) -> str:
 def states_below(node: Node) -> list[str]:
     """Return the states of the processes that a node's executors are, and have started."""
     found: list[str] = []
-    (server,) = descendants(node.pid)[:1]
-    for pid in descendants(server):
+    for pid in descendants(node.pid)[1:]:  # the first is the fork server
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # it has just ended
             found.append(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0])
     return found

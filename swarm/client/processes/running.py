@@ -8,14 +8,14 @@ import time
 from collections.abc import Callable
 from typing import Any, Final
 
-from swarm.client.connection.locate import find_reach
-from swarm.client.processes.mailbox import Mailbox, process_box
 from swarm.client.processes.pids import Pid
 from swarm.core.errors import ConnectFailed
 from swarm.core.ids import JOB_ID_SIZE, parse_short
+from swarm.exec.runtime import standalone
 from swarm.exec.runtime.failures import AttemptFailed, failure_of, node_failure
 from swarm.exec.runtime.resolve_result import unfold
 from swarm.exec.runtime.this_task import this_task
+from swarm.home.own_node import ask_mesh
 from swarm.wire.facts import Failure
 from swarm.wire.messages import ERROR_FUNCTION, ERROR_TASK
 from swarm.wire.processes import BEGIN, NODE_LOST
@@ -29,8 +29,11 @@ def run_process(parent: Pid, function: Callable[..., Any], /, *args: Any, **kwar
     Raises:
         AttemptFailed: the process did not exit with 0.
     """
-    mailbox = _begin()
-    mailbox.parent = parent
+    try:
+        is_standalone = any([function is one for one in standalone.functions])
+        close = _begin_standalone() if is_standalone else _begin(parent)
+    except ConnectFailed as error:
+        raise AttemptFailed(node_failure(str(error))) from None
     is_final = False
     try:
         unfold(function(*args, **kwargs), this_task().name, None)
@@ -44,8 +47,7 @@ def run_process(parent: Pid, function: Callable[..., Any], /, *args: Any, **kwar
     except BaseException as error:
         raise AttemptFailed(crash_of(error, ERROR_TASK)) from None
     finally:
-        if process_box:  # not in a child that the function has forked
-            mailbox.close(is_final=is_final)
+        close(is_final)
 
 
 def crash_of(error: BaseException, kind: int) -> Failure:
@@ -62,18 +64,36 @@ def _exit_failure(code: object) -> Failure:
     return Failure(ERROR_TASK, "", f"it exited with {status}", "", b"", status)
 
 
-def _begin() -> Mailbox:
-    pid, token = parse_short(this_task().job, JOB_ID_SIZE), int.from_bytes(os.urandom(3))
-    try:
-        reach = find_reach()
-        mailbox = Mailbox(reach, reach.addresses[:1], pid)  # its own node comes first
-    except ConnectFailed as error:
-        raise AttemptFailed(node_failure(str(error))) from None
-    while not (start := mailbox.post.ask(BEGIN, {"pid": pid, "token": token})):
+def _begin(parent: Pid) -> Callable[[bool], None]:
+    """Open the mailbox of this process; return what closes it, given whether the process ends for good."""
+    from swarm.client.connection.locate import find_reach
+    from swarm.client.processes.mailbox import Mailbox, process_box
+
+    reach, pid = find_reach(), parse_short(this_task().job, JOB_ID_SIZE)
+    mailbox = Mailbox(reach, reach.addresses[:1], pid)  # its own node comes first
+    start = _count_start(mailbox.post.ask)
+    mailbox.parent, mailbox.restarts = parent, start - 1
+    mailbox.post.begin(start)
+    process_box.append(mailbox)
+
+    def close(is_final: bool) -> None:
+        if process_box:  # not in a child that the function has forked
+            mailbox.close(is_final=is_final)
+
+    return close
+
+
+def _begin_standalone() -> Callable[[bool], None]:
+    if standalone.woken() is None:  # waking is no start, and needs no leader
+        standalone.restarts[0] = _count_start(ask_mesh) - 1
+    return lambda _is_final: None
+
+
+def _count_start(ask: Callable[[str, dict[str, Any]], Any]) -> int:
+    """Return which start of the process this is, from 1, once the leader has counted it."""
+    question = {"pid": parse_short(this_task().job, JOB_ID_SIZE), "token": int.from_bytes(os.urandom(3))}
+    while not (start := ask(BEGIN, question)):
         time.sleep(BEGIN_PAUSE_S)
     if start < 0:
         raise AttemptFailed(Failure(ERROR_FUNCTION, "", NODE_LOST, "", b""))
-    mailbox.restarts = start - 1
-    mailbox.post.begin(start)
-    process_box.append(mailbox)
-    return mailbox
+    return int(start)

@@ -37,6 +37,12 @@ CLOSE_S: Final = 5.0
 _PAUSE_S: Final = 0.02
 
 
+def _is_command(row: Mapping[str, Any]) -> bool:
+    """Return whether a process belongs to a service or a schedule."""
+    namespace = str(row.get("namespace")).removesuffix(words.COPIES_SUFFIX)
+    return namespace in words.COMMAND_NAMESPACES and "command" in (row.get("meta") or {})
+
+
 @final
 class Spawner:
     """Does the work of the methods of `Mesh` about processes and actors, which document it."""
@@ -117,6 +123,10 @@ class Spawner:
         process.wait_heard()
         if not restart:
             process.kill()
+        elif not isinstance(which, ActorHandle) and _is_command(process.look()):  # it has no mailbox
+            for op in ("suspend", "continue"):
+                ask(self._mesh, op, {"job": process.pid.bytes})
+            return
         with post.lock:
             peer = post.peer(process.pid.bytes)
             if restart:

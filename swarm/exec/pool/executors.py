@@ -9,7 +9,8 @@ time:
 * ``on_exit(executor, reason, last_output)`` once per :meth:`ExecutorPool.spawn_nowait`, after everything the
   executor said, and after its whole process group was killed.
 
-The fork server starts with the first executor, and ends `REST_S` after the last.
+The fork server starts with the first executor, and ends `REST_S` after the last. A process that hibernates
+(`swarm.exec.pool.hibernation`) keeps its number, and the callbacks hear nothing of its change of executors.
 
 Callbacks may call the pool back. Should the fork server die, its executors are killed with all that their
 tasks started, these tasks fail by the fault of the node, and another server is started. What a node and its
@@ -19,6 +20,7 @@ fork server left that were killed at once goes when the next node of the same ho
 from __future__ import annotations
 
 import contextlib
+import functools
 import math
 import os
 import signal
@@ -42,6 +44,7 @@ from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.isolation.usage import can_measure
 from swarm.exec.pool.cgroups import ExecutorGroups, find_groups
 from swarm.exec.pool.folder_writers import FolderWriters
+from swarm.exec.pool.hibernation import Hibernation
 from swarm.exec.pool.link import ExecutorLink
 from swarm.exec.pool.pins import reset_pins
 from swarm.exec.pool.server_process import MARK_VARIABLE, mark_of, start_server, wait_or_kill
@@ -50,6 +53,7 @@ from swarm.wire.executor_frames import (
     CLAIM,
     GRACE,
     GRACE_S,
+    HIBERNATE,
     LEFT,
     READY,
     STOPPED,
@@ -88,6 +92,7 @@ class ExecutorPool:
 
     Attributes:
         fetch_wheels: copies wheels into the store, given digests and sizes; returns why not, else "".
+        members: returns a value that changes with the living members of the mesh and their tags.
     """
 
     def __init__(
@@ -111,6 +116,9 @@ class ExecutorPool:
         self._on_exit = on_exit
         self._on_frame = on_frame
         self._links: dict[int, ExecutorLink] = {}
+        self._hibernations: dict[int, Hibernation] = {}
+        """By executor, until the woken process asks for grace: from then on it stops by itself."""
+        self.members: Callable[[], object] = tuple
         writers = FolderWriters(self._store, environment)
         self._watchdog = Watchdog(
             limits, self._scratch, self._links.values, self._stop_task, self._hold_task, writers
@@ -156,6 +164,7 @@ class ExecutorPool:
                 executor, self._generation, home, self._deliver, self._limits.held_output_bytes()
             )
         except OSError as error:  # out of descriptors
+            self._hibernations.pop(executor, None)
             reason = f"could not be started: {error}"
             self._nursery.start_soon(self._tell_exit_soon, executor, reason)
             return
@@ -183,6 +192,8 @@ class ExecutorPool:
         link = self._links.get(executor)
         if link is None or link.kill_reason:
             return
+        if tasks[0].kind == KIND_PROCESS:
+            link.process, link.members = tasks[0], self.members()
         if tasks[0].units:
             link.resources = [name for name, _ in tasks[0].units]
         if link.group is not None:
@@ -224,9 +235,13 @@ class ExecutorPool:
         first gets SIGTERM and up to `STOP_S`.
         """
         link = self._links.get(executor)
+        if executor in self._hibernations and self._nursery is not None:
+            self._tell_frames(executor, self._hibernations.pop(executor).stop())
+            if link is None:
+                self._nursery.start_soon(self._tell_exit_soon, executor, reason)
         if link is None or link.kill_reason:
             return
-        link.kill_reason = reason
+        link.kill_reason, link.is_hibernating = reason, False
         self._counts["killed"] += 1
         if with_grace and link.wants_grace and self._nursery is not None:
             self._nursery.start_soon(self._kill_when_stopped, link)
@@ -235,6 +250,12 @@ class ExecutorPool:
 
     async def stop_processes(self) -> None:
         """Have the processes that want grace stop, and wait up to `STOP_S`. They stay, idle, until killed."""
+        for executor, hibernation in list(self._hibernations.items()):
+            self._tell_frames(executor, hibernation.stop())
+            if executor in self._links:  # it is just waking
+                self._dismiss(self._links[executor])
+        if self._hibernations:
+            await trio.sleep(_POLL_S)  # the node passes on their last output
         async with trio.open_nursery() as nursery:
             for link in self._links.values():
                 if link.wants_grace:
@@ -486,17 +507,47 @@ class ExecutorPool:
             pid = frames[0][1]
             assert isinstance(pid, int), "READY names a process"
             link.pid = pid
-            self._on_ready(link.executor, pid)
+            if link.executor not in self._hibernations:
+                self._on_ready(link.executor, pid)
             frames = frames[1:]
         if link.wanted and self._nursery is not None:
             self._nursery.start_soon(self._bring_wheels, link, link.wanted)
             link.wanted, frames = [], [frame for frame in frames if frame[0] != WHEELS]
         if link.has_told_grace:
             link.has_told_grace, frames = False, [frame for frame in frames if frame[0] != GRACE]
-            if not link.wants_grace and not link.is_terminated:
-                self.kill_nowait(link.executor, "killed by SIGTERM")  # which somebody else has sent
+            self._on_grace(link)
+        if link.process is not None:
+            for frame in frames:
+                if frame[0] == HIBERNATE and not (
+                    link.kill_reason or link.is_terminated or link.is_hibernating
+                ):
+                    self._hibernations[link.executor] = Hibernation(link.process, frame)
+                    self._dismiss(link)
+            frames = [frame for frame in frames if frame[0] != HIBERNATE]
+        self._tell_frames(link.executor, frames)
+
+    def _tell_frames(self, executor: int, frames: list[list[object]]) -> None:
         if frames:
-            self._on_frame(link.executor, frames)
+            self._on_frame(executor, frames)
+
+    def _on_grace(self, link: ExecutorLink) -> None:
+        if not link.is_hibernating:
+            self._hibernations.pop(link.executor, None)
+        if not link.wants_grace and not link.is_terminated:
+            self.kill_nowait(link.executor, "killed by SIGTERM")  # which somebody else has sent
+
+    def _dismiss(self, link: ExecutorLink) -> None:
+        """End the executor of a process that hibernates."""
+        link.is_hibernating, link.wants_grace = True, False
+        self._order([KILL, link.generation], [])
+
+    async def _wake_later(self, executor: int, hibernation: Hibernation, members: object) -> None:
+        with hibernation.scope:
+            tell = functools.partial(self._tell_frames, executor)
+            await hibernation.wait(tell, lambda: self.members() != members)
+        if not hibernation.scope.cancel_called:
+            self.spawn_nowait(executor)
+            self.run_nowait(executor, [hibernation.task])
 
     async def _bring_wheels(self, link: ExecutorLink, wanted: list[tuple[bytes, int]]) -> None:
         link.answer([WHEELS, await self.fetch_wheels(wanted) if self.fetch_wheels else "it has no peers"])
@@ -554,6 +605,15 @@ class ExecutorPool:
         self._counts["ended"] += 1
         if self._nursery is not None:
             self._nursery.start_soon(trio.to_thread.run_sync, _remove_places, link)
+        self._tell_end(link, reason)
+
+    def _tell_end(self, link: ExecutorLink, reason: str) -> None:
+        if link.is_hibernating and self._nursery is not None:
+            hibernation = self._hibernations[link.executor]
+            if not hibernation.scope.cancel_called:
+                self._nursery.start_soon(self._wake_later, link.executor, hibernation, link.members)
+            return
+        self._hibernations.pop(link.executor, None)
         if link.pins() and self._nursery is not None:
             self._nursery.start_soon(self._tell_exit_after_reset, link, reason)
         else:

@@ -35,6 +35,7 @@ from swarm.wire.executor_frames import (
     DONE,
     FAILED,
     GRACE,
+    HIBERNATE,
     LEFT,
     OUTPUT,
     READY,
@@ -56,6 +57,7 @@ _FRAME_SIZES: Final = {
     DONE: 4,
     FAILED: 4,
     OUTPUT: 4,
+    HIBERNATE: 8,
 }
 _ENDS: Final = (DONE, FAILED, DECLINED)
 RECEIVE_SIZE: Final = 256 * 1024
@@ -92,6 +94,9 @@ class ExecutorLink:
         wants_grace: it is a process that has to stop something before it is killed.
         has_told_grace: the frames being delivered say so, or that it has stopped.
         is_terminated: it was sent SIGTERM for that.
+        process: its task, if that is a process.
+        members: what the pool knew of the mesh when it was given that.
+        is_hibernating: its process lives on without it, so its end is not told.
     """
 
     def __init__(
@@ -106,6 +111,9 @@ class ExecutorLink:
         self.scope = trio.CancelScope()
         self.held = 0
         self.wants_grace = self.has_told_grace = self.is_terminated = False
+        self.process: ExecutorTask | None = None
+        self.members: object = None
+        self.is_hibernating = False
         self._deliver = deliver
         self._gauge = FloodGauge(output_bytes)
         self._flooded = 0

@@ -95,13 +95,18 @@ def checkpoint(state: object, *, every_s: float | None = None) -> bool:
 
 def save_state(state: object, kind: int) -> None:
     """Save the state of this task; `swarm.wire.task_checkpoints` has the kinds."""
+    _current().send(encode_state(state), kind)
+
+
+def encode_state(state: object) -> bytes:
+    """Return the data of a checkpoint; raises SerializationError."""
     from swarm.serialization.serialize import dump_value
 
     value, encoding, _ = dump_value(state, "the checkpoint")
     data = bytes([encoding]) + zlib.compress(value, 1)
     if len(data) > CHECKPOINT_SIZE_MAX:
         raise SerializationError(f"{_TOO_LARGE}, and this one has {len(data) / 2**20:.1f} MiB; save less")
-    _current().send(data, kind)
+    return data
 
 
 def _is_duration(value: object) -> bool:

@@ -12,7 +12,7 @@ import time
 from typing import Final
 
 from swarm.exec.ipc.outbox import OUTPUT_DELAY_S, Outbox
-from swarm.wire.executor_frames import BESIDE, CHECKPOINT, GRACE, OUTPUT, pack_executor_frame
+from swarm.wire.executor_frames import BESIDE, CHECKPOINT, GRACE, HIBERNATE, OUTPUT, pack_executor_frame
 from swarm.wire.live import (
     NOTES_SIZE_MAX,
     PIECE_SIZE_MAX,
@@ -84,6 +84,11 @@ def tell_grace(is_wanted: bool) -> None:
     """Tell the node that this process wants SIGTERM before it is killed, or that it has stopped."""
     if _teller:
         _teller[0].tell_grace(is_wanted)
+
+
+def tell_hibernation(fields: list[object]) -> None:
+    """Send the frame HIBERNATE with these fields; see `swarm.exec.runtime.standalone`."""
+    _teller[0].tell_hibernation(fields)
 
 
 def step_aside() -> None:
@@ -163,6 +168,12 @@ class Teller:
         """Do what :func:`tell_grace` says, at once and after all that was printed."""
         self._outbox.flush_streams()
         self._outbox.put(pack_executor_frame([GRACE, int(is_wanted)]))
+        self._outbox.flush()
+
+    def tell_hibernation(self, fields: list[object]) -> None:
+        """Do what :func:`tell_hibernation` says, at once and after all that was printed."""
+        self._outbox.flush_streams()
+        self._outbox.put(pack_executor_frame([HIBERNATE, self._outbox.handle, *fields]))
         self._outbox.flush()
 
     def tell_beside(self) -> None:

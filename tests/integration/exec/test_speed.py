@@ -75,14 +75,12 @@ def pss_bytes(pid: int, field: str = "Pss:") -> int:
 )
 def test_memory(tmp_path: Path, field: str) -> None:
     async def test(h: Harness) -> None:
-        server = h.pool.server_pid()
-        print(f"fork server alone: {pss_bytes(server) / 1e6:.1f} MB PSS")
         for executor in range(4):
             h.pool.spawn_nowait(executor)
         await h.wait(lambda: len(h.ready) == 4)
         for executor in range(4):
             await h.value(h.call(lambda: len("abc"), output_count=1), executor)
-        print(f"fork server of four: {pss_bytes(server) / 1e6:.1f} MB PSS")
+        print(f"fork server of four: {pss_bytes(h.pool.server_pid()) / 1e6:.1f} MB PSS")
         for executor, pid in sorted(h.ready.items()):
             private = pss_bytes(pid, "Private_Dirty:")
             print(f"executor {executor}: {pss_bytes(pid) / 1e6:.1f} MB PSS, {private / 1e6:.1f} MB its own")

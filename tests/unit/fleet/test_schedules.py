@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import pickle
+import subprocess
 import sys
 from datetime import datetime
 from types import SimpleNamespace
@@ -11,6 +13,8 @@ from types import SimpleNamespace
 import pytest
 
 from swarm.cli.main import run
+from swarm.exec.pool import hibernation
+from swarm.exec.runtime.standalone import Woken
 from swarm.fleet import schedules, stopping
 from swarm.fleet.commands import Ending
 from swarm.fleet.schedules import schedule_of
@@ -62,14 +66,15 @@ class Board:
         self.now, self.boot_s, self.until_s = at(now), 0.0, 0.0
         self.memory = self.disk = None
         self.runs, self.syncs, self.steps, self.is_deadly = [], 0, {}, False
-        post = SimpleNamespace(ask=lambda *_: {"age_s": 0.5})
+        self.woken, self.hibernations = None, 0
         for name, value in {
             "this_task": lambda: SimpleNamespace(restored=self.memory, node="a", job=""),
             "save_state": self.save,
-            "time": SimpleNamespace(time=lambda: self.now),
+            "time": SimpleNamespace(time=lambda: self.now, process_time=lambda: 0.1),
             "boot_clock_s": lambda: self.boot_s,
-            "process_box": [SimpleNamespace(post=post)],
-            "restart_count": lambda: 0,
+            "ask_mesh": lambda *_: {"age_s": 0.5},
+            "woken": lambda: self.woken,
+            "hibernate": self.hibernate,
         }.items():
             monkeypatch.setattr(schedules, name, value)
         monkeypatch.setattr(stopping, "sleep", self.sleep)
@@ -87,6 +92,14 @@ class Board:
         for when in [when for when in self.steps if when <= self.boot_s]:
             self.now += self.steps.pop(when)
 
+    def hibernate(self, _what, until, state, _status):
+        self.woken, before = pickle.loads(pickle.dumps(Woken(state))), self.now
+        self.hibernations += 1
+        while self.now < until and abs(self.now - before) <= hibernation.CLOCK_STEP_S:
+            before = self.now
+            self.sleep(hibernation.LOOK_S)
+        raise InterruptedError
+
     def run(self, variables, _timeout_s):
         self.runs.append(variables["SWARM_CRON_TIME"][8:19])
         if self.is_deadly:
@@ -98,9 +111,20 @@ class Board:
         self.runs, self.until_s = [], self.boot_s + seconds
         self.steps = {self.boot_s + when: step for when, step in dict(steps).items()}
         command = SimpleNamespace(run=self.run, argv=["true"], prepare=str, environment=lambda: os.environ)
-        with pytest.raises(SystemExit):
-            schedules.keep_schedule(self.schedule, command, None, added)
+        self.woken = None
+        with contextlib.suppress(SystemExit):
+            while True:
+                with pytest.raises(InterruptedError):
+                    schedules.keep_schedule(self.schedule, command, None, added)
         return self.runs
+
+
+@pytest.mark.parametrize(
+    ("expression", "runs", "hibernations"), [("* * * * *", 60, 0), ("*/5 * * * *", 12, 13)]
+)
+def test_it_hibernates_in_long_pauses(expression, runs, hibernations, monkeypatch):
+    board = Board(monkeypatch, expression, "10T10:00:30")
+    assert (len(board.live(HOUR)), board.hibernations) == (runs, hibernations)
 
 
 def test_a_run_that_keeps_killing_its_process_is_given_up(monkeypatch, capsys):
@@ -205,3 +229,9 @@ def test_a_missing_cronsim_is_named(monkeypatch, capsys):
     monkeypatch.setitem(sys.modules, "cronsim", None)
     assert run(["cron", "add", "x", "@daily", "--", "true"]) == 2
     assert "pip install cronsim" in capsys.readouterr().err
+
+
+def test_nodes_run_schedules_and_services_without_the_client():
+    code = "import sys, swarm.client.processes.running, swarm.fleet.schedules, swarm.fleet.services"
+    loaded = subprocess.check_output([sys.executable, "-c", f"{code}; print(*sys.modules)"], text=True)
+    assert {"trio", "cryptography", "swarm.client.mesh"}.isdisjoint(loaded.split())

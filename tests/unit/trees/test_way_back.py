@@ -62,6 +62,9 @@ def test_a_service_gets_new_code_and_keeps_its_state(tmp_path):
 def test_a_new_snapshot_drops_old_files_and_spares_those_of_another_project(tmp_path, monkeypatch):
     lasting = fill(tmp_path / "lasting")
 
+    row = {"state": "running"}
+    monkeypatch.setattr("swarm.fleet.sent_files.ask_mesh", lambda *_: row)
+
     def start(owner, **files):
         monkeypatch.setenv(OWNER_VARIABLE, owner)
         monkeypatch.setenv(PROJECT_VARIABLE, owner)
@@ -72,6 +75,8 @@ def test_a_new_snapshot_drops_old_files_and_spares_those_of_another_project(tmp_
     fill(lasting, state="2")
     assert (start("b", page="b"), start("a", page="a")) == (["page"], [])
     assert texts(lasting) == {"page": "a", "page.submitter": "b", "state": "2"}
+    row["state"] = "killed"
+    assert (start("b", page="b"), texts(lasting)["page"]) == ([], "b")
 
 
 @pytest.mark.parametrize(

@@ -365,3 +365,23 @@ def test_rows_of_a_foreign_kind_are_damage(tmp_path: Path) -> None:
     again.close()
     assert loaded.rows == [("a", b"k", b"v")]
     assert loaded.lost_count == 1
+
+
+@pytest.mark.parametrize(("erased", "shrinks"), [(90, True), (40, False)])
+def test_it_shrinks_when_most_of_it_is_erased(erased: int, shrinks: bool, tmp_path: Path) -> None:
+    journal = Journal(tmp_path / "journal.db")
+    journal.open()
+    rows = [("t", bytes([number]), bytes([number]) * 50_000) for number in range(100)]
+    journal.commit([Persist(*row, True) for row in rows], durable=True)
+    journal.shrink()
+    assert not journal.has_erased
+    journal.commit([Erase(table, key) for table, key, _ in rows[:erased]], durable=False)
+    assert journal.has_erased
+    journal.shrink()
+    assert (sum([file.stat().st_size for file in tmp_path.iterdir()]) < 1e6) == shrinks
+    journal.commit([Persist("u", b"", b"later", True)], durable=True)
+    after_crash = Journal(shutil.copytree(tmp_path, tmp_path / "copy") / "journal.db")
+    loaded = after_crash.open()
+    after_crash.close()
+    journal.close()
+    assert (loaded.rows, loaded.damage) == ([*rows[erased:], ("u", b"", b"later")], "")
