@@ -29,6 +29,13 @@ def main() -> int:
     parser.add_argument(
         "--without", action="append", default=[], choices=KINDS, help="leave out a kind of faults"
     )
+    parser.add_argument(
+        "--keep",
+        type=float,
+        default=0.0,
+        metavar="SECONDS",
+        help="keep ended jobs for so long (60 or more), and compare memory at rest with that at the start",
+    )
     parser.add_argument("--out", type=Path, required=True, help="folder for everything; it is emptied first")
     parser.add_argument("--plot", type=Path, default=None, help="also draw the plot into this file")
     given = parser.parse_args()
@@ -45,7 +52,7 @@ def main() -> int:
         print(f"[{time.monotonic() - began:6.1f}] {text}", file=sys.stderr, flush=True)
 
     kinds = [kind for kind in KINDS if kind not in given.without]
-    outcome = Run(seed, given.seconds, given.out.resolve(), say, kinds).run()
+    outcome = Run(seed, given.seconds, given.out.resolve(), say, kinds, given.keep).run()
     report = report_of(outcome, seed)
     write_report(report, outcome, given.out, given.plot)
     print(text_of(report))

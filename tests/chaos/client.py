@@ -10,6 +10,7 @@ import argparse
 import contextlib
 import json
 import random
+import re
 import sys
 import time
 from collections.abc import Callable, Sequence
@@ -39,6 +40,8 @@ REPEATED: Final = 0.2
 CANCELLED: Final = 0.15
 CANCELLED_IF_SLOW: Final = 0.7
 """Shares of jobs that are submitted twice, and cancelled."""
+
+EXPIRED: Final = re.compile(r"has ended \((\w+)\) and ")
 
 Answer = tuple[str, dict[str, Any]]
 """(phase, fields)."""
@@ -126,7 +129,7 @@ class Client:
             nonlocal is_final
             phase, told = self._looked(work)
             state = told.get("state")
-            is_final = "value" in told if state == "done" else state in FINAL
+            is_final = ("value" in told or "expired" in told) if state == "done" else state in FINAL
             return phase, told
 
         self._operation("look", work, {}, looked)
@@ -193,6 +196,8 @@ class Client:
         try:
             row = mesh.call("job", {"job": work.job}, CALL_TIMEOUT_S)
         except Refused as error:
+            if ended := EXPIRED.search(str(error)):
+                return "ok", {"state": ended[1], "node": mesh.engine.session.node_name, "expired": str(error)}
             if "is known" not in str(error):
                 raise
             return "fail", {"error": str(error), "node": mesh.engine.session.node_name}

@@ -149,13 +149,14 @@ class Field:
         best = max(votes, key=lambda name: votes[name], default="")
         return names.index(best) if best in names else None
 
-    def largest_daemon_mib(self) -> float:
-        """Return the largest resident size among the daemons that run, 0 for none."""
-        pages = [0]
+    def daemons_mib(self) -> dict[str, float]:
+        """Return the resident size of each daemon that runs, by its name."""
+        sizes = {}
         for node in self.nodes:
             with contextlib.suppress(OSError):
-                pages.append(int(Path(f"/proc/{running_pid(node.home)}/statm").read_text().split()[1]))
-        return round(max(pages) * os.sysconf("SC_PAGE_SIZE") / 2**20, 1)
+                pages = int(Path(f"/proc/{running_pid(node.home)}/statm").read_text().split()[1])
+                sizes[node.name] = round(pages * os.sysconf("SC_PAGE_SIZE") / 2**20, 1)
+        return sizes
 
     def logs(self) -> list[tuple[str, Path]]:
         """Return name and file of every log that the nodes have written."""

@@ -13,6 +13,7 @@ Actions and their fields:
 * ``cancel``: ok means that the mesh has taken it.
 * ``look``: ok has `state`, `value` (digest, of a job that is done and whose answer was fetched) or `no_value`
   (why it was not), `node` (who answered), `tasks`. fail means that the node says it knows no such job.
+  With `expired`, the mesh keeps only the state.
 
 The tasks themselves write a line each time they begin (:class:`Begin`), which says how often each ran. What
 was done to the mesh comes as :class:`Fault`.
@@ -21,7 +22,7 @@ Rules, by the name that a complaint begins with:
 
 * ``form``: a client does one thing at a time, and what ends was begun.
 * ``lost``: what was acknowledged has ended by the last looks, every node that was asked knows it, and when it
-  is done, its answer could be fetched.
+  is done, its answer could be fetched or has expired. Nothing expires before its time.
 * ``answer``: a job that is done has the right answer; one that can only fail is never done; one that can only
   succeed never fails; nothing is cancelled that nobody tried to cancel.
 * ``change``: after somebody was shown that a job is done, nobody on the same side is shown anything else. A
@@ -122,6 +123,7 @@ class History:
         begins: of tasks.
         faults: that were made.
         calm_at: from then on the mesh was whole and left alone; what is looked at later counts as the end.
+        keep_s: for how long the mesh has to keep the results of a job.
 
     Attributes:
         reopened: jobs that were shown done and then running, with the two looks; filled by :func:`check`.
@@ -133,7 +135,9 @@ class History:
         begins: Iterable[Begin] = (),
         faults: Iterable[Fault] = (),
         calm_at: float = float("inf"),
+        keep_s: float = float("inf"),
     ) -> None:
+        self.keep_s: Final = keep_s
         self.complaints: list[str] = []
         self.operations: Final = self._paired(sorted(lines, key=lambda line: float(line["time"])))
         self.begins: Final = sorted(begins, key=lambda begin: begin.time)
@@ -241,7 +245,10 @@ class _Job:
                 found.append(("lost", f"{said}, unknown to the node in: {look}"))
         if answered[-1].phase == "ok" and answered[-1].state not in FINAL:
             found.append(("lost", f"{said}, not ended: {answered[-1]}"))
-        done = [look for look in answered if look.state == "done"]
+        expired = [look for look in self._seen if "expired" in look.told]
+        if expired and expired[0].ended < self._submits[0].began + self._history.keep_s:
+            found.append(("lost", f"{said}, expired early ({expired[0].told['expired']}): {expired[0]}"))
+        done = [look for look in answered if look.state == "done" and "expired" not in answered[-1].told]
         if done and self._submits[0].asked.get("value") and not any(look.told.get("value") for look in done):
             why = done[-1].told.get("no_value", "")
             found.append(("lost", f"{said}, done, and nobody could fetch its answer ({why}): {done[-1]}"))

@@ -37,6 +37,7 @@ def report_of(outcome: Outcome, seed: str) -> dict[str, Any]:
         "jobs": jobs_of(history),
         "files": outcome.files,
         "memory_mib": outcome.memory_mib,
+        "rest": outcome.rest,
         "operations": operations_of(history),
         "tasks": len(executions),
         "executions": sum(executions),
@@ -127,6 +128,12 @@ def text_of(report: dict[str, Any]) -> str:
         f"  tasks       {report['tasks']} ran {report['executions']} times: {average}",
         "  files       " + ", ".join(f"{count} {what}" for what, count in report["files"].items()),
         f"  memory      {max(report['memory_mib'], default=0):g} MiB in the largest daemon",
+        *[
+            "  {:<12}{start_mib:g} MiB at the start, {rest_mib:g} at rest, up for {uptime_s} s".format(
+                name, **row
+            )
+            for name, row in report["rest"].items()
+        ],
         f"  elections   {report['elections']}",
         f"  stall       {stalled} at most (from {report['longest_stall_at_s']:g} s on)",
         f"  whole again {report['whole_again_s']:g} s after the last fault",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import math
 import shutil
 import statistics
 import subprocess
@@ -32,6 +33,9 @@ SERVICE_WITHIN_S: Final = 150.0
 WARM_UP_S: Final = 400.0
 """Ended jobs stay in memory for five minutes, so daemons grow for about that long."""
 GROWTH_MAX: Final = 1.15
+REST_S: Final = 90.0
+"""After the last job has expired, until memory is compared with that at the start."""
+REST_GROWTH_MAX_MIB: Final = 10.0
 
 
 def memory_complaints(sizes_mib: list[float]) -> list[str]:
@@ -54,19 +58,25 @@ class Outcome:
         whole_s: how long it took after the last fault until the mesh was whole.
         files: how many files were written, changes acknowledged, and bits flipped.
         memory_mib: the size of the largest daemon, every `PROGRESS_S`.
+        rest: by node, its MiB at the start and at rest, and its uptime then; only with a short retention.
         logs: events that the nodes wrote, with the name of the node.
     """
 
-    def __init__(self, folder: Path, began: float, ended: float, whole_s: float, calm_at: float) -> None:
+    def __init__(
+        self, folder: Path, began: float, ended: float, whole_s: float, calm_at: float, keep_s: float = 0.0
+    ) -> None:
         self.began: Final = began
         self.ended: Final = ended
         self.whole_s: Final = whole_s
         self.faults: Final = read_lines(folder / "faults.jsonl")
         lines = [line for file in sorted(folder.glob("c[0-9]*.jsonl")) for line in read_lines(file)]
-        self.history: Final = History(lines, read_begins(folder / "begins"), faults_of(self.faults), calm_at)
+        self.history: Final = History(
+            lines, read_begins(folder / "begins"), faults_of(self.faults), calm_at, keep_s or math.inf
+        )
         told = folder / "files.json"
         self.files: Final = json.loads(told.read_text()) if told.exists() else {}
         self.memory_mib: list[float] = []
+        self.rest: dict[str, dict[str, float]] = {}
         self.complaints: Final = check(self.history) + self.files.pop("complaints", [])
         self.logs: Final = [
             (file.name.partition(".")[0], line)
@@ -96,6 +106,7 @@ class Run:
         folder: empty; gets every file.
         say: is told how it goes.
         kinds: of faults that are made.
+        keep_s: how long the nodes keep ended jobs; 0 for their default, which outlasts the run.
     """
 
     def __init__(
@@ -105,7 +116,9 @@ class Run:
         folder: Path,
         say: Callable[[str], None],
         kinds: Sequence[str] = tuple(KINDS),
+        keep_s: float = 0.0,
     ) -> None:
+        self._keep_s = keep_s
         self._kinds = kinds
         self._seed = seed
         self._seconds = seconds
@@ -121,8 +134,10 @@ class Run:
         folder = self._folder
         began = ended = calm_at = time.monotonic()
         whole_s = 0.0
-        with contextlib.closing(Field(NODE_COUNT, folder, seconds=self._seconds)) as field:
+        options = [f"--keep={self._keep_s:g}s"] if self._keep_s else []
+        with contextlib.closing(Field(NODE_COUNT, folder, *options, seconds=self._seconds)) as field:
             self._say(f"{NODE_COUNT} nodes agree after {field.start():.1f} s")
+            at_start = field.daemons_mib()
             service = ["sensor", f"--home={field.nodes[0].home.root}", "--", "sh", "-c", SERVICE]
             finished_well(field.host(0).swarm("service", "run", *service, str(folder / "service")))
             clients = self._clients(field)
@@ -137,16 +152,33 @@ class Run:
                 self._wait(clients)
                 sizes = [f"{store_size(node.home.store) / 1e6:.0f}" for node in field.nodes]
                 self._say(f"the stores hold {', '.join(sizes)} MB")
+                rest = self._rest(field, at_start) if self._keep_s else {}
             finally:
                 self._keep_logs(field)
                 for client in clients:
                     client.kill()
                     client.wait()
         self._log.close()
-        outcome = Outcome(folder, began, ended, whole_s, calm_at)
+        outcome = Outcome(folder, began, ended, whole_s, calm_at, self._keep_s)
+        outcome.rest = rest
         outcome.memory_mib, outcome.files["flipped"] = self._memory_mib, len(field.flipped)
         outcome.complaints.extend(self._trouble + memory_complaints(self._memory_mib))
         return outcome
+
+    def _rest(self, field: Field, at_start: dict[str, float]) -> dict[str, dict[str, float]]:
+        """Let all jobs expire, and compare each daemon with its start."""
+        self._say(f"resting for {self._keep_s + REST_S:g} s")
+        time.sleep(self._keep_s + REST_S)  # the time that memory has to come back
+        sizes, rest = field.daemons_mib(), {}
+        for node in field.nodes:
+            if node.name not in sizes:
+                self._trouble.append(f"run: {node.name} does not run at rest")
+                continue
+            start, now = at_start[node.name], sizes[node.name]
+            rest[node.name] = {"start_mib": start, "rest_mib": now, "uptime_s": node.count("uptime_s")}
+            if now > start + REST_GROWTH_MAX_MIB:
+                self._trouble.append(f"memory: {node.name} began with {start:g} MiB and rests with {now:g}")
+        return rest
 
     def _clients(self, field: Field) -> list[subprocess.Popen[str]]:
         started: list[subprocess.Popen[str]] = []
@@ -185,7 +217,7 @@ class Run:
             while (now := time.monotonic()) < began + self._seconds:
                 if now - told >= PROGRESS_S:
                     told = now
-                    self._memory_mib.append(field.largest_daemon_mib())
+                    self._memory_mib.append(max(field.daemons_mib().values(), default=0.0))
                     self._say(self._progress(now - began))
                 time.sleep(0.2)  # the length of the run itself
             for end in ends:
