@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import io
 import math
+import os
 import shlex
 import shutil
 import time
@@ -18,6 +19,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from swarm.core.errors import ConfigError
+from swarm.exec.isolation.usage import folder_bytes
 from swarm.exec.runtime.checkpointing import save_state
 from swarm.exec.runtime.standalone import restarts, standalone, woken
 from swarm.exec.runtime.this_task import this_task
@@ -39,6 +41,7 @@ from swarm.fleet.commands import (
 from swarm.fleet.expressions import normalized
 from swarm.home.maintenance import boot_clock_s
 from swarm.home.own_node import ask_mesh
+from swarm.trees.changes import SELECTION_VARIABLE
 from swarm.wire.processes import FIND
 from swarm.wire.task_checkpoints import DURABLE, PINNED
 
@@ -52,6 +55,8 @@ EARLY_S: Final = 30.0
 """How long before a run it wakes from hibernation, besides the time that its start needs."""
 HIBERNATION_MIN_S: Final = 100.0
 """A shorter one saves little: the fork server stays for a minute."""
+UNPACKED_BYTES_PER_S: Final = 1000
+"""Each waking unpacks the snapshot again. To spare SD cards, a large one needs longer pauses."""
 START_FACTOR: Final = 20
 """A start is given so many times its CPU time: it may unpack a large snapshot onto a slow card."""
 STARTS_MAX: Final = 5
@@ -241,6 +246,7 @@ class _Keeper:
         self._is_saved_stale = False
         self._is_synced = True
         self._early_s = EARLY_S + START_FACTOR * time.process_time()
+        self._unpacked_bytes = folder_bytes(Path.cwd()) if os.environ.get(SELECTION_VARIABLE) else 0
         self._skipped: float | None = None
         self._looked = (time.time(), boot_clock_s())
         self._before_correction = math.inf  # a board that boots in the past may soon get the time
@@ -308,13 +314,18 @@ class _Keeper:
             if expected is not None and expected < due and expected != self._skipped:
                 say(f"the run of {schedule.text(expected)} is skipped: it would start too late")
                 self._skipped = expected
-            if due - now >= self._early_s + HIBERNATION_MIN_S:
+            if self._is_hibernation_worth_it(due, now):
                 if not self._is_synced:  # a stop would do it
                     self.save(DURABLE)
                 hibernate("the schedule", due - self._early_s, self, status)
             stopping.sleep(min(due - now, 0.5 if self._is_saved_stale else LOOK_S))
             if self._is_saved_stale:  # that was for the disks, and has left by now
                 self.save(PINNED)
+
+    def _is_hibernation_worth_it(self, due: float, now: float) -> bool:
+        if due - now < self._early_s + HIBERNATION_MIN_S:
+            return False
+        return max(due - now, self._schedule.pause_after(due)) * UNPACKED_BYTES_PER_S >= self._unpacked_bytes
 
     def _look(self) -> float:
         """Return the time, and take a large step of the clock since the last look as a correction."""

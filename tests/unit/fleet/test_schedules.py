@@ -127,6 +127,16 @@ def test_it_hibernates_in_long_pauses(expression, runs, hibernations, monkeypatc
     assert (len(board.live(HOUR)), board.hibernations) == (runs, hibernations)
 
 
+@pytest.mark.parametrize(("expression", "hibernations"), [("*/5 * * * *", 0), ("@hourly", 2)])
+def test_a_large_snapshot_is_not_unpacked_often(expression, hibernations, monkeypatch, tmp_path):
+    (tmp_path / "data").write_bytes(os.urandom(1_000_000))
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv(schedules.SELECTION_VARIABLE, "1")
+    board = Board(monkeypatch, expression, "10T10:55:00")
+    board.live(HOUR)
+    assert board.hibernations == hibernations
+
+
 def test_a_run_that_keeps_killing_its_process_is_given_up(monkeypatch, capsys):
     board = Board(monkeypatch, "@daily", "01T23:59:59")
     board.is_deadly = True
