@@ -55,6 +55,11 @@ class Group:
         lines = self._file("memory", old, new).read_text().splitlines()
         return {name: int(value) for name, value in map(str.split, lines)}
 
+    def add(self, pid: int) -> None:
+        """Move a process into it, without the children that it already has."""
+        for folder in set(self._folders.values()):
+            (folder / "cgroup.procs").write_text(str(pid))
+
     def limit_memory(self, size_bytes: int) -> None:
         """Limit the memory of all its processes together."""
         self._file("memory", "memory.limit_in_bytes", "memory.max").write_text(str(size_bytes))
