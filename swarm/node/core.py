@@ -134,8 +134,6 @@ TIMER_COUNCIL: Final = 1
 TIMER_REPORT: Final = 2
 TIMER_MEMBERS: Final = 3
 TIMER_LEAVE: Final = 4
-REPORT_PAUSE_S: Final = 0.003
-"""How long a node that has more work gathers reports: a chain then costs a message every few hops."""
 ROUNDS_MAX: Final = 10_000
 
 
@@ -203,7 +201,7 @@ class Node:
         self._refreshed_at = -math.inf
         self._is_scheduler_new = False
         self._is_leaving, self._records_mib = False, 0
-        self._reported_at = -REPORT_PAUSE_S
+        self._reported_at = self._report_at = -math.inf
         self._out: list[Effect] = []
         self._inbox: list[tuple[int, list[object]]] = []
         self._led_ballot: Ballot = NO_BALLOT
@@ -529,8 +527,11 @@ class Node:
             if self._members_changed:
                 self._refresh_members()
             self._route()
-            self.scheduler.run_pass(self._now)
-            if not self._route() and not self._members_changed:
+            is_busy = False
+            if self.scheduler.is_leading:
+                self.scheduler.run_pass(self._now)
+                is_busy = self._route() and self.scheduler.needs_pass()
+            if not is_busy and not self._members_changed:
                 if self._is_free_to_leave():
                     self.gossip.leave(self._now)
                     continue
@@ -799,16 +800,15 @@ class Node:
 
     def _send_reports(self) -> None:
         """Tell the leader what happened here: at once, or with the next batch while there is more to do."""
-        leader = self.election.leader()
+        leader = self.election.leader() if self.exec.may_report else NO_NODE
         if not leader:
             return
-        due = self._reported_at + REPORT_PAUSE_S
-        if self._now < due and len(self.exec.attempts) > 0:
-            if not self._timers.is_set(TIMER_REPORT, b""):
-                self._timers.set(TIMER_REPORT, b"", due)
-            return
-        if self.exec.may_report:
+        due = self._reported_at + self.exec.report_pause_s()
+        if due <= self._now:
             self._tell(leader)
+        elif due != self._report_at:
+            self._report_at = due
+            self._timers.set(TIMER_REPORT, b"", due)
 
     def _tell(self, leader: NodeId) -> None:
         self.exec.printed.follow(self.election.ballot())

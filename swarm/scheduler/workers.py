@@ -46,6 +46,13 @@ STRAINED: Final = 0.5
 too hot or its battery is nearly empty. The first is little more than a tie: speeds are no more exact."""
 CUT_S: Final = 120.0
 """How long a way that an object did not take is avoided."""
+BATCH_DEPTH: Final = 4
+BATCH_MAX_S: Final = 0.5
+
+
+def extra_window_s(run_s: float) -> float:
+    """Return how much wider the window is for batched tasks of this length; long ones gain nothing."""
+    return min(BATCH_DEPTH * run_s, BATCH_MAX_S) if 2 * run_s <= BATCH_MAX_S else 0.0
 
 
 @final
@@ -365,17 +372,18 @@ class Worker:
         return self.is_probed and (can_be_retried or not self.blames_tasks) and not self.given
 
     def has_room(
-        self, options: TaskOptions, estimate_s: float, is_known: bool, config: SchedulerConfig
+        self,
+        options: TaskOptions,
+        estimate_s: float,
+        is_known: bool,
+        config: SchedulerConfig,
+        is_batched: bool = False,
     ) -> bool:
         """Return whether to give it a task now: a free slot, or a short enough queue."""
         is_full = self.cpus + whole_cores(options.cpus) > self.slots
         # First what rules out most nodes of a busy mesh: this is asked of each node for each task.
         would_queue = is_full and options.cpus > 0.0 and not options.is_process
-        if (
-            would_queue
-            and is_known
-            and self.backlog_s + estimate_s / self.speed > config.window_s * self.cores
-        ):
+        if would_queue and is_known and self._overflows(estimate_s / self.speed, config.window_s, is_batched):
             return False
         if self.is_draining or self.held or not self.has_reported:
             return False
@@ -396,6 +404,10 @@ class Worker:
         if not is_known:
             return waiting < 2 * self.cores and options.cpus <= 1
         return waiting < config.window_tasks_max * self.cores
+
+    def _overflows(self, run_s: float, window_s: float, is_batched: bool) -> bool:
+        extra_s = extra_window_s(run_s) if is_batched else 0.0
+        return self.backlog_s + run_s > (window_s + extra_s) * self.cores
 
     def _fits_process(self, cpus: float) -> bool:
         """Return whether its processes leave room for one more; tasks end, and do not count."""

@@ -29,6 +29,8 @@ def cut_rows(rows: list[object], rows_max: int = ROWS_MAX, bytes_max: int = BYTE
 
     A row that is larger than that is a batch of its own.
     """
+    if len(rows) == 1:
+        return [rows.copy()]
     batches: list[list[object]] = []
     batch: list[object] = []
     size = 0

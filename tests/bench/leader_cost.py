@@ -1,4 +1,4 @@
-"""What the leader costs, for several builds in one run: ``python -m tests.bench.leader_cost NAME=PYTHON ...``.
+"""The cost of leading, for several builds: ``python -m tests.bench.leader_cost NAME=PYTHON ...``.
 
 `awaited` is the time of one task that the client waits for, on two nodes, and `beside-actor` the same while
 each node runs an actor. `slots` is the number of slots that tasks of 100 ms keep busy while the leader's
@@ -55,8 +55,8 @@ def serve(figure, nodes, cores):
 
     with swarm.local(nodes=nodes, cores=cores) as mesh:
         count = nodes if figure == "beside-actor" else 0
-        actors = [swarm.remote(Idle).remote() for _ in range(count)]
-        assert all([actor.ping.remote().result() for actor in actors])
+        actors = [mesh.actor(Idle) for _ in range(count)]
+        assert all([actor.ping().result() for actor in actors])
         measure = busy_slots if figure == "slots" else awaited_ms
         measure(mesh, 10 * nodes * cores)  # starts the executors
         leader = mesh.status()["leader"]

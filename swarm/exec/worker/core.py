@@ -73,6 +73,10 @@ from swarm.wire.orders import Assignment, InputRef
 from swarm.wire.ranges import MARK
 from swarm.wire.task_checkpoints import CHECKPOINT_SIZE_MAX, ORDINARY, TaskCheckpoint
 
+REPORT_PAUSE_S: Final = 0.003
+"""How long a node that has more work gathers reports: a chain then costs a message every few hops."""
+REPORT_PAUSE_MAX_S: Final = 0.25
+
 
 @final
 class ExecCore:
@@ -123,6 +127,7 @@ class ExecCore:
         self.beside: Final = Beside(self._dispatcher)
         self.claims: Final = Claims(self._slots, self._effects)
         self.stores_results = False  # the leader's records are short of memory
+        self.batch_pause_s = 0.0  # between reports while tasks run, as the last ASSIGN has asked
         self.copies_nothing = False  # its owner's rules forbid it now
         self.quarantine: tuple[Ballot, str] = (NO_BALLOT, "")  # under which it was ordered, and why, if so
         self.printed: Final = PrintedRows(config.printed_bytes_max)
@@ -442,6 +447,18 @@ class ExecCore:
         effects = self._effects.copy()
         self._effects.clear()
         return effects
+
+    def report_pause_s(self) -> float:
+        """Return how long after the last report the next one should wait for more, 0 for not at all."""
+        if not self.lifecycle.completions:
+            has_more = (
+                self.printed.has_fresh()
+                or len(self.saved) + len(self._table.copied) + len(self._table.lost) > 0
+            )
+            return REPORT_PAUSE_S if has_more and len(self._runs) > 0 else 0.0
+        if self._runs.slots_wanted == 0:  # an actor or a script is not about to end
+            return 0.0
+        return max(REPORT_PAUSE_S, min(self.batch_pause_s, REPORT_PAUSE_MAX_S))
 
     def take_reports(self) -> Reports:
         """Return what the leader should know, new since the last call."""

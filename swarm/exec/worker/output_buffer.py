@@ -100,6 +100,10 @@ class PrintedRows:
         del self._told[:dropped]
         return rows
 
+    def has_fresh(self) -> bool:
+        """Return whether there are rows that the leader has not been sent."""
+        return len(self._fresh) > 0
+
     def is_held_back(self) -> bool:
         """Return whether there is something to tell that waits for the question of a new leader."""
         return self._is_awaited and len(self._fresh) > 0

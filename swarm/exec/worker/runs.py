@@ -12,9 +12,14 @@ from swarm.wire.facts import Completion
 
 @final
 class Runs:
-    """All live runs; adding, finding and removing take constant time."""
+    """All live runs; adding, finding and removing take constant time.
+
+    Attributes:
+        slots_wanted: the slots that they ask for together; processes and scripts ask for none.
+    """
 
     def __init__(self) -> None:
+        self.slots_wanted = 0
         self._by_order: dict[int, Run] = {}
         self._by_job: dict[JobId, dict[int, list[Run]]] = {}
 
@@ -25,6 +30,7 @@ class Runs:
         """Add a run whose attempt is not here."""
         assignment = run.assignment
         self._by_order[run.order] = run
+        self.slots_wanted += run.width
         tasks = self._by_job.get(assignment.job)
         if tasks is None:
             tasks = {}
@@ -41,6 +47,7 @@ class Runs:
         run.state = RunState.ENDED
         assignment = run.assignment
         del self._by_order[run.order]
+        self.slots_wanted -= run.width
         tasks = self._by_job[assignment.job]
         siblings = tasks[assignment.task]
         if len(siblings) > 1:

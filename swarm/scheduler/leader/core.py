@@ -142,6 +142,7 @@ class Scheduler:
         self._ends: Final = JobEnds(components, self._takeover)
         self._requests: Final = Requests(components, self._takeover)
         self.is_leading, self._order = False, 0
+        self._is_dirty = False  # another pass may have something to do
         self._live: Final[dict[int, Job]] = {}  # by their order; see `_live_jobs`
 
     @property
@@ -184,7 +185,7 @@ class Scheduler:
         """Handle a member that is present (alive or suspect), has changed its facts, or is gone."""
         if not self.is_leading:
             return
-        self.names[node] = name
+        self.names[node], self._is_dirty = name, True
         known = self.dispatcher.workers.get(node)
         if is_present:
             if known is not None and known.instance != facts.get("instance"):
@@ -253,6 +254,7 @@ class Scheduler:
         """Handle changes to the job records."""
         if not self.is_leading:
             return
+        self._is_dirty = True
         for item in news:
             if item.kind == NEWS_FORGET:
                 self._on_tombstone(item.job, item.number > 0, now)
@@ -373,6 +375,7 @@ class Scheduler:
         if not self.is_leading and kind not in (ESTIMATES, NODE_RECORDS, TASK_CHECKPOINT):
             self.counts["late"] += 1
             return
+        self._is_dirty = True
         try:
             if kind == TASK_CHECKPOINT:
                 self._receive_task_checkpoint(body)
@@ -491,8 +494,13 @@ class Scheduler:
 
     # The scheduling pass
 
+    def needs_pass(self) -> bool:
+        """Return whether another pass at the time of the last one could change anything."""
+        return self._is_dirty or len(self._touched) > 0 or self.replicator.due_at <= self.dispatcher.now
+
     def run_pass(self, now: float) -> None:
         """Update the touched jobs, place ready tasks and notify subscribers, once for a batch of inputs."""
+        self._is_dirty = False
         has_work = self.jobs or self._touched or self.watches.replays
         if not self.is_leading or self.term.is_collecting or not has_work:
             return
@@ -520,12 +528,14 @@ class Scheduler:
         self.dispatcher.experience.look(now)
         for job in jobs:
             self.lost_clients.end_uncalled(job, now)
+            # What this pass has decided may let more tasks start.
+            self._is_dirty |= job.ready_count > 0 or job.has_validation or job.has_speculative
             if job.changed:
                 having: list[NodeId] | None = None
                 if has_sizable_results(job):
                     having = self.custody.update_keepers(job.job, self.watches.watchers(job.job), now)
                 earliest = min(earliest, self.watches.tell_news(job, now, having))
-        self.dispatcher.steal(now)
+        self._is_dirty |= self.dispatcher.steal(now)
         earliest = min(earliest, self.dispatcher.planner.wake_at)
         if earliest < math.inf:
             self._timers.set(TIMER_DELAYED, b"", earliest)

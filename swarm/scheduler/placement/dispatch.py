@@ -111,6 +111,7 @@ class Dispatcher:
         self.put_off: Final[dict[JobId, dict[int, str]]] = {}  # tasks that no node can run now -> why
         self._cuts_until = -math.inf
         self.shares: Final = Shares(config, self.estimates)
+        self.batching: Final = self.shares.batching
         self.locality: Final = Locality(config.bandwidth_bytes_s)
         self.nesting: Final = Nesting()
         self.redundancy: Final = Redundancy(config)
@@ -335,7 +336,10 @@ class Dispatcher:
     def choose(self, job: Job, task: Task, able: list[Worker], now: float) -> Worker | None:
         """Return the one of these nodes that is to run a task now, None if none admits it and has room."""
         admitting = self.nesting.admitting(job, task, able)
-        worker = choose_worker(job, task, admitting, self.estimates, self._config, now)
+        is_batched = self.batching.covers(job, task)
+        worker = choose_worker(job, task, admitting, self.estimates, self._config, now, is_batched)
+        if worker is not None and is_batched:
+            self.batching.note_chosen(worker, task, now)
         return worker or self.nesting.lender(job, task, able)
 
     def _is_put_off(self, job: Job, task: Task, workers: list[Worker], now: float) -> bool:
@@ -582,10 +586,10 @@ class Dispatcher:
                 for output in range(output_count):
                     rows.append([job.job, index, output])
 
-    def steal(self, now: float) -> None:
-        """Ask the longest queue for what it has not started, when somebody stands idle after a pass."""
+    def steal(self, now: float) -> bool:
+        """Ask the longest queue for its unstarted tasks if a node is idle; return whether one was asked."""
         if len(self.workers) < 2:
-            return
+            return False
         idle: list[Worker] = []
         victim: Worker | None = None
         for worker in self._listed:
@@ -605,11 +609,12 @@ class Dispatcher:
                     victim = worker
         attempts = [] if victim is None or not idle else _surplus(victim, idle)
         if victim is None or not attempts:
-            return
+            return False
         victim.retract_open = True
         # A node that is stuck may have begun all that it has: it is asked ever more seldom.
         victim.retract_at = now + (now - victim.moved_at if victim.is_stuck else RETRACT_PAUSE_S)
         self.retract(victim.node, attempts)
+        return True
 
     # Orders
 
@@ -625,10 +630,11 @@ class Dispatcher:
         _flush(self._cancel, CANCEL_ATTEMPTS, effects)
         _flush(self._bring, OBJECT_GIVE, effects)
         for node, rows in self._assign.items():
-            is_told = self.stores_results and self.workers[node].level >= LEVEL_0_5
-            effects.extend(
-                [Message(node, ASSIGN, [one, True] if is_told else [one]) for one in cut_rows(rows)]
-            )
+            pause_s = self.batching.take_report_pause_s(node)
+            is_told = (self.stores_results or pause_s > 0) and self.workers[node].level >= LEVEL_0_5
+            for batch in cut_rows(rows):
+                body: list[object] = [batch, self.stores_results, pause_s] if is_told else [batch]
+                effects.append(Message(node, ASSIGN, body))
         self._assign.clear()
         for node, rows in self.planner.fetcher.orders.items():
             effects.extend([Message(node, OBJECT_WANTED, [batch, True]) for batch in cut_rows(rows)])

@@ -37,7 +37,13 @@ AHEAD_MOVE_S: Final = 0.02
 
 
 def choose_worker(
-    job: Job, task: Task, workers: list[Worker], estimates: Estimates, config: SchedulerConfig, now: float
+    job: Job,
+    task: Task,
+    workers: list[Worker],
+    estimates: Estimates,
+    config: SchedulerConfig,
+    now: float,
+    is_batched: bool = False,
 ) -> Worker | None:
     """Return the node that would finish a READY task first, None when none has room.
 
@@ -48,6 +54,7 @@ def choose_worker(
         estimates: durations by task name.
         config: window and bandwidth.
         now: seconds.
+        is_batched: whether the window is wider; see `batching`.
 
     Nodes that lately did not get objects from the only holders of an input are chosen when no other fits,
     and so are those on which the task has failed and nothing has succeeded since some other tasks failed too.
@@ -64,7 +71,7 @@ def choose_worker(
             break
     if task.failed_on is not None:
         others = [worker for worker in workers if worker.node not in task.failed_on]
-        elsewhere = _earliest(job, task, others, estimates, config)
+        elsewhere = _earliest(job, task, others, estimates, config, is_batched)
         if elsewhere is not None:
             return elsewhere
         if _has_fitting(others, task.spec.options):
@@ -77,7 +84,7 @@ def choose_worker(
                 for one in workers
                 if one.node not in task.failed_on or (one.failing < is_dubious and not is_early)
             ]
-    return _earliest(job, task, workers, estimates, config)
+    return _earliest(job, task, workers, estimates, config, is_batched)
 
 
 def is_refused_by_all(task: Task, workers: list[Worker]) -> bool:
@@ -121,7 +128,12 @@ def _has_fitting(workers: list[Worker], options: TaskOptions) -> bool:
 
 
 def _earliest(
-    job: Job, task: Task, workers: list[Worker], estimates: Estimates, config: SchedulerConfig
+    job: Job,
+    task: Task,
+    workers: list[Worker],
+    estimates: Estimates,
+    config: SchedulerConfig,
+    is_batched: bool,
 ) -> Worker | None:
     """Return the node with room that would finish a task first, None when none has room."""
     options = task.spec.options
@@ -132,7 +144,9 @@ def _earliest(
     best: Worker | None = None
     best_finish = 0.0
     for worker in workers:
-        if not worker.has_room(options, estimate_s, is_known, config) or worker.why_unfit(options):
+        if not worker.has_room(options, estimate_s, is_known, config, is_batched) or worker.why_unfit(
+            options
+        ):
             continue
         run_s = estimate_s / worker.next_speed(options.cpus)
         finish = _start_delay_s(worker, options.cpus) + run_s * (1.0 + worker.reluctance)

@@ -57,6 +57,9 @@ CREDIT_PER_JOB: Final = 12_000.0
 CREDIT_PER_S: Final = 50.0
 REVISION_SCHEDULES: Final = 4
 """So many schedules are compared when a job is planned again."""
+LARGE_JOB_SCHEDULES: Final = 2
+"""The same for any plan of a large job. A plan is one step, in which the leader sends no heartbeat; the other
+strategies have their turns in the job's later plans."""
 STIR_S: Final = 0.001
 LOOK_MIN_S: Final = 0.1
 LOOKS: Final = 50
@@ -342,6 +345,8 @@ class Planner:
         self._can_afford(course, 0, now)
         course.effort = effort_of(model)
         allowed = course.credit if is_first else min(course.credit, REVISION_SCHEDULES * course.effort)
+        if course.job.work_count > WHOLE_MAX:
+            allowed = min(allowed, LARGE_JOB_SCHEDULES * course.effort)
         course.plan = Plan(course.job, survey, course.search.run(model, allowed), now)
         model.discard()
         course.credit = max(0.0, course.credit - course.search.effort)

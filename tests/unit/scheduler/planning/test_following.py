@@ -206,3 +206,10 @@ def test_a_chain_longer_than_a_plan_leaves_room_for_other_tasks():
     chain = [step("link", 10, inputs=[at - 1] if at else []) for at in range(WHOLE_MAX + 1)]
     env.submit(part(*chain, step("aside", 1)))
     assert sorted(given.order.name for given in env.take_given(2)) == ["aside", "link"]
+
+
+def test_one_step_compares_only_two_schedules_of_a_large_job():
+    env = mesh(speed=0.5)
+    env.submit(part(*[step("link", 10, 10**6, [at - 1] if at else []) for at in range(WHOLE_MAX + 1)]))
+    course = env.core.dispatcher.planner.courses[JOB]
+    assert course.search.effort == 2 * course.effort > 0
