@@ -20,8 +20,8 @@ import trio
 from swarm.cli.dashboard.access import Access
 from swarm.cli.dashboard.feed import Feed, point_of
 from swarm.cli.dashboard.server import Server
+from swarm.client.monitor import MeshView, why_idle, with_sample
 from swarm.client.node_rows import why_unavailable
-from swarm.client.views.monitor import MeshView, why_idle, with_sample
 
 BROWSERS = ("chromium", "chromium-browser", "google-chrome")
 QUIET = (

@@ -37,7 +37,7 @@ from swarm.client.connection.script_restart import is_submitted, start_again
 from swarm.client.connection.session import Session
 from swarm.client.connection.session_loop import SessionLoop
 from swarm.client.connection.transport import NetTransport
-from swarm.client.console.task_output import is_shown, show_output
+from swarm.client.console.task_output import is_shown
 from swarm.client.executor import Executor
 from swarm.client.graph_job import GraphJob
 from swarm.client.inference.following import Following
@@ -52,6 +52,7 @@ from swarm.client.jobs.maps.window import Window, in_flight_for
 from swarm.client.jobs.open_job import OpenJob
 from swarm.client.jobs.reruns import caller, script_folder, script_job
 from swarm.client.jobs.shared_futures import Loans, share
+from swarm.client.jobs.shown_output import show_output
 from swarm.client.management.futures import cancel_task, task_row
 from swarm.client.processes.desk import Desk
 from swarm.client.processes.handles import ActorHandle
@@ -62,10 +63,10 @@ from swarm.client.progress import Progress
 from swarm.client.session_jobs import CLOSED, SessionJobs
 from swarm.client.specs.pickling.snapshots import running_in
 from swarm.client.specs.sendable import checked_text, readable
+from swarm.client.specs.sent_code import modules_of
 from swarm.client.specs.shared_future import SharedFuture
 from swarm.client.specs.signatures import open_parameters
 from swarm.client.specs.signing import SigningKey, chosen_key
-from swarm.client.specs.source.sent_code import modules_of
 from swarm.client.specs.tasks import Call, Preset, Program, take_options, why_no_more
 from swarm.client.submitter import Start, Submitter
 from swarm.client.waiting import futures_in, wait_for_some

@@ -11,7 +11,6 @@ import trio
 from swarm.client.connection.engine import Engine
 from swarm.client.connection.script_restart import submitted_before
 from swarm.client.connection.session_loop import SessionLoop
-from swarm.client.console.task_output import show_output
 from swarm.client.errors import Diverged
 from swarm.client.jobs.closing import CANCEL_TIMEOUT_S, cancel_job, close_job, goes_on, keep_results
 from swarm.client.jobs.futures import Future
@@ -19,6 +18,7 @@ from swarm.client.jobs.graphs import new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.open_job import OpenJob
 from swarm.client.jobs.reruns import Rerun, caller
+from swarm.client.jobs.shown_output import show_output
 from swarm.client.management.session import Session
 from swarm.core.errors import LocalProtocolError, SwarmError
 

@@ -32,7 +32,7 @@ with swarm.connect() as mesh:
 """
 LISTS = """
 import warnings
-from swarm.client.views.monitor import Monitor
+from swarm.client.monitor import Monitor
 with swarm.connect() as mesh, warnings.catch_warnings(record=True, action="always") as caught:
     mesh.jobs(), mesh.processes()
     monitor = Monitor(mesh)

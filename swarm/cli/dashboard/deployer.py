@@ -15,8 +15,8 @@ import trio
 from swarm.cli.dashboard.feed import Feed
 from swarm.cli.dashboard.http import HttpError, field
 from swarm.cli.dashboard.runs import Order, Run
+from swarm.client.monitor import PRESENT
 from swarm.client.specs.sendable import checked_text
-from swarm.client.views.monitor import PRESENT
 from swarm.registry.records import check_id
 
 ENDED_RUNS_MAX: Final = 20

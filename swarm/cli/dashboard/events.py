@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from swarm.client.views.monitor import PRESENT, MeshView, Monitor, Row
+from swarm.client.monitor import PRESENT, MeshView, Monitor, Row
 from swarm.core.errors import SwarmError
 
 WITNESSES_TRIED_MAX: Final = 3

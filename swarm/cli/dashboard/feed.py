@@ -13,7 +13,7 @@ from typing import Any, Final, final
 import trio
 
 from swarm.client.mesh import Mesh
-from swarm.client.views.monitor import PRESENT, MeshView, Monitor, Row
+from swarm.client.monitor import PRESENT, MeshView, Monitor, Row
 from swarm.core.errors import SwarmError
 
 INTERVAL_S: Final = 1.0

@@ -6,7 +6,7 @@ import itertools
 from typing import Final
 
 from swarm.client.mesh import Mesh
-from swarm.client.views.monitor import Row
+from swarm.client.monitor import Row
 from swarm.fs.paths import normalize
 from swarm.fs.remote import Located, Remote
 

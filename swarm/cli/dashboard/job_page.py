@@ -10,10 +10,10 @@ from typing import Any, Final, final
 from swarm.cli.dashboard.feed import Feed
 from swarm.cli.dashboard.http import field
 from swarm.client.console.task_output import LineCutter
+from swarm.client.monitor import Row
 from swarm.client.views.arguments import calls_of
 from swarm.client.views.graph import graph_svg
 from swarm.client.views.job_model import JobModel
-from swarm.client.views.monitor import Row
 from swarm.client.views.timeline import timeline_svg
 from swarm.client.views.usage import job_usage_line
 from swarm.wire.live import NO_TASK

@@ -8,7 +8,7 @@ from html import escape
 from swarm.cli.shared import size_text
 from swarm.cli.status.machines import UNKNOWN, battery_text, heat_text, known_text
 from swarm.cli.text import state_text
-from swarm.client.views.monitor import MeshView
+from swarm.client.monitor import MeshView
 from swarm.client.views.scripts import folded
 
 _FAULTS = {

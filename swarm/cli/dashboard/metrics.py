@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final, TypeAlias
 
-from swarm.client.views.monitor import PRESENT, MeshView, Row
+from swarm.client.monitor import PRESENT, MeshView, Row
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 Sample: TypeAlias = tuple[dict[str, object], object]

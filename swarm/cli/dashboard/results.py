@@ -11,8 +11,8 @@ from swarm.client.management.queries import asker
 from swarm.client.management.result_files import ResultFolder, file_name
 from swarm.client.management.results import CREATED, FILE, Result, is_text, list_results
 from swarm.client.mesh import Mesh
+from swarm.client.monitor import Row
 from swarm.client.views.arguments import calls_of
-from swarm.client.views.monitor import Row
 
 LISTED_MAX: Final = 200
 PREVIEW_SIZE_MAX: Final = 200

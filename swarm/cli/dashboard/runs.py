@@ -24,10 +24,10 @@ from swarm.cli.run import how_ended, in_directory
 from swarm.client.jobs.futures import Future
 from swarm.client.jobs.graphs import new_job
 from swarm.client.jobs.job import ClientJob
+from swarm.client.monitor import Row
 from swarm.client.node_calls import NodeCalls, on_node, pinned
 from swarm.client.specs.options import make_options
 from swarm.client.specs.tasks import program
-from swarm.client.views.monitor import Row
 from swarm.core.errors import SwarmError
 from swarm.deploy.copy import NodeCopy, copy_to_nodes
 

@@ -26,7 +26,7 @@ from swarm.cli.dashboard.topics import Topics
 from swarm.cli.status.node_tasks import stack_of
 from swarm.client.management.control import change_job
 from swarm.client.management.handle import JobHandle
-from swarm.client.views.monitor import Row
+from swarm.client.monitor import Row
 from swarm.client.views.svg import PALETTE, STYLESHEET
 from swarm.core.errors import SwarmError
 from swarm.wire.live import NO_TASK

@@ -24,7 +24,7 @@ from swarm.cli.dashboard.files import read_files
 from swarm.cli.dashboard.http import STALL_S, HttpError, field, json_object, to_json
 from swarm.cli.dashboard.job_page import JobPage
 from swarm.cli.status.node_tasks import work_of
-from swarm.client.views.monitor import MeshView, Row
+from swarm.client.monitor import MeshView, Row
 from swarm.client.views.scripts import ACTIVE, as_one, folded, script_with_work
 from swarm.core.errors import SwarmError
 

@@ -8,8 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any, Final
 
 from swarm.client.mesh import Mesh
+from swarm.client.monitor import ANSWER_TIMEOUT_S, Monitor, Row
 from swarm.client.views.arguments import calls_of
-from swarm.client.views.monitor import ANSWER_TIMEOUT_S, Monitor, Row
 from swarm.client.views.scripts import with_work
 from swarm.core.errors import SwarmError
 

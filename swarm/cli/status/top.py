@@ -21,8 +21,8 @@ from swarm.cli.shared import Duration, connect, json_option, mesh_options, print
 from swarm.cli.status.machines import UNKNOWN, battery_text, heat_text
 from swarm.cli.tables import table_lines
 from swarm.cli.text import counted, printable, state_text
+from swarm.client.monitor import PRESENT, MeshView, Monitor
 from swarm.client.views.job_model import rough_left_s
-from swarm.client.views.monitor import PRESENT, MeshView, Monitor
 from swarm.client.views.scripts import folded
 from swarm.formats.terminal import seconds_text
 

@@ -7,16 +7,9 @@ may be started with.
 
 from __future__ import annotations
 
-import atexit
 import os
-import weakref
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final, final
-
-from swarm.client.console.stderr import relay
-
-if TYPE_CHECKING:
-    from swarm.client.jobs.job import ClientJob
+from typing import Final, final
 
 OUTPUT_VARIABLE: Final = "SWARM_OUTPUT"
 LINE_SIZE_MAX: Final = 65_536
@@ -55,29 +48,3 @@ class LineCutter:
         """Hand on what did not end with a newline, but for tasks that go on."""
         for key in [key for key in self._rest if not goes_on(key[0])]:
             self._on_line(key[0], key[2], self._rest.pop(key))
-
-
-_cutters: Final[weakref.WeakSet[LineCutter]] = weakref.WeakSet()
-
-
-@atexit.register
-def _show_unfinished_lines() -> None:
-    for cutter in list(_cutters):
-        cutter.finish()
-
-
-def show_output(job: ClientJob) -> None:
-    """Show what the tasks of a job print from now on."""
-
-    def on_line(task: int, _stream: int, line: bytes) -> None:
-        relay(f"{job.task_name(task)} | {line.decode('utf-8', 'replace')}\n")
-
-    def on_change(changed: ClientJob) -> None:
-        if changed.is_finished():
-            cutter.finish()
-
-    cutter = LineCutter(on_line)
-    _cutters.add(cutter)
-    job.on_output.append(cutter.take)
-    job.on_checkpoint.append(lambda scope: cutter.finish(scope.may_run))
-    job.on_change.append(on_change)

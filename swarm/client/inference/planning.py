@@ -8,9 +8,9 @@ from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Final, final
 
-from swarm.client.console.left_out import say_left_out
 from swarm.client.console.stderr import say, say_once
 from swarm.client.inference.nodes import NO_ROOM, Node
+from swarm.client.jobs.notices.left_out import say_left_out
 from swarm.client.packages.downloads import cache_folder, written
 from swarm.client.packages.requirements import Requirements
 from swarm.client.packages.status import status

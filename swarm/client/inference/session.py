@@ -26,7 +26,7 @@ from swarm.client.packages.required_python import warn_of_pythons
 from swarm.client.packages.requirements import Requirements
 from swarm.client.specs import environments
 from swarm.client.specs.parts import Data
-from swarm.client.specs.source.sent_code import sources_of
+from swarm.client.specs.sent_code import sources_of
 from swarm.client.specs.source.source_needs import needs_of_source
 from swarm.core.errors import ConfigError
 from swarm.core.ids import Address

@@ -10,7 +10,7 @@ from typing import Final, final
 
 from swarm.client.console.stderr import say
 from swarm.client.specs.parts import Data
-from swarm.client.specs.source.sent_code import sources_of
+from swarm.client.specs.sent_code import sources_of
 from swarm.exec.ipc.environment import described
 from swarm.exec.ipc.time_zones import is_utc, zone_variables
 from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_PICKLE

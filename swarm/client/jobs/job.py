@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from swarm.client.console.left_out import LeftOut
 from swarm.client.jobs.building.builder import JobBuilder
 from swarm.client.jobs.building.groups import slice_outcomes
 from swarm.client.jobs.events import ItemFeed, TaskNews
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.future_table import FutureTable
 from swarm.client.jobs.futures import Future
+from swarm.client.jobs.notices.left_out import LeftOut
 from swarm.client.jobs.notices.unretrieved import UnretrievedErrors
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.specs.parts import NAMED_PART_TASKS_MAX, Part, Upload

@@ -15,9 +15,7 @@ from typing import Final, final
 from swarm.core.ids import BORROWED_STEP, NodeId
 from swarm.exec.objects.table import ObjectTable
 from swarm.exec.worker.dispatch import Dispatcher, reference_of
-from swarm.exec.worker.reports import (
-    ExecCounts,
-)
+from swarm.exec.worker.reports import ExecCounts
 from swarm.exec.worker.runs import Runs
 from swarm.exec.worker.states import Run, RunState
 

@@ -19,11 +19,7 @@ from swarm.exec.worker.groups import Groups
 from swarm.exec.worker.inputs import Inputs
 from swarm.exec.worker.pause import Holding
 from swarm.exec.worker.pinned_runs import INTERRUPTED, PinnedRuns
-from swarm.exec.worker.reports import (
-    ExecCounts,
-    add_times,
-    completion_of,
-)
+from swarm.exec.worker.reports import ExecCounts, add_times, completion_of
 from swarm.exec.worker.runs import EndedAttempts, Runs
 from swarm.exec.worker.slots import Slots
 from swarm.exec.worker.states import Run, RunState

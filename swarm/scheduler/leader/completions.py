@@ -18,15 +18,10 @@ from swarm.scheduler.leader.outcomes import note_trouble, take_failure, take_suc
 from swarm.scheduler.leader.task_intents import is_overruled
 from swarm.scheduler.recovery.death_counts import COUNT_BASE
 from swarm.scheduler.recovery.earlier_winners import CHOOSER, choice_of
+from swarm.scheduler.recovery.loading import is_vote
 from swarm.scheduler.recovery.script_starts import started_attempt
-from swarm.scheduler.term import (
-    TIMER_UNLOCATED,
-)
+from swarm.scheduler.term import TIMER_UNLOCATED
 from swarm.wire.facts import Completion
-from swarm.wire.messages import (
-    ERROR_CANCELLED,
-    ERROR_DEPENDENCY,
-)
 
 
 @final
@@ -142,11 +137,3 @@ class Completions:
         if unlocated:
             self.unlocated.setdefault(job.job, []).extend(unlocated)
             self._timers.set(TIMER_UNLOCATED, b"", now + self._config.collect_s)
-
-
-def is_vote(task: Task, completion: Completion) -> bool:
-    """Return whether a completion belongs into the tally of its task."""
-    failure = completion.failure
-    return task.spec.options.validation is not None and (
-        failure is None or failure.kind not in (ERROR_CANCELLED, ERROR_DEPENDENCY)
-    )

@@ -28,10 +28,7 @@ from swarm.scheduler.replication.replicator import Replicator
 from swarm.scheduler.replication.result_durability import Results
 from swarm.scheduler.replication.task_checkpoints import TaskCheckpoints
 from swarm.scheduler.replication.trimming import Trimming
-from swarm.scheduler.term import (
-    Part,
-    Term,
-)
+from swarm.scheduler.term import Part, Term
 from swarm.scheduler.validation.ledger import Ledger
 from swarm.scheduler.validation.reputation import Reputation
 from swarm.scheduler.validation.validator import Validator

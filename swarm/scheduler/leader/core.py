@@ -35,16 +35,11 @@ from swarm.scheduler.jobs.compaction import note_brought
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.leader.completions import Completions
 from swarm.scheduler.leader.components import Components
-from swarm.scheduler.leader.intake import (
-    Intake,
-    take_intent,
-    take_waiting,
-)
-from swarm.scheduler.leader.job_cleanup import ask_for_ends, tell_end
+from swarm.scheduler.leader.intake import Intake, take_intent, take_waiting
+from swarm.scheduler.leader.job_cleanup import tell_end
 from swarm.scheduler.leader.job_ends import JobEnds
 from swarm.scheduler.leader.reports import (
     completions_untrusted,
-    give_back,
     take_beside,
     take_output,
     take_release,
@@ -53,6 +48,7 @@ from swarm.scheduler.leader.reports import (
 from swarm.scheduler.leader.requests import Requests
 from swarm.scheduler.leader.retention.archive_reader import Request
 from swarm.scheduler.leader.subscriptions import SLICE_PAUSE_S, has_sizable_results
+from swarm.scheduler.leader.takeover_hooks import TakeoverHooks
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.job_facts import (
     NEWS_COMPLETION,
@@ -63,7 +59,13 @@ from swarm.scheduler.records.job_facts import (
     NEWS_SYNC,
     News,
 )
-from swarm.scheduler.recovery.inventory import Found, attempts_untrusted, copies_untrusted
+from swarm.scheduler.recovery.inventory import (
+    Found,
+    ask_for_ends,
+    attempts_untrusted,
+    copies_untrusted,
+    give_back,
+)
 from swarm.scheduler.recovery.script_starts import record_starts
 from swarm.scheduler.recovery.takeover import Takeover
 from swarm.scheduler.term import (
@@ -138,7 +140,17 @@ class Scheduler:
         self.files: Final = components.files
         self._intake: Final = Intake(components)
         self._completions: Final = Completions(components)
-        self._takeover: Final = Takeover(components, self._intake, self._completions)
+        self._takeover: Final = Takeover(
+            self.term,
+            TakeoverHooks(components, self._intake, self._completions),
+            self.dispatcher,
+            self.pending,
+            self.background,
+            components.deaths,
+            self._completions.unlocated,
+            self._effects,
+            self.counts,
+        )
         self._ends: Final = JobEnds(components, self._takeover)
         self._requests: Final = Requests(components, self._takeover)
         self.is_leading, self._order = False, 0

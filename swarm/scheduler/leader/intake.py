@@ -13,30 +13,15 @@ from swarm.scheduler.jobs.job import VERDICT_CANCELLED, VERDICT_DONE, VERDICT_FA
 from swarm.scheduler.jobs.task_pages import KEPT, selector
 from swarm.scheduler.jobs.task_states import ASSIGNED, READY, WAITING
 from swarm.scheduler.leader.components import Components
-from swarm.scheduler.leader.job_cleanup import (
-    ask_for_ends,
-    bytes_in_memory,
-    why_failed,
-)
-from swarm.scheduler.leader.reports import (
-    drop_released,
-)
+from swarm.scheduler.leader.job_cleanup import bytes_in_memory, why_failed
+from swarm.scheduler.leader.reports import drop_released
 from swarm.scheduler.leader.suspension import take_suspension
 from swarm.scheduler.leader.task_intents import heed_task_intents
 from swarm.scheduler.records.core import JobRecords
-from swarm.scheduler.records.job_facts import (
-    NEWS_PART,
-    JobRecord,
-    News,
-)
+from swarm.scheduler.records.job_facts import NEWS_PART, JobRecord, News
+from swarm.scheduler.recovery.inventory import ask_for_ends
 from swarm.wire.job_part import job_part_untrusted
-from swarm.wire.messages import (
-    INTENT_CANCEL,
-    INTENT_CLOSE,
-    INTENT_END,
-    INTENT_SUSPEND,
-    INTENT_TASKS,
-)
+from swarm.wire.messages import INTENT_CANCEL, INTENT_CLOSE, INTENT_END, INTENT_SUSPEND, INTENT_TASKS
 from swarm.wire.processes import META_KEY
 
 _AWAITED: Final = selector([WAITING, READY, ASSIGNED], KEPT)
@@ -215,16 +200,6 @@ def take_end(job: Job, records: JobRecords) -> bool:
     for task in job.tasks.unpacked():
         job.take_back(task)
     return True
-
-
-def is_coming_back(job: Job, records: JobRecords) -> bool:
-    """Return whether a job is done by its record, of which parts are still to come from its keepers.
-
-    With the last one :func:`take_end` ends it. What its first parts seem to lack is not to be made again.
-    """
-    record = records.record(job.job)
-    is_done = record is not None and record.ended == VERDICTS.index(VERDICT_DONE) + 1
-    return is_done and not job.verdict and job.parts_total > 0 and not job.has_all_parts()
 
 
 def _has_all_results(job: Job) -> bool:

@@ -20,7 +20,6 @@ from swarm.wire.messages import (
     JOB_ENDED,
     JOB_FORGET,
     KIND_DATA,
-    RECORD_OFFER,
 )
 from swarm.wire.processes import META_KEY
 
@@ -71,19 +70,6 @@ def finish_job(
     for node in dispatcher.workers:
         if node not in job.records and node not in new_keepers and node != me:
             effects.append(Message(node, JOB_ENDED, [ended]))
-    return effects
-
-
-def ask_for_ends(jobs: list[JobId], nodes: list[NodeId], me: NodeId) -> list[Effect]:
-    """Ask nodes whether jobs have ended long ago: who has a tombstone of one answers with it.
-
-    Whoever leads may have been away when a job was forgotten, and so may the keeper that offers its record.
-    """
-    rows: list[object] = [[job, [], 0, False, 0] for job in jobs]
-    effects: list[Effect] = []
-    for node in nodes:
-        if rows and node != me:
-            effects.append(Message(node, RECORD_OFFER, [rows]))
     return effects
 
 

@@ -15,13 +15,9 @@ from swarm.scheduler.leader.job_cleanup import crowded_out, finish_job
 from swarm.scheduler.leader.job_rows import summary_to_keep
 from swarm.scheduler.leader.retention.periods import first_ttl_of, keep_of
 from swarm.scheduler.records.budget import TINY_BYTES
-from swarm.scheduler.recovery.loading import (
-    verdict_of,
-)
+from swarm.scheduler.recovery.loading import verdict_of
 from swarm.scheduler.recovery.takeover import Takeover
-from swarm.scheduler.term import (
-    TIMER_EXPIRE,
-)
+from swarm.scheduler.term import TIMER_EXPIRE
 
 
 @final

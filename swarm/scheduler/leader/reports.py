@@ -13,7 +13,6 @@ from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.recovery.early_reports import Pending
 from swarm.scheduler.recovery.inventory import Found, attempts_untrusted
 from swarm.scheduler.replication.result_durability import Results
-from swarm.scheduler.workers import Worker
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion, completion_untrusted
 
@@ -69,18 +68,6 @@ def _pause_if_often_back(task: Task, now: float) -> None:
     if task.retractions >= LOSSES_FREE:
         pause_s = LOSS_PAUSE_S * 2.0 ** min(task.retractions - LOSSES_FREE, 6)
         task.not_before = max(task.not_before, now + pause_s)
-
-
-def give_back(jobs: dict[JobId, Job], worker: Worker, attempts: list[AttemptKey]) -> list[JobId]:
-    """Give back attempts that a node was given and will not end; return the jobs concerned."""
-    touched: list[JobId] = []
-    for key in attempts:
-        worker.take_back(key)
-        job = jobs.get(key[0])
-        if job is not None and job.tasks[key[1]].running.get(key[2]) == worker.node:
-            job.give_back(job.tasks[key[1]], key[2])
-            touched.append(key[0])
-    return touched
 
 
 def take_beside(jobs: dict[JobId, Job], dispatcher: Dispatcher, sender: NodeId, body: Body) -> list[Found]:

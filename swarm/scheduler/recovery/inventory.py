@@ -4,13 +4,16 @@ from __future__ import annotations
 
 from typing import Final, final
 
+from swarm.core.effects import Effect, Message
 from swarm.core.ids import BORROWED_STEP, DIGEST_SIZE, JOB_ID_SIZE, AttemptKey, JobId, NodeId
 from swarm.core.records import Record
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, READY, WAITING, Task
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.fact_table import FactTable
+from swarm.scheduler.workers import Worker
 from swarm.wire.codec import Body
+from swarm.wire.messages import RECORD_OFFER
 
 AHEAD_S: Final = 1.0
 """By so much an attempt has to be ahead of another one for that to be cancelled."""
@@ -196,3 +199,28 @@ def _adopt_copy(job: Job, row: Found, dispatcher: Dispatcher) -> bool:
     elif row.output < len(outputs) and outputs[row.output].digest == row.digest:
         task.note_copy(row.node, row.output)
     return True
+
+
+def ask_for_ends(jobs: list[JobId], nodes: list[NodeId], me: NodeId) -> list[Effect]:
+    """Ask nodes whether jobs have ended long ago: who has a tombstone of one answers with it.
+
+    Whoever leads may have been away when a job was forgotten, and so may the keeper that offers its record.
+    """
+    rows: list[object] = [[job, [], 0, False, 0] for job in jobs]
+    effects: list[Effect] = []
+    for node in nodes:
+        if rows and node != me:
+            effects.append(Message(node, RECORD_OFFER, [rows]))
+    return effects
+
+
+def give_back(jobs: dict[JobId, Job], worker: Worker, attempts: list[AttemptKey]) -> list[JobId]:
+    """Give back attempts that a node was given and will not end; return the jobs concerned."""
+    touched: list[JobId] = []
+    for key in attempts:
+        worker.take_back(key)
+        job = jobs.get(key[0])
+        if job is not None and job.tasks[key[1]].running.get(key[2]) == worker.node:
+            job.give_back(job.tasks[key[1]], key[2])
+            touched.append(key[0])
+    return touched

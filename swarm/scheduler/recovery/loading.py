@@ -10,13 +10,15 @@ from __future__ import annotations
 from typing import Final, final
 
 from swarm.core.errors import DecodeError
-from swarm.scheduler.jobs.job import VERDICTS, Job
+from swarm.scheduler.jobs.job import VERDICT_DONE, VERDICTS, Job
+from swarm.scheduler.jobs.task_states import Task
+from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.fact_table import PAGE_BITS
 from swarm.scheduler.records.job_facts import JobRecord
 from swarm.scheduler.recovery.earlier_winners import chosen_first, digests_of
 from swarm.wire.codec import Body, unpack_untrusted
 from swarm.wire.facts import Completion
-from swarm.wire.messages import ERROR_CANCELLED
+from swarm.wire.messages import ERROR_CANCELLED, ERROR_DEPENDENCY
 
 READING: Final = "a new leader is reading its record"
 COMPLETION_COST: Final = 3
@@ -84,3 +86,21 @@ def read_meta(job: Job, record: JobRecord) -> None:
 def verdict_of(record: JobRecord | None) -> str:
     """Return how a job has ended by its record, "" if it has not."""
     return VERDICTS[min(record.ended, len(VERDICTS)) - 1] if record is not None and record.ended else ""
+
+
+def is_vote(task: Task, completion: Completion) -> bool:
+    """Return whether a completion belongs into the tally of its task."""
+    failure = completion.failure
+    return task.spec.options.validation is not None and (
+        failure is None or failure.kind not in (ERROR_CANCELLED, ERROR_DEPENDENCY)
+    )
+
+
+def is_coming_back(job: Job, records: JobRecords) -> bool:
+    """Return whether a job is done by its record, of which parts are still to come from its keepers.
+
+    With the last one :func:`take_end` ends it. What its first parts seem to lack is not to be made again.
+    """
+    record = records.record(job.job)
+    is_done = record is not None and record.ended == VERDICTS.index(VERDICT_DONE) + 1
+    return is_done and not job.verdict and job.parts_total > 0 and not job.has_all_parts()

@@ -27,34 +27,34 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final, final
 
-from swarm.core.effects import Message
+from swarm.core.effects import Effect, Message
 from swarm.core.errors import DecodeError
 from swarm.core.ids import JobId, NodeId
-from swarm.scheduler.background import WAIT
+from swarm.scheduler.background import WAIT, Background
 from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.leader.completions import Completions, is_vote
-from swarm.scheduler.leader.components import Components
-from swarm.scheduler.leader.intake import (
-    Intake,
-    is_coming_back,
-)
-from swarm.scheduler.leader.job_cleanup import ask_for_ends
-from swarm.scheduler.leader.reports import (
-    give_back,
-    take_lost,
-)
-from swarm.scheduler.leader.retention.periods import ttl_of
-from swarm.scheduler.records.job_facts import (
-    JobRecord,
-)
+from swarm.scheduler.jobs.task_states import Task
+from swarm.scheduler.placement.dispatch import Dispatcher
+from swarm.scheduler.records.job_facts import JobRecord
+from swarm.scheduler.recovery.death_counts import NodeDeaths
 from swarm.scheduler.recovery.earlier_winners import winners_first
-from swarm.scheduler.recovery.inventory import Found, adopt_found, attempts_untrusted, copies_untrusted
+from swarm.scheduler.recovery.early_reports import Pending
+from swarm.scheduler.recovery.inventory import (
+    Found,
+    adopt_found,
+    ask_for_ends,
+    attempts_untrusted,
+    copies_untrusted,
+    give_back,
+)
+from swarm.scheduler.recovery.leader_interface import Leader
 from swarm.scheduler.recovery.loading import (
     COMPLETION_COST,
     READING,
     Load,
     by_task,
     failure_order,
+    is_coming_back,
+    is_vote,
     read_meta,
     split_plain,
     verdict_of,
@@ -65,16 +65,12 @@ from swarm.scheduler.term import (
     TIMER_REPORT,
     TIMER_REQUESTS,
     TIMER_UNLOCATED,
+    Term,
 )
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion
-from swarm.wire.files import is_block
 from swarm.wire.levels import LEVEL_0_1, LEVEL_0_2
-from swarm.wire.messages import (
-    JOB_FORGET,
-    KIND_DATA,
-    REPORT_WANTED,
-)
+from swarm.wire.messages import JOB_FORGET, REPORT_WANTED
 from swarm.wire.processes import META_KEY
 
 LOSSES_MAX: Final = 10_000
@@ -90,22 +86,33 @@ class Takeover:
         loads: the progress of each job whose record is being read.
     """
 
-    def __init__(self, components: Components, intake: Intake, completions: Completions) -> None:
-        self._components: Final = components
-        self._term: Final = components.term
-        self._config: Final = components.term.config
-        self._me: Final = components.term.me
-        self._records: Final = components.term.records
-        self._jobs: Final = components.term.jobs
-        self._touched: Final = components.term.touched
-        self._timers: Final = components.term.timers
-        self._effects: Final = components.effects
-        self._dispatcher: Final = components.dispatcher
-        self._pending: Final = components.pending
-        self._background: Final = components.background
-        self._intake: Final = intake
-        self._completions: Final = completions
-        self._unlocated: Final = completions.unlocated
+    def __init__(
+        self,
+        term: Term,
+        leader: Leader,
+        dispatcher: Dispatcher,
+        pending: Pending,
+        background: Background,
+        deaths: NodeDeaths,
+        unlocated: dict[JobId, list[Task]],
+        effects: list[Effect],
+        counts: dict[str, int],
+    ) -> None:
+        self._term: Final = term
+        self._leader: Final = leader
+        self._dispatcher: Final = dispatcher
+        self._pending: Final = pending
+        self._background: Final = background
+        self._deaths: Final = deaths
+        self._unlocated: Final = unlocated
+        self._effects: Final = effects
+        self._counts: Final = counts
+        self._config: Final = term.config
+        self._me: Final = term.me
+        self._records: Final = term.records
+        self._jobs: Final = term.jobs
+        self._touched: Final = term.touched
+        self._timers: Final = term.timers
         self._early_losses: list[tuple[NodeId, list[object]]] = []
         self.loads: Final[dict[JobId, Load]] = {}
 
@@ -118,13 +125,12 @@ class Takeover:
 
     def request_report(self, node: NodeId, now: float) -> None:
         """Ask a node for its records and inventory. It gets no orders until it has answered."""
-        self._components.report_request += 1
-        again_at = self._dispatcher.workers[node].ask(self._components.report_request, now)
-        for part in self._components.parts:
-            part.distrust(node, now)
+        request = self._leader.next_report_id()
+        again_at = self._dispatcher.workers[node].ask(request, now)
+        self._leader.on_report_requested(node, now)
         unended = [job.job for job in self._jobs.values() if not job.verdict]
         self._effects.extend(ask_for_ends(unended, [node], self._me))
-        wanted: list[object] = [self._components.report_request, [], True]
+        wanted: list[object] = [request, [], True]
         self._effects.append(Message(node, REPORT_WANTED, wanted))
         self._timers.set(TIMER_REPORT, node, again_at)
 
@@ -132,7 +138,7 @@ class Takeover:
         """Ask a node again, and reassign its tasks if it has been silent for `SILENT_MAX_S`."""
         worker = self._dispatcher.workers[node]
         if now - worker.silent_since >= SILENT_MAX_S:
-            self._components.deaths.note_death(worker, now)
+            self._deaths.note_death(worker, now)
             # Not its processes: they would lose their state.
             tasks = [key for key, given in worker.given.items() if not given.options.is_process]
             self._term.touch(give_back(self._jobs, worker, tasks))
@@ -146,7 +152,7 @@ class Takeover:
         """
         worker = self._dispatcher.workers.get(sender)
         if worker is None or not worker.has_asked(body.take_int()):
-            self._components.counts["late"] += 1
+            self._counts["late"] += 1
             return False
         self._dispatcher.now = now
         attempts, copies = attempts_untrusted(sender, body), copies_untrusted(sender, body)
@@ -156,10 +162,7 @@ class Takeover:
         self._term.touch(
             [job.job for job in self._jobs.values() if job.scope is not None or META_KEY in job.meta]
         )
-        self._components.lost_clients.find(sender)
-        self._components.ledger.send_all(sender)
-        self._components.reputation.want_look(now)
-        self._components.custody.want_spread(now)
+        self._leader.on_reported(sender, now)
         self._timers.cancel(TIMER_REPORT, sender)
         worker.retract_open = False
         if worker.silent_since:  # what an earlier report named, it may have given back on the broken stream
@@ -168,7 +171,7 @@ class Takeover:
         running = {row.key(): True for row in attempts}
         self._term.touch(give_back(self._jobs, worker, [key for key in worker.given if key not in running]))
         self.on_found(attempts + copies, now)
-        self._components.note_members(now)
+        self._leader.note_members(now)
         if not self._term.is_collecting:
             self._ask_about_unknown([row.job for row in attempts + copies])
         return True
@@ -178,7 +181,7 @@ class Takeover:
         self._term.is_collecting = False
         self._timers.cancel(TIMER_COLLECT, b"")
         self._dispatcher.now = now
-        self._components.listings.note_members(now)
+        self._leader.on_collected(now)
         self._ask_about_unknown(self._pending.jobs())
         self._background.handle_deadline(now)
         self.retry_early_losses(now)
@@ -188,7 +191,7 @@ class Takeover:
         unknown = [job for job in dict.fromkeys(jobs) if job not in self._jobs and self._pending.has(job)]
         unknown = [job for job in unknown if job not in self._records.history.holders]
         for job in unknown:
-            self._components.listings.note_unknown(job, self._pending.found(job), self._dispatcher.now)
+            self._leader.on_unknown(job, self._pending.found(job), self._dispatcher.now)
         self._effects.extend(ask_for_ends(unknown, list(self._dispatcher.workers), self._me))
 
     # 2. Loading records
@@ -213,7 +216,7 @@ class Takeover:
             if not self._pending.has(job_id):  # one is enough to ask about it: the record is read later
                 self._pending.hold(job_id, completion)
         elif not job.is_loading:
-            self._completions.apply(job, completion, is_live, now)
+            self._leader.apply(job, completion, is_live, now)
         elif not self.loads[job_id].will_read(completion):
             self._pending.hold(job_id, completion)
 
@@ -224,17 +227,17 @@ class Takeover:
             if record.ended and not job.meta:
                 read_meta(job, record)
                 yield len(record.parts.get(0, b"")) // 256
-            if record.ended and not load.is_asked and not self._components.watches.watchers(job.job):
+            if record.ended and not load.is_asked and not self._leader.is_watched(job):
                 background.defer(job.job, True, background.now)
                 if "tasks" in record.summary:
-                    self._timers.set(TIMER_EXPIRE, job.job, background.now + ttl_of(job, self._config, True))
+                    self._timers.set(TIMER_EXPIRE, job.job, background.now + self._leader.retention_s(job))
                     yield WAIT
                     continue
             if not self._records.is_awaited(job.job):
                 break
             yield WAIT
         self._timers.cancel(TIMER_EXPIRE, job.job)
-        yield from self._intake.read_parts(job, record)
+        yield from self._leader.read_parts(job, record)
         self._pending.take_held(job.job)
         load.has_parts = True
         pages = record.facts.pages() if job.parts_added else []
@@ -251,7 +254,7 @@ class Takeover:
         for group in by_task(completions):
             plain, waiting = split_plain(job, group)
             for completion in plain:
-                self._completions.apply(job, completion, False, now)
+                self._leader.apply(job, completion, False, now)
             for completion in waiting:
                 self._pending.hold(job.job, completion)
         job.updates = []  # watchers are told the whole state at the end
@@ -261,11 +264,9 @@ class Takeover:
     def _end_load(self, job: Job, now: float) -> None:
         del self.loads[job.job]
         job.is_loading, job.stall = False, ""
-        self._components.deaths.note_inherited(job)
+        self._deaths.note_inherited(job)
         self._touched[job.job] = True
-        self._intake.apply_intents(job, now)  # before queries and losses, so that what has ended stays so
-        self._components.watches.owe(job.job, self._components.watches.watchers(job.job))
-        self._components.lost_clients.watch(job.job, now, is_found=True)
+        self._leader.on_loaded(job, now)
         if self._timers.is_set(TIMER_REQUESTS, b"") or self._early_losses:
             self._timers.set(TIMER_REQUESTS, b"", now)
 
@@ -281,16 +282,16 @@ class Takeover:
         for completion in winners_first(job.tasks, held, self._pending.found(job.job), has_ended):
             task = job.tasks.get(completion.task) if completion.failure is not None else None
             if completion.failure is None or (task is not None and is_vote(task, completion)):
-                self._completions.apply(job, completion, False, self._dispatcher.now)
+                self._leader.apply(job, completion, False, self._dispatcher.now)
                 yield COMPLETION_COST
             elif task is not None and task.runs_max() > 1 and not has_ended:
                 last.append(completion)
             else:
                 rest.append(completion)
         if job.has_validation:
-            self._completions.judge(job, self._dispatcher.now)
+            self._leader.judge(job, self._dispatcher.now)
         for completion in sorted(rest, key=failure_order):
-            self._completions.apply(job, completion, False, self._dispatcher.now)
+            self._leader.apply(job, completion, False, self._dispatcher.now)
             yield COMPLETION_COST
         is_sliced = job.is_loading and job.task_count > 0
         bounds = self._pending.slice_copies(job.job, job.slice_tasks) if is_sliced else []
@@ -300,7 +301,7 @@ class Takeover:
         job.is_loading = False
         self._adopt(job.job)
         for completion in last:
-            self._completions.apply(job, completion, False, self._dispatcher.now)
+            self._leader.apply(job, completion, False, self._dispatcher.now)
 
     def forget_job(self, job_id: JobId) -> None:
         """Stop recovering a job that has a tombstone."""
@@ -315,10 +316,7 @@ class Takeover:
         concerned: dict[JobId, bool] = {}
         ended: dict[JobId, bool] = {}
         for found in rows:
-            if is_block(found.job):
-                self._components.files.blocks.take_found(found, now)
-                continue
-            if self._components.archivist.take_found(found, now):
+            if self._leader.adopt_stored(found, now):
                 continue
             if not self._records.verdict(found.job):
                 self._pending.note(found)
@@ -340,11 +338,9 @@ class Takeover:
     def _adopt_rows(self, job: Job, found: list[Found]) -> None:
         job_id = job.job
         facts, has_unlocated = self._records.facts_of(job_id), job_id in self._unlocated
-        if job.has_brought and any([_is_upload(job, row) for row in found]):
-            self._components.custody.forgive(job_id)
         for row in adopt_found(job, found, facts, self._dispatcher, has_unlocated):
             self._pending.note(row)
-        self._components.results.note_copies(job, found, self._dispatcher.now)
+        self._leader.on_adopted(job, found, self._dispatcher.now)
         self._touched[job_id] = True
 
     # 4. Recomputing lost outputs
@@ -362,9 +358,7 @@ class Takeover:
             early = [row for row in rows if Body([row]).take_body().take_bytes() in self.loads]
         if early and len(self._early_losses) < LOSSES_MAX:
             self._early_losses.append((sender, early))
-        for job, task in take_lost(self._jobs, self._dispatcher, self._components.results, sender, late, now):
-            self._touched[job.job] = True
-            self._components.validator.take_loss(job, job.tasks[task], sender, now)
+        self._leader.apply_losses(sender, late, now)
 
     def retry_early_losses(self, now: float) -> None:
         """Handle the losses that were reported before their jobs were loaded."""
@@ -373,13 +367,11 @@ class Takeover:
             try:
                 self.on_losses(sender, rows, now)
             except DecodeError:
-                self._components.counts["malformed"] += 1
+                self._counts["malformed"] += 1
 
     def may_recompute(self, job: Job) -> bool:
         """Return whether a job may have to recompute results; a session does so only for its client."""
-        return job.job in self._unlocated and (
-            not job.is_session or bool(self._components.watches.watchers(job.job))
-        )
+        return job.job in self._unlocated and (not job.is_session or self._leader.is_watched(job))
 
     def recompute_unlocated(self, now: float) -> None:
         """Run the tasks again whose outputs no node has reported.
@@ -402,10 +394,5 @@ class Takeover:
     def _is_too_early(self, job: Job) -> bool:
         """Return whether it is still unknown which of a job's missing results are needed."""
         # The client of a session will say which ones it wants.
-        is_unwatched = job.is_session and not self._components.watches.watchers(job.job)
+        is_unwatched = job.is_session and not self._leader.is_watched(job)
         return is_unwatched or job.is_loading or is_coming_back(job, self._records)
-
-
-def _is_upload(job: Job, row: Found) -> bool:
-    """Return whether a row is about a copy of an object that a client uploaded."""
-    return not row.attempt and row.task in job.tasks and job.tasks[row.task].spec.kind == KIND_DATA

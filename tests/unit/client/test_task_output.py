@@ -6,8 +6,9 @@ import io
 
 import pytest
 
-from swarm.client.console.task_output import LINE_SIZE_MAX, LineCutter, is_shown, show_output
+from swarm.client.console.task_output import LINE_SIZE_MAX, LineCutter, is_shown
 from swarm.client.jobs.job import ClientJob
+from swarm.client.jobs.shown_output import show_output
 from tests.unit.client.client_harness import FakeOwner, call, take
 
 

@@ -78,8 +78,8 @@ from swarm.wire.slices import slices_asked, slices_trailer
 if TYPE_CHECKING:
     from swarm.client.jobs.future_table import FutureTable
     from swarm.client.specs.environments import JobEnvironments, JobHost
+    from swarm.client.specs.sent_code import Follower, SettingsFollower
     from swarm.client.specs.signing import JobSigner
-    from swarm.client.specs.source.sent_code import Follower, SettingsFollower
 
 PENDING_BYTES_MAX: Final = 32 * 1024 * 1024
 PENDING_COUNT_MAX: Final = 100_000

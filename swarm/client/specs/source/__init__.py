@@ -1,1 +1,1 @@
-"""Python source that is sent to the nodes: its files, its imports and its syntax."""
+"""Python source that is sent to the nodes: its imports, its syntax, and the script for `-m`."""

@@ -14,7 +14,7 @@ from swarm.cli.dashboard import feed
 from swarm.cli.dashboard.certificate import keep_certificate, server_context
 from swarm.cli.dashboard.events import described
 from swarm.cli.dashboard.metrics import metrics_text
-from swarm.client.views.monitor import why_idle, with_rates, with_sample
+from swarm.client.monitor import why_idle, with_rates, with_sample
 from swarm.core.errors import ConnectFailed, ConnectionLost
 from swarm.daemon import watchers
 from swarm.daemon.sensors.counters import busiest_processes, read_counters

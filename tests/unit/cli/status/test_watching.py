@@ -8,7 +8,7 @@ import pytest
 from swarm.cli.selection import check_selection, choose_nodes
 from swarm.cli.status.top import screen_lines
 from swarm.cli.status.watch import Watch
-from swarm.client.views.monitor import MeshView, with_sample
+from swarm.client.monitor import MeshView, with_sample
 
 
 def row(name, **more):
