@@ -20,7 +20,7 @@ from typing import Final
 
 from swarm.core.effects import MemberChanged, Persist
 from swarm.core.errors import ConfigError, DecodeError
-from swarm.core.ids import NO_NODE, Address, NodeId, short
+from swarm.core.ids import NO_NODE, Address, NodeId, is_address, short
 from swarm.gossip.context import EXPIRE, Context
 from swarm.gossip.table.awareness import Awareness
 from swarm.gossip.table.clones import CloneWatch
@@ -46,7 +46,6 @@ from swarm.gossip.table.rumours import (
     STATE_NAMES,
     SUSPECT,
     Rumour,
-    is_address,
     make_verdict,
     unpack_rumour_untrusted,
 )
