@@ -161,7 +161,8 @@ class Client:
         mesh.start_job(job)
         mesh.run_trio(lambda: mesh.engine.wait_accepted(job), ACCEPT_TIMEOUT_S)
         if isinstance(job.error, Refused):
-            return "fail", {"error": str(job.error), "node": mesh.engine.session.node_name}
+            told = {"error": str(job.error), "node": mesh.engine.session.node_name}
+            return "fail", {**told, "expired": bool(EXPIRED.search(told["error"]))}
         if job.error is not None:
             raise job.error
         return "ok", {"node": mesh.engine.session.node_name}

@@ -30,7 +30,7 @@ Rules, by the name that a complaint begins with:
   was done runs again for a while, because who knows its results is away, is not taken for a change when a
   fault explains it, but counted (:attr:`History.reopened`).
 * ``once``: a job has as many tasks as were submitted, however often that was. Submitting a job again that has
-  ended, in a whole mesh, runs nothing.
+  ended, in a whole mesh, runs nothing, and is refused only if it has expired.
 * ``refused``: of a job of which every submission was refused nothing runs.
 * ``cancelled``: once everybody agrees that a job is cancelled, nothing of it begins.
 """
@@ -328,7 +328,8 @@ class _Job:
             again = [begin for begin in self._begins if begin.time > late[0].began]
             if again:
                 found.append(("once", f"{len(again)} tasks ran when it was submitted again"))
-            if late[0].phase == "fail":
+            is_old = late[0].ended >= self._submits[0].began + self._history.keep_s
+            if late[0].phase == "fail" and not (is_old and late[0].told.get("expired")):
                 found.append(("once", f"submitted again as before, and refused: {late[0].told.get('error')}"))
         return found
 

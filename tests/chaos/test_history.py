@@ -67,9 +67,10 @@ def test_a_job_that_ends_as_it_should_is_taken() -> None:
     assert complaints(whole(), [Begin(2.0, JOB, 0), Begin(2.0, JOB, 1), Begin(3.0, JOB, 2)]) == []
 
 
-@pytest.mark.parametrize(("keep_s", "broken"), [(60, []), (200, ["lost"]), (float("inf"), ["lost"])])
+@pytest.mark.parametrize(("keep_s", "broken"), [(60, []), (200, ["lost", "once"])])
 def test_results_may_expire_only_after_their_time(keep_s: float, broken: list[str]) -> None:
     book = Book().submitted().looked(20, "done").looked(110, "done", value=None, expired="it is gone")
+    book.submitted(120, "fail", expired=True)
     assert [one.partition(":")[0] for one in check(History(book.lines, [], [], CALM_AT, keep_s))] == broken
 
 
