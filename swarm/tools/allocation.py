@@ -25,7 +25,7 @@ from swarm.exec.isolation.freezing import descendants_of, signal_trees
 from swarm.reservations import reserve
 from swarm.tools.agents import DATA, END, VALUE, Agent, NodeLost, Stream, agent, in_thread
 from swarm.tools.commands import read_some, show_output
-from swarm.tools.folders import COMMAND_VARIABLE, fetch_files, keep_folder, subfolders
+from swarm.tools.folders import COMMAND_VARIABLE, DELETIONS_VARIABLE, fetch_files, keep_folder, subfolders
 from swarm.tools.survey import Site
 from swarm.trees.ignore_files import IgnoreRules
 from swarm.trees.privacy import is_home
@@ -179,6 +179,7 @@ def allocate(
     strategy: str,
     say: Callable[[str], object],
     words: Sequence[str],
+    reports_deletions: bool = False,
 ) -> Iterator[Allocation]:
     """Reserve cores on some nodes and send them the current folder; arguments and errors as for `reserve`."""
     by_id, root = {site.node["id"]: site for site in sites}, Path.cwd()
@@ -186,7 +187,9 @@ def allocate(
     has_workspace = mesh.engine.session.mesh_level >= LEVEL_0_5
     workspace = _workspace_of(root, has_workspace, say)
     sent = workspace.selection.versions()
-    environment: dict[str, Any] = {"env_vars": {COMMAND_VARIABLE: json.dumps(words[:100])}}
+    environment: dict[str, Any] = {
+        "env_vars": {COMMAND_VARIABLE: json.dumps(words[:100]), DELETIONS_VARIABLE: "1" * reports_deletions}
+    }
     environment |= workspace.environment() if has_workspace else {"working_dir": workspace.selection}
     chosen: dict[str, Any] = {"function": agent, "environment": environment, "on_wait": say}
     held = reserve(bundles, strategy=strategy, nodes=by_id, mesh=mesh, **chosen)

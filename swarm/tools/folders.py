@@ -16,11 +16,13 @@ from swarm.exec.runtime.calls.outside_writes import OutsideWrites, with_scripts
 from swarm.tools.agents import DATA, END, VALUE, Stream
 from swarm.tools.commands import send_from
 from swarm.trees.changes import Snapshot
+from swarm.trees.walk import listed
 from swarm.trees.writer import TreeWriter
 
 FOLDERS_MAX: Final = 1000
 COMMAND_VARIABLE: Final = "SWARM_WATCHED_COMMAND"
 """Tells an agent the words of the command, as JSON."""
+DELETIONS_VARIABLE: Final = "SWARM_REPORT_DELETIONS"
 _ALL_KINDS: Final = 2
 """The control of a client that takes links and folders too; that of 0.3.0 is True."""
 
@@ -49,6 +51,9 @@ def keep_folder(stream: Stream, folders: list[str]) -> list[str]:
     if not (control := stream.controls.get()):
         return []
     warnings = [*_failed_fetches(), *outside.collect()]
+    gone = [name for name, one in before.entries.items() if one.is_file and not os.path.lexists(one.path)]
+    if gone and os.environ.get(DELETIONS_VARIABLE):
+        warnings.append(f"the program deleted or renamed {listed(gone)} on a node; your copy stays")
     for entry in before.changes():
         if not (entry.is_readable or entry.is_link):
             warnings.append(f"{entry.name!r} is not returned: it is not a readable file")

@@ -115,7 +115,9 @@ def mpirun(
         request.programs[0].ranks = request.programs[0].ranks or layout.ranks
         bundles, words = layout.bundles(sites, request.cores), request.programs[0].words
         try:
-            with allocate(mesh, sites, bundles, request.strategy, say, words) as allocation:
+            with allocate(
+                mesh, sites, bundles, request.strategy, say, words, reports_deletions=True
+            ) as allocation:
                 runs = _runs_by_node(allocation, request, programs, say)
                 command = partial(_command, allocation, request, layout)
                 return _attempt(allocation, command, runs, given, not retries)

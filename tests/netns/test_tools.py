@@ -423,7 +423,9 @@ def test_mpirun_fetches_from_a_folder_that_is_too_large_to_send_ahead(boards):
 
 @needs_open_mpi
 def test_mpirun_keeps_both_versions_of_a_file(boards):
-    _, errors = boards.sh("swarm mpirun --on n1,n2 -x A=b sh -c 'echo $A >same; echo $SWARM_NODE >own'")
+    script = "echo $A >same; echo $SWARM_NODE >own; rm -f used"
+    _, errors = boards.sh(f"echo >used; swarm mpirun --on n1,n2 -x A=b sh -c '{script}' && rm used")
+    assert "renamed used" in errors
     assert {path.read_text() for path in boards.work.iterdir()} == {"b\n", "n1\n", "n2\n"}
     assert re.search(r"swarm: several nodes wrote own; the version of n. is in own.n.\n", errors)
 
