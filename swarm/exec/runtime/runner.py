@@ -321,8 +321,11 @@ class Runner:
 
     def _attempt(self, frame: list[Any], has_time: bool) -> list[object]:
         """Run a task and return its outputs as they travel."""
-        if has_time and not os.access(self._temporary, os.F_OK):  # an earlier task deleted it
-            Path(self._temporary).mkdir(parents=True, exist_ok=True)
+        if has_time:
+            try:
+                os.statvfs(self._temporary)  # in a workspace, `stat` and `access` wait for the watcher
+            except OSError:  # an earlier task deleted it
+                Path(self._temporary).mkdir(parents=True, exist_ok=True)
         inputs = self._verified_inputs(frame) if frame[6] or self._verify else []
         if frame[12]:
             inputs = self._environment.enter(frame[12], inputs)
