@@ -26,6 +26,9 @@ CHUNK_BYTES_MIN: Final = 16 * 1024
 CHUNK_BYTES_MAX: Final = 192 * 1024
 
 _HEAD: Final = struct.Struct(f"<{DIGEST_SIZE}sI?")
+_ZIP_HEAD: Final = struct.Struct("<4s14xI4xHH")
+"""The signature, and the sizes of a member's content, name and extra field."""
+_INDEX_ROW: Final = struct.Struct("<8sQQ")
 _STEP: Final = 8192
 _WINDOW: Final = 15
 _FACTOR: Final = 0x9E3779B97F4A7C15F39CC0605CEDC9
@@ -91,22 +94,25 @@ def manifest_in(file: IO[bytes]) -> bytes:
 
 
 def index_of(file: IO[bytes]) -> bytes:
-    """Read the heads of all records of a pack; b"" if the file is no pack."""
-    index = bytearray()
-    if file.read(len(MAGIC)) == MAGIC:
-        while len(head := file.read(_HEAD.size)) == _HEAD.size and (size := _HEAD.unpack(head)[1]):
-            index += head
-            file.seek(size, 1)
+    """Read a digest, offset and size for each record of a pack or member of a zip archive; else b"".
+
+    The digest covers only the header, so whoever relies on it has to check the whole.
+    """
+    index, is_pack = bytearray(), file.read(len(MAGIC)) == MAGIC
+    offset, form = file.seek(len(MAGIC) * is_pack), _HEAD if is_pack else _ZIP_HEAD
+    while len(head := file.read(form.size)) == form.size:
+        mark, size, *more = form.unpack(head)
+        if not (size if is_pack else mark == b"PK\3\4"):
+            break
+        head += b"" if is_pack else file.read(sum(more))
+        index += _INDEX_ROW.pack(digest_of(head), offset, len(head) + size)
+        offset = file.seek(size, 1)
     return bytes(index)
 
 
 def records_in(index: bytes) -> Iterator[tuple[bytes, int, int]]:
-    """Yield the head, the offset and the whole size of each record of a pack, given its index."""
-    offset = len(MAGIC)
-    for end in range(_HEAD.size, len(index) + 1, _HEAD.size):
-        head = index[end - _HEAD.size : end]
-        yield head, offset, (size := _HEAD.size + _HEAD.unpack(head)[1])
-        offset += size
+    """Yield the rows of an index."""
+    return _INDEX_ROW.iter_unpack(index[: len(index) - len(index) % _INDEX_ROW.size])
 
 
 @final

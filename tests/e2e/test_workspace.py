@@ -296,6 +296,19 @@ def test_after_an_edit_only_the_chunks_around_it_are_sent_again(laptop):
     assert sizes[1] < 200_000 < len(content) < sizes[0]
 
 
+def test_of_an_edited_package_only_the_changed_file_is_sent_again(laptop):
+    Path("weights").mkdir()
+    Path("weights/model").write_bytes(os.urandom(1_500_000))
+    node, sizes = laptop.host.nodes[0], []
+    for number in range(2):
+        write({"weights/__init__.py": f"VERSION = {number}"})
+        before = node.count("objects", "bytes_in")
+        with swarm.connect(environment={"py_modules": ["weights"]}) as mesh:
+            assert mesh.submit(eval, "__import__('weights').VERSION", {}).result() == number
+        sizes.append(node.count("objects", "bytes_in") - before)
+    assert sizes[1] < 100_000 < sizes[0]
+
+
 def test_a_working_dir_beyond_the_limit_arrives_on_demand(laptop, monkeypatch):
     monkeypatch.setattr(project, "AHEAD_BYTES_MAX", 5)
     write({".small": "1", "large": "2" * 9})

@@ -16,6 +16,8 @@ from swarm.exec.ipc.wheels import wheel_file
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.workspace.packs import MAGIC
 
+BASE_BYTES_MIN: Final = 256 * 1024
+"""Smaller objects never travel as their difference to a cached one."""
 USED: Final = "used"
 FAILED: Final = "failed"
 """In place of `USED`, for the files that a failed task left; its number and attempt follow the name."""
@@ -38,9 +40,16 @@ def marks_in(store: Path) -> list[Path]:
 
 def cache_if_pack(path: Path, digest: bytes) -> None:
     """Keep an object of the store beyond the end of its job if it is a pack of chunks."""
-    with contextlib.suppress(OSError, AttributeError):  # Android has no hard links
+    with contextlib.suppress(OSError):
         with os.fdopen(os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb", buffering=0) as file:
-            if file.read(len(MAGIC)) != MAGIC:
-                return
-        mark_used(path.parent, path.name.partition(".")[0], digest.hex())
+            start = file.read(len(MAGIC))
+        if start == MAGIC:
+            cache(path, digest)
+
+
+def cache(path: Path, digest: bytes) -> None:
+    """Keep an object of the store beyond the end of its job, where that is possible."""
+    with contextlib.suppress(OSError, AttributeError):  # Android has no hard links
+        mark = mark_used(path.parent, path.name.partition(".")[0], digest.hex())
         os.link(path, path.with_name(wheel_file(digest)), follow_symlinks=False)
+        os.utime(mark.parent)  # by which the daemon notices it

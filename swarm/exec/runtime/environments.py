@@ -20,7 +20,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from swarm.exec.ipc.cached_files import mark_used
+from swarm.exec.ipc.cached_files import BASE_BYTES_MIN, cache, mark_used
 from swarm.exec.ipc.environment import (
     INHERITED_VARIABLE,
     Description,
@@ -182,6 +182,9 @@ class ExecutorEnvironment:
         for digest in description.modules:
             with next(remaining).open() as archive:
                 importable.append(self._made.folder(digest.hex(), partial(unpack_files, archive)))
+        for one in archives[: len(importable)]:
+            if one.path is not None and one.path.stat().st_size >= BASE_BYTES_MIN:
+                cache(one.path, one.digest)
         self.project[:] = importable
         self.packages.install(description, next(remaining) if description.requirements else None)
         # After pip has run, and before the paths get their folders.

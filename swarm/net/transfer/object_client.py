@@ -17,6 +17,7 @@ import trio
 from swarm.core.effects import PushObject
 from swarm.core.errors import ConnectionLost, RemoteProtocolError, StorageError, TransportError
 from swarm.core.ids import Address, NodeId, ObjectName, object_path
+from swarm.exec.ipc.cached_files import BASE_BYTES_MIN
 from swarm.net.dial import race_tls
 from swarm.net.object_files import IncomingObject, open_in_store
 from swarm.net.security.keys import ALPN_HTTP, Credentials
@@ -142,7 +143,7 @@ class ObjectClient:
             path.unlink(missing_ok=True)
             open_in_store(path, "wb").close()
         elif size < LINKS_MIN or not await self._link(path, digest, size, sources):
-            if size < pack_deltas.SIZE_MIN or not await self._fetch_delta(path, digest, size, sources):
+            if size < BASE_BYTES_MIN or not await self._fetch_delta(path, digest, size, sources):
                 await self._copy(path, digest, size, sources)
         self._counts["fetched"] += 1
         return path
@@ -187,9 +188,9 @@ class ObjectClient:
         self, node: Source, target: str, headers: Headers, span: Span, digest: bytes
     ) -> bool:
         """Give a node what it lacks of a pack; return whether it has the whole pack then."""
-        if span.size < pack_deltas.SIZE_MIN or not isinstance(span.source, str):
+        if span.size < BASE_BYTES_MIN or not digest or isinstance(span.source, int):
             return False
-        if not (index := await trio.to_thread.run_sync(pack_deltas.index_at, Path(span.source))):
+        if not (index := await trio.to_thread.run_sync(pack_deltas.index_at, span.source)):
             return False
         delta = pack_deltas.delta_between(*await self._index(node, str(span.size)), index, digest, span.size)
         if delta is None:

@@ -2,6 +2,7 @@
 
 Detached work has all its content in one input, so that it is replicated and repaired like any other. As in
 rsync, only what the base lacks travels, and the result is checked against the digest of the whole.
+The zip archives of modules and snapshots, which all releases read, count as packs here.
 
 ``GET /packs/<object>`` gives the index of a pack, and ``GET /packs/<size>`` that of the best base for one of
 that size, with its name in `HEADER_BASE`. Both are empty if there is none. A ``PUT`` of an object with
@@ -28,7 +29,6 @@ from swarm.workspace.packs import index_of, records_in
 
 HEADER_BASE: Final = b"x-swarm-base"
 HEADER_DELTA: Final = b"x-swarm-delta"
-SIZE_MIN: Final = 256 * 1024
 NEW_BYTES_MAX: Final = 16 * 1024 * 1024
 """They are held in memory. With more, the whole pack travels."""
 DISK_BYTES_S: Final = 1_000_000
@@ -75,7 +75,7 @@ def delta_between(base: str, base_index: bytes, index: bytes, digest: bytes, siz
     """Return the delta from a base to a pack, given their indexes; None if it is of no use."""
     places, copies = {head: at for head, at, _ in records_in(base_index)}, list[list[int]]()
     for head, at, length in records_in(index):
-        if head in places and at + length <= size:
+        if head in places and (copies[-1][0] + copies[-1][2] if copies else 0) <= at <= size - length:
             if copies and (copies[-1][0] + copies[-1][2], copies[-1][1] + copies[-1][2]) == (
                 at,
                 places[head],
@@ -99,9 +99,12 @@ def delta_untrusted(header: bytes) -> Delta:
     raise ValueError("the delta is malformed")
 
 
-def index_at(path: Path) -> bytes:
-    """Return the index of a pack, b"" if there is none at a path."""
-    with contextlib.suppress(OSError), open_in_store(path) as file:
+def index_at(source: Path | str | bytes) -> bytes:
+    """Return the index of a pack, given its path or content; b"" if it is none."""
+    with (
+        contextlib.suppress(OSError),
+        io.BytesIO(source) if isinstance(source, bytes) else open_in_store(Path(source)) as file,
+    ):
         return index_of(file)
     return b""
 
