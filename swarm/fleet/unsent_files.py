@@ -98,7 +98,7 @@ class UnsentFiles:
             name, entry = f"{parent}/{last}".lstrip("/"), self.absent.get(parent, {}).get(last)
         if parent is not None and entry is not None:
             if not os.path.lexists(self._root / name):
-                if entry.size or (entry.is_folder and entry.state in WITHHELD):
+                if _has_content(entry):
                     return name, entry
                 _create(self._root / name, entry)
             del self.absent[parent][last]
@@ -147,6 +147,9 @@ class UnsentFiles:
         if (key := f"/proc/{process}/fd/{descriptor}") not in self._listings:
             if Path(f"/proc/{request.pid}/fdinfo/{descriptor}").read_bytes().split()[1] != b"0":
                 return None
+            for last, entry in self._inside(folder).items():
+                if not _has_content(entry):  # if it were created during the listing, it would be listed twice
+                    _create(self._root / folder / last, entry)
             self._listings[key] = [_dirent(last, entry) for last, entry in self._inside(folder).items()]
         rest, data = self._listings[key], bytearray()
         if not rest:
@@ -156,6 +159,10 @@ class UnsentFiles:
             data += rest.pop()
         request.write(address, bytes(data))
         return len(data) or -errno.EINVAL
+
+
+def _has_content(entry: Entry) -> bool:
+    return entry.size > 0 or (entry.is_folder and entry.state in WITHHELD)
 
 
 def _missing_target(link: str) -> str:

@@ -87,8 +87,9 @@ def test_a_file_that_was_not_sent_is_listed_and_stops_its_reader(nodes, command,
     Path("store/rates").write_text("1.25")
     Path("rates.py").write_text(HIDES_ERRORS)
     folder, words = folder_on(nodes["a"]), ["python3", "rates.py"]
-    assert run(["service", "run", "rates", "--tag", "node=a", "--", *words]) == 1
-    assert "needs 'store/rates'" in capsys.readouterr().err
+    run(["service", "run", "rates", "--tag", "node=a", "--", *words])  # a slow node fails it only later
+    assert "not sending store/rates" in capsys.readouterr().err
+    wait_for(lambda: "needs 'store/rates'" in command("service", "ps")[0]["status"], 60.0)
     command("cron", "add", "timed", "*/2 * * * * *", "--tag", "node=a", then=words)
     command("service", "stop", "rates")
     wait_for(lambda: "--with store/rates" in command("cron", "list")[0]["status"])

@@ -53,6 +53,7 @@ def service(tmp_path, monkeypatch):
     [
         "echo *; ls many; ls many | wc -l; find data -type f | sort",
         "ls -l data/a tool; stat -Lc '%s %a %Y' link down/b down/../a; [ -x tool -a -d huge ] && echo yes",
+        "ls -lR data | wc -l; ls -l | wc -l",
         "cat state data/empty none; cd data/deep; realpath -e --relative-to=.. b; readlink ../../link",
         "echo new > link; cat data/a; rm data/a tool; ls . data; echo x > y; mv y down/b; cat data/deep/*",
         "mkdir data tool; rmdir many; rm -r data; ls; ln -s loop loop; cat loop",
