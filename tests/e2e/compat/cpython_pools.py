@@ -25,7 +25,8 @@ def cases(suite):
 
 
 if __name__ == "__main__":
-    if not (importlib.util.find_spec("test") and importlib.util.find_spec("test._test_multiprocessing")):
+    needed = "test._test_multiprocessing" if sys.argv[1] == "pool" else "test.test_concurrent_futures"
+    if not (importlib.util.find_spec("test") and importlib.util.find_spec(needed)):
         sys.exit(77)
     names = unittest.defaultTestLoader.getTestCaseNames
     tests = [kind(name) for kind in cases(sys.argv[1]) for name in names(kind) if name not in CANNOT_APPLY]

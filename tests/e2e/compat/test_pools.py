@@ -171,6 +171,6 @@ def test_an_initializer_that_fails_breaks_the_calls_of_a_mesh_executor(rig):
 def test_cpythons_own_tests_pass(rig, suite):
     code, output, errors = rig.run([*SWARM, "python", Path(__file__).with_name("cpython_pools.py"), suite])
     if code == 77:
-        pytest.skip("this Python lacks its package `test`")
+        pytest.skip("this Python was installed without these tests")
     print(output, errors)
     assert (code, RAN in errors) == (0, True)
