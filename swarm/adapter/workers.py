@@ -2,23 +2,26 @@
 
 from __future__ import annotations
 
-from swarm.exec.runtime import client_requests
 from swarm.exec.runtime.calls.child_processes import enter_call
+from swarm.exec.runtime.client_requests import ask_client, call_watcher
 from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.this_task import is_last
-from swarm.serialization.program_image import Image, ImageWriter, Name, Pickled, dump_named
+from swarm.serialization.program_image import Image, ImageWriter, Name, Pickled, dump_named, own_modules
 
 __all__ = [
     "Image",
     "ImageWriter",
     "Name",
     "Pickled",
+    "ask_client",
     "discard_writes",
     "dump_named",
     "enter_image",
+    "own_modules",
     "paths_for_client",
     "paths_for_task",
     "retire_executor",
+    "take_misses",
 ]
 
 
@@ -34,8 +37,16 @@ def retire_executor() -> None:
 
 def discard_writes() -> None:
     """Undo what the running task has written into its workspace."""
-    for discard in client_requests.discard_files:
-        discard()
+    for call in call_watcher:
+        call("reset", False)
+
+
+def take_misses(skipped: tuple[str, ...]) -> tuple[list[str], str]:
+    """Return the hidden or outside paths that were not found since the last call, and the node's home.
+
+    Paths that begin with one of `skipped` are left out. So are all on a node that cannot watch its tasks.
+    """
+    return call_watcher[0]("take_misses", skipped) if call_watcher else ([], "")
 
 
 def paths_for_task(pickled: bytes) -> bytes:

@@ -15,7 +15,7 @@ import pickle
 import sys
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
-from types import FunctionType, ModuleType
+from types import FunctionType, MethodType, ModuleType
 from typing import Any, Final, NamedTuple, TypeAlias, final
 
 from swarm.serialization.bare_classes import is_installed
@@ -50,6 +50,16 @@ def find(module: str, name: str) -> Any:
     return functools.reduce(getattr, name.split("."), importlib.import_module(module))
 
 
+def own_modules() -> dict[str, ModuleType]:
+    """Return the script and the other loaded modules that are not installed, by name."""
+    LOCAL_MODULES.names()
+    return {
+        name: one
+        for name, one in sys.modules.copy().items()
+        if type(one) is ModuleType and LOCAL_MODULES.is_local(name)
+    }
+
+
 def dump_named(value: object, inspect: Inspect = id, *, script_by_value: bool = False) -> Pickled:
     """Pickle a value for any Python, with the program's definitions by name; raises whatever pickling does.
 
@@ -61,6 +71,8 @@ def dump_named(value: object, inspect: Inspect = id, *, script_by_value: bool = 
         inspect(item)
         if script_by_value and type(item) is ModuleType and _is_imported(item, item.__name__, ""):
             return importlib.import_module, (item.__name__,)
+        if type(item) is MethodType and not script_by_value:  # the name of a class method gives it bound
+            return getattr, (item.__self__, item.__name__)
         if not isinstance(item, _DEFINITIONS) or item.__module__ == "builtins" or is_installed(item):
             return NotImplemented
         name = (item.__module__, item.__qualname__)
@@ -148,7 +160,7 @@ class ImageWriter(ByValuePickler):
         specs = map(importlib.machinery.PathFinder.find_spec, tops - sys.modules.keys())
         files = [str(spec.origin) for spec in specs if spec and "-packages" not in str(spec.origin)]
         is_open = DYNAMIC in self.needs or any([Path(file).is_relative_to(Path.cwd()) for file in files])
-        own = filter(LOCAL_MODULES.is_local, list(sys.modules))
+        own = own_modules()
         return {name for name in own if name.partition(".")[0] in tops or (is_open and name[:2] != "__")}
 
 

@@ -30,6 +30,8 @@ class Gate:
 
     def __init__(self, tree: Tree, header: Header) -> None:
         self.appends: dict[str, bool] = {}
+        self._misses: set[str] = set()
+        self._unnoted: tuple[str, ...] = ("",)
         self._tree, self._header = tree, header
         self._stored: dict[str, str] | None = None
         self._roots = tuple([f"{root}/" for root in header.roots.splitlines()])
@@ -46,8 +48,29 @@ class Gate:
         elif (given := f"{os.path.normpath(request.given)}/").startswith(self._roots):
             return self._redirect(request, given)
         else:
+            if not given.startswith(self._unnoted):
+                self._note_miss(request, given)
             self._prepare(request)
         return None
+
+    def take_misses(self, skipped: tuple[str, ...]) -> list[str]:
+        """Return the hidden or outside paths that were not found, and note further ones unless `skipped`."""
+        misses, self._misses, self._unnoted = self._misses, set(), skipped
+        return sorted(misses)
+
+    def _note_miss(self, request: Request, given: str) -> None:
+        name = given.removeprefix(f"{self._tree.root}/")
+        if (
+            request.given
+            and (name.startswith(("/", ".")) or "/." in name)
+            and not os.path.lexists(request.path)
+        ):
+            with contextlib.suppress(OSError):
+                path = os.path.realpath(request.path)
+                name = path.removeprefix(f"{self._tree.root}/")
+                if name == path or "/." in f"/{name}":
+                    lacks_folder = request.flags & os.O_CREAT and not os.path.lexists(os.path.dirname(path))
+                    self._misses.add(os.path.dirname(path) if lacks_folder else path)
 
     def _redirect(self, request: Request, given: str) -> int | None:
         """Answer a call with a path of the client, such as one from a data file, from the tree."""

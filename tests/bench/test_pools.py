@@ -53,7 +53,7 @@ def house():
         laptop.limit_cpu(LAPTOP)
         for board, quota in zip(made, BOARDS, strict=True):
             board.throttle(quota)
-        timer = "import time, timeit; print(timeit.timeit('sum(range(250))', timer=time.process_time, number=10**5))"
+        timer = "import time, timeit; print(timeit.timeit('sum(range(250))', '', time.process_time, 10**5))"
         made.write(
             "timed.py", TIMED.format(size=round(250 * 0.5 / float(made.sh(f'python -c "{timer}"')[0])))
         )
@@ -110,12 +110,15 @@ def test_bytes_for_thumbnails(house):
 
 ON_LOOPBACK = {
     "map": "def f(n): return n * n\nwith Pool() as p: print(sum(p.map(f, range(200_000))))",
-    "imap": "def f(n): return sum(range(n, 10**6))\nwith Pool() as p: print(sum(p.imap_unordered(f, range(100))))",
-    "apply_async": "with Pool() as p: print(sum(r.get() for r in [p.apply_async(abs, (n,)) for n in range(1000)]))",
+    "imap": "def f(n): return sum(range(n, 10**6))\n"
+    "with Pool() as p: print(sum(p.imap_unordered(f, range(100))))",
+    "apply_async": "with Pool() as p: "
+    "print(sum(r.get() for r in [p.apply_async(abs, (n,)) for n in range(1000)]))",
 }
 RAY = """import ray
 from ray.util.multiprocessing import Pool
-ray.init("local", num_cpus=2, include_dashboard=False, object_store_memory=10**8, _node_ip_address="127.0.0.1")
+ray.init("local", num_cpus=2, include_dashboard=False, object_store_memory=10**8,
+         _node_ip_address="127.0.0.1")
 """
 RAY_OFFLINE = {
     "RAY_USAGE_STATS_ENABLED": "0",
@@ -150,7 +153,5 @@ def test_beside_rays_pool(tmp_path):
             own_s, seen = run(["-m", "swarm", "python"], f"from multiprocessing import Pool\n{source}", {})
             assert seen == right
             ratios.append((start_s + own_s) / ray_s)
-            print(
-                f"{name}: {ratios[-1]:.2f} with the start of the mesh, {own_s / ray_s:.2f} without; Ray {ray_s:.1f} s"
-            )
+            print(f"{name}: {ratios[-1]:.2f} with the nodes' start, {own_s / ray_s:.2f} without")
     assert max(ratios) <= 0.8

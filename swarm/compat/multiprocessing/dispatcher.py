@@ -6,6 +6,7 @@ Chunks go to the mesh until one needs the user's computer. From then on they all
 from __future__ import annotations
 
 import contextlib
+import io
 import itertools
 import math
 import pickle
@@ -16,6 +17,7 @@ from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import CancelledError
 from dataclasses import dataclass, field
 from functools import partial
+from importlib import import_module
 from queue import Empty, SimpleQueue
 from typing import Any, Final, final
 
@@ -81,20 +83,28 @@ class Dispatcher:
         self._cancellation: BaseException | None = None
         self._remote: Remote | None = None
         self._slots: list[str] = []
+        streams = (
+            [(1, sys.stdout, sys.__stdout__), (2, sys.stderr, sys.__stderr__)]
+            if standby and standby.is_forked
+            else []
+        )
+        self._redirected = {
+            number: now or io.StringIO() for number, now, first in streams if now is not first
+        }
         self.thread: Final = threading.Thread(target=self._run, name="swarm pool", daemon=True)
         try:
             if (session := current_session()) is None:
                 raise NeedsClient("")
             self._remote, self._slots = Remote(session, standby, tasks_max), session.slots()
             self._remote.workspace.refresh()
-        except (NeedsClient, swarm.SwarmError, OSError) as reason:
+            self.thread.start()
+        except (NeedsClient, swarm.SwarmError, OSError, RuntimeError) as reason:
             self._remote = None
             self._go_local(reason)
             return
         session.stops.add(self.stop)
         if 0 < limit < len(self._slots):
             session.why_one_node = f"the pool is limited to {limit} at a time, which --workers overrides"
-        self.thread.start()
 
     def is_bypassed(self) -> bool:
         """Return whether new calls should go straight to the real pool."""
@@ -154,7 +164,7 @@ class Dispatcher:
         assert self._remote is not None, "else there is no thread"
         try:
             self._remote.start()
-        except (NeedsClient, Exception) as reason:
+        except BaseException as reason:
             self._go_local(reason)
         try:
             while not self._is_stopped and (
@@ -218,7 +228,7 @@ class Dispatcher:
         if not self._is_local and self._cancellation is None:
             try:
                 self._send(chunk, budget_s)
-            except (NeedsClient, Exception) as reason:
+            except BaseException as reason:
                 self._go_local(reason)
             else:
                 return
@@ -260,7 +270,7 @@ class Dispatcher:
     def _show(self, chunk: _Chunk, piece: bytes) -> None:
         if chunk in self._running:
             chunk.shown.append(pickle.loads(piece))
-            show(chunk.shown[-1:])
+            show(chunk.shown[-1:], self._redirected)
 
     def _receive(self, chunk: _Chunk) -> None:
         future, chunk.future = chunk.future, None
@@ -275,16 +285,18 @@ class Dispatcher:
             self._cancellation = error
             self._finish(chunk, error)
             return
-        except (NeedsClient, Exception) as reason:
+        except BaseException as reason:
             self._go_local(reason)
             self._start(chunk)
             return
-        show(reply.output, chunk.shown)
+        show(reply.output, self._redirected, chunk.shown)
         chunk.size_bytes += len(reply.data) + sum(map(len, reply.buffers))
         try:
             outcome: Outcome | Exception = self._remote.outcome_of(reply)
-        except Exception as error:
-            outcome = error
+        except BaseException as error:
+            outcome = import_module("concurrent.futures.process").BrokenProcessPool(
+                f"a result cannot be loaded: {error!r}"
+            )
         self._finish(chunk, outcome)
 
     def _finish(self, chunk: _Chunk, outcome: Outcome | BaseException) -> None:
@@ -304,6 +316,6 @@ class Dispatcher:
         if not self._is_local and not self._is_stopped:
             self._is_local = True
             if str(reason):
-                say(f"a pool runs on this computer: {str(reason).splitlines()[0]}")
+                say(f"a pool runs on this computer: {' '.join(str(reason).split())[:400]}")
             if self._standby is not None:
                 self._standby.release(to_work=True)

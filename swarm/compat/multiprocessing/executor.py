@@ -42,7 +42,7 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
         with self.__lock:
             if self.__is_shut_down and not self._broken:
                 raise RuntimeError("cannot schedule new futures after shutdown")
-            if self.__dispatcher is None and may_spread():
+            if is_first := self.__dispatcher is None and may_spread():
                 self.__start()
             dispatcher = self.__dispatcher
             if (
@@ -59,6 +59,8 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
                 function, items, promise = partial(call, fn), [(args, kwargs)], Promise(None)
             work = Work(name_of(fn), function, True, promise.deliver, self.__run_locally)
             work.claim = promise.future.set_running_or_notify_cancel
+            if is_first and work.claim():  # as in the standard executor, whose worker is free
+                work.claim = None
             work.fixed_size = len(items) if self._max_tasks_per_child else 0
             self.__futures.add(promise.future)
             dispatcher.add(work, items)

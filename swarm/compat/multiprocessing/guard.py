@@ -1,13 +1,13 @@
 """Stops a call on a node before it uses something that only the user's computer has.
 
-The client refuses the paths that a call names. This audit hook sees those that Python code computes.
+The client refuses the paths that a call names. This audit hook sees those that Python code opens, and
+files by which calls would work together.
 """
 
 from __future__ import annotations
 
 import contextlib
 import os
-import shutil
 import sys
 import tempfile
 import threading
@@ -26,24 +26,31 @@ _PATH_COUNTS: Final = {
 }
 _TEMPORARY: Final = ("tempfile.mkstemp", "tempfile.mkdtemp")
 _LOCKS: Final = ("fcntl.flock", "fcntl.lockf")
-_EVENTS: Final = frozenset([*_PATH_COUNTS, *_TEMPORARY, *_LOCKS, "subprocess.Popen", "socket.connect"])
+_EVENTS: Final = frozenset([*_PATH_COUNTS, *_TEMPORARY, *_LOCKS, "socket.connect"])
+_EFFECTS: Final = ("os.", "shutil.", "socket.", "sqlite3.", "subprocess.", "syslog.", "webbrowser.")
+_SEARCHED_BYTES: Final = 1024 * 1024
 OF_EVERY_SYSTEM: Final = ("/dev/", "/proc/", "/sys/", "/bin/", "/usr/bin/")
 """A program that names these means those of the computer that it runs on."""
-_INSTALLED: Final = ("/usr/", "/etc/", "/lib/", "/lib64/", "/System/", "/Library/", "/var/cache/")
+INSTALLED: Final = ("/usr/", "/etc/", "/lib/", "/lib64/", "/System/", "/Library/", "/var/cache/")
 
 
 @final
 class Guard:
-    """Watches the calls of this process, whose workspace is at `root`."""
+    """Watches the calls of this process, whose workspace is at `root`.
+
+    Attributes:
+        temporary: the files and folders that they have made with `tempfile`.
+    """
 
     def __init__(self, root: str) -> None:
         self._root, self._temporary = f"{root}/", f"{tempfile.gettempdir()}/"
         self._node = f"{os.path.dirname(root)}/"
-        self._libraries = (f"{sys.prefix}/", f"{sys.base_prefix}/", os.path.expanduser("~/."), *_INSTALLED)
+        self._libraries = (f"{sys.prefix}/", f"{sys.base_prefix}/", os.path.expanduser("~/."), *INSTALLED)
         self._is_on, self._reason = False, ""
         self._others = {thread.ident for thread in threading.enumerate()} - {threading.get_ident()}
-        self._made: set[str] = set()
+        self.temporary: set[str] = set()
         self._created: set[str] = set()
+        self._forbids_effects = False
         self._compiled: set[str] = set()
         self._databases: dict[str, object] = {}
         sys.addaudithook(self._on_event)
@@ -52,7 +59,7 @@ class Guard:
     def watching(self) -> Iterator[None]:
         """Raise NeedsClient if the block has needed the client, even if it has caught that."""
         self._is_on, self._reason, self._created = True, "", set()
-        self._made = set(filter(os.path.lexists, self._made))
+        self.temporary &= set(filter(os.path.lexists, self.temporary))
         self._databases = {path: _version(path) for path in self._databases}
         try:
             yield
@@ -63,10 +70,25 @@ class Guard:
                 raise NeedsClient(f"it writes to the database {path.removeprefix(self._root)!r}")
         if self._reason:
             raise NeedsClient(self._reason)
+        for path in filter(os.path.isfile, self._created):
+            with open(path, "rb") as file:
+                if os.fsencode(self._root[:-1]) in file.read(_SEARCHED_BYTES):
+                    raise NeedsClient(f"it writes an absolute path into {path.removeprefix(self._root)!r}")
+
+    @contextlib.contextmanager
+    def without_effects(self) -> Iterator[None]:
+        """End the block quietly before it changes a file, starts a program or uses the network."""
+        self._forbids_effects = True
+        try:
+            with contextlib.suppress(NeedsClient):
+                yield
+        finally:
+            self._forbids_effects = False
 
     def check_result(self, pickled: bytes) -> None:
         """Raise NeedsClient if a result names a temporary file that would stay on this node."""
-        if any([os.path.lexists(path) and os.fsencode(path) in pickled for path in self._made]):
+        outside = [path for path in self.temporary if not path.startswith(self._root)]
+        if any([os.path.lexists(path) and os.fsencode(path) in pickled for path in outside]):
             raise NeedsClient("it returns a temporary file")
 
     def take_bytecode(self) -> dict[str, bytes]:
@@ -79,15 +101,18 @@ class Guard:
         return found
 
     def _on_event(self, event: str, args: tuple[Any, ...]) -> None:
-        if event in _EVENTS and self._is_on and threading.get_ident() not in self._others:
+        if self._forbids_effects and event not in ("os.listdir", "os.scandir", "os.putenv"):
+            is_effect = event.startswith(_EFFECTS) or (event == "open" and args[2] & os.O_ACCMODE)
+            if is_effect and not _is_machinery(sys._getframe(1)):
+                raise NeedsClient(event)
+        elif event in _EVENTS and self._is_on and threading.get_ident() not in self._others:
             if (reason := self._judge(event, args)) and not _is_machinery(sys._getframe(1)):
                 self._reason = self._reason or reason
                 raise NeedsClient(reason)
 
     def _judge(self, event: str, args: tuple[Any, ...]) -> str:
         if event in _TEMPORARY:
-            path = os.fsdecode(args[0])
-            self._made.update([path] * path.startswith(self._temporary))
+            self.temporary.add(os.fsdecode(args[0]))
             return ""
         if event in _LOCKS:
             return "it locks a file" if os.path.realpath(f"/dev/fd/{args[0]}").startswith(self._root) else ""
@@ -95,10 +120,6 @@ class Guard:
             host = str(args[1][0]) if isinstance(args[1], tuple) else ""
             is_local = host in ("localhost", "::1") or host.startswith("127.")
             return f"it connects to {host}" if is_local else ""
-        if event == "subprocess.Popen":
-            program = os.fsdecode(args[0])
-            is_missing = "/" not in program and not args[3] and not shutil.which(program)
-            return f"a node lacks the program {program!r}" if is_missing else ""
         paths = [os.fsdecode(one) for one in args[: _PATH_COUNTS[event]] if not isinstance(one, int | None)]
         flags = args[2] if event == "open" else 0
         return max([self._judge_path(event, path, flags) for path in paths], default="")
@@ -116,16 +137,18 @@ class Guard:
                 self._compiled.add(path)
         elif event == "sqlite3.connect":
             self._databases.setdefault(path, _version(path))
+        elif flags & os.O_EXCL and not path.startswith(tuple(self.temporary)) and ".pyc." not in path:
+            return f"it creates {path.removeprefix(self._root)!r} exclusively, as a lock"
         elif flags & os.O_TRUNC or (flags & os.O_CREAT and not os.path.lexists(path)):
             self._created.add(path)
-        elif flags & os.O_ACCMODE and not flags & (os.O_APPEND | os.O_EXCL) and path not in self._created:
-            return f"it updates {path.removeprefix(self._root)!r} in place" if os.path.isfile(path) else ""
+        elif flags & os.O_ACCMODE and not flags & os.O_APPEND and path not in self._created:
+            return f"it updates {path.removeprefix(self._root)!r} in place" if not os.path.isdir(path) else ""
         return ""
 
     def _is_of_node(self, path: str) -> bool:
         if path.startswith(self._temporary):
             top = path.removeprefix(self._temporary).partition("/")[0]
-            return not top or self._temporary + top in self._made
+            return not top or self._temporary + top in self.temporary
         if path.startswith(tuple([f"{one}/" for one in sys.path if one])) or "-packages/" in path:
             return True
         return not path.startswith(self._node) and path.startswith((*OF_EVERY_SYSTEM, *self._libraries))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import io
 import logging
 import os
 import pickle
@@ -98,15 +99,22 @@ class Capture(logging.Handler):
                         self._told_count += 1
 
 
-def show(output: Output, shown: Output | tuple[()] = ()) -> None:
-    """Write output as a worker of this process would, except as much of each stream as was `shown` ahead."""
+def show(output: Output, redirected: dict[int, Any], shown: Output | tuple[()] = ()) -> None:
+    """Write output as a worker of this process would, except as much of each stream as was `shown` ahead.
+
+    `redirected` has the streams that a forked worker would have in place of the standard ones.
+    """
     skipped = [0, 0, 0]
     for number, content in shown:
         skipped[number] += len(content) if number else 1
     for number, content in output:
         skip = skipped[number]
         skipped[number] = max(skip - (len(content) if number else 1), 0)
-        if number:
+        if number in redirected:
+            with contextlib.suppress(OSError, ValueError):
+                if not isinstance(redirected[number], io.StringIO):  # of which it would fill its own copy
+                    redirected[number].write(content[skip:].decode(errors="replace"))
+        elif number:
             with contextlib.suppress(OSError), open(number, "wb", closefd=False) as stream:
                 stream.write(content[skip:])
         elif not skip:

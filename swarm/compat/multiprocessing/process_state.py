@@ -40,6 +40,7 @@ class ProcessState(NamedTuple):
         folder: the current directory.
         levels: of the loggers, by name; empty unless the program has set up logging.
         filters: the arguments of `warnings.filterwarnings`, with the category as module and name.
+        steps: see `swarm.compat.multiprocessing.library_setup`.
         settings: of modules; each is applied once the worker has imported its module.
     """
 
@@ -51,11 +52,13 @@ class ProcessState(NamedTuple):
     levels: dict[str, int]
     filters: list[tuple[Any, str, tuple[str, str], str]]
     settings: dict[str, Any]
+    steps: tuple[Any, ...] = ()
+    umask: int | None = None
 
 
 def current_state(is_inherited: bool) -> ProcessState:
     """Return the state of this process; unless it `is_inherited`, only what a new interpreter is told."""
-    path = [str(Path(one).absolute()) for one in sys.path]
+    path = [str(Path(one).absolute()) for one in sys.path if "-packages" not in one]
     state = ProcessState(str(Path.cwd()), sys.argv, path, 1000, sys.get_int_max_str_digits(), {}, [], {})
     if not is_inherited:
         return state
@@ -70,7 +73,8 @@ def current_state(is_inherited: bool) -> ProcessState:
         state.filters.insert(0, (action, _pattern(text), (kind.__module__, kind.__name__), _pattern(module)))
     for name in _SETTINGS.keys() & sys.modules.keys():
         state.settings[name] = _SETTINGS[name][0](sys.modules[name])
-    return state._replace(recursion_limit=sys.getrecursionlimit())
+    os.umask(umask := os.umask(0o077))
+    return state._replace(recursion_limit=sys.getrecursionlimit(), umask=umask)
 
 
 def _pattern(given: re.Pattern[str] | str | None) -> str:
@@ -81,7 +85,7 @@ def enter_state(state: ProcessState, root: str) -> None:
     """Give this process a state, in the workspace at `root`."""
     os.chdir(state.folder)
     sys.argv = state.argv
-    own = [one for one in state.path if Path(one).is_relative_to(root) and "-packages" not in one]
+    own = [one for one in state.path if Path(one).is_relative_to(root)]
     sys.path[:] = dict.fromkeys([*own, *sys.path])
     sys.setrecursionlimit(state.recursion_limit + 50)  # an executor's own stack is deeper than a worker's
     sys.set_int_max_str_digits(state.digits_max)

@@ -13,9 +13,10 @@ from typing import Any, Final, final
 import swarm
 from swarm.adapter import OpenJob, task_of
 from swarm.adapter.files import with_version
-from swarm.adapter.serialization import stricter_python
+from swarm.adapter.serialization import needs_in, stricter_python
 from swarm.adapter.variables import is_secret, portable_variables
 from swarm.adapter.workers import Name, Pickled, dump_named
+from swarm.compat.multiprocessing import misses
 from swarm.compat.multiprocessing.calls import NeedsClient, Outcome
 from swarm.compat.multiprocessing.guard import OF_EVERY_SYSTEM
 from swarm.compat.multiprocessing.inspection import Inspector, Mentions
@@ -52,10 +53,13 @@ class Remote:
         self._folder, self._portable = Path.cwd(), portable_variables()
         self._variables = dict(self._portable.items() - options.environ.items())
         self._variables |= {name: os.environ[name] for name in options.variables if name in os.environ}
-        self._state: Any = b"" if standby else pickle.dumps(current_state(False), 5)
+        self._state: Any = current_state(False)
+        self._has_packages = False
+        session.mesh.desk.handlers[misses.TOPIC] = misses.answer
         self._job: OpenJob | None = None
         self._layers: list[Any] = []
         self._names: set[Name] = set()
+        self._steps: tuple[object, ...] = ()
         self._python = ""
         self._check_path(str(self._folder))
 
@@ -70,6 +74,7 @@ class Remote:
         except Exception as error:
             raise NeedsClient(f"a call cannot be sent: {error}") from None
         self._check(inspector.mentions(pickled.data), pickled.python)
+        self._has_packages = self._has_packages or (bool(self._steps) and bool(needs_in(pickled.data)))
         if not pickled.names <= self._names:
             self._add_layer(pickled.names - self._names)
         return pickled
@@ -80,7 +85,8 @@ class Remote:
         """Submit a chunk that sees a version of the workspace, with some options of tasks."""
         if self._job is None:
             self._job = self.session.mesh.open_job(f"{Path(sys.argv[0]).name} pool", in_order=True)
-            self._state = self._job.put(self._state)
+            path = [one for one in self._state.path if Path(one).is_relative_to(self.workspace.root)]
+            self._state = self._job.put(pickle.dumps(self._state._replace(path=path), 5))
         for at, layer in enumerate(self._layers):
             if isinstance(layer, bytes):
                 stored = self._job.put(layer)
@@ -93,6 +99,8 @@ class Remote:
             budget_s,
             self._tasks_max,
             self._variables,
+            self._has_packages,
+            os.fsencode(self.workspace.root).hex(),
             *counts,
         )
         parts = (*self._layers, function.data, *function.buffers, items.data, *items.buffers)
@@ -121,6 +129,8 @@ class Remote:
             layer = self._standby.layer(names)
             self._check(layer.mentions, layer.python)
             self._state = layer.state or self._state
+            self._steps = layer.state.steps if layer.state else self._steps
+            self._has_packages |= bool(needs_in(layer.data))
             self._layers.append(layer.data)
             self._names |= names
 
@@ -141,6 +151,7 @@ class Remote:
                 cure = f"run `swarm upgrade --python 3.{sys.version_info.minor}`"
                 raise NeedsClient(f"it needs Python {python}, which no node has; {cure}")
             self._python = python
+            self.session.why_one_node = f"the calls need Python {python}"
 
     def _check_path(self, text: str) -> None:
         """Refuse a text that leads to a file or folder of this computer which the nodes do not see."""

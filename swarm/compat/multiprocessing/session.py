@@ -155,6 +155,9 @@ class Session:
                 sys.stdout.flush()
             why = "no other node takes tasks" if len(self._nodes) == 1 else self.why_one_node
             why = why or "the other nodes would not have finished a call sooner"
+            own = f"3.{sys.version_info.minor}"
+            if others := {node["python"] for node in self._nodes if node["name"] in self._seconds} - {own}:
+                say(f"some calls ran on Python {' and '.join(sorted(others))}, and the program on {own}")
             say(usage_line(self._seconds, self._ended_s - self._began_s, why))
 
 

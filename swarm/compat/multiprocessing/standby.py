@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import multiprocessing
 import os
-import pickle
 import signal
 from collections.abc import Callable, Iterable
 from multiprocessing.connection import wait
@@ -16,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
 from swarm.compat.multiprocessing.calls import NeedsClient
 from swarm.compat.multiprocessing.inspection import Inspector, Mentions
-from swarm.compat.multiprocessing.process_state import current_state
+from swarm.compat.multiprocessing.process_state import ProcessState, current_state
 
 if TYPE_CHECKING:
     from swarm.adapter.workers import Name
@@ -25,13 +24,13 @@ if TYPE_CHECKING:
 class Layer(NamedTuple):
     """A part of the program, the Pythons that can load it, and what it mentions.
 
-    The value of the first is the initializer and its arguments, and only that one has a pickled `state`.
+    The value of the first is the initializer and its arguments, and only that one has a `state`.
     """
 
     data: bytes
     python: str
     mentions: Mentions
-    state: bytes
+    state: ProcessState | None
 
 
 @final
@@ -49,6 +48,7 @@ class Standby:
         self.initargs: Final = (context.Lock(), requests, start, end, initializer, initargs)
         self.has_initializer: Final = _is_for_nodes(initializer)
         self.processes: list[Any] = []
+        self.is_forked: Final = context.get_start_method() == "fork"
         self._is_released = False
 
     def layer(self, names: Iterable[Name]) -> Layer:
@@ -93,12 +93,14 @@ def _is_for_nodes(initializer: Any) -> bool:
 
 def _serve(requests: Any, signals: list[Any], value: object) -> None:
     from swarm.adapter.workers import ImageWriter  # the other workers do not need it
+    from swarm.compat.multiprocessing.library_setup import setup_steps
 
     writer = ImageWriter(inspector := Inspector())
     while wait([requests, *signals]) == [requests]:
         names = requests.recv()
         try:
-            data, state = writer.layer(names, value), pickle.dumps(current_state(True), 5) if value else b""
+            data = writer.layer(names, value)
+            state = current_state(True)._replace(steps=tuple(setup_steps())) if value else None
             requests.send(Layer(data, writer.python, inspector.mentions(data), state))
         except NeedsClient as reason:
             requests.send(str(reason))

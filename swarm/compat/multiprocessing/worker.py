@@ -17,6 +17,8 @@ from swarm.adapter import workers
 from swarm.compat.multiprocessing.calls import NeedsClient, Outcome, run_calls
 from swarm.compat.multiprocessing.guard import Guard
 from swarm.compat.multiprocessing.inspection import Inspector
+from swarm.compat.multiprocessing.library_setup import repeat
+from swarm.compat.multiprocessing.misses import checking_misses
 from swarm.compat.multiprocessing.output import Capture, Output
 from swarm.compat.multiprocessing.process_state import apply_settings, enter_state
 
@@ -30,6 +32,8 @@ class Order(NamedTuple):
     Attributes:
         pool, number: count the program's pools, and the pool's chunks.
         tasks_max: after so many chunks the process ends; 0 for never.
+        has_packages: whether the calls use more than Python's own library.
+        root: the client's folder, in hexadecimal so that it is not translated.
         layer_count, function_count: how many of the task's parts are layers, and belong to the function.
     """
 
@@ -39,6 +43,8 @@ class Order(NamedTuple):
     budget_s: float
     tasks_max: int
     variables: dict[str, str]
+    has_packages: bool
+    root: str
     layer_count: int
     function_count: int
 
@@ -60,7 +66,8 @@ class _Worker:
 
     def __init__(self, state: bytes, number: int) -> None:
         self._state = pickle.loads(workers.paths_for_task(state))
-        enter_state(self._state, os.getcwd())
+        self._root, self._steps = os.getcwd(), list(self._state.steps)
+        enter_state(self._state, self._root)
         self._folder = self._state.folder
         self._image = workers.Image()
         self._variables: dict[str, str] = {}
@@ -68,10 +75,18 @@ class _Worker:
         process: Any = multiprocessing.current_process()
         process.name, process._identity = f"MeshPoolWorker-{number}", (number,)
 
-    def run(self, order: Order, parts: tuple[Any, ...], capture: Capture, guard: Guard) -> Outcome:
+    def prepare(self, order: Order, guard: Guard) -> None:
         os.chdir(self._folder)
         os.environ.update(order.variables.items() - self._variables.items())
         self._variables = order.variables
+        if self._state.umask is not None:
+            os.umask(self._state.umask)
+        for step in [step for step in self._steps if order.has_packages or not step.is_foreign]:
+            self._steps.remove(step)
+            repeat(step, guard.without_effects())
+            workers.discard_writes()
+
+    def run(self, order: Order, parts: tuple[Any, ...], capture: Capture, guard: Guard) -> Outcome:
         if self._state.levels and not self.task_count:
             logging.root.addHandler(capture)
         image = self._image if order.layer_count else workers.Image()  # joblib's calls bring their globals
@@ -83,11 +98,13 @@ class _Worker:
         )
         values = [image.add_layer(workers.paths_for_task(_content(layer))) for layer in layers]
         sys.modules.update(image.modules)
-        with guard.watching():
+        with checking_misses(self._root, bytes.fromhex(order.root), guard.temporary), guard.watching():
             apply_settings(self._state)
             for initializer, initargs in filter(None, values):
                 if initializer is not None:
                     initializer(*initargs)
+                    if _has_finalizers():
+                        raise NeedsClient("its initializer leaves work for the end of the worker")
             function, items = [
                 image.load(workers.paths_for_task(data), buffers)
                 for data, *buffers in (parts[order.layer_count : middle], parts[middle:])
@@ -107,6 +124,11 @@ def _tools() -> tuple[Capture, Guard]:
     return Capture(), Guard(os.getcwd())
 
 
+def _has_finalizers() -> bool:
+    registry = getattr(sys.modules.get("multiprocessing.util"), "_finalizer_registry", ())
+    return any([priority is not None for priority, _ in registry])
+
+
 def _content(part: bytes | str | Path) -> bytes:
     return part if isinstance(part, bytes) else Path(part).read_bytes()
 
@@ -115,11 +137,12 @@ def run_chunk(fields: tuple[Any, ...], state: bytes, *parts: Any) -> Reply:
     """Be the task of a chunk, given its `Order`, the `ProcessState`, layers, function and items."""
     order, (capture, guard), node = Order(*fields), _tools(), swarm.this_task().node
     try:
+        worker = _workers.pop(order.pool) if order.pool in _workers else _Worker(state, order.number)
+        _workers[order.pool] = worker
+        if len(_workers) > _POOLS_MAX:
+            del _workers[next(iter(_workers))]
+        worker.prepare(order, guard)
         with capture.capturing() as output:
-            worker = _workers.pop(order.pool) if order.pool in _workers else _Worker(state, order.number)
-            _workers[order.pool] = worker
-            if len(_workers) > _POOLS_MAX:
-                del _workers[next(iter(_workers))]
             outcome = worker.run(order, parts, capture, guard)
         for error, _ in outcome.errors.values():
             if _is_fault_of_node(error):
@@ -138,7 +161,9 @@ def run_chunk(fields: tuple[Any, ...], state: bytes, *parts: Any) -> Reply:
 
 def _is_fault_of_node(error: BaseException) -> bool:
     """Return whether an error may come from this node's memory, packages or version of Python."""
-    is_of_module = isinstance(error, AttributeError) and isinstance(error.obj, ModuleType)
+    is_of_module = isinstance(error, AttributeError) and (
+        isinstance(error.obj, ModuleType) or "main__'" in str(error)
+    )
     return is_of_module or isinstance(error, ImportError | MemoryError)
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import importlib
 from collections.abc import Callable
-from typing import Final
+from typing import Any, Final
 
 from swarm.exec.runtime.progress_reporting import progress
 from swarm.wire.live import WAITS_FOR
@@ -14,8 +14,8 @@ ticket: Final = [b""]
 """Of the task in progress; empty if no client waits for it."""
 return_files: Final[list[Callable[[], None]]] = []
 """In a workspace: gives the client what an actor has written so far."""
-discard_files: Final[list[Callable[[], None]]] = []
-"""In a workspace: undoes what the task in progress has written."""
+call_watcher: Final[list[Callable[..., Any]]] = []
+"""In a workspace: calls a method of its `Watcher` by name."""
 
 
 def ask_client(

@@ -107,6 +107,26 @@ SPREAD = {
         try: pool.apply_async(time.sleep, [600]).get(0.2)
         except mp.TimeoutError: print("late")
     """,
+    "libraries": """
+        import calendar, contextlib, csv, shutil
+        from PIL import Image
+        DELIMITER = "|"
+        csv.register_dialect("bars", delimiter=DELIMITER)
+        calendar.setfirstweekday(calendar.SUNDAY)
+        shutil.move("texts", "moved")
+        class Reader:
+            @classmethod
+            def look(cls):
+                print("redirected", flush=True)
+                return csv.get_dialect("bars").delimiter, calendar.firstweekday(), Image.MAX_IMAGE_PIXELS
+        def absent(): return [os.path.exists(name) for name in ("..".upper() + "/none", ".none")], hash("a")
+        def main():
+            Image.MAX_IMAGE_PIXELS = int(input())
+            with open("printed", "w") as file, contextlib.redirect_stdout(file), fork.Pool() as pool:
+                seen, (found, number) = pool.apply(Reader.look), pool.apply(absent)
+            print(seen, found, number == hash("a"))
+        if __name__ == "__main__": main()
+    """,
     "joblib": """
         import joblib, numpy
         class Sum(float): pass
@@ -140,6 +160,10 @@ LOCAL = """
     def update(n):
         with open("texts/a.txt", "r+") as file: file.write("A")
     def secret(_): return os.environ.get("API_TOKEN")
+    def tested(_): return (Path(__file__).parent.parent / "beside").exists()
+    def in_child(name): return os.system(f"test -e .{name}")
+    def claim(_): open("claim", "x").close()
+    def record(path): Path("record").write_text(path)
     def consume(): answers.put(1)
     lock, array, answers = threading.Lock(), numpy.frombuffer(fork.RawArray("d", 2)), fork.Queue()
     print(run(counter.hit, 1, 2), counter.hits.value, run(fill, 1), array, run(locked, 1))
@@ -147,9 +171,11 @@ LOCAL = """
     with fork.Pool(1, consume): print(answers.get())
     print(run(read, os.path.abspath("../outside")), run(read, ".env"), run(read, "ignored.txt"))
     print(run(computed, 1), os.rmdir(*run(temporary, 1)), run(update, 1), run(secret, 1))
+    Path("../beside").touch()
+    print(run(tested, 1), run(in_child, "swarmignore"), run(claim, 1), run(record, os.path.abspath("texts")))
     sqlite3.connect("db").execute("create table t (n)")
     print(run(insert, 1, 2), sqlite3.connect("db").execute("select * from t").fetchall())
     print(joblib.Parallel(n_jobs=2)([joblib.delayed(read)("../outside")]))
 """
 """Each of its pools stays on the client, for a reason of its own."""
-LOCAL_COUNT = 14
+LOCAL_COUNT = 18

@@ -27,7 +27,7 @@ from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.runtime import progress_reporting
 from swarm.exec.runtime.checkpointing import frames
-from swarm.exec.runtime.client_requests import discard_files, return_files, ticket
+from swarm.exec.runtime.client_requests import call_watcher, return_files, ticket
 from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, missing_object, node_failure, sendable
@@ -82,7 +82,7 @@ class TaskTree:
         self.is_newer, self._hooks = False, home / "environment/locked"
         self._returning, self._return_count = threading.RLock(), 0
         return_files[:] = [self._return_so_far]
-        discard_files[:] = [lambda: self._call("reset", False)]
+        call_watcher[:] = [self._call]
         self._why_unwatched = self._denied = ""
         self._locked: list[str] = []
         self._unfiltered: ThreadPoolExecutor | None = None

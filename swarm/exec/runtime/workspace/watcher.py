@@ -183,6 +183,10 @@ class Watcher:
         """Return the name of the first placeholder that has one of some inodes, else ""."""
         return next(filter(None, map(self._tree.placeholders.get, inodes)), "")
 
+    def take_misses(self, skipped: tuple[str, ...]) -> tuple[list[str], str]:
+        """Return what `Gate.take_misses` does, and the node's home."""
+        return self._gate.take_misses(skipped), str(self._store.parent.resolve())
+
     def check(self) -> None:
         """Raise why the task in progress must fail, once."""
         failure, self._failure = self._failure, None
