@@ -121,3 +121,8 @@ def test_pages_that_the_source_names_exist() -> None:
     named = {name for path in sources for name in re.findall(r"docs/[\w/-]+\.md", path.read_text("utf-8"))}
     assert named
     assert [name for name in named if not (ROOT / name).exists()] == []
+
+
+def test_the_readme_shows_the_example_that_it_runs() -> None:
+    _, _, code = (ROOT / "examples/primes.py").read_text(encoding="utf-8").partition('"""\n\n')
+    assert ("python", code) in BLOCK.findall((ROOT / "README.md").read_text(encoding="utf-8"))

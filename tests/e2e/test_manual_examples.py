@@ -24,14 +24,14 @@ OTHER_PAGES = [
     *("placement", "pregel", "ray", "schedules", "spark"),
 ]
 SKETCHES = (
-    "fetch_price(",
+    "pool.map(count_primes",
     "read_csv(",
     "submit(train,",
     "input.TextFile(",
     "pipeline.parallelize([1",
     "pipeline.parallelize([(",
 )
-"""Blocks with one of these need the reader's own code or data, or continue an example that has ended."""
+"""Blocks with one of these need the reader's code or data or `swarm python`, or continue an ended example."""
 
 
 @pytest.fixture(scope="module")

@@ -20,9 +20,9 @@ from tests.netns.household_cache import REPOSITORY
 pytestmark = needs_household()
 
 
-def test_the_pandas_script_of_the_readme_gives_the_laptops_answer(house):
-    script = re.search(r"# revenue.py\n(.*?)```", (REPOSITORY / "README.md").read_text(), re.DOTALL)[1]
-    assert script in (REPOSITORY / "docs/quickstart.md").read_text()
+def test_the_pandas_script_of_the_quickstart_gives_the_laptops_answer(house):
+    page = (REPOSITORY / "docs/quickstart.md").read_text()
+    script = re.search(r"# revenue.py\n(.*?)```", page, re.DOTALL)[1]
     house.write("revenue.py", script)
     for month in range(12):
         house.write(f"sales/März {month}.csv", f"shop,amount\nnorth,{month}\nsouth,1\n")
