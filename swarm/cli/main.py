@@ -6,6 +6,7 @@ allowed, 130 interrupted. ``swarm --help`` imports click, this module, and the e
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import importlib
 import io
@@ -98,6 +99,9 @@ SECTIONS: Final = {
 
 COMMANDS: Final = {name: row for section in SECTIONS.values() for name, row in section.items()}
 COMMANDS["mpiexec"] = COMMANDS["mpirun"]  # an alias, which the help leaves out
+
+SENDING: Final = ("submit", "map", "run", "cron", "service", "hadoop", "mpirun", "mpiexec", "attach", "retry")
+"""The commands that send the user's code and packages to nodes, rather than run it in this process."""
 
 
 class Interrupted(Exception):
@@ -232,19 +236,7 @@ def _print_version(ctx: click.Context, _parameter: click.Parameter, is_asked: bo
 @click.pass_context
 def cli(ctx: click.Context) -> None:
     """See `help`."""
-    # Other commands send no packages, or run the user's code in this process, and so with its packages.
-    if ctx.invoked_subcommand in (
-        "submit",
-        "map",
-        "run",
-        "cron",
-        "service",
-        "hadoop",
-        "mpirun",
-        "mpiexec",
-        "attach",
-        "retry",
-    ):
+    if ctx.invoked_subcommand in SENDING:
         from swarm.packages.active import following_shell
 
         ctx.with_resource(following_shell())
@@ -259,12 +251,28 @@ def main(arguments: list[str] | None = None) -> NoReturn:
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):
             stream.reconfigure(errors="backslashreplace")  # results and names may be no text of this terminal
+    codes: list[int] = []
+    is_sending = arguments is None and len(sys.argv) > 1 and sys.argv[1] in SENDING
+    if is_sending and "atexit" not in sys.modules:  # so this handler is the last to run
+        import atexit
+
+        atexit.register(_skip_teardown, codes)
     code = run(arguments)
     try:
         sys.stdout.flush()
     except OSError as error:
         code = code or _give_up_output(error)
+    codes.append(code)
     sys.exit(code)
+
+
+def _skip_teardown(codes: list[int]) -> None:
+    """Exit with a command's code, if it has one, without freeing hundreds of modules object by object."""
+    for code in codes:
+        with contextlib.suppress(OSError, ValueError, AttributeError):  # Python reports a broken stream
+            sys.stdout.flush()
+            sys.stderr.flush()
+            os._exit(code)
 
 
 def _give_up_output(error: OSError) -> int:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import functools
 import gc
+import importlib
 import json
 import math
 from collections.abc import Callable
@@ -116,16 +117,23 @@ def complain(message: str) -> None:
 
 def connect(home: Path | None, mesh: str, name: str = "") -> Mesh:
     """Return an open session with the mesh that the options mean."""
+    load_client()
     from swarm.client.mesh import connect as connect_mesh
 
-    _freeze_modules()
     return connect_mesh(mesh=mesh, home=home, name=name, output=False)
 
 
 @functools.cache
-def _freeze_modules() -> None:
-    """Collecting what has been imported would take a sixth of a short command's processor time, at exit."""
-    gc.freeze()
+def load_client() -> None:
+    """Import the client unseen by the garbage collector, which would take a fifth of a command's time."""
+    gc.disable()
+    try:
+        # The libraries come first: deep in nested imports, CPython keeps mapping and unmapping stack memory.
+        for name in ("trio", "trio_websocket", "cryptography.x509", "swarm.client.mesh"):
+            importlib.import_module(name)
+        gc.freeze()
+    finally:
+        gc.enable()
 
 
 def ask(op: str, args: dict[str, Any], home: Path | None, mesh: str, timeout_s: float = 30.0) -> Any:

@@ -77,6 +77,15 @@ def test_an_error_of_every_task_is_printed_once_and_no_retry_is_advised(laptop):
     assert "swarm retry" not in err
 
 
+def test_a_plain_script_is_submitted_without_loading_what_others_need(laptop):
+    (laptop.folder / "plain.py").write_text("print(1)")
+    variables = {"SWARM_MESH": laptop.invitation, "PYTHONPROFILEIMPORTTIME": "1"}
+    code, _, err = finished(laptop.host.swarm("submit", "plain.py", environment=variables))
+    loaded = {line.rpartition("|")[2].strip() for line in err.splitlines()}
+    costly = {"trio", "asyncio", "networkx", "rich", "sqlite3", "swarm.packages.resolver", "swarm.scheduler"}
+    assert (code, loaded & costly) == (0, {"trio"})
+
+
 def test_results_are_handled_as_they_come_and_once_across_restarts(laptop):
     gate = laptop.folder / "gate"
     script = f'[ "$1" = late ] && until [ -e {gate} ]; do sleep 0.1; done; echo "$1" | tee f; [ "$1" != bad ]'

@@ -10,7 +10,7 @@ from pathlib import Path
 from unittest import mock
 
 from swarm.client.packages import requirements
-from swarm.client.packages.declared import header_lines
+from swarm.client.packages.project_files import header_lines
 from swarm.client.packages.pylock import read_pylock
 from swarm.core.errors import ConfigError, DecodeError
 from swarm.packages.locks import Lock, Plan, Wheel, read_lock

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from swarm.cli.jobs.ended_tasks import PAUSE_FACTOR, PAUSE_MIN_S
+from swarm.cli.jobs.follow import PAUSE_FACTOR, PAUSE_MIN_S
 from swarm.cli.jobs.result_text import shown
 from swarm.cli.jobs.result_tree import ResultTree
 from swarm.cli.jobs.terminal import write_stream
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class Delivery:
     """Where the results of a job go.
 

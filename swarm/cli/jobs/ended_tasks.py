@@ -7,6 +7,7 @@ from collections.abc import Container, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, final
 
+from swarm.cli.jobs.follow import PAUSE_FACTOR, PAUSE_MIN_S
 from swarm.cli.shared import complain
 from swarm.client.management.queries import asker
 from swarm.client.management.results import Result, list_results
@@ -15,9 +16,6 @@ if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
 
 ENDED: Final = ("done", "failed", "cancelled")
-PAUSE_MIN_S: Final = 0.25
-PAUSE_FACTOR: Final = 10
-"""A look takes longer the larger the job is; pausing this many times as long keeps the leader mostly free."""
 
 
 @dataclass(frozen=True)

@@ -18,6 +18,9 @@ OutputTaker: TypeAlias = Callable[[int, int, int, bytes], None]
 """Takes task, attempt, stream and bytes; the task is `swarm.wire.live.NO_TASK` for a notice of the mesh."""
 
 STEP_S: Final = 0.25
+PAUSE_MIN_S: Final = 0.25
+PAUSE_FACTOR: Final = 10
+"""A look takes longer the larger the job is; pausing this many times as long keeps the leader mostly free."""
 OUTPUT_KEYS: Final = ("task", "attempt", "stream", "offset", "data", "node")
 
 

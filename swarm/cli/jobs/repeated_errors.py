@@ -9,7 +9,6 @@ import re
 import time
 from collections import Counter
 from collections.abc import Callable
-from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, final
 
 if TYPE_CHECKING:
@@ -22,12 +21,6 @@ REPEAT_S: Final = 5.0
 REMEMBERED_MAX: Final = 10_000
 _TASK_FOLDER: Final = re.compile(rb"""(?<![^\s"'(=])/[^\s"'(=]*/\w{16}\.\d+\.\d+""")
 """The path of an attempt's own folder, JOB.TASK.NUMBER, which tracebacks contain."""
-
-
-@dataclass
-class _Held:
-    since: float
-    data: bytearray = field(default_factory=bytearray)
 
 
 @final
@@ -49,27 +42,27 @@ class RepeatedErrors:
         self._show = show
         self._name_of = name_of
         self._has_failed = has_failed
-        self._held: dict[tuple[int, int], _Held] = {}
+        self._held: dict[tuple[int, int], tuple[float, bytearray]] = {}
         self._shown_by: dict[int, int] = {}
         self.omitted: Final[Counter[int]] = Counter()
 
     def take(self, task: int, attempt: int, stream: int, data: bytes) -> None:
         """Take new output."""
         if stream == 2 and task >= 0:
-            self._held.setdefault((task, attempt), _Held(time.monotonic())).data.extend(data)
+            self._held.setdefault((task, attempt), (time.monotonic(), bytearray()))[1].extend(data)
         else:
             self._show(task, attempt, stream, data)
 
     def release(self, now: float) -> None:
         """Show or drop what is due at a time of `time.monotonic`; at infinity, everything."""
-        for (task, attempt), held in list(self._held.items()):
+        for (task, attempt), (since, data) in list(self._held.items()):
             has_failed = self._has_failed(task)
-            if has_failed is None and now < held.since + GATHER_S:
+            if has_failed is None and now < since + GATHER_S:
                 continue
-            keys = [] if has_failed is False else self._keys(task, bytes(held.data))
+            keys = [] if has_failed is False else self._keys(task, bytes(data))
             first = next((self._shown_by[key] for key in keys if key in self._shown_by), task)
             fates = (has_failed, first != task and self._has_failed(first))
-            if None in fates and False not in fates and now < held.since + REPEAT_S:
+            if None in fates and False not in fates and now < since + REPEAT_S:
                 continue
             del self._held[task, attempt]
             if all(fates):
@@ -78,7 +71,7 @@ class RepeatedErrors:
             if len(self._shown_by) > REMEMBERED_MAX:
                 self._shown_by.clear()
             self._shown_by.update(dict.fromkeys(keys, task))
-            self._show(task, attempt, 2, bytes(held.data))
+            self._show(task, attempt, 2, bytes(data))
 
     def _keys(self, task: int, data: bytes) -> list[int]:
         name = re.escape(self._name_of(task).encode(errors="replace"))

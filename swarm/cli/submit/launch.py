@@ -17,8 +17,7 @@ from swarm.cli.jobs.follow import Follower
 from swarm.cli.jobs.repeated_errors import RepeatedErrors
 from swarm.cli.jobs.restarts import Restarts
 from swarm.cli.jobs.terminal import Terminal
-from swarm.cli.shared import ask, complain, connect
-from swarm.cli.submit.dry_run import dry_run
+from swarm.cli.shared import ask, complain, connect, load_client
 from swarm.cli.submit.options import follow_settings
 from swarm.cli.text import counted, printable
 from swarm.client.management.queries import asker
@@ -38,7 +37,7 @@ _OLD_TAIL_SIZE: Final = 65536
 """What a node of 0.2.0 passes on of a failed task's standard output; it does not say how much there was."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, eq=False, repr=False)
 class Work:
     """What is submitted, checked before any node is asked.
 
@@ -74,11 +73,14 @@ class Work:
 
 def launch(work: Work, given: dict[str, Any]) -> int:
     """Submit work with the options of `swarm.cli.submit.options`, and return the exit code."""
+    load_client()
     from swarm.client.connection.idempotency import name_work
     from swarm.client.jobs.graphs import new_job
 
     as_json = given["as_json"]
     if given["dry_run"]:
+        from swarm.cli.submit.dry_run import dry_run
+
         return dry_run(work.fill, given["home"], given["mesh"], as_json, work.workspace)
     started, submitted_at = time.monotonic(), time.time()
     with connect(given["home"], given["mesh"], "swarm submit") as opened:

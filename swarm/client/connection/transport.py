@@ -14,29 +14,20 @@ from typing import Final, TypeAlias, final
 import trio
 
 from swarm.client.connection.locate import Reach
-from swarm.core.errors import ConnectFailed, DecodeError
-from swarm.core.ids import GATHERED, NO_BALLOT, Address, NodeId, ObjectName
+from swarm.core.errors import ConnectFailed
+from swarm.core.ids import GATHERED, Address, NodeId, ObjectName
 from swarm.exec.runtime.this_task import guest_home
 from swarm.net.dial import KeyRetired, dial, has_retired
-from swarm.net.security.keys import ALPN_SWARM, MeshKeys
-from swarm.net.security.seal import BadSeal, Sealer
+from swarm.net.security.keys import ALPN_SWARM
 from swarm.net.security.tls_ring import TlsRing
-from swarm.net.sockets import open_sockets
 from swarm.net.streams.websocket import WebSocket
 from swarm.net.transfer.object_client import ObjectClient
 from swarm.net.transfer.slices import fetch_slice
-from swarm.net.udp import UdpEndpoint
-from swarm.wire.codec import Stamp, pack_frame, unpack_frame_untrusted
-from swarm.wire.messages import CLIENT_HELLO, HELLO
 
-DISCOVERY_TIMEOUT_S: Final = 2.0
-_HELLO_TIMES_S: Final = (0.0, 0.2, 0.4, 0.6)
-_ANSWER_GRACE_S: Final = 0.05
 _CHECKED_MAX: Final = 16
 _CHECK_CONNECT_S: Final = 0.3
 """What a host that is switched off adds to the start of a session."""
 _CHECK_S: Final = 2.0
-_FOUND_MAX: Final = 32
 _IDLE_COUNT_MAX: Final = 256
 """Connections kept for later: a monitor polls every node of a large mesh."""
 
@@ -135,48 +126,12 @@ class NetTransport:
 
     async def discover(self) -> list[Address]:
         """Return addresses of nodes that answer a call, none when nobody does; ConnectFailed if none can."""
+        from swarm.client.connection.discovery import discover  # seldom needed
+
         if self.reach.keys is None:
             raise ConnectFailed(
                 "a client's invitation only says where nodes were: a newer one comes from"
                 " `swarm invite --client`"
             )
         remembered = self.reach.remembered_addresses()
-        return await _discover(self.reach.keys, self.reach.credentials.identity, remembered)
-
-
-async def _discover(keys: MeshKeys, identity: NodeId, remembered: list[Address]) -> list[Address]:
-    """Call everybody nearby and remembered members at once, so that those who are gone cost no time."""
-    sealer = Sealer(keys, identity)
-    found: dict[Address, None] = {}
-    heard = trio.Event()
-
-    def on_packet(datagram: bytes, source: Address) -> None:
-        try:
-            frame = unpack_frame_untrusted(sealer.open_untrusted(datagram, source))
-        except (BadSeal, DecodeError):
-            return
-        if frame.kind == HELLO and len(found) < _FOUND_MAX:
-            found[source] = None
-            heard.set()
-
-    sockets = open_sockets(0)
-    hello = pack_frame(CLIENT_HELLO, Stamp(identity, NO_BALLOT, 0), [])
-    try:
-        endpoint = UdpEndpoint(sockets, on_packet, lambda _address: None)
-        async with trio.open_nursery() as nursery:
-            await nursery.start(endpoint.run)
-            with trio.move_on_after(DISCOVERY_TIMEOUT_S):
-                for wait_s in _HELLO_TIMES_S:
-                    with trio.move_on_after(wait_s):
-                        await heard.wait()
-                    if heard.is_set():
-                        break
-                    endpoint.send_everywhere_nowait(sealer.seal(hello))
-                    for address in remembered:
-                        endpoint.send_nowait(address, sealer.seal(hello))
-                await heard.wait()
-                await trio.sleep(_ANSWER_GRACE_S)
-            nursery.cancel_scope.cancel()
-    finally:
-        sockets.close()
-    return list(found)
+        return await discover(self.reach.keys, self.reach.credentials.identity, remembered)

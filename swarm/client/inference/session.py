@@ -1,7 +1,8 @@
 """The packages and own modules that follow the work of one session.
 
 What a session has needed once, its later tasks get too: they may take the results of earlier ones, and an
-executor has to restart for each change of environment.
+executor has to restart for each change of environment. The code that resolves packages is imported when work
+needs some.
 """
 
 from __future__ import annotations
@@ -14,16 +15,12 @@ import threading
 import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any, Final, final
+from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.client.connection.session import Session
 from swarm.client.console.stderr import say_once
-from swarm.client.inference.imported import Imported
-from swarm.client.inference.nodes import Node, Nodes
-from swarm.client.inference.planning import Planning, has_all
-from swarm.client.packages.declared import declarations, falls_back, header_lines
+from swarm.client.packages.project_files import header_lines
 from swarm.client.packages.required_python import warn_of_pythons
-from swarm.client.packages.requirements import Requirements
 from swarm.client.specs import environments
 from swarm.client.specs.parts import Data
 from swarm.client.specs.sent_code import sources_of
@@ -33,12 +30,14 @@ from swarm.core.ids import Address
 from swarm.exec.ipc.environment import described
 from swarm.net.security.keys import Credentials
 from swarm.packages.catalog import NODE_MODULES_VARIABLE, PLUGINS_VARIABLE
-from swarm.packages.installed import Installed, installed_here
-from swarm.packages.locks import Lock
-from swarm.packages.pip import masked
-from swarm.packages.plugins import unused_plugins
-from swarm.packages.sources import Unavailable
 from swarm.serialization.modules.needed_modules import OPTIONAL
+
+if TYPE_CHECKING:
+    from swarm.client.inference.imported import Imported
+    from swarm.client.inference.nodes import Node
+    from swarm.client.packages.requirements import Requirements
+    from swarm.packages.installed import Installed
+    from swarm.packages.locks import Lock
 
 _FRESH_S: Final = 1.0
 """For so long, nodes and modules are taken to be as they were."""
@@ -163,6 +162,10 @@ class SessionPackages:
         lines = _lines_of(environment)
         if not (needs or lines or header_lines(source, script)):
             return environment
+        from swarm.client.packages.declared import declarations, falls_back
+        from swarm.packages.installed import installed_here
+        from swarm.packages.plugins import unused_plugins
+
         installed = installed_here()
         imported = self._imported(environment, needs, files, installed)
         if not lines and falls_back(imported.missing, script, source):
@@ -192,6 +195,8 @@ class SessionPackages:
         self, environment: bytes, needs: set[str], files: Mapping[str, bytes], installed: dict[str, Installed]
     ) -> Imported:
         """Return what the work imports, after packing the own modules among that."""
+        from swarm.client.inference.imported import Imported
+
         tried = set(self._modules)
         while True:
             found = Imported(needs, {**sources_of(self.with_modules(environment)), **files}, installed)
@@ -206,6 +211,10 @@ class SessionPackages:
 
     def _lock_of_named(self, lines: list[str], installed: dict[str, Installed]) -> Lock | None:
         """Return None where the nodes are to try for themselves: they may have an index or a compiler."""
+        from swarm.client.inference.nodes import Nodes
+        from swarm.packages.pip import masked
+        from swarm.packages.sources import Unavailable
+
         named = environments.requirements_of(lines)
         try:
             return self._lock_of(named, {}, installed) if named else None
@@ -229,6 +238,9 @@ class SessionPackages:
     def _lock_of(
         self, named: Requirements, inferred: dict[str, str], installed: dict[str, Installed]
     ) -> Lock | None:
+        from swarm.client.inference.nodes import Nodes
+        from swarm.client.inference.planning import Planning, has_all
+
         key = repr((named.lines, sorted(inferred.items())))
         versions = {name: one.version for name, one in installed.items()}
         is_more = named.lines or any([one.partition("[")[0] not in installed for one in inferred])

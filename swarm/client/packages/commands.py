@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import os
 import re
 from collections.abc import Sequence
-from pathlib import Path
 
 from swarm.packages.active import active
-from swarm.packages.platforms import installed_folders
+from swarm.packages.catalog import metadata_folders
 from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL, is_foreign
 
 
@@ -19,7 +19,8 @@ def needs_of_command(words: Sequence[str]) -> set[str]:
     Later words may be programs too, as behind ``timeout`` or in ``sh -c``. No node is left out for those.
     """
     tokens = re.findall(r"[\w./:=+-]+", " ".join(words))
-    scripts = _console_scripts(set(tokens)) if tokens else {}
+    names = {one for one in tokens if not (one.endswith(".py") and os.access(one, os.F_OK))}
+    scripts = _console_scripts(names) if names else {}
     found = {(LAZY if name == tokens[0] else OPTIONAL) + module for name, module in scripts.items()}
     for before, token in itertools.pairwise(tokens):
         if before in ("-m", "-um") and any([re.fullmatch(r"python[\d.]*", one) for one in tokens]):
@@ -32,12 +33,11 @@ def needs_of_command(words: Sequence[str]) -> set[str]:
 def _console_scripts(names: set[str]) -> dict[str, str]:
     """Return the modules of the user's console scripts with some names."""
     found: dict[str, str] = {}
-    for name, (_, folder) in installed_folders(active().path).items():
-        with contextlib.suppress(OSError):
-            text = (
-                Path(folder, "entry_points.txt").read_text("utf-8", "replace") if name != "swarm-mesh" else ""
+    for folder in reversed(metadata_folders(active().path)):
+        with contextlib.suppress(OSError), open(f"{folder}/entry_points.txt", "rb") as file:  # noqa: PTH123 - hundreds
+            section = (
+                file.read().decode(errors="replace").partition("[console_scripts]")[2].partition("\n[")[0]
             )
-            section = text.partition("[console_scripts]")[2].partition("\n[")[0]
             points = re.findall(r"(?m)^\s*([^\s=]+)\s*=\s*([\w.]+)", section)
             found |= {script: module for script, module in points if script in names}
-    return found
+    return {script: module for script, module in found.items() if not module.startswith("swarm.")}

@@ -17,6 +17,7 @@ from swarm.client.console.stderr import say_once
 from swarm.client.packages.origins import Origins, name_in
 from swarm.client.packages.project_files import (
     dependencies_in,
+    header_lines,
     header_table,
     project_file,
     project_folders,
@@ -43,12 +44,6 @@ _UNREAD_FILES: Final = (
     "pylock*.toml",
     "requirements?*.txt",
 )
-
-
-def header_lines(source: str, script: Path | None) -> list[str]:
-    """Return the dependencies in the header of a script; ConfigError if it is malformed."""
-    where = f"the header of {script.name if script else 'the script'}"
-    return dependencies_in(header_table(source, where), where)
 
 
 def declarations(

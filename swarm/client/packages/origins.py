@@ -9,14 +9,16 @@ from __future__ import annotations
 import re
 from collections.abc import Collection
 from pathlib import Path
-from typing import Any, Final, final
+from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.client.packages.project_files import dependencies_in, read_table, subtable
 from swarm.core.errors import ConfigError
 from swarm.packages.pip import masked
 from swarm.packages.platforms import normalized
-from swarm.packages.resolver import Index
 from swarm.packages.specifiers import parsed_line
+
+if TYPE_CHECKING:
+    from swarm.packages.resolver import Index
 
 _KINDS: Final = frozenset(["path", "url", "git", "workspace", "index"])
 _DETAILS: Final = frozenset(["rev", "tag", "branch", "subdirectory", "marker", "editable", "package"])
@@ -47,6 +49,8 @@ class Origins:
 
     def indexes(self) -> list[Index]:
         """Return the indexes for single packages, then those for all."""
+        from swarm.packages.resolver import Index  # work without packages needs no resolver
+
         listed = self._listed_indexes()
         urls = {str(one.get("name")): one["url"] for one in reversed(listed)}
         found = [Index(name, "") for name in sorted(self._of_poetry)]

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import tomllib
 from pathlib import Path
 from typing import Any, Final
 
@@ -20,8 +19,16 @@ def header_table(source: str, where: str) -> dict[str, Any]:
     return parsed_table(re.sub(r"(?m)^# ?", "", found[1]), where) if found else {}
 
 
+def header_lines(source: str, script: Path | None) -> list[str]:
+    """Return the dependencies in the header of a script; ConfigError if it is malformed."""
+    where = f"the header of {script.name if script else 'the script'}"
+    return dependencies_in(header_table(source, where), where)
+
+
 def parsed_table(text: str, where: str) -> dict[str, Any]:
     """Return the content of a TOML text."""
+    import tomllib  # many scripts have neither a header nor a project
+
     try:
         return tomllib.loads(text)
     except (ValueError, RecursionError) as error:

@@ -28,11 +28,10 @@ from collections.abc import Callable, Iterator, Mapping
 from contextvars import ContextVar
 from pathlib import Path
 from types import ModuleType
-from typing import Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol
 from weakref import WeakSet
 
 from swarm.client.console.stderr import say
-from swarm.client.packages.requirements import Requirements, are_installed, read_requirements
 from swarm.client.specs.parts import Data, PendingTask
 from swarm.client.specs.sendable import checked_text
 from swarm.client.specs.source.source_needs import needs_of_source
@@ -71,6 +70,9 @@ from swarm.wire.messages import ENCODING_PICKLE, ENCODING_RAW, KIND_PYTHON
 from swarm.workspace.manifest import AHEAD, OUTSIDE, Entry, Manifest, manifest_untrusted
 from swarm.workspace.packs import manifest_in
 from swarm.workspace.project import Workspace
+
+if TYPE_CHECKING:
+    from swarm.client.packages.requirements import Requirements
 
 KEYS: Final = ("requirements", "py_modules", "working_dir", "excludes", "ignore_files", "env_vars", "inherit")
 SIZE_MAX: Final = 256 * 1024 * 1024
@@ -166,6 +168,8 @@ def with_inherited_packages(environment: bytes, entered: str, holder: object) ->
     first = end - min(int(outer.variables.get(_FOUND_VARIABLE, 0)), len(outer.modules))
     modules = [Data(Path(entered, str(at)).read_bytes(), ENCODING_RAW, "module") for at in range(first, end)]
     lines = described(environment).requirements if environment else []
+    from swarm.client.packages.requirements import are_installed  # most work names no requirements
+
     takes_lock = is_locked(outer.requirements) and are_installed(lines)
     lock = Path(entered, str(end)).read_bytes() if takes_lock else b""
     told = {name: text for name, text in outer.variables.items() if name in catalog.VARIABLES}
@@ -384,7 +388,11 @@ def _list_of(environment: Mapping[str, Any], key: str) -> list[Any]:
 
 
 def _requirements(environment: Mapping[str, Any], wheels: list[Path]) -> list[str]:
-    given = environment.get("requirements") or []
+    given = environment.get("requirements")
+    if not given:
+        return []
+    from swarm.client.packages.requirements import read_requirements
+
     if isinstance(given, (str, os.PathLike)):
         found = read_requirements(Path(given).expanduser(), wheels)
     elif isinstance(given, (list, tuple)):

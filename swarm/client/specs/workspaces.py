@@ -8,7 +8,7 @@ import shutil
 import threading
 from collections.abc import Callable, Collection
 from pathlib import Path
-from typing import Any, Final, final
+from typing import TYPE_CHECKING, Any, Final, final
 from weakref import WeakKeyDictionary
 
 from swarm.client.console.stderr import say
@@ -19,7 +19,6 @@ from swarm.exec.ipc.wheels import wheel_file
 from swarm.home.directory import default_home
 from swarm.serialization.folders.directories import read_comment, unpack_directory
 from swarm.trees.originals import APPENDED, read_originals
-from swarm.trees.results import ResultWriter
 from swarm.trees.walk import walk
 from swarm.wire.codec import pack, unpack_untrusted
 from swarm.wire.facts import digest_of
@@ -28,6 +27,9 @@ from swarm.workspace.manifest import AHEAD, Entry, Manifest
 from swarm.workspace.packs import chunks_in, pack_start, record_of, split_digests
 from swarm.workspace.project import Workspace
 from swarm.workspace.source import CHUNKS, RECIPES, VERSION, WRITES
+
+if TYPE_CHECKING:
+    from swarm.trees.results import ResultWriter
 
 _FROM_PEER_BYTES_MIN: Final = 256 * 1024
 """Less is not worth another connection."""
@@ -149,6 +151,8 @@ class SessionFiles:
             own = [one for one in names if not os.path.lexists(workspace.root / one)]
             own += [one for one in whole if originals[one].is_at(workspace.root / one)]
             if whole or workspace not in self._writers:  # a writer keeps what an earlier task has written
+                from swarm.trees.results import ResultWriter  # it loads SQLite
+
                 self._writers[workspace] = ResultWriter(
                     workspace.root, lambda line: say(f"swarm: {line}\n"), before_change=workspace.preserve
                 )
