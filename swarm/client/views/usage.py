@@ -39,5 +39,6 @@ def job_usage_line(job: Mapping[str, Any]) -> str:
     if run_s:
         line += f": {seconds_text(run_s)} of work"
     if elapsed_s:
-        line += f" in {seconds_text(elapsed_s)}" + (f", {run_s / elapsed_s:.1f}x" if run_s else "")
+        ratio = round((run_s or 0.0) / elapsed_s, 1)
+        line += f" in {seconds_text(elapsed_s)}" + (f", {ratio}x" if ratio else "")
     return printable(f"{line}; {usage['why']}" if count == 1 and usage["why"] else line)

@@ -78,6 +78,9 @@ def _why_left_out(jobs: list[Job], worker: Worker) -> str:
                 return str(row[1]).partition("\n")[0]
     if not worker.has_reported:
         return "it does not answer"
+    own = {job.job for job in jobs}
+    if worker.cpus >= worker.slots and not any([key[0] in own for key in worker.given]):
+        return "it is busy with other jobs"
     return worker.held or worker.quarantine or ("it is leaving" if worker.is_draining else "")
 
 

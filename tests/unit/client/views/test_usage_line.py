@@ -59,6 +59,14 @@ def test_a_single_node_is_explained(work, facts, why):
     assert why in finish(env)["why"]
 
 
+def test_a_node_that_another_job_fills_is_named():
+    env = two_nodes(tags=["gpu"], speed=0.01)
+    env.submit(bag(1, options=TaskOptions(tags=("gpu",))), bytes(range(len(JOB))))
+    env.take_given(1)
+    env.submit(chain(2))
+    assert "busy" in finish(env)["why"]
+
+
 def test_a_script_counts_its_tasks_and_not_its_waiting():
     env, child = two_nodes(), bytes(reversed(range(len(JOB))))
     env.submit(SCRIPT)
