@@ -12,9 +12,11 @@ from swarm.core.ids import JOB_ID_SIZE, NO_BALLOT, JobId
 from swarm.wire.codec import Body, Stamp, pack, pack_frame, unpack_frame_untrusted
 from swarm.wire.facts import Completion, completion_untrusted
 from swarm.wire.job_part import Hints, JobPart, TaskOptions, TaskSpec
+from swarm.wire.lent_calls import LentCalls, without_payloads
 from swarm.wire.messages import (
     CLIENT_ACCEPTED,
     CLIENT_CALL,
+    CLIENT_LEND,
     CLIENT_REFUSED,
     CLIENT_RELEASE,
     CLIENT_REPLY,
@@ -45,6 +47,7 @@ def simulated_task(
     is_random: bool = False,
     waits: bool = False,
     hints: Hints | None = None,
+    argument_bytes: int = 0,
 ) -> TaskSpec:
     """Return a task that takes `seconds` on a simulated executor and makes outputs of these sizes.
 
@@ -59,11 +62,17 @@ def simulated_task(
         is_random: whether every run of it makes other outputs.
         waits: whether it waits for other tasks when its work is done, for half as long.
         hints: what its submitter expects of it.
+        argument_bytes: that its payload has besides.
     """
     rules = options.validation
     more = ([True] if waits else []) if rules is None else [waits, True, len(rules.comparer) > 0]
-    payload = pack([seconds, sizes, fails, is_random, *more])
+    padding = [*[False] * (3 - len(more)), bytes(argument_bytes)] if argument_bytes else []
+    payload = pack([seconds, sizes, fails, is_random, *more, *padding])
     return TaskSpec(KIND_PROGRAM, name, -1, payload, inputs, len(sizes), options, is_kept, hints)
+
+
+def _lending(part: JobPart, tasks: list[int]) -> tuple[JobPart, dict[int, bytes]]:
+    return without_payloads(part, [task for task in tasks if 0 <= task - part.first_task < len(part.tasks)])
 
 
 @final
@@ -78,6 +87,7 @@ class Rest:
         released: tasks whose results it wants no more once all parts are acknowledged.
         checkpointing: of a session that drops its futures as it goes, None for others.
         lender: has the inputs that it lends, None if it lends none.
+        lent_calls: the tasks of these parts that it lends.
     """
 
     def __init__(
@@ -92,6 +102,7 @@ class Rest:
     ) -> None:
         self.parts: Final = parts
         self.lender: Final = lender
+        self.lent_calls: list[int] = []
         self.pause_s: Final = pause_s
         self.is_session: Final = is_session
         self.brought: Final[dict[int, tuple[bytes, int]]] = {} if brought is None else brought
@@ -121,7 +132,11 @@ class SimulatedClient:
         self._rest: Final = Rest([]) if rest is None else rest
         self._cluster: Final = cluster
         self.job: Final[JobId] = blake2b(name.encode(), digest_size=JOB_ID_SIZE).digest()
-        self._blobs: Final = [part.to_wire() for part in [part, *self._rest.parts]]
+        split = [_lending(one, self._rest.lent_calls) for one in [part, *self._rest.parts]]
+        self._blobs: Final = [one.to_wire() for one, _ in split]
+        self._payloads: Final = [payloads for _, payloads in split]
+        self._calls: Final = LentCalls()
+        self._ask_at = 0.0
         self._ends: Final = [one.first_task + len(one.tasks) for one in [part, *self._rest.parts]]
         self.checkpointing: Final = self._rest.checkpointing
         self.lender: Final = self._rest.lender
@@ -237,18 +252,19 @@ class SimulatedClient:
     def _go_on(self) -> None:
         """Submit the parts that are due, and say so when all are acknowledged."""
         count, now = len(self._blobs), self._cluster.engine.now
-        if self.lender is not None and now >= self.lender.ask_at and not self.is_final():
-            self.lender.ask_at = now + ASK_S
+        if (self.lender is not None or self._calls.payloads) and now >= self._ask_at and not self.is_final():
+            self._ask_at = now + ASK_S
             self._send(CLIENT_CALL, [LEND_REQUEST, LEND, {"job": self.job}])
         while self._said < count:
             due_s = self._begun_at + (self._said - self._checkpoint_count) * self._rest.pause_s
             if self._cluster.engine.now < due_s:
                 break
+            self._calls.add(self._payloads[self._said])
             self._said += 1
             self._submit(self._said - 1)
         if self.checkpointing is not None and not self.checkpointing.may_close:
             self._go_on_checkpointing(self.checkpointing)
-        elif not self._is_closed and len(self.kept) == count:
+        elif not self._is_closed and len(self.kept) == count and not self._calls.awaited:
             self._is_closed = True
             if self._rest.released and not self._released:
                 self.release(self._rest.released)
@@ -258,14 +274,16 @@ class SimulatedClient:
     def _go_on_checkpointing(self, checkpointing: Checkpointing) -> None:
         """Release what no later part needs, ask for a checkpoint, and submit one that was proposed."""
         task_count = self._ends[self._said - 1]
-        released = checkpointing.take_released(task_count)
+        released = self._calls.releasable(checkpointing.take_released(task_count))
         if released:
             self.release(released)
             self.results = {task: one for task, one in self.results.items() if task not in released}
         if len(self.kept) < self._said:
             return
         part = checkpointing.take_part(self._cluster, self.job, self._said, task_count)
-        if part is not None:
+        if part is not None and part.checkpoint is not None:
+            self._calls.trim(part.checkpoint.scope)
+            self._payloads.insert(self._said, {})
             self._blobs.insert(self._said, part.to_wire())
             self._ends.insert(self._said, task_count)
             self._uploads = checkpointing.uploads
@@ -285,9 +303,14 @@ class SimulatedClient:
     def _submit(self, number: int) -> None:
         if self.lender is not None:
             self.lender.send_part(self._cluster, self.job, number, self.attached)
+        self._lend(list(self._payloads[number]))
         is_last = number == len(self._blobs) - 1 and not self._rest.is_session
         total = len(self._blobs) if is_last else 0
         self._send(CLIENT_SUBMIT, [1, self.job, number, self._blobs[number], total, self._rest.is_session])
+
+    def _lend(self, tasks: list[int]) -> None:
+        for body in self._calls.bodies(self.job, tasks):
+            self._send(CLIENT_LEND, body)
 
     def _is_attached(self) -> bool:
         own = self._cluster.hosts[self.attached]
@@ -313,9 +336,11 @@ class SimulatedClient:
         request, is_ok = body.take_int(), body.take_bool()
         if request == CHECKPOINT_REQUEST and self.checkpointing is not None:
             self.checkpointing.take_answer(body.take_any(), self._cluster.engine.now)
-        if request == LEND_REQUEST and is_ok and self.lender is not None:
+        if request == LEND_REQUEST and is_ok:
             lacking = [Body([task]).take_int() for task in body.take_list()]
-            self.lender.take_answer(self._cluster, self.job, lacking, self.attached)
+            self._lend(lacking)
+            if self.lender is not None:
+                self.lender.take_answer(self._cluster, self.job, lacking, self.attached)
         is_cancelled = request == CANCEL_REQUEST and is_ok
         was_done = 0 < self.counts[0] == self.counts[1]
         if is_cancelled and not was_done and self.cancelled_at < 0:
@@ -336,7 +361,9 @@ class SimulatedClient:
             self.state = body.take_text()
             body.take_int()
             self.counts = [Body([count]).take_int() for count in body.take_list()]
-            completions = [completion_untrusted(Body([row]).take_list()) for row in body.take_list()]
+            rows = body.take_list()
+            self._calls.take_update_untrusted(rows)
+            completions = [completion_untrusted(Body([row]).take_list()) for row in rows]
             self.reason = body.take_text()
             if body.take_bool():
                 # All there is, from a leader that may have other winners than the one before.

@@ -23,7 +23,6 @@ class Lender:
 
     Attributes:
         has_files, is_asleep: whether it can read its inputs; whether its own machine sleeps.
-        ask_at: when the leader is to be asked next.
     """
 
     def __init__(self, durability: Durability, inputs: dict[int, tuple[int, bytes, int]], home: int) -> None:
@@ -31,7 +30,6 @@ class Lender:
         self.inputs: Final = inputs
         self.home = home
         self.has_files, self.is_asleep = True, False
-        self.ask_at = 0.0
         self._targets: Final = Targets()
         self._sent: Final[set[int]] = set()
         self._doubted: list[int] = []

@@ -121,6 +121,8 @@ _FRAMES: Final = [
     (messages.CLIENT_UNWATCH, "client_unwatch"),
     (messages.CLIENT_RELEASE, "client_release"),
     (messages.CLIENT_WELCOME, "client_welcome"),
+    (messages.CLIENT_LEND, "client_lend"),
+    (messages.LENT_CALLS, "lent_calls"),
 ]
 _FRAME_NAMES: Final = dict(_FRAMES)
 

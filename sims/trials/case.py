@@ -58,6 +58,7 @@ class JobPlan:
         brought_bytes: size of an object that the client brings, and every task without another input needs;
             0 for none. In the shape "map", each task has such an object of its own.
         lends: whether the client lends those objects (`swarm.core.durability`).
+        argument_bytes: in the payload of each task. A session lends such calls (`swarm.wire.lent_calls`).
         is_on_host: whether such a client runs on the machine of `host`, and sleeps or is lost with it.
         pins: names of hosts; task n runs only on the n-th of them, and all others where they like.
         prints: whether tasks have a second output, a small one that nobody needs.
@@ -90,6 +91,7 @@ class JobPlan:
     is_session: bool = False
     brought_bytes: int = 0
     lends: bool = False
+    argument_bytes: int = 0
     is_on_host: bool = False
     pins: tuple[str, ...] = ()
     prints: bool = False

@@ -27,7 +27,7 @@ def draw(seed: int, profile: str) -> Case:
     """
     if profile not in PROFILES:
         raise ConfigError(f"no profile is called {profile!r}; there are {', '.join(PROFILES)}")
-    if profile in ("boards", "cards", "laptops"):  # what follows does not suit their jobs
+    if profile in ("boards", "cards", "laptops", "calls"):  # what follows does not suit their jobs
         return PROFILES[profile](seed, Rng(f"{profile}:{seed}"))
     case = _hungry(PROFILES[profile](seed, Rng(f"{profile}:{seed}")), Rng(f"{profile}:{seed}:hungry"))
     case = _equipped(case, Rng(f"{profile}:{seed}:equipped"))
@@ -575,6 +575,41 @@ def _laptops(seed: int, rng: Rng) -> Case:
     return replace(case, network=NetworkConfig(), events=events, jobs=(plan,), faults_s=60.0, core=core)
 
 
+def _calls(seed: int, rng: Rng) -> Case:
+    """A session that lends its calls, and loses its node, the leader, both or all; or with every fault."""
+    count = 1 + rng.below(5)
+    case = _mixed(seed, "calls", rng, count, 40.0)
+    parts = rng.choose([4, 8, 16])
+    plan = JobPlan(
+        at_s=BEGIN_S,
+        host=rng.below(count),
+        shape=rng.choose(["bag", "tree", "tree", "map", "layers"]),
+        width=4 + rng.below(3),
+        task_s=rng.choose([0.005, 0.3, 2.0]),
+        size_bytes=rng.choose([1100, 1100, 1100, LARGE_BYTES]),
+        is_random=rng.unit() < 0.7,
+        parts=parts,
+        pause_s=rng.choose([4.0, 30.0]) / parts,
+        is_session=True,
+        argument_bytes=rng.choose([5000, 40_000]),
+        checkpoints=rng.unit() < 0.3,
+        is_speculative=rng.unit() < 0.2,
+    )
+    if rng.unit() < 0.35:  # a job whose disks were destroyed is not waited for, and has to be quiet soon
+        return replace(case, jobs=(replace(plan, task_s=min(plan.task_s, 0.3)),))
+    drawn, at_s = Draw(rng, count, 60.0, False), BEGIN_S
+    for _ in range(3):
+        at_s += rng.uniform(1.0, 8.0)
+        lost = rng.choose([[], [plan.host], [plan.host], list(range(count))])
+        if not lost or rng.unit() < 0.6:
+            drawn.add(at_s, "kill-leader")
+        drawn.add(at_s, rng.choose(["kill", "power"]), lost)
+        at_s += rng.uniform(0.5, 8.0)
+        drawn.add(at_s, "start", list(range(count)))
+    events, core = tuple(drawn.events), tuple(range(count))
+    return replace(case, network=NetworkConfig(), events=events, jobs=(plan,), faults_s=60.0, core=core)
+
+
 PROFILES: Final[dict[str, Callable[[int, Rng], Case]]] = {
     "soak": _soak,
     "small": _small,
@@ -598,6 +633,7 @@ PROFILES: Final[dict[str, Callable[[int, Rng], Case]]] = {
     "files": _files,
     "cards": _cards,
     "laptops": _laptops,
+    "calls": _calls,
 }
 """soak: 5 to 8 nodes, a minute of every fault; small: 1 to 4 nodes; pair: 2 or 3 without loss; calm: only
 single crashes; handover: only crashes of leaders; lossy: no fault but loss; large: 12 to 24 nodes; apart:
@@ -607,7 +643,7 @@ strict: a mesh of voters, with drift and sleep; lapse: one whose leaders outlive
 that are held back; sessions: clients that drop futures and submit checkpoints; stragglers: slow nodes, second
 copies and crashes of leaders; boards: slow nodes with a large job; files: clients that write files;
 cards: the same on slow, full and damaged disks, with cold starts and long absences; laptops: clients
-that lend their inputs, sleep, and share a machine with a node."""
+that lend their inputs, sleep, and share a machine with a node; calls: sessions that lend their calls."""
 RELAYED: Final = ("soak", "large")
 """Profiles of which some cases end like those of star."""
 SUSPENDING: Final = ("small", "large", "owners", "star")

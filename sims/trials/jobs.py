@@ -67,6 +67,7 @@ def parts_of(plan: JobPlan) -> list[JobPart]:
                 fails,
                 plan.is_random,
                 plan.waits,
+                argument_bytes=plan.argument_bytes,
             )
         )
     meta: dict[str, object] = {"name": plan.shape}
@@ -109,6 +110,18 @@ def rest_of(plan: JobPlan, parts: list[JobPart]) -> Rest:
     return Rest(
         parts[1:], plan.pause_s, plan.is_session, brought, [task for task in released if task != last]
     )
+
+
+def lent_calls_of(plan: JobPlan, parts: list[JobPart]) -> list[int]:
+    """Return the calls that a session lends: behind its first part, kept, and with only data as inputs."""
+    data = brought_tasks(plan)
+    return [
+        task
+        for part in (parts[1:] if plan.is_session and plan.argument_bytes else [])
+        for task, spec in enumerate(part.tasks, part.first_task)
+        if spec.is_kept and spec.output_count == 1 and task not in data
+        if all([source in data for source in spec.inputs[::2]])
+    ]
 
 
 def brought_tasks(plan: JobPlan) -> range:

@@ -20,6 +20,7 @@ from sims.checkers.execution import (
 from sims.checkers.files import FileChecker
 from sims.checkers.inputs import InputChecker
 from sims.checkers.leadership import FenceChecker, LeadershipChecker, OrderChecker, PromiseChecker
+from sims.checkers.lent_calls import LentCallChecker
 from sims.checkers.membership import MembershipChecker, RefutationChecker
 from sims.checkers.probes import ProbeChecker
 from sims.checkers.records import RecordChecker, StatusChecker
@@ -40,7 +41,16 @@ from sims.network import Network
 from sims.network.presets import preset
 from sims.trials.acts import Stage
 from sims.trials.case import Case, Event, JobPlan
-from sims.trials.jobs import answers, consumers_of, groups_of, needs_of, parts_of, rest_of, task_count
+from sims.trials.jobs import (
+    answers,
+    consumers_of,
+    groups_of,
+    lent_calls_of,
+    needs_of,
+    parts_of,
+    rest_of,
+    task_count,
+)
 from swarm.core.quorums import STRICT
 from swarm.core.rng import Rng
 from swarm.scheduler.config import SchedulerConfig
@@ -74,6 +84,7 @@ class Trial:
         self.objects: Final = ObjectChecker(self.truth, self.records)
         self._large: Final = LargeResultChecker(self.truth)
         self._inputs: Final = InputChecker(self.truth)
+        self._calls: Final = LentCallChecker(self.truth)
         self.cores: Final = CoreChecker(self.truth)
         self.units: Final = UnitChecker(self.truth)
         self._validation: Final = ValidationChecker(self.truth)
@@ -99,6 +110,7 @@ class Trial:
             EndChecker(self.truth),
             self._large,
             self._inputs,
+            self._calls,
             AttemptChecker(self.truth),
             self.runs,
             self._repeats,
@@ -180,7 +192,10 @@ class Trial:
         """Submit a job; return the client that follows it."""
         name = f"{self.case.seed}:{len(self.clients)}"
         parts = parts_of(plan)
-        client = SimulatedClient(self.cluster, name, parts[0], plan.host, rest_of(plan, parts))
+        rest = rest_of(plan, parts)
+        rest.lent_calls = lent_calls_of(plan, parts)
+        client = SimulatedClient(self.cluster, name, parts[0], plan.host, rest)
+        self._calls.clients.append((client, rest.lent_calls))
         assert client.job == blake2b(name.encode(), digest_size=10).digest(), (
             "a job's id is a digest of its name"
         )

@@ -12,7 +12,7 @@ from swarm.exec.worker.core import ExecCore
 from swarm.node.claims import Claims
 from swarm.node.reports import copy_rows
 from swarm.scheduler.gateway.core import Gateway
-from swarm.scheduler.gateway.requests import BringObject, CloseJob, Preview, Submission
+from swarm.scheduler.gateway.requests import BringObject, CloseJob, Loan, Preview, Submission
 from swarm.scheduler.leader.core import Scheduler
 from swarm.scheduler.leader.resubmit import with_data
 from swarm.scheduler.records.core import JobRecords
@@ -20,7 +20,7 @@ from swarm.scheduler.records.job_facts import NEWS_FORGET, NEWS_TRIM
 from swarm.wire.batches import cut_rows
 from swarm.wire.codec import Body
 from swarm.wire.facts import Output, completion_untrusted
-from swarm.wire.messages import INTENT_CLOSE, OBJECT_COPIED
+from swarm.wire.messages import INTENT_CLOSE, LENT_CALLS, OBJECT_COPIED
 
 NAMES_KEPT: Final = 1_000
 """So many names of objects are kept before those that are gone are looked for."""
@@ -43,6 +43,8 @@ def serve_gateway(gateway: Gateway, records: JobRecords, core: ExecCore, now: fl
             records.accept(
                 one.token, one.job, one.number, one.parts_total, one.blob, one.part, now, one.may_run_first
             )
+        elif isinstance(one, Loan):
+            records.receive_message(core.node_id, LENT_CALLS, [one.job, one.rows], now)
         elif isinstance(one, CloseJob):
             records.intend(one.job, INTENT_CLOSE, one.parts, now)
         elif not isinstance(one, BringObject):

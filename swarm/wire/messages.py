@@ -233,6 +233,8 @@ that lacks that one answers with an empty log, which asks for all rows"""
 RECORD_HISTORY: Final = 116
 """[what, list of job] between a leader of level 5 and a holder of many ended jobs. 0: my report leaves these
 out; 1: report these now; 2: these have been reported. See `swarm.scheduler.records.history`"""
+LENT_CALLS: Final = 117
+"""[job, list of [task, payload, completion or nil]]: CLIENT_LEND on its way to the leader"""
 
 # Streams between nodes: channels (never fenced)
 
@@ -260,7 +262,7 @@ BLOCK_REPAIR: Final = 114
 file are damaged, so gather their intact chunks, and report the digest of the outcome (OBJECT_COPIED)"""
 
 SPARING: Final = (RECORD_SPARE, RECORD_CHECK, RECORD_CHECKED)
-MORE_FACTS: Final = (RECORD_COMPARE, TASK_INTENTS, JOB_TRIM, JOB_LOG, RECORD_HISTORY)
+MORE_FACTS: Final = (RECORD_COMPARE, TASK_INTENTS, JOB_TRIM, JOB_LOG, RECORD_HISTORY, LENT_CALLS)
 
 ORDERS: Final = (
     ASSIGN,
@@ -307,6 +309,9 @@ change; memory_free is the least that this node and the leader have, rounded dow
 mesh_level is the lowest of all members; each of the three is 0 when unknown; has_zones is 1 if some member's
 local time is not UTC; cores is 0 for a node that is not to get lent data; packages is a fingerprint of the
 distributions that it has"""
+CLIENT_LEND: Final = 91
+"""[job, list of [task, payload, completion or nil]] of level 5, before the part of these tasks and whenever
+the leader lacks them: see `swarm.wire.lent_calls`"""
 
 # Job intents (JOB_INTENT.what)
 

@@ -85,3 +85,33 @@ def test_submission_waits_for_a_mesh_that_is_short_of_memory(monkeypatch):
             ahead.append(count - last.job.counts[1])
         assert last.result(60) == 300
         assert max(ahead) < 150
+
+
+def sample(text, gate):
+    while gate and not os.path.exists(gate):  # noqa: PTH110
+        time.sleep(0.05)
+    return text[:8] + os.urandom(10_000)
+
+
+@pytest.mark.slow
+def test_lent_calls_stay_out_of_journals_and_outlive_their_node_and_the_leader(tmp_path):
+    texts, gate = [os.urandom(20_000) for _ in range(120)], tmp_path / "gate"
+    with swarm.local(nodes=3, cores=1) as mesh:
+        done = [mesh.submit(sample, text, "") for text in texts[:100]]
+        read = mesh.gather(done)
+        waiting = [mesh.submit(sample, text, str(gate)) for text in texts[100:]]
+        wait_until(lambda: not mesh.engine.unaccepted_jobs())
+        files = [
+            path for home in mesh.nodes_started.homes for path in home.root.glob(f"{home.journal.name}*")
+        ]
+        written = b"".join([path.read_bytes() for path in files])
+        assert 0 < sum([text[100:120] in written for text in texts]) < 10
+
+        lost = {mesh.call("status", {})["leader"], mesh.engine.session.node_name}
+        for one in mesh.nodes_started.ready:
+            if one["name"] in lost:
+                os.kill(one["pid"], signal.SIGKILL)
+        gate.touch()
+        again = mesh.submit(same, done[10:])
+    assert again.result() == read[10:]
+    assert [one.result()[:8] for one in waiting] == [text[:8] for text in texts[100:]]

@@ -161,6 +161,11 @@ VALID: dict[int, list[Any]] = {
     messages.CLIENT_WATCH: [1, JOB, True],
     messages.CLIENT_CALL: [1, "job", {"job": JOB}],
     messages.CLIENT_UNWATCH: [JOB],
+    messages.CLIENT_LEND: [JOB, [[0, b"payload", None]]],
+    messages.LENT_CALLS: [
+        JOB,
+        [[0, b"payload", [0, 1, bytes(16), b"", 0.5, [[bytes(16), 1, 0, b"x"]], None]]],
+    ],
     messages.CHANNEL_FRAME: [bytes([2]) + bytes(120)],
     messages.CLIENT_RELEASE: [JOB, [1]],
     messages.HELLO: [b"rumour", b"digest..", True, 1, 1, False],

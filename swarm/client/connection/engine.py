@@ -257,6 +257,7 @@ class Engine:
             job.builder.hurry = self._hurry
             if job.builder.is_checkpointed and "owner" not in job.meta and META_KEY not in job.meta:
                 job.builder.durability_of = functools.partial(self._loans.choose, Durability.SESSION, None)
+                job.builder.may_lend = self._loans.may_lend_calls
         return True
 
     def lend_to(self, job: ClientJob, written: Path | None = None) -> None:
@@ -322,6 +323,11 @@ class Engine:
     async def wait_finished(self, job: ClientJob) -> None:
         """Wait until a job has ended."""
         while not job.is_finished():
+            await self._changed.wait()
+
+    async def wait_lent_calls(self, job: ClientJob) -> None:
+        """Wait until the outcomes of the calls that a session has lent are here, or it has ended."""
+        while not job.is_finished() and self.session.awaits_lent_calls(job.job):
             await self._changed.wait()
 
     def unaccepted_jobs(self) -> list[ClientJob]:
@@ -657,7 +663,7 @@ class Engine:
                 self.session.submit(job.job, part)
                 if job.job in self._unwatched:
                     self.session.watch(job.job, self._unwatched.pop(job.job), job)
-            if may_release and (released := job.builder.take_released()):
+            if may_release and (released := self._take_released(job)):
                 self.session.release(job.job, released, job.builder.parts_taken)
                 self._release_at = trio.current_time() + RELEASE_PAUSE_S
             if job.table.cancelled and not job.is_finished():
@@ -668,6 +674,10 @@ class Engine:
                 self.session.unwatch(job.job)
                 if not job.table.has_kept():
                     self._jobs.pop(job.job, None)
+
+    def _take_released(self, job: ClientJob) -> list[int]:
+        released, calls = job.builder.take_released(), self.session.lent_calls.get(job.job)
+        return released if calls is None else calls.releasable(released)
 
     def _take_part(self, job: ClientJob) -> Part | None:
         """Return the next part of a job, None for none; a job whose part cannot be written ends alone."""

@@ -194,6 +194,8 @@ class LargeResults:
         found = _found(
             await self._ask(question, {"job": job, "task": task, "output": 0 if is_slice else output})
         )
+        if found.data is not None and job in self._session.lent_calls:
+            self._session.lent_calls[job].take_fetched(task, found.data)
         return found._replace(encoding=ENCODING_SLICE) if is_slice else found
 
 

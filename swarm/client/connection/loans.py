@@ -27,7 +27,7 @@ from swarm.wire.levels import LEVEL_0_4, LEVEL_0_5
 from swarm.wire.messages import LEND
 
 MEMORY_BYTES_MAX: Final = 128 * 1024 * 1024
-"""Of lent bytes that are in no file. Further arguments are replicated, and forgotten here."""
+"""Of lent inputs that are in no file, and of lent calls. Further arguments are replicated."""
 SPREAD_BYTES: Final = 1024 * 1024
 """At most so much goes to one node in a row: one that waits for its turn would be given others' inputs."""
 ASK_S: Final = 1.0
@@ -86,6 +86,11 @@ class Loans:
             and self._targets.usable(self._borrowers(wanted), session.node, trio.current_time())
         )
         return wanted if can_lend else Durability.REPLICATED
+
+    def may_lend_calls(self) -> bool:
+        """Return whether a job with the durability `SESSION` may lend more calls."""
+        size = sum([calls.size for calls in self._session.lent_calls.values()])
+        return self._session.mesh_level >= LEVEL_0_5 and size <= MEMORY_BYTES_MAX
 
     async def put(self, attached: Address, batch: Batch) -> bool:
         """Give a node some lent uploads; return False if the attached one is to get them in the usual way.
@@ -152,12 +157,19 @@ class Loans:
     async def keep_asking(self, wake: Callable[[], None]) -> None:
         """Show the leader that this client is there, and queue what it lacks; `wake` has that sent.
 
-        The leader has to say so twice, since a node's news of an upload may reach it after the part.
+        Of an upload the leader has to say so twice, since a node's news of it may come after the part.
         """
         doubted: set[tuple[JobId, int]] = set()
         while True:
             await trio.sleep(ASK_S)
-            lacking = {(job, task) for job in self._session.lent() for task in await self._lacking(job)}
+            lacking: set[tuple[JobId, int]] = set()
+            with_calls = [job for job, calls in self._session.lent_calls.items() if calls.payloads]
+            for job in dict.fromkeys([*self._session.lent(), *with_calls]):
+                tasks = await self._lacking(job)
+                lacking.update([(job, task) for task in tasks])
+                if tasks and job in with_calls:
+                    self._session.lend_calls(job, tasks)
+                    wake()
             for job, task in sorted(lacking & doubted):
                 upload = self._session.lent().get(job, {}).get(task)
                 if upload is not None and upload.file is not None:

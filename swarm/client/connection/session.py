@@ -27,10 +27,12 @@ from swarm.core.ids import NO_BALLOT, NODE_ID_SIZE, Address, JobId, NodeId, shor
 from swarm.core.released import Released
 from swarm.wire.checkpoint import Scope
 from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
+from swarm.wire.lent_calls import LentCalls
 from swarm.wire.levels import LEVEL_0_4
 from swarm.wire.messages import (
     CLIENT_ACCEPTED,
     CLIENT_CALL,
+    CLIENT_LEND,
     CLIENT_OUTPUT,
     CLIENT_REFUSED,
     CLIENT_RELEASE,
@@ -147,6 +149,7 @@ class Session:
             members; 0 when unknown: nobody leads, or the attached node is older than 0.3.
         is_mesh_utc: whether no member says that it has another time zone.
         gaps: while the answer to a call is handed on, why it may be incomplete; see `swarm.home.gaps`.
+        lent_calls: of the sessions that have lent any.
         counts: of frames received, refused and undecodable.
     """
 
@@ -158,6 +161,7 @@ class Session:
         self.is_mesh_utc = True
         self.counts = {"frames": 0, "bad_frames": 0, "late_answers": 0, "connections": 0}
         self.gaps: dict[str, object] = {}
+        self.lent_calls: Final[dict[JobId, LentCalls]] = {}
         self._last_node: NodeId = b""
         self._is_connected = False
         self._next_request = 0
@@ -178,6 +182,8 @@ class Session:
         """Send a part until it is acknowledged; `is_uploaded`: the attached node has its uploads already."""
         submission = _Submission(self._request(), job, part)
         self._submissions[job, part.number] = submission
+        if part.payloads:
+            self.lent_calls.setdefault(job, LentCalls()).add(part.payloads)
         if part.uploads and part.uploads[0].is_lent:
             self._lent.setdefault(job, {}).update({one.task: one for one in part.uploads})
         elif part.uploads:
@@ -194,6 +200,8 @@ class Session:
             }
         if lent := {task: one for task, one in self._lent.pop(job, {}).items() if scope.needs_task(task)}:
             self._lent[job] = lent
+        if job in self.lent_calls:
+            self.lent_calls[job].trim(scope)
         if job in self._released:
             self._released[job].keep_only(scope.needs_task)
 
@@ -205,6 +213,16 @@ class Session:
         """Send a lent upload that the mesh has lost."""
         if self._is_connected and task in self._lent.get(job, {}):
             self._outgoing.append((job, self._lent[job][task]))
+
+    def lend_calls(self, job: JobId, tasks: list[int]) -> None:
+        """Send the lent calls among some tasks, with the results that are known by now."""
+        if self._is_connected and job in self.lent_calls:
+            for body in self.lent_calls[job].bodies(job, tasks):
+                self._send(CLIENT_LEND, body)
+
+    def awaits_lent_calls(self, job: JobId) -> bool:
+        """Return whether the outcome of a lent call has yet to arrive."""
+        return job in self.lent_calls and bool(self.lent_calls[job].awaited)
 
     def watch(self, job: JobId, with_output: bool, follower: Follower) -> None:
         """Have a follower told about a job until :meth:`unwatch`; its first news are the whole state."""
@@ -230,6 +248,7 @@ class Session:
         """Stop following a job, and forget what was uploaded for it."""
         if self._watches.pop(job, None) is not None and self._is_connected:
             self._send(CLIENT_UNWATCH, [job])
+        self.lent_calls.pop(job, None)
         self._lent.pop(job, None)
         self._uploads.pop(job, None)
         self._lone.pop(job, None)
@@ -292,7 +311,9 @@ class Session:
         if len(self._submissions) < PARTS_IN_FLIGHT_MAX:
             return True
         parts = [submission.part for key, submission in self._submissions.items() if key[0] == job]
-        small_count = sum([len(part.blob) <= SMALL_PART_BYTES and not part.uploads for part in parts])
+        small_count = sum(
+            [len(one.blob) <= SMALL_PART_BYTES for one in parts if not (one.uploads or one.payloads)]
+        )
         return len(parts) - small_count + small_count / SMALL_PARTS_PER_PART < PARTS_IN_FLIGHT_MAX
 
     def is_unacknowledged_before(self, job: JobId, number: int) -> bool:
@@ -405,8 +426,8 @@ class Session:
             self._on_welcome(body)
 
     def _on_update(self, body: Body) -> None:
-        watch = self._watches.get(body.take_bytes())
-        state = body.take_text()
+        job = body.take_bytes()
+        watch, state = self._watches.get(job), body.take_text()
         body.take_int()
         counts, completions, reason = body.take_list(), body.take_list(), body.take_text()
         if watch is not None:
@@ -416,6 +437,8 @@ class Session:
                 watch.follower.attempts = body.take_int()
             if body.has_more():
                 watch.follower.on_left_out(body.take_list())
+            if job in self.lent_calls:
+                self.lent_calls[job].take_update_untrusted(completions)
             watch.follower.on_update(state, counts, completions, reason, is_whole)
 
     def _on_accepted(self, body: Body) -> None:
@@ -455,6 +478,7 @@ class Session:
     def _end_job(self, job: JobId, error: SwarmError) -> None:
         for key in [key for key in self._submissions if key[0] == job]:
             del self._submissions[key]
+        self.lent_calls.pop(job, None)
         self._lent.pop(job, None)
         self._uploads.pop(job, None)
         self._lone.pop(job, None)
@@ -510,6 +534,7 @@ class Session:
         if not is_uploaded:
             is_old = self.mesh_level < LEVEL_0_4  # such a node takes no part without its uploads
             self._outgoing.extend((submission.job, one) for one in part.uploads if is_old or not one.node)
+        self.lend_calls(submission.job, list(part.payloads))
         body: list[object] = [submission.request, submission.job, part.number, part.blob, part.total]
         self._send(CLIENT_SUBMIT, [*body, True] if part.may_run_first else body)
 

@@ -47,6 +47,15 @@ async def close_job(engine: Engine, job: ClientJob) -> None:
     while job.has_items_left():
         step_aside()
         await trio.sleep(0.01)
+    # A job that has ended computes nothing again, and only the leader has these results until they are here.
+    while engine.session.awaits_lent_calls(job.job) and not job.is_finished():
+        step_aside()
+        if await _give_up(engine, job):
+            return
+        with trio.move_on_after(GIVE_UP_STEP_S):
+            await engine.wait_lent_calls(job)
+        if job.error is not None:
+            raise job.error
     job.is_complete = True
     while job.builder.has_pending() and not job.is_finished():
         engine.wake()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final, Protocol
 
 from swarm.client.specs.groups import Members
@@ -63,6 +63,7 @@ class Part:
         weight: bytes that its tasks take in the mesh until they have ended, about.
         run_count: how many of its tasks are not mere data.
         may_run_first: whether its tasks may run before it is durable; the client sends the same again.
+        payloads: of its lent calls, by task (`swarm.wire.lent_calls`).
     """
 
     number: int
@@ -72,6 +73,7 @@ class Part:
     weight: int = 0
     run_count: int = 0
     may_run_first: bool = False
+    payloads: dict[int, bytes] = field(default_factory=dict)
 
 
 class Data(Reference):
@@ -169,6 +171,7 @@ class PendingTask:
         signature: see `TaskSpec`.
         last_use: the last task that was added with an output of this one as input, -1 for none.
         shelved: the data from whose file the payload is read again, and the size of that payload.
+        is_lendable: whether it is a call that a session may lend.
     """
 
     kind: int
@@ -183,6 +186,7 @@ class PendingTask:
     last_use: int = -1
     upload_size: int = 0
     shelved: tuple[Data, int] | None = None
+    is_lendable: bool = False
 
     def shelve(self, data: Data) -> None:
         """Drop the payload until it is sent: many small files together may not fit in memory."""

@@ -22,7 +22,7 @@ from swarm.core.released import Released
 from swarm.core.timers import Timers
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.gateway.event_order import LatestNews, has_completions, is_mere_progress
-from swarm.scheduler.gateway.requests import BringObject, CloseJob, Preview, Question, Submission
+from swarm.scheduler.gateway.requests import BringObject, CloseJob, Loan, Preview, Question, Submission
 from swarm.scheduler.leader.paging import PAGED_OPS
 from swarm.scheduler.leader.queries import CODE_NO_MESH, CODE_USAGE
 from swarm.scheduler.records.write_behind import is_plain
@@ -30,12 +30,14 @@ from swarm.wire.checkpoint import Scope
 from swarm.wire.codec import Body, Stamp, pack, pack_frame, unpack_frame_untrusted
 from swarm.wire.files import FILES_OP
 from swarm.wire.job_part import JobPart, job_part_untrusted
+from swarm.wire.lent_calls import lent_bytes
 from swarm.wire.live import warning_rows
 from swarm.wire.messages import (
     ANSWER,
     ASK,
     CLIENT_ACCEPTED,
     CLIENT_CALL,
+    CLIENT_LEND,
     CLIENT_OUTPUT,
     CLIENT_REFUSED,
     CLIENT_RELEASE,
@@ -232,6 +234,8 @@ class Gateway:
     def _receive(self, session: int, kind: int, body: Body, now: float) -> None:
         if kind == CLIENT_SUBMIT:
             self._take_submission(session, body, now)
+        elif kind == CLIENT_LEND:
+            self._effects.append(Loan(body.take_id(JOB_ID_SIZE), body.take_list()))
         elif kind == CLIENT_WATCH:
             request, job = body.take_int(), body.take_id(JOB_ID_SIZE)
             self._sessions[session][job] = body.take_bool()
@@ -272,7 +276,8 @@ class Gateway:
         self._tokens[token] = (session, request)
         submission = Submission(token, job, number, parts_total, blob, part, may_run_first)
         self._group.append(submission)
-        is_light = may_run_first and len(blob) <= GROUPED_BYTES_MAX and is_plain(number, parts_total, part)
+        size = len(blob) + lent_bytes(part)
+        is_light = may_run_first and size <= GROUPED_BYTES_MAX and is_plain(number, parts_total, part)
         if is_light:
             self._effects.append(Preview(submission))
         if not is_light or now >= self._group_ends_at or len(self._group) >= GROUP_COUNT_MAX:

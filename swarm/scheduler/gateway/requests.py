@@ -49,6 +49,18 @@ class Preview(Effect):
 
 
 @final
+class Loan(Effect):
+    """Hold the calls that a client lends, and pass them on to the leader."""
+
+    def __init__(self, job: JobId, rows: list[object]) -> None:
+        self.job: Final = job
+        self.rows: Final = rows
+
+    def fields(self) -> tuple[object, ...]:
+        return (self.job, self.rows)
+
+
+@final
 class CloseJob(Effect):
     """Record that a job has no more than so many parts."""
 

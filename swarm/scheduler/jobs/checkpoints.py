@@ -152,7 +152,7 @@ def _choose(job: Job, config: SchedulerConfig) -> _Plan | None:
         plan = _Plan(job, _NO_MORE)
     elif any([_is_result(job.tasks[index]) for index in plan.open]):
         whole = _Plan(job, _ALL)
-        gain = plan.kept_bytes - whole.kept_bytes
+        gain = plan.kept_bytes - whole.kept_bytes + _lent_bytes(job, whole.open) - _lent_bytes(job, plan.open)
         fits = whole.rows_bytes <= ROWS_BYTES_MAX and whole.brought_bytes <= BROUGHT_BYTES_MAX
         if (
             fits
@@ -161,8 +161,16 @@ def _choose(job: Job, config: SchedulerConfig) -> _Plan | None:
         ):
             plan = whole
     total = sum([_bytes_of(task) for task in job.tasks.unpacked()]) + _packed_bytes(job)
+    total += _lent_bytes(job, plan.open)
     cost = ROWS_COST * plan.rows_bytes + TASK_BYTES * len(plan.needed) // 4
     return plan if total - plan.kept_bytes > max(least_bytes, cost) else None
+
+
+def _lent_bytes(job: Job, staying: dict[int, bool]) -> int:
+    """Return the size of the lent payloads of the tasks that have ended and are not `staying`."""
+    sizes = job.calls.sizes
+    ended = [index for index in sizes if job.may_run(index) and job.is_final_task(index)]
+    return sum([sizes[index] for index in ended if index not in staying])
 
 
 def _packed_bytes(job: Job) -> int:
@@ -172,7 +180,7 @@ def _packed_bytes(job: Job) -> int:
 def _may_free_enough(job: Job, least_bytes: int) -> bool:
     """Return False when no plan can pay, at a fraction of the cost of one; so while all futures are held."""
     dropped = job.tasks.count(selector([DONE, FAILED], excluded=KEPT))
-    freed, staying = TASK_BYTES * dropped, job.tasks.packed_count - dropped
+    freed, staying = TASK_BYTES * dropped + _lent_bytes(job, {}), job.tasks.packed_count - dropped
     for task in job.tasks.unpacked():
         if not task.is_final():
             staying += 1

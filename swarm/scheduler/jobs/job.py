@@ -50,6 +50,7 @@ from swarm.scheduler.jobs.task_states import (
     Task,
 )
 from swarm.scheduler.jobs.task_table import TaskTable
+from swarm.scheduler.records.borrowed_calls import BorrowedCalls
 from swarm.scheduler.records.failure_details import FailureDetails
 from swarm.scheduler.records.job_facts import Holding
 from swarm.wire.checkpoint import Checkpoint, Scope
@@ -108,7 +109,9 @@ class Job:
         has_lender: whether that client is there.
         lost_with: the nodes that were lost with the last copy of some data.
         left_at_part: how many parts it had when its last client hung up, -1 if none has or it is a session.
-        passed_by: that of its record.
+        passed_by, calls: those of its record.
+        stubs: lent calls of which this leader has found only a stub, until they have their results again.
+        untold: the successes that watchers are told only then.
         has_speculative: whether some of its tasks may get a second copy.
         has_validation: whether some of its tasks have a quorum.
         disagreement: why one of those cannot go on at present, "" when all can.
@@ -182,6 +185,9 @@ class Job:
         self.lost_with: Final[dict[NodeId, bool]] = {}
         self.has_lender, self.left_at_part = False, -1
         self.passed_by: dict[int, list[NodeId]] = {}
+        self.calls = BorrowedCalls()
+        self.stubs: dict[int, bool] = {}
+        self.untold: dict[int, bool] = {}
         self.classes: dict[TaskOptions, int] = {}
         self.ready: list[list[int]] = []
         self._keys: Final = HeapKeys()
@@ -835,6 +841,7 @@ class Job:
     def unkeep(self, task: Task) -> None:
         """Take that the client no longer wants a task's outputs."""
         task.is_kept = False
+        self.changed = self.changed or task.index in self.stubs
         self.release_if_idle(task)
 
     def pin(self, tasks: list[int]) -> None:
@@ -878,6 +885,15 @@ class Job:
     def state(self) -> str:
         """Return what people are told: "running" or the verdict."""
         return "running" if self.is_withheld else self.verdict or "running"
+
+    def payload_of(self, task: Task) -> bytes:
+        """Return the payload of a task, b"" while its client has yet to lend it."""
+        call = self.calls.held.get(task.index)
+        return task.spec.payload if call is None else call.payload
+
+    def is_held_back(self, index: int) -> bool:
+        """Return whether a task may get no new attempt: it is suspended, or lacks its payload."""
+        return index in self.suspended_tasks or self.calls.lacks(index)
 
     def is_final_task(self, index: int) -> bool:
         """Return whether a task is known and nothing more is to be done for it."""

@@ -22,6 +22,7 @@ from swarm.core.ids import NODE_ID_SIZE, NodeId
 from swarm.scheduler.jobs.tally import Tally
 from swarm.wire.facts import Completion, Failure, Output
 from swarm.wire.job_part import TaskSpec
+from swarm.wire.lent_calls import is_stub
 from swarm.wire.messages import KIND_DATA, KIND_GROUP, KIND_SCRIPT
 
 WAITING: Final = 0
@@ -193,7 +194,7 @@ class Task:
 
     def note_copy(self, node: NodeId, output: int) -> None:
         """Take that a node has a copy of one output; with the last one that counts it becomes a holder."""
-        if self.outputs is None or self.is_at(node, output):
+        if self.outputs is None or self.is_at(node, output) or is_stub(self.outputs):
             return
         if output == 0 and len(self.outputs) == 1 and not self.copies:
             self.holders[node] = True

@@ -21,6 +21,7 @@ from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.job_facts import NEWS_PART, JobRecord, News
 from swarm.scheduler.recovery.inventory import ask_for_ends
 from swarm.wire.job_part import job_part_untrusted
+from swarm.wire.lent_calls import lent_sizes
 from swarm.wire.messages import INTENT_CANCEL, INTENT_CLOSE, INTENT_END, INTENT_SUSPEND, INTENT_TASKS
 from swarm.wire.processes import META_KEY
 
@@ -113,6 +114,8 @@ def take_part(job: Job, record: JobRecord, item: News, estimates: Estimates) -> 
             part = job_part_untrusted(record.parts[item.number])
         except DecodeError:
             return False
+    record.calls.sizes.update(lent_sizes(part))  # a part from the journal has not been decoded before
+    job.calls = record.calls
     job.add_part(item.number, part, estimates, 2 * job.slice_tasks)
     _close(job, record.parts_total)
     return True

@@ -14,6 +14,7 @@ from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.placement.left_out import note_unmet_need
 from swarm.wire.facts import Completion, Failure
+from swarm.wire.lent_calls import is_stub
 from swarm.wire.messages import (
     ERROR_CANCELLED,
     ERROR_DEPENDENCY,
@@ -42,6 +43,12 @@ def take_success(
     """
     worker = dispatcher.workers.get(completion.node)
     dispatcher.observe(job, task, completion)
+    if task.index in job.calls.sizes:
+        completion = job.calls.usable(completion, is_live)
+        if is_stub(completion.outputs):
+            is_live, job.stubs[task.index] = False, True
+        elif is_stub(task.outputs):
+            job.revive_if_lost(task)
     if is_live and worker is None and _is_made_anew(task, completion):
         return []
     if task.is_final() and (task.outputs is None or task.is_released):

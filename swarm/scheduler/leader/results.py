@@ -115,12 +115,12 @@ def calls_of(job: Job, cursor: Cursor, names: dict[NodeId, str]) -> list[object]
     """Return the answer to "calls": [node, whether it runs, payload] of tasks that run or keep outputs."""
     rows: list[object] = []
     for task in job.tasks.read(cursor.select(job, _CALLS)):
-        is_held = task.state == DONE
-        if task.spec.payload and (is_held or not task.waiting_count):  # not merely given ahead
+        is_held, payload = task.state == DONE, job.payload_of(task)
+        if payload and (is_held or not task.waiting_count):  # not merely given ahead
             node = next(iter(task.running.values()), task.ran_on)
-            cursor.used_bytes += len(task.spec.payload)
+            cursor.used_bytes += len(payload)
             if cursor.used_bytes < ANSWER_BYTES_MAX * (2 if task.running else 1):
-                rows.append([names.get(node, ""), not is_held, task.spec.payload])
+                rows.append([names.get(node, ""), not is_held, payload])
     return rows
 
 
@@ -134,8 +134,8 @@ def arguments_of(job: Job, wanted: object) -> list[object]:
             source = job.tasks.get(index)
             is_data = source is None or source.is_data or not source.spec.name
             names.append("" if source is None or is_data else f"{source.spec.name[:60]}#{source.number}")
-        size = len(task.spec.payload)
-        payload = task.spec.payload if size <= ARGUMENTS_BYTES_MAX else b""
+        size = job.calls.sizes.get(task.index, len(task.spec.payload))
+        payload = job.payload_of(task) if size <= ARGUMENTS_BYTES_MAX else b""
         rows.append([task.index, task.number, task.spec.kind, payload, size, names])
     return rows
 

@@ -19,6 +19,7 @@ from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.archived_jobs import EXPIRED
 from swarm.wire.batches import ROWS_MAX, cut_rows
 from swarm.wire.facts import Completion, data_bytes, without_data
+from swarm.wire.lent_calls import is_stub
 from swarm.wire.live import NO_TASK, WAITS_FOR, progress_untrusted
 from swarm.wire.messages import JOB_UPDATE, WATCHED_OUTPUT, sending_reason
 
@@ -169,7 +170,7 @@ class Watches:
             cursor.used_bytes += data_bytes(known)
         if cursor.has_more:
             self.replays[(job.job, node)] = replay
-        self._tell(job, [node], completions, is_first, 0 if is_first else len(job.left_out))
+        self._tell(job, [node], _certain(job, completions), is_first, 0 if is_first else len(job.left_out))
 
     def tell_forgotten(self, job: JobId, verdict: str, node: NodeId, why: str = EXPIRED) -> None:
         """Send that a job has ended long ago, and why its results are gone."""
@@ -202,7 +203,7 @@ class Watches:
             job.progress_at = max(job.progress_at, now - PROGRESS_BURST_S) + PROGRESS_PAUSE_S
         known, job.told_gist = job.told_gist[3], gist
         watchers = self._told(job.job)
-        updates = job.updates
+        updates = _certain(job, _with_untold(job)) if job.calls.sizes or job.untold else job.updates
         job.updates = []
         job.changed = False
         if having:
@@ -312,6 +313,38 @@ def has_sizable_results(job: Job) -> bool:
     for completion in job.updates:
         size += data_bytes(completion)
     return SIZABLE_BYTES * max(len(job.updates), 1) <= size <= DATA_BYTES_MAX
+
+
+def _with_untold(job: Job) -> list[Completion]:
+    """Return the news of a job behind the successes that were held back and still stand."""
+    untold, job.untold = job.untold, {}
+    known = [completion_of(task) for task in job.tasks.read([one for one in untold if one in job.tasks])]
+    return [one for one in known if one is not None] + job.updates
+
+
+def _certain(job: Job, completions: list[Completion]) -> list[Completion]:
+    """Hold back stubs and what was built on them: unless the client has such a result, it is made anew."""
+    if not job.calls.sizes or not completions:
+        return completions
+    job.stubs = {index: True for index in job.stubs if _is_missing(job.tasks.get(index))}
+    doubtful: dict[int, bool] = {}
+    stack = [] if job.verdict else list(job.stubs)
+    while stack:
+        for task in job.tasks.read([stack.pop()]):
+            stack.extend([index for index in task.dependents if index not in doubtful])
+            doubtful.update(dict.fromkeys(task.dependents, True))
+    certain: list[Completion] = []
+    for completion in completions:
+        if completion.task in doubtful and completion.failure is None:
+            job.untold[completion.task] = True
+        elif not is_stub(completion.outputs):
+            certain.append(completion)
+    return certain
+
+
+def _is_missing(task: Task | None) -> bool:
+    """Return whether a lent call lacks its result. A client releases only those whose results it has."""
+    return task is not None and task.is_kept and (not task.is_final() or is_stub(task.outputs))
 
 
 def _is_unknown(job: Job) -> bool:

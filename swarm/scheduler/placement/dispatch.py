@@ -280,7 +280,7 @@ class Dispatcher:
             near = self.locality.nearest(task, able, now)
             why_near = WHY_INPUTS_THERE if near or AVOID not in job.meta else WHY_AWAY
             near = near or away_from_sender(job, task, able, now)
-            if not near and len(task.spec.payload) >= REFERRED_BYTES_MIN:
+            if not near and len(job.payload_of(task)) >= REFERRED_BYTES_MIN:
                 near = self._with_payload(job, task, able, now)
             worker = self.choose(job, task, near or able, now)
             if worker is not None:
@@ -312,10 +312,10 @@ class Dispatcher:
                     cores += worker.cores * worker.speed
         if not (link_bytes_s and cores and self.estimates.is_measured(task)) or task.failed_on:
             return []
-        size = len(task.spec.payload) + max(self.estimates.output_bytes(task, 0), 0.0)
+        size = len(job.payload_of(task)) + max(self.estimates.output_bytes(task, 0), 0.0)
         if LINK_MARGIN * self.estimates.task_s(task) * task.spec.options.cpus / cores > size / link_bytes_s:
             return []
-        task.local_until, task.why_bytes = task.local_until or now + WAIT_MAX_S, len(task.spec.payload)
+        task.local_until, task.why_bytes = task.local_until or now + WAIT_MAX_S, len(job.payload_of(task))
         return holders
 
     def _place_passed(self, job: Job, passed: list[tuple[Task, list[Worker]]], most: int, now: float) -> int:
@@ -365,6 +365,8 @@ class Dispatcher:
             why, until = why_spared(task), task.not_before
         elif task.refusals and workers and is_refused_by_all(task, workers):
             why = f"waiting: no node accepts task {task.spec.name!r}: {next(iter(task.refusals.values()))}"
+        elif job.calls.lacks(task.index):
+            why = f"waiting: its client has to send task {task.spec.name!r} again; wake it if it sleeps"
         elif job.has_brought and lacking_data(job, task) >= 0:
             why = self._why_no_input(job, task)
         elif (now < self._cuts_until or reasons) and self.relay is not None:
@@ -465,8 +467,8 @@ class Dispatcher:
             # Its inputs would not fit into a message: they go ahead by themselves, and it finds them there.
             self._bring.setdefault(worker.node, []).extend(brought_rows(order))
             row = make_assignment(job, task, attempt, worker.node, is_lent, saved).to_wire()
-        if len(spec.payload) >= REFERRED_BYTES_MIN and _keeps_payload(job, task, worker):
-            refer_to_payload(row, task.part, spec.payload)
+        if len(order.payload) >= REFERRED_BYTES_MIN and _keeps_payload(job, task, worker):
+            refer_to_payload(row, task.part, order.payload)
         self._assign.setdefault(worker.node, []).append(row)
 
     def give_comparison(self, job: Job, task: Task, worker: Worker, votes: list[Vote]) -> int:
@@ -647,6 +649,8 @@ def _keeps_payload(job: Job, task: Task, worker: Worker) -> bool:
     """Return whether another node has the part of a task. One that has lost it gives the task back."""
     holding = job.records.get(worker.node)
     is_able = worker.level >= LEVEL_0_4 and not worker.is_leader and not task.retractions
+    if task.index in job.calls.held:
+        return is_able and worker.node == job.calls.held[task.index].entry
     is_kept = holding is not None and task.part in holding.parts
     return is_able and (is_kept or worker.node in job.passed_by.get(task.part, []))
 

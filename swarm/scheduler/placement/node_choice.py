@@ -238,7 +238,7 @@ def choose_ahead(job: Job, task: Task, worker: Worker, config: SchedulerConfig) 
     best: Task | None = None
     for index in task.dependents:
         if job.tasks.state_of(index) == WAITING and (best is None or job.tasks.rank_of(index) > best.rank):
-            best = best if index in job.suspended_tasks or index in job.groups else job.tasks[index]
+            best = best if job.is_held_back(index) or index in job.groups else job.tasks[index]
     # What waits for more tasks than are running waits for one that is not being made anywhere; to look at all
     # inputs for that, each time that one of them is given out, would take minutes when there are 100,000.
     if best is None or best.waiting_count > job.running or worker.why_unfit(best.spec.options):
@@ -300,7 +300,7 @@ def make_assignment(
         KIND_PROCESS if options.is_process else spec.kind,
         spec.name,
         function,
-        spec.payload,
+        job.payload_of(task),
         inputs,
         spec.output_count,
         options.cpus,

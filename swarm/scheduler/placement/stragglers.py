@@ -116,7 +116,7 @@ class Stragglers(Part):
 
     def _may_copy(self, job: Job, task: Task) -> bool:
         """Return whether a task runs once, with its inputs done; after one copy or a failure it gets none."""
-        if len(task.running) >= task.runs_max() or task.waiting_count or task.index in job.suspended_tasks:
+        if len(task.running) >= task.runs_max() or task.waiting_count or job.is_held_back(task.index):
             return False
         return not task.spare_attempt and task.failures <= task.spec.options.retries
 

@@ -32,8 +32,9 @@ from swarm.core.ids import JOB_ID_SIZE, NO_NODE, NODE_ID_SIZE, JobId, NodeId, Ob
 from swarm.core.timers import Timers
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.records.archived_jobs import TABLE_ARCHIVED, ArchivedJobs
+from swarm.scheduler.records.borrowed_calls import BorrowedCall
 from swarm.scheduler.records.budget import OBJECT_BYTES, Budget
-from swarm.scheduler.records.fact_table import FactTable
+from swarm.scheduler.records.fact_table import FactTable, chunk_of
 from swarm.scheduler.records.history import NAMED, REPORTED, WANTED, History
 from swarm.scheduler.records.job_facts import (
     NEWS_COMPLETION,
@@ -69,6 +70,7 @@ from swarm.wire.codec import Body, pack, unpack_untrusted
 from swarm.wire.facts import Completion, Output, completion_untrusted
 from swarm.wire.files import is_name_record
 from swarm.wire.job_part import JobPart, job_part_untrusted
+from swarm.wire.lent_calls import lent_bytes, lent_sizes, stub_of
 from swarm.wire.messages import (
     FACTS,
     INTENT_CANCEL,
@@ -81,6 +83,7 @@ from swarm.wire.messages import (
     JOB_INTENT,
     JOB_LOG,
     JOB_TRIM,
+    LENT_CALLS,
     MORE_FACTS,
     RECORD_CHECK,
     RECORD_CHECKED,
@@ -180,6 +183,9 @@ class JobRecords:
         if leader == self._me:
             # The scheduler reads these from the records: a failure that was heard twice would count twice.
             self._news[:] = [item for item in self._news if item.kind != NEWS_COMPLETION]
+            for record in self._records.values():
+                self._count_part_bytes(record, -record.calls.memory_bytes())
+                record.calls.held.clear()
             older = self._older_ended()
             self.history.add(leader, list(older), now)
             self._report(leader, [job for job in self._records if job not in older])
@@ -300,9 +306,10 @@ class JobRecords:
         parts_total = self._records[job].parts_total
         fetch_s = fetch_time_s([output for _, _, output in part.stored_objects()])
         is_large = has_large_payloads(blob, part)
-        fetch_s += len(blob) / FETCH_BYTES_S if is_large else 0.0
+        fetch_s += (len(blob) + lent_bytes(part)) / FETCH_BYTES_S if is_large else 0.0
         record = self._records[job]
-        if is_large and number == 0:  # the leader gets every part and result in any case
+        # The leader gets every part and result in any case, and its answers pace the calls that are lent.
+        if (is_large and number == 0) or lent_bytes(part):
             record.first_keeper = self._leader
         asked = self.acceptances.begin(
             token, job, number, parts_total, blob, fetch_s, now, record.first_keeper
@@ -942,13 +949,38 @@ class JobRecords:
         if number not in record.parts:
             record.parts[number] = blob
             size = len(blob) + (0 if part is None else OBJECT_BYTES * part.upload_count())
-            record.part_bytes += size
-            self.budget.part_bytes += size
+            self._count_part_bytes(record, size)
+            if part is not None:
+                record.calls.sizes.update(lent_sizes(part))
             self._news.append(News(NEWS_PART, job, number, part, None))
         if durable:
             record.kept[number] = True
             if not self._behind.is_synced(record.written.pop(number, 0)):
                 self._effects.append(Persist(TABLE_PARTS, job + number.to_bytes(4, "big"), blob, True))
+
+    def _count_part_bytes(self, record: JobRecord, size: int) -> None:
+        record.part_bytes += size
+        self.budget.part_bytes += size
+
+    def _on_lent(self, entry: NodeId, job: JobId, rows: list[object], now: float) -> None:
+        """Hold lent calls. What is dropped here or on the way, the leader asks its client for."""
+        calls, record = [BorrowedCall(row, entry) for row in rows], self._records.get(job)
+        if entry == self._me and self._leader not in (b"", self._me):
+            self._effects.append(Message(self._leader, LENT_CALLS, [job, rows]))
+        if record is None or not self._has_room(job):
+            return
+        record.calls.entry, before = entry, record.part_bytes
+        for call in calls:
+            is_trimmed = record.trimmed is not None and not record.trimmed.may_run(call.task)
+            if is_trimmed or call.task in record.calls.held:
+                continue
+            record.calls.add(call, record.facts.of_task(call.task))
+            self._count_part_bytes(record, call.size())
+            if call.result is not None and self._leader == self._me:
+                self.add_completion(job, stub_of(call.result))
+                self._news.append(News(NEWS_COMPLETION, job, 0, None, call.result))
+        if entry != self._me:
+            self.pulls.note_unasked(job, max(record.parts, default=0), record.part_bytes - before, now)
 
     def _write_behind(self, asked: UnsyncedPart, parts_total: int) -> bool:
         """Begin to write a further part of a job that is kept here; return False for any other part."""
@@ -1026,6 +1058,8 @@ class JobRecords:
         key, value = record.facts.add(completion)
         self.budget.fact_bytes += record.facts.memory_bytes - before
         if record.is_kept:
+            stored = record.calls.stored(completion)
+            value = value if stored is completion else chunk_of([stored])
             row = Persist(TABLE_CHUNKS, job + key, value, False)
             last = self._effects[-1] if self._effects else None
             if isinstance(last, Persist) and last.key == row.key and last.table == TABLE_CHUNKS:
@@ -1049,6 +1083,9 @@ class JobRecords:
 
     def send_facts(self, node: NodeId, job: JobId, completions: list[Completion]) -> None:
         """Send completions to a keeper of the job's record."""
+        record = self._records.get(job)
+        if record is not None and record.calls.sizes and node not in (self._leader, record.calls.entry):
+            completions = [record.calls.stored(one) for one in completions]
         for batch in cut_rows([completion.to_wire() for completion in completions]):
             self._effects.append(Message(node, FACTS, [job, batch]))
 
@@ -1132,6 +1169,8 @@ class JobRecords:
         job = body.take_id(JOB_ID_SIZE)
         if kind == JOB_TRIM:
             self._on_trim(job, body)
+        elif kind == LENT_CALLS:
+            self._on_lent(sender, job, body.take_list(), now)
         elif kind == JOB_LOG:
             self._on_log(sender, job, body, now)
         elif self.intend_for_tasks(job, task_intents_untrusted(body)) and sender != self._leader != self._me:

@@ -25,6 +25,7 @@ from swarm.scheduler.records.failure_details import FailureDetails
 from swarm.wire.checkpoint import Scope
 from swarm.wire.codec import Body, pack, unpack_untrusted
 from swarm.wire.facts import Completion, completion_untrusted
+from swarm.wire.lent_calls import RESULT_BYTES_MIN
 
 FactKey: TypeAlias = tuple[int, int, NodeId]
 """Task, attempt and node."""
@@ -35,8 +36,9 @@ PAGE_BITS: Final = 8
 CHUNK_FACTS: Final = 64
 CHUNK_BYTES: Final = 8192
 """A chunk is full with so many completions or bytes; until then each completion writes it again."""
-LARGE_BYTES: Final = 1024
-"""From this size on a completion stays an object, which takes about as much besides its data."""
+LARGE_BYTES: Final = RESULT_BYTES_MIN
+"""From this size on a completion stays an object, which takes about as much besides its data. As a
+chunk of its own, it can be journalled as a stub."""
 
 _HEAD: Final = struct.Struct(">QB?")
 _HEAD_BYTES: Final = 10
@@ -133,7 +135,7 @@ class FactTable:
         rows: list[ChunkRow] = []
         for number, page in self._pages.items():
             for place, chunk in page.chunks.items():
-                rows.append((_key(number, place), chunk if isinstance(chunk, bytes) else _chunk_of([chunk])))
+                rows.append((_key(number, place), chunk if isinstance(chunk, bytes) else chunk_of([chunk])))
         return rows
 
     # Writing
@@ -203,7 +205,7 @@ class FactTable:
             staying = len([low for low in tasks if scope.may_run(first + low)]) if may_stay else 0
             value = before if staying else b""
             if 0 < staying < len(tasks):
-                value = _chunk_of([one for one in completions_in(before) if scope.may_run(one.task)])
+                value = chunk_of([one for one in completions_in(before) if scope.may_run(one.task)])
             if staying < len(tasks):
                 changed.append((key, value))
             if value:
@@ -249,7 +251,8 @@ def completions_in(chunk: bytes) -> list[Completion]:
         return []
 
 
-def _chunk_of(completions: list[Completion]) -> bytes:
+def chunk_of(completions: list[Completion]) -> bytes:
+    """Return the value of a chunk with these completions."""
     digest = 0
     for completion in completions:
         digest ^= _digest_of(completion)

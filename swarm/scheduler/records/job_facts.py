@@ -7,6 +7,7 @@ from typing import Final, final
 
 from swarm.core.effects import Effect, Erase, Persist
 from swarm.core.ids import JobId, NodeId
+from swarm.scheduler.records.borrowed_calls import BorrowedCalls
 from swarm.scheduler.records.fact_table import FactTable
 from swarm.scheduler.records.job_log import JobLog
 from swarm.wire.checkpoint import Scope
@@ -48,6 +49,7 @@ class JobRecord:
         suspensions: the highest value of INTENT_SUSPEND; `swarm.scheduler.leader.suspension` reads it.
         task_intents: task -> the same for that task alone.
         facts: the completions.
+        calls: those that its client has lent; they count among `part_bytes`.
         log: what the job printed.
         summary: the row in `swarm jobs` of a large job that has ended, so that no leader has to read it.
         kept: parts that this node has on its disk with all objects they refer to, or is writing there.
@@ -70,6 +72,7 @@ class JobRecord:
         self.suspensions = 0
         self.task_intents: dict[int, int] = {}
         self.facts: Final = FactTable()
+        self.calls: Final = BorrowedCalls()
         self.log: Final = JobLog()
         self.summary: dict[str, object] = {}
         self.kept: dict[int, bool] = {}
@@ -89,6 +92,9 @@ class JobRecord:
 
     def payload_of(self, task: int, number: int, digest: bytes) -> bytes | None:
         """Return the payload of a task in some part, None unless that is here and has this digest."""
+        call = self.calls.held.get(task)
+        if call is not None:
+            return call.payload if digest_of(call.payload) == digest else None
         blob, part = self.parts.get(number), self._decoded
         if blob is None:
             return None
@@ -127,7 +133,8 @@ class JobRecord:
         gone = [number for number in [*self.kept, *self.written] if not scope.needs_part(number)]
         effects: list[Effect] = [Erase(TABLE_PARTS, job + number.to_bytes(4, "big")) for number in gone]
         self.parts = {number: blob for number, blob in self.parts.items() if scope.needs_part(number)}
-        self.part_bytes = sum([len(blob) for blob in self.parts.values()])
+        self.calls.trim(scope)
+        self.part_bytes = sum([len(blob) for blob in self.parts.values()]) + self.calls.memory_bytes()
         self.kept = {number: True for number in self.kept if scope.needs_part(number)}
         self.written = {number: sync for number, sync in self.written.items() if scope.needs_part(number)}
         for number in [number for number in self.passed_by if not scope.needs_part(number)]:

@@ -10,6 +10,7 @@ from typing import Final, final
 
 from swarm.core.ids import JobId, NodeId
 from swarm.wire.job_part import JobPart
+from swarm.wire.lent_calls import lent_bytes
 from swarm.wire.orders import REFERRED_BYTES_MIN
 
 
@@ -68,4 +69,4 @@ def is_plain(number: int, parts_total: int, part: JobPart) -> bool:
 
 def has_large_payloads(blob: bytes, part: JobPart) -> bool:
     """Return whether the tasks of a part are, on average, too large to be sent to a node twice."""
-    return len(blob) >= REFERRED_BYTES_MIN * max(len(part.tasks), 1)
+    return len(blob) + lent_bytes(part) >= REFERRED_BYTES_MIN * max(len(part.tasks), 1)

@@ -28,6 +28,8 @@ LEASE_S: Final = 30.0
 """The questions of a client wait behind its uploads."""
 LOOK_S: Final = 3.0
 LACKING_MAX: Final = 1000
+CALL_BYTES_MAX: Final = 4 * 1024 * 1024
+"""Of the payloads of lent calls that one answer asks for; their results come along."""
 
 _TIMER_LEASE: Final = 1
 _TIMER_LOOK: Final = 2
@@ -60,12 +62,22 @@ class Loans(Part):
             self._timers.set(_TIMER_LEASE, job, now)
 
     def lacking(self, job: Job) -> list[int]:
-        """Return the lent tasks that may be needed and that no node has."""
+        """Return the lent inputs that may be needed and that no node has, and the calls that are not here."""
         found: list[int] = []
         for task in _lent_tasks(job):
             if not task.holders and len(found) < LACKING_MAX:
                 if task.consumers_left or task.is_kept or (not job.is_session and is_needed_loan(job, task)):
                     found.append(task.index)
+        room = CALL_BYTES_MAX
+        for index, size in () if job.verdict else job.calls.sizes.items():
+            if (
+                room > 0
+                and job.calls.lacks(index)
+                and index < job.task_count
+                and not job.is_final_task(index)
+            ):
+                found.append(index)
+                room -= size
         return found
 
     def forget_job(self, job: JobId) -> None:

@@ -284,6 +284,9 @@ class Custody(Part):
         workers, told = self.term.workers, self._told.get(job, {})
         able = [node for node in nodes if node in workers and workers[node].level >= LEVEL_0_4]
         keepers = [node for node in able if node in told and node != self._me]
+        calls = self.term.jobs[job].calls
+        if calls.sizes:  # the others have stubs
+            keepers = [node for node in keepers if node == calls.entry]
         if keepers:
             self.spread(now)
         return keepers

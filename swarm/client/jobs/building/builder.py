@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 from swarm.client.errors import Diverged
 from swarm.client.jobs.building.data_cache import DataCache
 from swarm.client.jobs.building.groups import MEMBERS_MIN, SLICES_MIN, JobGroups
+from swarm.client.jobs.building.lending import Lending
 from swarm.client.jobs.building.nested_tasks import inner_tasks
 from swarm.client.jobs.building.packs import JobPacks
 from swarm.client.jobs.future_source import FutureSource
@@ -70,8 +71,10 @@ from swarm.serialization.source.python_needs import stricter_python
 from swarm.wire.checkpoint import Scope
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import LENT, TASKS_MAX, JobPart, Read, TaskOptions, TaskSpec, digest_of_task
+from swarm.wire.lent_calls import without_payloads
 from swarm.wire.levels import LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, LEVEL_0_5
 from swarm.wire.messages import INLINE_SIZE_MAX, KIND_DATA, KIND_GROUP, KIND_PYTHON, KIND_SCRIPT
+from swarm.wire.orders import REFERRED_BYTES_MIN
 from swarm.wire.ranges import MARK
 from swarm.wire.slices import slices_asked, slices_trailer
 
@@ -128,6 +131,7 @@ class JobBuilder:
         settings: likewise for the time zone and variables.
         may_slice: whether numbered outputs of the next calls may become slices, which `swarm results` lacks.
         durability_of: chooses the durability of a part, given its uploads.
+        may_lend: returns whether the next part may have lent calls.
         hurry: has parts taken at once; returns whether the calling thread may wait for that.
     """
 
@@ -149,6 +153,8 @@ class JobBuilder:
         self.weight, self.released_count = 0, 0
         self.hurry: Callable[[], bool] = lambda: False
         self.durability_of: Callable[[list[Upload]], Durability] = lambda _uploads: Durability.REPLICATED
+        self.may_lend: Callable[[], bool] = lambda: False
+        self._lending: Final = Lending()
         self.groups: Final = JobGroups(self._append)
         self.mesh_level: Callable[[], int] = lambda: 0
         self.memory_free: Callable[[], int] = lambda: 0
@@ -598,6 +604,11 @@ class JobBuilder:
             count = bounded_count(self._pending, room, self.part_tasks)
             if not count:
                 return None
+            lendable = [at for at in range(count) if self._pending[at].is_lendable]
+            if not lendable or is_last or not self.may_lend():
+                lendable = []
+            elif not self.parts_taken:  # nodes hold calls only for a job that they know
+                count, lendable = max(lendable[0], 1), []
             taken, self._pending = self._pending[:count], self._pending[count:]
             first, number = self._first_pending, self.parts_taken
             self._first_pending = end = first + count
@@ -609,6 +620,8 @@ class JobBuilder:
             total = number + 1 if is_last and not self._pending else 0
             size = sum([task.payload_size() + task.upload_size for task in taken])
             self._pending_bytes -= size
+            for task in [task for task in taken if task.kind not in _UNRUN] if lendable else ():
+                task.options = at_level(task.options, LEVEL_0_5)  # all: the leader keeps equal ones in order
             # Under the lock: no task that is added later can use a future that is gone by now.
             specs = [task.spec(self._is_kept(task, index, end)) for index, task in enumerate(taken, first)]
         meta = self._meta if number == 0 else {}
@@ -617,10 +630,12 @@ class JobBuilder:
             upload.durability = durability
         if durability is not Durability.REPLICATED:
             meta = {**meta, LENT: True}
-        blob = JobPart(first, meta, specs).to_wire()
+        lent = [first + at for at in lendable if specs[at].is_kept]  # other results are not sent here
+        part, payloads = without_payloads(JobPart(first, meta, specs), lent)
+        blob = part.to_wire()
         weight, run_count = size + TASK_WEIGHT * count, sum([spec.kind not in _UNRUN for spec in specs])
         self.weight += weight
-        return Part(number, blob, uploads, total, weight, run_count, self.is_checkpointed)
+        return Part(number, blob, uploads, total, weight, run_count, self.is_checkpointed, payloads)
 
     def take_released(self) -> list[int]:
         """Return the tasks whose results neither a future needs nor a task that has not been taken."""
@@ -644,6 +659,7 @@ class JobBuilder:
             first, number = self._first_pending, self.parts_taken
             self.parts_taken += 1
             self._names = {task: name for task, name in self._names.items() if scope.needs_task(task)}
+            self._lending.trim(scope)
             if self.signer is not None:
                 self.signer.keep_only(scope.needs_task)
             self._output_names = {
@@ -713,6 +729,8 @@ class JobBuilder:
                 pending.options = at_level(pending.options, LEVEL_0_3)
                 pending.output_count = 1 if slices else pending.output_count
             own_count = len(flat)
+            if len(payload) >= REFERRED_BYTES_MIN and self.is_checkpointed and self.is_plain() and not names:
+                pending.is_lendable = self._lending.takes(pending, flat[::2])
             flat += self._inputs_of(options.environment, manifest) if fixed is None else fixed
             index = self._append(pending)
             future: Future[Any] = Future(self._owner, index) if adopted is None else adopted
@@ -844,6 +862,8 @@ class JobBuilder:
             pending.upload_size = data.size
             pending.is_kept = self.is_checkpointed if is_kept is False else is_kept  # while it is cached
         index = self._append(pending)
+        if self.is_checkpointed:
+            self._lending.data.add(index)
         if is_inline and data.file is not None:
             pending.shelve(data)
         if not is_inline and self._found is None:

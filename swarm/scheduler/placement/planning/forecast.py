@@ -118,7 +118,7 @@ def can_be_planned(job: Job, task: Task, now: float) -> bool:
         return False
     if task.not_before > now or task.node_deaths or task.retractions > RETRACTIONS_MAX:
         return False
-    return job.caller is None and AVOID not in job.meta and task.index not in job.suspended_tasks
+    return job.caller is None and AVOID not in job.meta and not job.is_held_back(task.index)
 
 
 def width_of(options: TaskOptions, worker: Worker) -> float:
