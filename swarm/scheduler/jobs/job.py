@@ -131,7 +131,7 @@ class Job:
         is_withheld: whether its keepers do not have its end on their disks yet, so that nobody is told of it.
         records: nodes that keep the job's record -> what they keep.
         updates: completions that watchers have not been told yet.
-        told_gist, progress_at: state, parts, reason and size of `left_out` told last, and when they may be
+        told_gist, progress_at: state, start, reason and size of `left_out` told last, and when they may be
             sent an update that has nothing new but counts.
         history: when and where its tasks ran.
         released: tasks whose outputs nobody needs any more; the scheduler tells their holders.

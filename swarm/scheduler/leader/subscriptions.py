@@ -196,7 +196,7 @@ class Watches:
         """
         if _is_unknown(job):
             return math.inf
-        gist = (job.state(), job.parts_added, job.told_reason(), len(job.left_out))
+        gist = (job.state(), min(job.parts_added, 1), job.told_reason(), len(job.left_out))
         if job.running and not job.updates and gist == job.told_gist:
             if now < job.progress_at:
                 return job.progress_at

@@ -291,6 +291,17 @@ def test_of_more_tasks_than_one_answer_holds_the_first_are_listed() -> None:
     assert "reason" in details_of(build.job, 0.0, {}, only=2)
 
 
+def test_an_awaited_task_costs_one_update_and_no_repeated_pass() -> None:
+    env = SchedulerEnv(2)
+    env.watch()
+    for number in range(40):
+        env.take_updates()
+        env.submit(part(task(kept=True), first=number, session=True), number=number, total=0)
+        assert not env.core.needs_pass()
+        env.done(*env.take_given(1))
+    assert [update.tasks for update in env.take_updates()] == [[39]]
+
+
 def test_mere_counts_are_told_ten_times_a_second_and_everything_else_at_once() -> None:
     env = SchedulerEnv(2)
     env.submit(part(*[task(kept=index == 40) for index in range(50)]))
