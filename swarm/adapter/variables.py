@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from swarm.client.inference.settings import OF_THIS_COMPUTER, looks_secret
 from swarm.exec.ipc.time_zones import zone_variables
-from swarm.exec.ipc.variables import LIBRARIES_VARIABLE
+from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, LIBRARIES_VARIABLE
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
@@ -29,6 +29,11 @@ _PLACE: Final = re.compile(r"[/\\]|[A-Za-z]:\\")
 def sent_libraries(*names: str) -> dict[str, str]:
     """Return the variables for tasks that mark these packages among `py_modules` as not the user's code."""
     return {LIBRARIES_VARIABLE: " ".join(names)}
+
+
+def files_as_submitted() -> dict[str, str]:
+    """Return the variables for tasks in a workspace whose inputs are stored values, and no earlier calls."""
+    return {AS_SUBMITTED_VARIABLE: "1"}
 
 
 def portable_variables() -> dict[str, str]:

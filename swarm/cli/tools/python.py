@@ -20,8 +20,13 @@ class _PythonCommand(click.Command):
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         at = 0
-        while at < len(args) and args[at].partition("=")[0] in ("--workers", "--with", "--env"):
-            at += 1 if "=" in args[at] else 2
+        while at < len(args) and args[at].partition("=")[0] in (
+            "--workers",
+            "--with",
+            "--env",
+            "--same-python",
+        ):
+            at += 1 if "=" in args[at] or args[at] == "--same-python" else 2
         is_ours = at >= len(args) or args[at] in ("-h", "--help", "--")
         return super().parse_args(ctx, args if is_ours else [*args[:at], "--", *args[at:]])
 
@@ -47,9 +52,16 @@ class _PythonCommand(click.Command):
     metavar="NAME[=VALUE]",
     help="Send a variable to the workers, even a secret (repeatable).",
 )
+@click.option(
+    "--same-python", is_flag=True, help="Run pools only on nodes with the program's version of Python."
+)
 @click.argument("words", metavar="SCRIPT | -m MODULE | -c CODE [ARGS]...", nargs=-1, type=click.UNPROCESSED)
 def python_command(
-    workers: int | None, paths: tuple[str, ...], variables: tuple[str, ...], words: tuple[str, ...]
+    workers: int | None,
+    same_python: bool,
+    paths: tuple[str, ...],
+    variables: tuple[str, ...],
+    words: tuple[str, ...],
 ) -> int:
     """Run a Python program on this computer, and its process pools on the mesh.
 
@@ -70,6 +82,7 @@ def python_command(
         raise click.UsageError(f"the variable {name!r} is not set; use --env NAME=VALUE")
     settings: dict[str, Any] = {
         "workers": workers or 0,
+        "same_python": same_python,
         "paths": list(map(_inside, paths)),
         "variables": names,
     }

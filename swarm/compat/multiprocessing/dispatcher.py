@@ -9,6 +9,7 @@ import contextlib
 import io
 import itertools
 import math
+import os
 import pickle
 import sys
 import threading
@@ -34,6 +35,8 @@ _CHUNKS_PER_SLOT: Final = 6
 """The leader gives a slow node work only if it sees enough of it."""
 _RUNNING_BYTES_MAX: Final = 64 * 1024 * 1024
 _STOP_S: Final = 5.0
+_START_S: Final = 60.0
+_QUIET_S: Final = 15.0
 
 
 @dataclass(eq=False)
@@ -83,6 +86,7 @@ class Dispatcher:
         self._cancellation: BaseException | None = None
         self._remote: Remote | None = None
         self._slots: list[str] = []
+        self._has_started = threading.Event()
         streams = (
             [(1, sys.stdout, sys.__stdout__), (2, sys.stderr, sys.__stderr__)]
             if standby and standby.is_forked
@@ -95,7 +99,7 @@ class Dispatcher:
         try:
             if (session := current_session()) is None:
                 raise NeedsClient("")
-            self._remote, self._slots = Remote(session, standby, tasks_max), session.slots()
+            self._remote, self._slots = Remote(session, standby, tasks_max, limit == 1), session.slots()
             self._remote.workspace.refresh()
             self.thread.start()
         except (NeedsClient, swarm.SwarmError, OSError, RuntimeError) as reason:
@@ -127,6 +131,12 @@ class Dispatcher:
             target=self._feed, args=(work, items, on_end), name="swarm imap", daemon=True
         ).start()
         release_slot()
+
+    def wait_for_start(self, timeout_s: float | None) -> None:
+        """Come before a wait with a timeout, which does not allow for the start of remote workers."""
+        if timeout_s and timeout_s > 0 and threading.current_thread() is not self.thread:
+            self._has_started.wait(_START_S)
+            self._has_started.set()
 
     def close(self, then: Callable[[], object] = tuple) -> None:
         """End after all work, and then call a function. The garbage collector may call this."""
@@ -172,6 +182,7 @@ class Dispatcher:
             ):
                 self._step()
         finally:
+            self._has_started.set()
             if self._standby is not None:
                 self._standby.release(to_work=False)
             self._remote.close(cancel=bool(self._running))
@@ -183,8 +194,11 @@ class Dispatcher:
 
     def _step(self) -> None:
         events = []
-        with contextlib.suppress(Empty):  # nodes may join while calls wait
-            events.append(self._events.get(timeout=_STOP_S if self._queue else None))
+        try:  # nodes may join while calls wait
+            events.append(self._events.get(timeout=_QUIET_S if self._running else None))
+        except Empty:
+            if not self._has_started.is_set():
+                say("a pool is waiting for its first worker; `swarm jobs` shows why")
         for event in events + [self._events.get() for _ in range(self._events.qsize())]:
             try:
                 if not self._is_stopped:
@@ -260,7 +274,7 @@ class Dispatcher:
             work.version,
             name=work.name,
             prefer=chunk.node and f"node={chunk.node}",
-            expected_s=work.pace.call_s() * len(chunk.items),
+            expected_s=float(f"{round(work.pace.call_s() * len(chunk.items), 2):.1g}"),  # few values
         )
         chunk.unsubscribe = chunk.future.subscribe(
             lambda item: self._events.put(partial(self._show, chunk, item[0]))
@@ -268,6 +282,7 @@ class Dispatcher:
         chunk.future.add_waker(lambda _: self._events.put(partial(self._receive, chunk)))
 
     def _show(self, chunk: _Chunk, piece: bytes) -> None:
+        self._has_started.set()
         if chunk in self._running:
             chunk.shown.append(pickle.loads(piece))
             show(chunk.shown[-1:], self._redirected)
@@ -302,6 +317,7 @@ class Dispatcher:
     def _finish(self, chunk: _Chunk, outcome: Outcome | BaseException) -> None:
         work, items, chunk.items = chunk.work, chunk.items, ()
         self._running.discard(chunk)
+        self._has_started.set()
         if isinstance(outcome, BaseException):
             work.deliver(chunk.start, [None] * len(items), dict.fromkeys(range(len(items)), outcome))
             return
@@ -315,7 +331,9 @@ class Dispatcher:
     def _go_local(self, reason: BaseException) -> None:
         if not self._is_local and not self._is_stopped:
             self._is_local = True
+            self._has_started.set()
             if str(reason):
-                say(f"a pool runs on this computer: {' '.join(str(reason).split())[:400]}")
+                place = "the script's node" if "SWARM_JOB" in os.environ else "this computer"
+                say(f"a pool runs on {place}: {' '.join(str(reason).split())[:400]}")
             if self._standby is not None:
                 self._standby.release(to_work=True)

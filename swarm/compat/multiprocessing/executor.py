@@ -54,9 +54,13 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
                 return super().submit(fn, *args, **kwargs)
             if isinstance(fn, partial) and fn.func is standard._process_chunk:  # from `map`
                 fn = function = fn.args[0]
-                items, promise = args[0], Promise(len(args[0]))
+                items, promise = args[0], Promise(len(args[0]), dispatcher.wait_for_start)
             else:
-                function, items, promise = partial(call, fn), [(args, kwargs)], Promise(None)
+                function, items, promise = (
+                    partial(call, fn),
+                    [(args, kwargs)],
+                    Promise(None, dispatcher.wait_for_start),
+                )
             work = Work(name_of(fn), function, True, promise.deliver, self.__run_locally)
             work.claim = promise.future.set_running_or_notify_cancel
             if is_first and work.claim():  # as in the standard executor, whose worker is free

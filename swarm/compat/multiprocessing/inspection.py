@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import mmap
-import os
 import re
 import sys
 from multiprocessing.context import BaseContext
@@ -20,10 +19,10 @@ _SHARED_MEMORY: Final = "multiprocessing.shared_memory"
 
 
 class Mentions(NamedTuple):
-    """The texts that may be paths, the variables that are named, and whether bytecode is written."""
+    """The texts that may be paths, those that may name variables, and whether bytecode is written."""
 
     paths: set[str]
-    variables: dict[str, str]
+    words: set[str]
     writes_bytecode: bool
 
 
@@ -66,8 +65,7 @@ class Inspector:
             paths.update(_PATH_IN_COMMAND.findall(text), [text] * text.startswith(("/", "~", ".")))
         words = set(re.findall(r"\w+", " ".join(texts)))
         words.update(map(bytes.decode, re.findall(rb"\x8c.(\w+)\x94", data[:_SEARCHED_BYTES], re.DOTALL)))
-        variables = {name: os.environ[name] for name in words.intersection(os.environ)}
-        return Mentions(paths - self._files, variables, self._writes_bytecode)
+        return Mentions(paths - self._files, words, self._writes_bytecode)
 
     def _read_definition(self, item: Any) -> None:
         is_module = isinstance(item, ModuleType)

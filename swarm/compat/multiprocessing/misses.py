@@ -48,7 +48,7 @@ def _places(path: str, root: str, node_home: str) -> Iterator[tuple[str, str]]:
     while not os.path.lexists(anchor):
         anchor = os.path.dirname(anchor)
     if path.startswith(f"{root}/"):
-        yield from [("root", os.path.relpath(path, root))] * (not os.path.lexists(path))
+        yield "root", os.path.relpath(path, root)
     elif path.startswith(temporary):
         yield "temporary", path.removeprefix(temporary)
     elif folder in os.get_exec_path():

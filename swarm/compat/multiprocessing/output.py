@@ -66,6 +66,12 @@ class Capture(logging.Handler):
                 self._is_on.clear()
                 self._collect()
 
+    def announce(self) -> None:
+        """Tell the client that this worker is ready, by empty output."""
+        with self._collecting:
+            self._output.append((1, b""))
+            self._tell()
+
     def emit(self, record: logging.LogRecord) -> None:
         """Keep a record for the program's own handlers."""
         try:
@@ -94,9 +100,12 @@ class Capture(logging.Handler):
             with self._collecting:
                 if self._is_on.is_set() and time.monotonic() >= self._due_s:
                     self._collect()
-                    for piece in self._output[self._told_count :]:
-                        emit_item(self._told_count, paths_for_client(pickle.dumps(piece, 5)))
-                        self._told_count += 1
+                    self._tell()
+
+    def _tell(self) -> None:
+        for piece in self._output[self._told_count :]:
+            emit_item(self._told_count, paths_for_client(pickle.dumps(piece, 5)))
+            self._told_count += 1
 
 
 def show(output: Output, redirected: dict[int, Any], shown: Output | tuple[()] = ()) -> None:

@@ -67,7 +67,7 @@ class PoolBackend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[misc]
             self._dispatcher = Dispatcher(None, self._limit, self._local_count, 0, traceback)
         if self._dispatcher.is_bypassed():
             return self._submit_locally(func, callback)
-        promise = Promise(None)
+        promise = Promise(None, self._dispatcher.wait_for_start)
         promise.future.add_done_callback(callback)
         work = Work(name_of(func.items[0][0]), operator.call, False, promise.deliver, self._run_locally)
         self._dispatcher.add(work, [func])

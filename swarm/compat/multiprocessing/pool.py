@@ -66,7 +66,7 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
     ) -> Any:
         if (dispatcher := self._spreading()) is None:
             return super().apply_async(func, args, kwds or {}, callback, error_callback)
-        result = standard.ApplyResult(self, callback, error_callback)
+        result = _ApplyResult(self, callback, error_callback)
         work = Work(name_of(func), partial(call, func), True, partial(_set_each, result), self._run_locally)
         dispatcher.add(work, [(args, kwds or {})])
         return result
@@ -108,7 +108,7 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
         if (chunksize is not None and chunksize < 1) or (dispatcher := self._spreading()) is None:
             return super()._map_async(func, iterable, mapper, chunksize, callback, error_callback)
         items = iterable if type(iterable) is range else list(iterable)
-        result = standard.MapResult(self, min(len(items), 1), len(items), callback, error_callback)
+        result = _MapResult(self, min(len(items), 1), len(items), callback, error_callback)
         chunksize = chunksize or math.ceil(len(items) / (4 * self._processes))
         work = self._work(func, mapper is standard.starmapstar, partial(_set_slice, result), chunksize)
         dispatcher.add(work, items)
@@ -139,6 +139,17 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
 
     def _run_locally(self, arguments: tuple[Any, ...], done: Done) -> None:
         super().apply_async(run_calls, arguments, {}, done, done)
+
+
+class _ApplyResult(standard.ApplyResult):  # type: ignore[misc]  # as for `Pool`
+    def wait(self, timeout: float | None = None) -> None:
+        if (pool := self._pool) is not None and not self.ready():
+            pool._dispatcher.wait_for_start(timeout)
+        super().wait(timeout)
+
+
+class _MapResult(_ApplyResult, standard.MapResult):  # type: ignore[misc]  # likewise
+    pass
 
 
 def _set_each(result: Any, start: int, values: list[Any], errors: dict[int, BaseException]) -> None:

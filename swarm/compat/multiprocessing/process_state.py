@@ -54,6 +54,7 @@ class ProcessState(NamedTuple):
     settings: dict[str, Any]
     steps: tuple[Any, ...] = ()
     umask: int | None = None
+    minor: int = sys.version_info.minor
 
 
 def current_state(is_inherited: bool) -> ProcessState:

@@ -14,7 +14,7 @@ import swarm
 from swarm.adapter import OpenJob, task_of
 from swarm.adapter.files import with_version
 from swarm.adapter.serialization import needs_in, stricter_python
-from swarm.adapter.variables import is_secret, portable_variables
+from swarm.adapter.variables import files_as_submitted, is_secret, portable_variables
 from swarm.adapter.workers import Name, Pickled, dump_named
 from swarm.compat.multiprocessing import misses
 from swarm.compat.multiprocessing.calls import NeedsClient, Outcome
@@ -37,9 +37,10 @@ class Remote:
     Args:
         standby: has the program's globals. Without it, each call brings those of the script, as in joblib.
         tasks_max: after so many chunks a worker is replaced; 0 for never.
+        is_serial: it has one worker, so each call also sees what those before it wrote.
     """
 
-    def __init__(self, session: Session, standby: Standby | None, tasks_max: int) -> None:
+    def __init__(self, session: Session, standby: Standby | None, tasks_max: int, is_serial: bool) -> None:
         self.session: Final = session
         self.workspace: Final = session.workspace()
         self._standby, self._tasks_max = standby, tasks_max
@@ -47,6 +48,7 @@ class Remote:
         # An executor serves one environment, so this variable decides who shares a process.
         is_apart = tasks_max or (standby is not None and standby.has_initializer)
         owner = {"SWARM_POOL": f"{session.token}.{self._number if is_apart else 0}"}
+        owner |= {} if is_serial else files_as_submitted()
         self._environment = self.workspace.environment(
             {"inherit": session.mesh.environment, "env_vars": owner}
         )
@@ -137,13 +139,12 @@ class Remote:
     def _check(self, mentions: Mentions, python: str) -> None:
         for path in mentions.paths:
             self._check_path(path)
-        for name in mentions.variables.keys() & self._portable.keys() - self._variables.keys():
+        for name in (mentions.words & self._portable.keys()) - self._variables.keys():
             if is_secret(name, self._portable[name]) and "SWARM_JOB" not in os.environ:
                 raise NeedsClient(f"the variable {name} looks like a secret; to send it, add --env {name}")
             self._variables[name] = self._portable[name]
-        python = stricter_python(
-            self._python, f"3.{sys.version_info.minor}" if mentions.writes_bytecode else python
-        )
+        needs_same = mentions.writes_bytecode or options.same_python or sys.flags.optimize
+        python = stricter_python(self._python, f"3.{sys.version_info.minor}" if needs_same else python)
         if python != self._python:
             wanted = int(python.rstrip("+").split(".")[1])
             minors = [int(node["python"].split(".")[1]) for node in self.session.nodes() if node["python"]]

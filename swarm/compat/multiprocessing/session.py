@@ -8,6 +8,7 @@ import functools
 import math
 import multiprocessing
 import os
+import signal
 import sys
 import threading
 import time
@@ -38,6 +39,7 @@ class Options:
     """
 
     workers: int = 0
+    same_python: bool = False
     paths: list[str] = field(default_factory=list)
     variables: list[str] = field(default_factory=list)
     root: str = ""
@@ -97,6 +99,10 @@ class Session:
         self._seconds: defaultdict[str, float] = defaultdict(float)
         self._began_s = self._ended_s = time.monotonic()
         atexit.register(self._close)
+        if options.root and hasattr(os, "fork") and signal.getsignal(signal.SIGTERM) == signal.SIG_DFL:
+            with contextlib.suppress(ValueError):  # this is not the main thread
+                signal.signal(signal.SIGTERM, self._on_terminated)
+                os.register_at_fork(after_in_child=self._restore_signal)
 
     def nodes(self) -> list[dict[str, Any]]:
         """Return the nodes that take tasks, the fastest first."""
@@ -138,6 +144,17 @@ class Session:
         self._seconds[node] += seconds
         self._ended_s = time.monotonic()
 
+    def _restore_signal(self) -> None:
+        if signal.getsignal(signal.SIGTERM) == self._on_terminated:
+            signal.signal(signal.SIGTERM, signal.SIG_DFL)
+
+    def _on_terminated(self, number: int, _frame: object) -> None:
+        """End the calls first: the mesh would wait a minute for this client to return."""
+        self._restore_signal()
+        for stop in list(self.stops) if may_spread() else ():
+            stop()
+        os.kill(os.getpid(), number)
+
     def _close(self) -> None:
         from swarm.adapter.progress import usage_line
         from swarm.errors import SwarmError
@@ -154,10 +171,10 @@ class Session:
             with contextlib.suppress(OSError, ValueError, AttributeError):
                 sys.stdout.flush()
             why = "no other node takes tasks" if len(self._nodes) == 1 else self.why_one_node
-            why = why or "the other nodes would not have finished a call sooner"
+            why = why or "the other nodes were busy, or would not have finished a call sooner"
             own = f"3.{sys.version_info.minor}"
             if others := {node["python"] for node in self._nodes if node["name"] in self._seconds} - {own}:
-                say(f"some calls ran on Python {' and '.join(sorted(others))}, and the program on {own}")
+                say(f"some calls ran on Python {' and '.join(sorted(others))}; see --same-python")
             say(usage_line(self._seconds, self._ended_s - self._began_s, why))
 
 

@@ -10,14 +10,14 @@ from concurrent.futures import CancelledError, Future
 from dataclasses import dataclass, field
 from typing import Any, Final, TypeAlias, final
 
-CHUNK_S: Final = 0.15
+CHUNK_S: Final = 0.5
 """How long a chunk should take on the average node."""
-CHUNK_MIN_S: Final = 0.02
+CHUNK_MIN_S: Final = 0.05
 """Towards the end chunks get shorter, down to about what a task costs."""
-BUDGET_S: Final = 0.6
+BUDGET_S: Final = 1.5
 """After so long a worker hands back the rest of its chunk."""
 CHUNK_BYTES: Final = 1024 * 1024
-_GROWTH: Final = 32
+_GROWTH: Final = 100
 _STREAM_SHARE: Final = 100
 """A chunk of `imap` has one item for so many that have ended: a slow call holds back its chunk's results."""
 
@@ -127,12 +127,22 @@ def name_of(function: object) -> str:
     return function_name(function)
 
 
+class _Future(Future[Any]):
+    wait_for_start: Callable[[float | None], None]
+
+    def result(self, timeout: float | None = None) -> Any:
+        if not self.done():
+            self.wait_for_start(timeout)
+        return super().result(timeout)
+
+
 @final
 class Promise:
     """Fills a future with the list of `count` results, or for None with a single one."""
 
-    def __init__(self, count: int | None) -> None:
-        self.future: Final[Future[Any]] = Future()
+    def __init__(self, count: int | None, wait_for_start: Callable[[float | None], None]) -> None:
+        self.future: Final = _Future()
+        self.future.wait_for_start = wait_for_start
         self._is_list, self._left = count is not None, count or 1
         self._values: list[Any] = [None] * self._left
         self._errors: dict[int, BaseException] = {}

@@ -71,7 +71,7 @@ class _Worker:
         self._folder = self._state.folder
         self._image = workers.Image()
         self._variables: dict[str, str] = {}
-        self.task_count = 0
+        self.task_count, self.has_other_python = 0, self._state.minor != sys.version_info.minor
         process: Any = multiprocessing.current_process()
         process.name, process._identity = f"MeshPoolWorker-{number}", (number,)
 
@@ -110,6 +110,8 @@ class _Worker:
                 for data, *buffers in (parts[order.layer_count : middle], parts[middle:])
             ]
             apply_settings(self._state)
+            if not self.task_count:
+                capture.announce()
             outcome = run_calls(function, order.is_star, items, order.budget_s)
         self._folder = os.getcwd()
         self.task_count += 1
@@ -145,7 +147,9 @@ def run_chunk(fields: tuple[Any, ...], state: bytes, *parts: Any) -> Reply:
         with capture.capturing() as output:
             outcome = worker.run(order, parts, capture, guard)
         for error, _ in outcome.errors.values():
-            if _is_fault_of_node(error):
+            if _is_fault_of_node(error) or (
+                worker.has_other_python and type(error) in (TypeError, AttributeError)
+            ):
                 raise error
         pickled = _dumped(outcome, not order.layer_count)
         guard.check_result(pickled.data)

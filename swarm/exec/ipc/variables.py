@@ -43,3 +43,5 @@ GUESTS_VARIABLE: Final = "SWARM_GUESTS"
 
 COMMANDS_VARIABLE: Final = "SWARM_OWN_EXECUTORS"
 """The commands of the node's own executors by name, as JSON; from the daemon to its fork server only."""
+AS_SUBMITTED_VARIABLE: Final = "SWARM_FILES_AS_SUBMITTED"
+"""In an environment whose calls do not ask for what earlier calls wrote, although they have inputs."""

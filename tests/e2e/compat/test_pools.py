@@ -92,7 +92,7 @@ def test_options_send_hidden_files_and_secrets_and_limit_the_workers(rig):
         def work(_): return Path(".env").read_text(), os.environ["API_TOKEN"], os.getpid()
         with fork.Pool() as pool: print([row[:2] for row in set(pool.map(work, range(30)))])
     """
-    options = ["--with", ".env", "--env=API_TOKEN", "--workers", "1"]
+    options = ["--same-python", "--with", ".env", "--env=API_TOKEN", "--workers", "1"]
     _, output, errors = rig.run([*SWARM, "python", *options, "-c", HEAD + textwrap.dedent(source)])
     assert (output, STAYS in errors) == ("[('hidden\\n', 'x')]\n", False), errors
 
@@ -103,8 +103,15 @@ def test_without_a_mesh_the_program_runs_here(rig, tmp_path):
     assert (code, output, errors.count("on this computer only")) == (0, "[1]\n", 1), errors
 
 
-@pytest.mark.parametrize("pool", ["fork.Pool()", "ProcessPoolExecutor(mp_context=fork)"])
-def test_output_is_live_and_an_interrupt_ends_the_calls(rig, pool):
+@pytest.mark.parametrize(
+    ("pool", "number"),
+    [
+        ("fork.Pool()", signal.SIGINT),
+        ("fork.Pool()", signal.SIGTERM),
+        ("ProcessPoolExecutor(mp_context=fork)", signal.SIGINT),
+    ],
+)
+def test_output_is_live_and_an_interrupt_ends_the_calls(rig, pool, number):
     source = f"""
         def work(_):
             print("started")
@@ -115,9 +122,9 @@ def test_output_is_live_and_an_interrupt_ends_the_calls(rig, pool):
         try:
             assert process.stdout.readline() == "started\n"
         finally:
-            os.killpg(process.pid, signal.SIGINT)
+            os.killpg(process.pid, number)
         process.communicate(timeout=60)
-    assert process.returncode == -signal.SIGINT
+    assert process.returncode == -number
     wait_for(lambda: all(job["state"] != "running" for job in rig.mesh.jobs() if "job.py" in job["name"]))
 
 

@@ -20,7 +20,7 @@ from typing import Any, Final, NoReturn, TypeVar, final
 from swarm.core.errors import SwarmError
 from swarm.core.ids import DIGEST_SIZE
 from swarm.exec.ipc.cached_files import FAILED, USED, mark_used
-from swarm.exec.ipc.variables import NODE_VARIABLE
+from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, NODE_VARIABLE
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.exec.isolation import priority
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
@@ -108,6 +108,7 @@ class TaskTree:
         """Give a call what the calls before it have written, if it may depend on them."""
         assert self._given is not None, "`update` comes first"
         (ahead, manifest, is_nested), answer = self._given, b""
+        has_inputs = has_inputs and AS_SUBMITTED_VARIABLE not in os.environ
         if has_inputs and self.header.is_live and ticket[0] and not is_nested:
             task = RunningTask(frames[0])
             answer = self._call("newer", task.job, task.number)
