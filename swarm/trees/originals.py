@@ -17,6 +17,8 @@ from swarm.core.ids import DIGEST_SIZE
 REPLACED: Final = 0
 APPENDED: Final = 1
 DELETED: Final = 2
+CLAIMED: Final = 3
+"""There was no such file, and the task created it on that condition (``O_EXCL``)."""
 
 _PIECE_BYTES: Final = 1 << 20
 

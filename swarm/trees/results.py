@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.trees.changes import has_changed_since, version_at
-from swarm.trees.originals import APPENDED, DELETED, Original
+from swarm.trees.originals import APPENDED, CLAIMED, DELETED, Original
 from swarm.trees.save_log import SaveLog
 from swarm.trees.walk import Entry, walk
 from swarm.trees.writer import EDITED, NOT_SENT, TreeWriter
@@ -99,6 +99,9 @@ class ResultWriter:
         if target.is_file():
             self._before_change(target)
         appends = ""
+        if original and original.change == CLAIMED:
+            self._note_claim(target, f"{subject}\0claim", key)
+            original = None
         if original and original.change == APPENDED:
             appends = f"{subject}\0{original.digest.hex()}"
             if (appends in self._extended or not is_forced) and self._append(
@@ -145,6 +148,16 @@ class ResultWriter:
                 target.unlink()
             else:
                 self._say(f"{target} {EDITED}, so it is kept although a task deleted it")
+
+    def _note_claim(self, target: Path, subject: str, key: str) -> None:
+        if not os.path.lexists(target):
+            self._log.add(subject, key, is_only=True)
+        elif target not in self._repeating and not self._log.has(subject, key):
+            self._repeating.add(target)
+            self._say(
+                f"warning: {target} was created as a new file more than once, as tasks do not see each "
+                "other's writes; if it is a lock, divide the work by arguments instead"
+            )
 
     def _is_edited(self, path: Path) -> bool:
         status = path.stat() if path.exists() else path.lstat()

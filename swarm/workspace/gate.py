@@ -26,6 +26,7 @@ class Gate:
 
     Attributes:
         appends: of the names that were opened to write, whether that was only ever to append.
+        claims: those among them that were created exclusively.
     """
 
     def __init__(self, tree: Tree, header: Header) -> None:
@@ -33,6 +34,7 @@ class Gate:
         self._misses: set[str] = set()
         self._unnoted: tuple[str, ...] = ("",)
         self._tree, self._header = tree, header
+        self.claims: set[str] = set()
         self._stored: dict[str, str] | None = None
         self._roots = tuple([f"{root}/" for root in header.roots.splitlines()])
 
@@ -98,9 +100,10 @@ class Gate:
                 self._check_absent(request)
             return
         is_append = flags & (os.O_APPEND | os.O_TRUNC) == os.O_APPEND
-        is_change = flags & os.O_ACCMODE or action == REMOVE
+        is_change = flags & (os.O_ACCMODE | os.O_EXCL) or action == REMOVE
         if is_change and self._header.is_in_place and (name := self._name_of(path)):
             self.appends[name] = is_append and self.appends.get(name, True)
+            self.claims.update([name] if flags & os.O_EXCL else ())
         try:
             status = os.lstat(path) if action == REMOVE else os.stat(path)
         except OSError as error:

@@ -365,6 +365,14 @@ def test_a_file_that_is_written_anew_with_its_old_beginning_is_no_append(laptop,
     assert tree(".") == dict.fromkeys(["moved", "rewritten", "removed"], "ab")
 
 
+def test_a_file_that_several_calls_create_exclusively_is_named(laptop, capfd):
+    with swarm.connect(environment=Workspace(in_place=True).environment()) as mesh:
+        for name in ("single", "claim", "claim"):
+            mesh.submit(Path(name).touch, exist_ok=False).result()
+    assert re.findall(r"warning: \S+/(\w+)", capfd.readouterr().err) == ["claim"]
+    assert tree(".") == {"single": "", "claim": ""}
+
+
 def test_later_calls_see_a_hidden_file_that_a_call_wrote(laptop):
     count = ["sh", "-c", "echo >> .count; wc -l < .count"]
     with swarm.connect(workspace=True) as mesh:

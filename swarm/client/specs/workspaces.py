@@ -18,7 +18,7 @@ from swarm.core.errors import ConfigError, SwarmError
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.home.directory import default_home
 from swarm.serialization.folders.directories import read_comment, unpack_directory
-from swarm.trees.originals import APPENDED, read_originals
+from swarm.trees.originals import APPENDED, CLAIMED, read_originals
 from swarm.trees.walk import walk
 from swarm.wire.codec import pack, unpack_untrusted
 from swarm.wire.facts import digest_of
@@ -147,7 +147,9 @@ class SessionFiles:
                 file.seek(0)
                 unpack_directory(file, folder)
             names = [one.name for one in walk(folder)]
-            whole = [one for one in names if one in originals and originals[one].change != APPENDED]
+            whole = [
+                one for one in names if one in originals and originals[one].change not in (APPENDED, CLAIMED)
+            ]
             own = [one for one in names if not os.path.lexists(workspace.root / one)]
             own += [one for one in whole if originals[one].is_at(workspace.root / one)]
             if whole or workspace not in self._writers:  # a writer keeps what an earlier task has written

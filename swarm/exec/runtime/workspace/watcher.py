@@ -33,7 +33,7 @@ from swarm.exec.isolation.usage import process_tree
 from swarm.exec.runtime import client_requests
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.serialization.folders.directories import pack_directory
-from swarm.trees.originals import Original, pack_originals
+from swarm.trees.originals import CLAIMED, Original, pack_originals
 from swarm.wire.codec import pack
 from swarm.wire.facts import digest_of
 from swarm.workspace.cache import ContentCache
@@ -202,6 +202,7 @@ class Watcher:
         else:
             self._tree.restore(changes)
         self._gate.appends.clear()
+        self._gate.claims.clear()
         return min(files, default="")
 
     def gather(self, target: Path, goes_on: bool) -> tuple[dict[str, Original], list[str]]:
@@ -215,12 +216,15 @@ class Watcher:
         writes = Writes(tree, target, appends if is_in_place else None)
         try:
             writes.gather(changes)
+            for name in self._gate.claims & changes.keys():
+                writes.originals.setdefault(name, Original(b"", 0, CLAIMED))
         finally:
             tree.adopt({name: status for name, status in changes.items() if name in tree.held})
             tree.held = kept
             if not goes_on:
                 tree.restore(changes)
             self._gate.appends.clear()
+            self._gate.claims.clear()
         return writes.originals, writes.warnings
 
     def upload(self, folder: Path, originals: dict[str, Original], about: list[object]) -> None:
