@@ -41,7 +41,9 @@ class Original(NamedTuple):
         """Return whether a file is this version."""
         if not path.is_file() or path.stat().st_size != self.size:
             return False
-        return self.begins(path) or (not self.digest and path.stat().st_mtime_ns == self.mtime_ns)
+        if self.size and not self.digest:  # it is not opened: in a task's tree it may be a placeholder
+            return path.stat().st_mtime_ns == self.mtime_ns
+        return self.begins(path)
 
     def begins(self, path: Path) -> bool:
         """Return whether a file starts with the content of this version."""

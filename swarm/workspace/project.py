@@ -17,7 +17,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any, Final, final
 
 from swarm.core.errors import ConfigError
-from swarm.trees.ignore_files import IgnoreRules
+from swarm.trees.ignore_files import IgnoreRules, is_cache
 from swarm.trees.privacy import composed, is_home, is_key
 from swarm.trees.selection import Selection, mentions_of
 from swarm.trees.walk import listed
@@ -382,8 +382,10 @@ class Workspace:
         with self._lock:
             for name in names:
                 self.returned.add(name)
-                if self.is_live and "/." in f"/{name}" and not os.path.islink(self.root / name):
-                    self._added.setdefault(name, self.root / name)
+                if self.is_live and not (path := self.root / name).is_symlink():
+                    # A capture leaves these out, but later calls must find them.
+                    if "/." in f"/{name}" or name.rpartition("/")[0] in self._added or is_cache(path):
+                        self._added.setdefault(name, path)
             self._has_returns = True
 
     # Capturing

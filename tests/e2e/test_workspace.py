@@ -335,7 +335,7 @@ import shutil, swarm
 with swarm.MeshExecutor(workspace=True) as pool:
     pool.submit(shutil.copy, chr(120), chr(121)).result()
 """
-    write({"job.py": script, "x": "1", "secret": "2", ".gitignore": "secret"})
+    write({"job.py": script, "x": "1", "y": "old", "secret": "2", ".gitignore": "secret\ny"})
     laptop.run("submit", "job.py", "--save=.", "--tree")
     assert Path("y").read_text() == "1"
 
@@ -373,8 +373,9 @@ def test_a_file_that_several_calls_create_exclusively_is_named(laptop, capfd):
     assert tree(".") == {"single": "", "claim": ""}
 
 
-def test_later_calls_see_a_hidden_file_that_a_call_wrote(laptop):
-    count = ["sh", "-c", "echo >> .count; wc -l < .count"]
+@pytest.mark.parametrize("name", [".count", "node_modules/a/count"])
+def test_later_calls_see_a_hidden_file_that_a_call_wrote(laptop, name):
+    count = ["sh", "-c", f"mkdir -p $(dirname {name}); echo >> {name}; wc -l < {name}"]
     with swarm.connect(workspace=True) as mesh:
         assert [int(mesh.submit(subprocess.check_output, count).result()) for _ in range(3)] == [1, 2, 3]
 
