@@ -82,8 +82,8 @@ def test_a_plain_script_is_submitted_without_loading_what_others_need(laptop):
     variables = {"SWARM_MESH": laptop.invitation, "PYTHONPROFILEIMPORTTIME": "1"}
     code, _, err = finished(laptop.host.swarm("submit", "plain.py", environment=variables))
     loaded = {line.rpartition("|")[2].strip() for line in err.splitlines()}
-    costly = {"trio", "asyncio", "networkx", "rich", "sqlite3", "swarm.packages.resolver", "swarm.scheduler"}
-    assert (code, loaded & costly) == (0, {"trio"})
+    costly = {"click", "asyncio", "networkx", "rich", "sqlite3", "swarm.packages.resolver", "swarm.scheduler"}
+    assert (code, loaded & costly) == (0, {"click"})
 
 
 def test_results_are_handled_as_they_come_and_once_across_restarts(laptop):

@@ -76,4 +76,6 @@ class RepeatedErrors:
     def _keys(self, task: int, data: bytes) -> list[int]:
         name = re.escape(self._name_of(task).encode(errors="replace"))
         data = _TASK_FOLDER.sub(b"", data)
-        return [hash(data), hash(re.sub(rb"(?<!\w)(?<!line )%s(?!\w)" % name, b"\0", data))]
+        # A task's number may also occur in a traceback's indented code, or as the number of a line.
+        pieces = re.split(rb"(?m)(^  .*)|(?<!\w)(?<!line )%s(?!\w)" % name, data)
+        return [hash(data), hash(tuple(pieces))]

@@ -22,6 +22,7 @@ def printing(texts, fates):
     [
         ([b"bad\n"] * 3, [True] * 3, [0]),
         ([b"bad 0.jpg\n", b"bad 1.jpg\n", b"worse 2.jpg\n"], [True] * 3, [0, 2]),
+        ([b"  f(1.jpg)\nbad 0.jpg", b"  f(1.jpg)\nbad 1.jpg"], [True] * 2, [0]),
         ([b"note\n"] * 4, [False, True, False, None], [0, 1, 2, 3]),
     ],
 )
