@@ -28,6 +28,8 @@ ALONE = ("--no-multicast", "--listen", "127.0.0.1", "--cores", "1")
 ROUNDS = 7
 ROUND_S = 3.0
 WATCHED_S = 30.0
+OVER_IDLE_MAX = 1.5
+"""What a wake-up costs depends on the machine, so an idle node is the measure."""
 BUSY = "while True: pass"
 
 FOREGROUND = """
@@ -95,11 +97,14 @@ def wanted_by(pids: list[int]) -> float:
     return sum([int(ran) + int(waited) for ran, waited, _ in fields]) / 1e9
 
 
-def share_of(pids: list[int], seconds: float) -> float:
-    """Return the share of a core that processes use over some time."""
-    before, begun_at = sum([cpu_seconds(pid) for pid in pids]), time.monotonic()
-    time.sleep(seconds)  # the time over which is counted
-    return (sum([cpu_seconds(pid) for pid in pids]) - before) / (time.monotonic() - begun_at)
+def cost_over_idle(node: Node) -> float:
+    """Return the processor time of a node and its tasks over that of an idle node in the same seconds."""
+    idle = node.host.node("idle", *ALONE)
+    idle.join("--new")
+    time.sleep(ROUND_S)  # its start is no idling
+    before = spent_by(node), spent_by(idle)
+    time.sleep(WATCHED_S)  # the time over which is counted
+    return (spent_by(node) - before[0]) / (spent_by(idle) - before[1])
 
 
 def joined(host: Host, priority: str) -> Node:
@@ -149,14 +154,10 @@ def test_stopped_tasks_use_no_processor(host: Host, capsys: pytest.CaptureFixtur
     node.ask("pause", {})
     wait_for(lambda: is_still(node.pid), what="the standstill")
     took_s = time.monotonic() - begun_at
-    tasks, everything = executors_below(node.pid), [node.pid, *descendants(node.pid)]
-    assert len(tasks) >= 2
-    share = share_of(everything, WATCHED_S)
-    say(
-        capsys,
-        f"`swarm pause` stops a task in {1000 * took_s:.0f} ms; then the node uses {100 * share:.2f} %",
-    )
-    assert share < 0.005
+    assert len(executors_below(node.pid)) >= 2
+    ratio = cost_over_idle(node)
+    say(capsys, f"`swarm pause` stops a task in {1000 * took_s:.0f} ms; then CPU over idle is {ratio:.2f}")
+    assert ratio < OVER_IDLE_MAX
 
 
 def test_waiting_for_a_broken_rule_uses_no_processor(host: Host, capsys: pytest.CaptureFixture[str]) -> None:
@@ -170,9 +171,9 @@ def test_waiting_for_a_broken_rule_uses_no_processor(host: Host, capsys: pytest.
         "policy_set", {"rules": {**rules, "untouched_s": "1", "charge_min": "1", "temperature_max": "120"}}
     )
     wait_for(lambda: is_still(node.pid), what="the standstill")
-    share = share_of([node.pid, *descendants(node.pid)], WATCHED_S)
-    say(capsys, f"a node with a frozen task that waits for a broken rule uses {100 * share:.2f} %")
-    assert share < 0.005
+    ratio = cost_over_idle(node)
+    say(capsys, f"with a frozen task that waits for a broken rule, CPU over idle is {ratio:.2f}")
+    assert ratio < OVER_IDLE_MAX
 
 
 def test_a_quarter_of_the_time_is_a_quarter(host: Host, capsys: pytest.CaptureFixture[str]) -> None:

@@ -35,6 +35,8 @@ with swarm.connect() as mesh:
 def start_mesh(stack, count):
     host, invitation = stack.enter_context(contextlib.closing(Host(python=PYTHON))), "--new"
     (host.folder / "project").mkdir()
+    # A daemon that has to compile its modules stays larger; pip does that at installation.
+    finished_well(host.spawn(PYTHON, "-c", "import swarm.daemon.daemon", environment={"PYTHONPATH": ""}))
     for name in "abc"[:count]:
         node = host.node(name, *ALONE)
         node.begin(invitation, environment={"PYTHONPATH": ""})
