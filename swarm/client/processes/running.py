@@ -15,7 +15,6 @@ from swarm.exec.runtime import standalone
 from swarm.exec.runtime.failures import AttemptFailed, failure_of, node_failure
 from swarm.exec.runtime.resolve_result import unfold
 from swarm.exec.runtime.this_task import this_task
-from swarm.home.own_node import ask_mesh
 from swarm.wire.facts import Failure
 from swarm.wire.messages import ERROR_FUNCTION, ERROR_TASK
 from swarm.wire.processes import BEGIN, NODE_LOST
@@ -84,6 +83,8 @@ def _begin(parent: Pid) -> Callable[[bool], None]:
 
 
 def _begin_standalone() -> Callable[[bool], None]:
+    from swarm.home.own_node import ask_mesh  # every client imports this module
+
     if standalone.woken() is None:  # waking is no start, and needs no leader
         standalone.restarts[0] = _count_start(ask_mesh) - 1
     return lambda _is_final: None
