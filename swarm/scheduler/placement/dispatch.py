@@ -313,7 +313,9 @@ class Dispatcher:
         if not (link_bytes_s and cores and self.estimates.is_measured(task)) or task.failed_on:
             return []
         size = len(job.payload_of(task)) + max(self.estimates.output_bytes(task, 0), 0.0)
-        if LINK_MARGIN * self.estimates.task_s(task) * task.spec.options.cpus / cores > size / link_bytes_s:
+        # A lent call would cross the leader's link both ways, which it has to share with the client.
+        margin = 1.0 if task.index in job.calls.held else LINK_MARGIN
+        if margin * self.estimates.task_s(task) * task.spec.options.cpus / cores > size / link_bytes_s:
             return []
         task.local_until, task.why_bytes = task.local_until or now + WAIT_MAX_S, len(job.payload_of(task))
         return holders
