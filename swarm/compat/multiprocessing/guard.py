@@ -59,7 +59,7 @@ class Guard:
     def watching(self) -> Iterator[None]:
         """Raise NeedsClient if the block has needed the client, even if it has caught that."""
         self._is_on, self._reason, self._created = True, "", set()
-        self.temporary &= set(filter(os.path.lexists, self.temporary))
+        self.temporary &= {path for path in self.temporary if os.path.lexists(path)}
         self._databases = {path: _version(path) for path in self._databases}
         try:
             yield

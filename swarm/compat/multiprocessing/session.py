@@ -122,6 +122,7 @@ class Session:
         """Return the workspace for a pool that starts now; raises NeedsClient and ConfigError."""
         from swarm.adapter.files import Workspace, is_home
         from swarm.adapter.nodes import feature_level
+        from swarm.adapter.workers import own_modules
 
         if not self.nodes():
             raise NeedsClient("no node takes tasks; see `swarm nodes`")
@@ -136,6 +137,9 @@ class Session:
                 workspace = Workspace(root, in_place=True, live=True)
                 for path in options.paths if root == first else ():
                     workspace.add(first / path, path)
+                workspace.send_ahead(
+                    filter(None, [vars(one).get("__file__") for one in own_modules().values()])
+                )
                 self._workspaces[root] = workspace
             return self._workspaces[root]
 
