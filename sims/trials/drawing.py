@@ -586,6 +586,7 @@ def _calls(seed: int, rng: Rng) -> Case:
         shape=rng.choose(["bag", "tree", "tree", "map", "layers"]),
         width=4 + rng.below(3),
         task_s=rng.choose([0.005, 0.3, 2.0]),
+        # M2 counts tasks, but a checkpoint is weighed in bytes: with larger inline results it does not pay.
         size_bytes=rng.choose([1100, 1100, 1100, LARGE_BYTES]),
         is_random=rng.unit() < 0.7,
         parts=parts,
