@@ -1,8 +1,8 @@
 """How the program has set up its installed libraries, whose state cannot be copied as a whole.
 
 Two kinds of statement count. An assignment into a library, wherever it stands, is repeated with the value
-that its target has now. A bare call into a library is repeated if importing its module would do so too, as
-in a spawned worker.
+that its target has now. A bare call into a library is repeated if it is known to have run: at the top of an
+imported module, or on the way to the statement that has forked the workers.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ import pickle
 import sys
 from collections.abc import Iterator
 from pathlib import Path
+from traceback import walk_stack
 from typing import Any, Final, NamedTuple
 
 from swarm.adapter.workers import dump_named, own_modules
@@ -75,26 +76,34 @@ class _Reader:
                         self._imports[name] = top, self._imports.get(name, ("", ""))[1] + line
 
     def calls(self) -> Iterator[Step]:
+        # A forked worker still has the stack that made the pool, which tells how far the program has come.
+        frames = [one for one, _ in walk_stack(sys._getframe()) if one.f_globals is self._variables]
+        if not any([one.f_code.co_name == "<module>" for one in frames]):
+            yield from self._calls_in(self._imported(), self._variables)
+        for frame in reversed(frames):
+            for scope in ast.walk(self._tree):
+                name = "<module>" if scope is self._tree else getattr(scope, "name", "")
+                if name == frame.f_code.co_name:
+                    passed = _statements_before(scope, frame.f_lineno)
+                    yield from self._calls_in(passed, {**self._variables, **frame.f_locals})
+
+    def _imported(self) -> list[ast.stmt]:
+        """Return the statements that have run; of a script that is running in another thread, its head."""
         body = self._tree.body
-        if self._variables["__name__"].endswith("main__"):
-            guards = [
-                at
-                for at, one in enumerate(body)
-                if isinstance(one, ast.If) and "__name__" in _names(one.test)
-            ]
-            definitions = [
-                at for at, one in enumerate(body) if isinstance(one, ast.FunctionDef | ast.ClassDef)
-            ]
-            body = body[: (guards[-1:] or definitions or [0])[0]]  # without a guard, the work may begin there
-        for node in body:
+        if self._variables["__name__"] != "__main__":
+            return body
+        return body[: max([at for at, one in enumerate(body) if hasattr(one, "name")], default=0)]
+
+    def _calls_in(self, statements: list[ast.stmt], variables: dict[str, Any]) -> Iterator[Step]:
+        for node in statements:
             if (
                 isinstance(node, ast.Expr)
                 and isinstance(node.value, ast.Call)
                 and self._is_library(node.value.func)
             ):
-                names = (_names(node) & self._variables.keys()) - self._imports.keys()
+                names = (_names(node) & variables.keys()) - self._imports.keys()
                 with contextlib.suppress(Exception):  # it takes the program's own objects
-                    yield self._step(node, ast.unparse(node), {name: self._variables[name] for name in names})
+                    yield self._step(node, ast.unparse(node), {name: variables[name] for name in names})
 
     def assignments(self) -> Iterator[Step]:
         for node in ast.walk(self._tree):
@@ -123,6 +132,16 @@ class _Reader:
         used = [self._imports[name] for name in sorted(_names(node) & self._imports.keys())]
         is_foreign = any([top not in sys.stdlib_module_names for top, _ in used])
         return Step("".join([lines for _, lines in used]), statement, pickled.data, is_foreign)
+
+
+def _statements_before(scope: ast.AST, line: int) -> list[ast.stmt]:
+    """Return those that precede a line in the blocks around it, and so have run when it is reached."""
+    for field in ("body", "orelse", "handlers", "finalbody"):
+        block = getattr(scope, field, [])
+        for at, one in enumerate(block):
+            if one.lineno <= line <= one.end_lineno:
+                return [*block[:at], *_statements_before(one, line)]
+    return []
 
 
 def _names(node: ast.AST) -> set[str]:

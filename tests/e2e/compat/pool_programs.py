@@ -108,24 +108,27 @@ SPREAD = {
         except mp.TimeoutError: print("late")
     """,
     "libraries": """
-        import calendar, contextlib, csv, shutil
+        import calendar, contextlib, csv, mimetypes, shutil
         from PIL import Image
         DELIMITER = "|"
         csv.register_dialect("bars", delimiter=DELIMITER)
-        calendar.setfirstweekday(calendar.SUNDAY)
         shutil.move("texts", "moved")
         class Reader:
             @classmethod
             def look(cls):
-                print("redirected", flush=True)
+                print("redirected", mimetypes.guess_type("a.own"), flush=True)
                 return csv.get_dialect("bars").delimiter, calendar.firstweekday(), Image.MAX_IMAGE_PIXELS
         def absent(): return [os.path.exists(name) for name in ("..".upper() + "/none", ".none")], hash("a")
-        def main():
+        def main(day):
+            calendar.setfirstweekday(day)
             Image.MAX_IMAGE_PIXELS = int(input())
             with open("printed", "w") as file, contextlib.redirect_stdout(file), fork.Pool() as pool:
                 seen, (found, number) = pool.apply(Reader.look), pool.apply(absent)
+            calendar.setfirstweekday(calendar.FRIDAY)
             print(seen, found, number == hash("a"))
-        if __name__ == "__main__": main()
+        if __name__ == "__main__":
+            mimetypes.add_type("text/own", ".own")
+            main(calendar.SUNDAY)
     """,
     "joblib": """
         import joblib, numpy
