@@ -2,6 +2,7 @@
 
 import contextlib
 import io
+import json
 import tarfile
 import warnings
 import zipfile
@@ -13,6 +14,8 @@ from swarm.client.packages import requirements
 from swarm.client.packages.project_files import header_lines
 from swarm.client.packages.pylock import read_pylock
 from swarm.core.errors import ConfigError, DecodeError
+from swarm.core.ids import JOB_ID_SIZE, NODE_ID_SIZE, object_path
+from swarm.net.transfer.pack_deltas import delta_untrusted
 from swarm.packages.locks import Lock, Plan, Wheel, read_lock
 from swarm.packages.platforms import Platform
 from swarm.packages.unpacking import unpack_wheel
@@ -21,7 +24,9 @@ from swarm.serialization.folders.directories import read_directory, unpack_direc
 from swarm.trees.ignore_files import IgnoreRules
 from swarm.trees.mentions import Mentions
 from swarm.trees.originals import Original, pack_originals, read_originals
-from swarm.wire.facts import digest_of
+from swarm.wire.codec import pack, unpack_untrusted
+from swarm.wire.facts import Completion, Output, digest_of
+from swarm.wire.lent_calls import LentCalls
 from swarm.workspace import packs
 from swarm.workspace.manifest import Entry, Header, Manifest, manifest_untrusted
 from tests.fuzz.mutation import MSGPACK
@@ -127,6 +132,21 @@ def _manifest(data):
         assert all(entries[str(parent)].is_folder for parent in path.parents[:-1])
 
 
+def _delta(data):
+    delta = delta_untrusted(data)
+    assert not Path(delta.base).is_absolute()
+    assert ".." not in Path(delta.base).parts
+    assert delta.new_bytes() + sum(size for _, _, size in delta.copies) == delta.size
+
+
+def _lent_result(data):
+    calls = LentCalls()
+    calls.add({1: b"call"})
+    calls.take_update_untrusted([unpack_untrusted(data)])
+    assert calls.size <= len(b"call") + len(data)
+    assert len(calls.bodies(bytes(JOB_ID_SIZE), [1])) == 1
+
+
 def _chunks(data):
     pack = packs.Pack(io.BytesIO(data))
     for digest in list(pack.places):
@@ -156,6 +176,10 @@ WHEEL = (
 ENTRIES = {"a": Entry(0o40755), "a/é": Entry(0o100644, 3, 10**18), "b": Entry(0o120777, data=b"a")}
 MANIFEST = zlib.decompress(Manifest(Header("/project"), ENTRIES, {bytes(16): 5}).packed())
 CHUNKS = packs.MAGIC + b"".join(packs.record_of(digest_of(one), one) for one in (b"abc", bytes(500)))
+DELTA = json.dumps(["00", 90, object_path((bytes(JOB_ID_SIZE), 1, 0)), [[5, 0, 10], [20, 30, 40]]]).encode()
+RESULT = Completion(
+    1, 1, bytes(NODE_ID_SIZE), digest_of(b""), 0.5, [Output(digest_of(b"a"), 1, 0, b"a")], None
+)
 ZIPS = [_zip({"a/": b"", "a/b.py": b"x = 1\n" * 9}, zipfile.ZIP_DEFLATED)]
 TARS = [
     _header("a/b", tarfile.REGTYPE) + _header("a/c", tarfile.SYMTYPE, "../a/b"),
@@ -165,6 +189,8 @@ ORIGINALS = pack_originals({"a/b": Original(bytes(16), 3)}).encode()
 
 PROJECT_TARGETS = [
     reader("manifest", _manifest, [MANIFEST], (DecodeError,), MSGPACK),
+    reader("pack-delta", _delta, [DELTA], (ValueError,)),
+    reader("lent-result", _lent_result, [pack(RESULT.to_wire())], (DecodeError,), MSGPACK),
     reader("chunk-pack", _chunks, [CHUNKS], ()),
     reader("requirements", _requirements, [REQUIREMENTS]),
     reader("script-header", lambda data: header_lines(_text(data), None), [HEADER]),
