@@ -65,10 +65,16 @@ def test_every_command_has_help(name: str, capsys: pytest.CaptureFixture[str]) -
 def test_help_in_sections_lists_everything_once(name, capsys):
     assert run([name, "--help"]) == 0
     out, command = capsys.readouterr().out, cli.cli.get_command(None, name)
-    options = [one.opts[0] for one in command.params if one.param_type_name == "option" and not one.hidden]
+    # click keeps the help option of a command's first use, which other tests make without the group's -h.
+    params = command.get_params(command.context_class(command))
+    options = [
+        min(one.opts, key=len) if "--help" in one.opts else one.opts[0]
+        for one in params
+        if one.param_type_name == "option" and not one.hidden
+    ]
     sections = re.findall(r"^\S.*:\n((?:  .*\n)+)", out, re.MULTILINE)
     listed = [re.findall(r"^  ([-a-z]\S*?)[, \n]", section, re.MULTILINE) for section in sections]
-    assert sorted(itertools.chain(*listed)) == sorted(["-h", *options, *getattr(command, "commands", ())])
+    assert sorted(itertools.chain(*listed)) == sorted([*options, *getattr(command, "commands", ())])
     assert max(map(len, listed)) <= 10
 
 
