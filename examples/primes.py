@@ -11,4 +11,4 @@ def count_primes(start):
 
 if __name__ == "__main__":
     with Pool() as pool:
-        print(sum(pool.map(count_primes, range(0, 1_000_000, 20_000))), "primes")
+        print(sum(pool.map(count_primes, range(0, 2_000_000, 20_000))), "primes")
