@@ -8,7 +8,6 @@ import functools
 import math
 import multiprocessing
 import os
-import signal
 import sys
 import threading
 import time
@@ -99,10 +98,7 @@ class Session:
         self._seconds: defaultdict[str, float] = defaultdict(float)
         self._began_s = self._ended_s = time.monotonic()
         atexit.register(self._close)
-        if options.root and hasattr(os, "fork") and signal.getsignal(signal.SIGTERM) == signal.SIG_DFL:
-            with contextlib.suppress(ValueError):  # this is not the main thread
-                signal.signal(signal.SIGTERM, self._on_terminated)
-                os.register_at_fork(after_in_child=self._restore_signal)
+        # SIGTERM gets no handler: if another thread receives it, a main thread that waits never runs that.
 
     def nodes(self) -> list[dict[str, Any]]:
         """Return the nodes that take tasks, the fastest first."""
@@ -147,17 +143,6 @@ class Session:
         """Add the run time of some calls to the account."""
         self._seconds[node] += seconds
         self._ended_s = time.monotonic()
-
-    def _restore_signal(self) -> None:
-        if signal.getsignal(signal.SIGTERM) == self._on_terminated:
-            signal.signal(signal.SIGTERM, signal.SIG_DFL)
-
-    def _on_terminated(self, number: int, _frame: object) -> None:
-        """End the calls first: the mesh would wait a minute for this client to return."""
-        self._restore_signal()
-        for stop in list(self.stops) if may_spread() else ():
-            stop()
-        os.kill(os.getpid(), number)
 
     def _close(self) -> None:
         from swarm.adapter.progress import usage_line

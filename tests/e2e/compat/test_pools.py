@@ -125,6 +125,10 @@ def test_output_is_live_and_an_interrupt_ends_the_calls(rig, pool, number):
             os.killpg(process.pid, number)
         process.communicate(timeout=60)
     assert process.returncode == -number
+    if number == signal.SIGTERM:  # the mesh would wait a minute for the client to return
+        for job in rig.mesh.jobs():
+            if "job.py" in job["name"] and job["state"] == "running":
+                rig.mesh.call("cancel", {"job": job["job"]}, 60)
     wait_for(lambda: all(job["state"] != "running" for job in rig.mesh.jobs() if "job.py" in job["name"]))
 
 
