@@ -586,8 +586,7 @@ def _calls(seed: int, rng: Rng) -> Case:
         shape=rng.choose(["bag", "tree", "tree", "map", "layers"]),
         width=4 + rng.below(3),
         task_s=rng.choose([0.005, 0.3, 2.0]),
-        # M2 counts tasks, but a checkpoint is weighed in bytes: with larger inline results it does not pay.
-        size_bytes=rng.choose([1100, 1100, 1100, LARGE_BYTES]),
+        size_bytes=rng.choose([12_000, 1100, 40_000, LARGE_BYTES]),
         is_random=rng.unit() < 0.7,
         parts=parts,
         pause_s=rng.choose([4.0, 30.0]) / parts,
@@ -596,8 +595,8 @@ def _calls(seed: int, rng: Rng) -> Case:
         checkpoints=rng.unit() < 0.3,
         is_speculative=rng.unit() < 0.2,
     )
-    if rng.unit() < 0.35:  # a job whose disks were destroyed is not waited for, and has to be quiet soon
-        return replace(case, jobs=(replace(plan, task_s=min(plan.task_s, 0.3)),))
+    if rng.unit() < 0.35:
+        return replace(case, jobs=(plan,))
     drawn, at_s = Draw(rng, count, 60.0, False), BEGIN_S
     for _ in range(3):
         at_s += rng.uniform(1.0, 8.0)

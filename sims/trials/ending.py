@@ -315,6 +315,7 @@ def _judge_quiet(trial: Trial, core: list[Host]) -> None:
     cluster = trial.cluster
     cluster.network.measure_silences()
     trial.step(_latest_trouble(trial) + STREAM_BREAKS_S)
+    _wait_for_excused(trial, core)
     limit_s = cluster.engine.now + HELD_UP_LIMIT_S
     while cluster.network.arrived_s() > cluster.engine.now + HELD_UP_S and cluster.engine.now < limit_s:
         trial.step(cluster.engine.now + STEP_S)
@@ -337,6 +338,25 @@ def _judge_quiet(trial: Trial, core: list[Host]) -> None:
     if rate > IDLE_WRITTEN_BYTES_S and all([client.is_final() for _, client in trial.clients]):
         _fail(trial, "W2", f"each node writes {rate:.0f} B/s while nothing happens")
     _judge_leftovers(trial, core)
+
+
+def _wait_for_excused(trial: Trial, core: list[Host]) -> None:
+    """L3, L5: a job that was not waited for runs what is here of it, and ends if the rest has turned up.
+
+    A part that was only in memory when the faults stopped is on the disks by now.
+    """
+    engine = trial.cluster.engine
+    excused = {client.job for _, client in trial.clients if not client.is_final() and not client.refused}
+    limit_s, busy_s = engine.now + JOBS_LIMIT_S + _work_s(trial, core), engine.now
+    while excused and engine.now < busy_s + SETTLED_S:
+        if _wait(trial, limit_s):
+            _fail(trial, "L5", "the tasks of a job that cannot end run without end")
+        queues = [executor.queue for host in core for executor in host.executors.values()]
+        if any([task.job in excused for queue in queues for task in queue]):
+            busy_s = engine.now
+    if excused:
+        _wait_for_jobs(trial, core)
+        _judge_answers(trial)
 
 
 def _watch_traffic(trial: Trial, core: list[Host]) -> str:
