@@ -124,6 +124,9 @@ class ImageWriter(ByValuePickler):
 
     def reducer_override(self, item: Any) -> Any:
         self._inspect(item)
+        if type(item) is FunctionType and LOCAL_MODULES.is_local(str(item.__globals__.get("__name__"))):
+            if is_installed(item):  # a wrapper that has taken the name and the place of a library's function
+                return self._reduce_function(item)
         reduced = super().reducer_override(item)
         if type(item) is ModuleType and isinstance(reduced, tuple) and len(reduced) > 2:
             self._drop_earlier(reduced[2], vars(item))

@@ -12,6 +12,13 @@ class NeedsClient(BaseException):
     """A pool works only on the user's computer; the message says why. No `except Exception` catches it."""
 
 
+class NeedsRerun(NeedsClient):
+    """A chunk must start again on the mesh.
+
+    Its argument lists the packages whose settings it lacked. With none, it lacked a newer workspace.
+    """
+
+
 class Outcome(NamedTuple):
     """What the first calls of a chunk have given.
 

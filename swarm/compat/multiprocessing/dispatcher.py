@@ -37,6 +37,8 @@ _RUNNING_BYTES_MAX: Final = 64 * 1024 * 1024
 _STOP_S: Final = 5.0
 _START_S: Final = 60.0
 _QUIET_S: Final = 15.0
+_STALE_MAX: Final = 5
+"""So often a chunk starts again for a folder that another has made; a hidden one never reaches it."""
 
 
 @dataclass(eq=False)
@@ -46,6 +48,7 @@ class _Chunk:
     items: Sequence[Any]
     size_bytes: int = 0
     node: str = ""
+    stale_count: int = 0
     future: swarm.Future[Any] | None = None
     unsubscribe: Callable[[], object] = tuple
     shown: Output = field(default_factory=list)
@@ -260,8 +263,9 @@ class Dispatcher:
     def _send(self, chunk: _Chunk, budget_s: float) -> None:
         work, remote = chunk.work, self._remote
         assert remote is not None, "else there is no thread"
-        work.pickled = work.pickled or remote.dump(work.function)
-        items = remote.dump(chunk.items)
+        is_first = work.pickled is None
+        work.pickled = work.pickled or remote.dump(work.function, is_first)
+        items = remote.dump(chunk.items, is_first)
         chunk.size_bytes = len(items.data) + sum(map(len, items.buffers))
         if 0 < self._limit < len(self._slots):  # the same few workers, since they have state
             free = Counter(self._slots[: self._limit]) - Counter([one.node for one in self._running])
@@ -296,6 +300,10 @@ class Dispatcher:
             reply = future.result()
             if reply.refusal:
                 raise NeedsClient(reply.refusal)
+            if reply.lacked is not None:
+                self._supply(chunk, reply.lacked, self._remote)
+                self._start(chunk)
+                return
         except (swarm.TaskCancelled, CancelledError) as error:  # by `swarm cancel`
             self._cancellation = error
             self._finish(chunk, error)
@@ -313,6 +321,18 @@ class Dispatcher:
                 f"a result cannot be loaded: {error!r}"
             )
         self._finish(chunk, outcome)
+
+    def _supply(self, chunk: _Chunk, packages: list[str], remote: Remote) -> None:
+        """Provide what a chunk has lacked, also for those that follow; see `NeedsRerun`."""
+        if packages:
+            remote.add_packages(set(packages))
+            return
+        chunk.stale_count += 1
+        if chunk.stale_count > _STALE_MAX:
+            raise NeedsClient("it makes a folder that this computer has, and the workspace lacks")
+        version = remote.workspace.refresh()
+        for work in (chunk.work, *self._queue):
+            work.version = work.version and version
 
     def _finish(self, chunk: _Chunk, outcome: Outcome | BaseException) -> None:
         work, items, chunk.items = chunk.work, chunk.items, ()

@@ -102,7 +102,8 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
         """Start the real workers, which the standard executor also does for its first call."""
         standby = Standby(self._mp_context, self._initializer, self._initargs)
         self._initializer, self._initargs = stand_by, standby.initargs
-        super().submit(int)
+        for _ in range(min(self._max_workers, 2)):  # it may start one for each call
+            super().submit(int)
         standby.processes = list(self._processes.values())
         try:
             from swarm.compat.multiprocessing.dispatcher import Dispatcher  # while they start

@@ -17,7 +17,7 @@ from traceback import walk_stack
 from types import FrameType
 from typing import Any, Final, final
 
-from swarm.compat.multiprocessing.calls import NeedsClient
+from swarm.compat.multiprocessing.calls import NeedsClient, NeedsRerun
 
 _PATH_COUNTS: Final = {
     **dict.fromkeys(["open", "os.listdir", "os.scandir", "os.chdir", "os.mkdir", "os.remove", "os.rmdir"], 1),
@@ -40,31 +40,42 @@ class Guard:
 
     Attributes:
         temporary: the files and folders that they have made with `tempfile`.
+        folders: those that the last block has made, and that must not have existed.
     """
 
     def __init__(self, root: str) -> None:
+        self.root: Final = root
         self._root, self._temporary = f"{root}/", f"{tempfile.gettempdir()}/"
         self._node = f"{os.path.dirname(root)}/"
         self._libraries = (f"{sys.prefix}/", f"{sys.base_prefix}/", os.path.expanduser("~/."), *INSTALLED)
         self._is_on, self._reason = False, ""
         self._others = {thread.ident for thread in threading.enumerate()} - {threading.get_ident()}
         self.temporary: set[str] = set()
+        self.folders: set[str] = set()
         self._created: set[str] = set()
         self._forbids_effects = False
         self._compiled: set[str] = set()
         self._databases: dict[str, object] = {}
+        self._unchecked, self._ours = frozenset[str](), set(sys.modules)
+        self._lacked: set[str] = set()
         sys.addaudithook(self._on_event)
 
     @contextlib.contextmanager
-    def watching(self) -> Iterator[None]:
-        """Raise NeedsClient if the block has needed the client, even if it has caught that."""
-        self._is_on, self._reason, self._created = True, "", set()
+    def watching(self, unchecked: frozenset[str]) -> Iterator[None]:
+        """Raise NeedsClient if the block has needed the client, even if it has caught that.
+
+        Raises:
+            NeedsRerun: it has used an `unchecked` package.
+        """
+        self._is_on, self._reason, self._created, self.folders = True, "", set(), set()
+        self._unchecked, self._lacked = unchecked - self._ours, set()
         self.temporary &= {path for path in self.temporary if os.path.lexists(path)}
         self._databases = {path: _version(path) for path in self._databases}
         try:
             yield
         finally:
             self._is_on = False
+        self.check_packages()
         for path, version in self._databases.items():
             if _version(path) != version:
                 raise NeedsClient(f"it writes to the database {path.removeprefix(self._root)!r}")
@@ -84,6 +95,11 @@ class Guard:
                 yield
         finally:
             self._forbids_effects = False
+
+    def check_packages(self) -> None:
+        """Raise NeedsRerun if a package is loaded without the settings that the program may have made."""
+        if lacked := self._lacked.union(filter(sys.modules.__contains__, self._unchecked)):
+            raise NeedsRerun(sorted(lacked))
 
     def check_result(self, pickled: bytes) -> None:
         """Raise NeedsClient if a result names a temporary file that would stay on this node."""
@@ -105,6 +121,10 @@ class Guard:
             is_effect = event.startswith(_EFFECTS) or (event == "open" and args[2] & os.O_ACCMODE)
             if is_effect and not _is_machinery(sys._getframe(1)):
                 raise NeedsClient(event)
+        elif event == "import" and self._is_on and args[0] in self._unchecked:
+            if threading.get_ident() not in self._others:  # at once, since the call may be long
+                self._lacked.add(args[0])
+                self.check_packages()
         elif event in _EVENTS and self._is_on and threading.get_ident() not in self._others:
             if (reason := self._judge(event, args)) and not _is_machinery(sys._getframe(1)):
                 self._reason = self._reason or reason
@@ -135,6 +155,11 @@ class Guard:
                 [frame.f_globals.get("__name__") == "py_compile" for frame, _ in walk_stack(sys._getframe())]
             ):
                 self._compiled.add(path)
+        elif event == "os.mkdir":
+            caller = next(one for one, _ in walk_stack(sys._getframe()) if one.f_globals is not globals())
+            is_new = os.path.isdir(os.path.dirname(path)) and not os.path.lexists(path)
+            if is_new and not caller.f_locals.get("exist_ok") and not _is_machinery(caller):
+                self.folders.update([path] * (not path.startswith(tuple(self.temporary))))
         elif event == "sqlite3.connect":
             self._databases.setdefault(path, _version(path))
         elif flags & os.O_EXCL and not path.startswith(tuple(self.temporary)) and ".pyc." not in path:

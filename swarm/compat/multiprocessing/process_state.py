@@ -3,34 +3,13 @@
 from __future__ import annotations
 
 import contextlib
-import importlib
 import logging
 import os
 import re
 import sys
 import warnings
 from pathlib import Path
-from typing import Any, Final, NamedTuple
-
-_SETTINGS: Final[dict[str, Any]] = {
-    "csv": (lambda csv: csv.field_size_limit(), lambda csv, size: csv.field_size_limit(size)),
-    "decimal": (lambda module: module.getcontext(), lambda module, context: module.setcontext(context)),
-    "numpy": (
-        lambda numpy: (
-            numpy.geterr(),
-            {**numpy.get_printoptions(), "formatter": None, "override_repr": None},
-        ),
-        lambda numpy, state: (
-            numpy.seterr(**state[0]),
-            numpy.set_printoptions(**{key: value for key, value in state[1].items() if value is not None}),
-        ),
-    ),
-    "numpy.random": (
-        lambda random: [one.tolist() if hasattr(one, "tolist") else one for one in random.get_state()],
-        lambda random, state: random.set_state(tuple(state)),
-    ),
-}
-"""How to read and to set what a module keeps outside its variables."""
+from typing import Any, NamedTuple
 
 
 class ProcessState(NamedTuple):
@@ -40,8 +19,6 @@ class ProcessState(NamedTuple):
         folder: the current directory.
         levels: of the loggers, by name; empty unless the program has set up logging.
         filters: the arguments of `warnings.filterwarnings`, with the category as module and name.
-        steps: see `swarm.compat.multiprocessing.library_setup`.
-        settings: of modules; each is applied once the worker has imported its module.
     """
 
     folder: str
@@ -51,8 +28,6 @@ class ProcessState(NamedTuple):
     digits_max: int
     levels: dict[str, int]
     filters: list[tuple[Any, str, tuple[str, str], str]]
-    settings: dict[str, Any]
-    steps: tuple[Any, ...] = ()
     umask: int | None = None
     minor: int = sys.version_info.minor
 
@@ -60,7 +35,7 @@ class ProcessState(NamedTuple):
 def current_state(is_inherited: bool) -> ProcessState:
     """Return the state of this process; unless it `is_inherited`, only what a new interpreter is told."""
     path = [str(Path(one).absolute()) for one in sys.path if "-packages" not in one]
-    state = ProcessState(str(Path.cwd()), sys.argv, path, 1000, sys.get_int_max_str_digits(), {}, [], {})
+    state = ProcessState(str(Path.cwd()), sys.argv, path, 1000, sys.get_int_max_str_digits(), {}, [])
     if not is_inherited:
         return state
     named = {"": logging.root, **logging.root.manager.loggerDict}
@@ -72,8 +47,6 @@ def current_state(is_inherited: bool) -> ProcessState:
     filters: Any = warnings.filters
     for action, text, kind, module, _ in filters:
         state.filters.insert(0, (action, _pattern(text), (kind.__module__, kind.__name__), _pattern(module)))
-    for name in _SETTINGS.keys() & sys.modules.keys():
-        state.settings[name] = _SETTINGS[name][0](sys.modules[name])
     os.umask(umask := os.umask(0o077))
     return state._replace(recursion_limit=sys.getrecursionlimit(), umask=umask)
 
@@ -94,10 +67,8 @@ def enter_state(state: ProcessState, root: str) -> None:
         logging.getLogger(name).setLevel(level)
 
 
-def apply_settings(state: ProcessState) -> None:
-    """Apply the filters and settings of the modules that are loaded by now, each once."""
-    for name in [name for name in state.settings if name.partition(".")[0] in {*sys.modules, "decimal"}]:
-        _SETTINGS[name][1](importlib.import_module(name), state.settings.pop(name))
+def apply_filters(state: ProcessState) -> None:
+    """Apply the filters of the warnings whose modules are loaded by now, each once."""
     for entry in state.filters[:]:
         action, text, (home, kind), module = entry
         with contextlib.suppress(KeyError, AttributeError):

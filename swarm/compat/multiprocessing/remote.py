@@ -13,13 +13,15 @@ from typing import Any, Final, final
 import swarm
 from swarm.adapter import OpenJob, task_of
 from swarm.adapter.files import with_version
-from swarm.adapter.serialization import needs_in, stricter_python
+from swarm.adapter.serialization import stricter_python
 from swarm.adapter.variables import files_as_submitted, is_secret, portable_variables
 from swarm.adapter.workers import Name, Pickled, dump_named
 from swarm.compat.multiprocessing import misses
 from swarm.compat.multiprocessing.calls import NeedsClient, Outcome
 from swarm.compat.multiprocessing.guard import OF_EVERY_SYSTEM
 from swarm.compat.multiprocessing.inspection import Inspector, Mentions
+from swarm.compat.multiprocessing.layers import packages_in
+from swarm.compat.multiprocessing.new_folders import Claims, topic_of
 from swarm.compat.multiprocessing.process_state import current_state
 from swarm.compat.multiprocessing.session import Session, options
 from swarm.compat.multiprocessing.standby import Standby
@@ -45,40 +47,45 @@ class Remote:
         self.workspace: Final = session.workspace()
         self._standby, self._tasks_max = standby, tasks_max
         self._number, self._chunk_numbers = next(_pool_numbers), itertools.count(1)
-        # An executor serves one environment, so this variable decides who shares a process.
-        is_apart = tasks_max or (standby is not None and standby.has_initializer)
-        owner = {"SWARM_POOL": f"{session.token}.{self._number if is_apart else 0}"}
-        owner |= {} if is_serial else files_as_submitted()
-        self._environment = self.workspace.environment(
-            {"inherit": session.mesh.environment, "env_vars": owner}
-        )
+        self._is_apart = bool(tasks_max or (standby is not None and standby.has_initializer))
+        self._is_serial, self._digest = is_serial, b""
+        self._token, self._key = "", ("", b"")
+        self._made: Any = None
         self._folder, self._portable = Path.cwd(), portable_variables()
         self._variables = dict(self._portable.items() - options.environ.items())
         self._variables |= {name: os.environ[name] for name in options.variables if name in os.environ}
         self._state: Any = current_state(False)
-        self._has_packages = False
         session.mesh.desk.handlers[misses.TOPIC] = misses.answer
+        self._claims = Claims(self.workspace.root)
+        session.mesh.desk.handlers[topic_of(self._number)] = self._claims.answer
         self._job: OpenJob | None = None
         self._layers: list[Any] = []
         self._names: set[Name] = set()
-        self._steps: tuple[object, ...] = ()
+        self._unchecked: frozenset[str] = frozenset()
         self._python = ""
         self._check_path(str(self._folder))
 
     def start(self) -> None:
         """Pickle the initializer."""
-        self._add_layer(set())
+        if self._standby is not None:
+            self._standby.is_serial = self._is_serial
+        self._add_layers(set(), set())
 
-    def dump(self, value: object) -> Pickled:
-        """Pickle a function or some items, and have the definitions that they name sent."""
+    def add_packages(self, packages: set[str]) -> None:
+        """Have the settings of some packages sent with all further chunks."""
+        if packages := packages & self._unchecked:
+            self._add_layers(set(), packages)
+
+    def dump(self, value: object, is_first: bool) -> Pickled:
+        """Pickle a function or some items, and have what they name sent; packages only if it `is_first`."""
         try:
             pickled = dump_named(value, inspector := Inspector(), script_by_value=self._standby is None)
         except Exception as error:
             raise NeedsClient(f"a call cannot be sent: {error}") from None
         self._check(inspector.mentions(pickled.data), pickled.python)
-        self._has_packages = self._has_packages or (bool(self._steps) and bool(needs_in(pickled.data)))
-        if not pickled.names <= self._names:
-            self._add_layer(pickled.names - self._names)
+        packages = packages_in(pickled.data) & self._unchecked if is_first else set()
+        if packages or not pickled.names <= self._names:
+            self._add_layers(pickled.names - self._names, packages)
         return pickled
 
     def submit(
@@ -96,20 +103,23 @@ class Remote:
         counts = len(self._layers), 1 + len(function.buffers)
         order = Order(
             self._number,
-            next(self._chunk_numbers),
+            number := next(self._chunk_numbers),
+            self._is_serial,
             is_star,
             budget_s,
             self._tasks_max,
             self._variables,
-            self._has_packages,
+            " ".join(self._unchecked),
             os.fsencode(self.workspace.root).hex(),
             *counts,
         )
         parts = (*self._layers, function.data, *function.buffers, items.data, *items.buffers)
-        chosen |= {"environment": self._environment, "python": self._python}
+        chosen |= {"environment": self._environment(chosen["name"]), "python": self._python}
         chosen = {key: value for key, value in chosen.items() if value}
         with with_version(self.workspace, version):
-            return self._job.submit(task_of(run_chunk, (tuple(order), self._state, *parts), {}, chosen))
+            future = self._job.submit(task_of(run_chunk, (tuple(order), self._state, *parts), {}, chosen))
+        future.add_waker(lambda _: self._claims.settle(number))
+        return future
 
     def outcome_of(self, reply: Reply) -> Outcome:
         """Take what a chunk has returned; raises whatever unpickling does."""
@@ -122,19 +132,38 @@ class Remote:
 
     def close(self, cancel: bool) -> None:
         """End the job; with `cancel`, its running calls are killed."""
+        self.session.mesh.desk.handlers.pop(topic_of(self._number), None)
         if self._job is not None:
             with contextlib.suppress(swarm.SwarmError):
                 self._job.close(cancel)
 
-    def _add_layer(self, names: set[Name]) -> None:
+    def _add_layers(self, names: set[Name], packages: set[str]) -> None:
         if self._standby is not None:
-            layer = self._standby.layer(names)
-            self._check(layer.mentions, layer.python)
-            self._state = layer.state or self._state
-            self._steps = layer.state.steps if layer.state else self._steps
-            self._has_packages |= bool(needs_in(layer.data))
-            self._layers.append(layer.data)
+            layers = self._standby.layers(names, packages)
+            self._check(layers.mentions, layers.python)
+            self._state = layers.state if self._job is None else self._state
+            self._unchecked, self._digest = layers.unchecked, layers.digest
+            self._layers += layers.pickles
             self._names |= names
+
+    def _environment(self, function: str) -> Any:
+        """Return that of a function's chunk. An executor serves one, so this decides who shares a process.
+
+        Calls may leave state in libraries. So a pool takes over the executors of an earlier one only if that
+        had the same settings and has run nothing but the same function. joblib always keeps its workers.
+        """
+        session = self.session
+        if self._standby is not None and not self._token:
+            new = os.urandom(8).hex()
+            self._token = new if self._is_apart else session.workers.setdefault((function, self._digest), new)
+            self._key = function, self._digest
+        if self._token and (function, self._digest) != self._key:
+            session.workers = {key: one for key, one in session.workers.items() if one != self._token}
+        if self._made is None:
+            owner = {"SWARM_POOL": f"{session.token}.{self._token}"}
+            owner |= {} if self._is_serial else files_as_submitted()
+            self._made = self.workspace.environment({"inherit": session.mesh.environment, "env_vars": owner})
+        return self._made
 
     def _check(self, mentions: Mentions, python: str) -> None:
         for path in mentions.paths:

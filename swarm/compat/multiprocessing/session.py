@@ -83,6 +83,7 @@ class Session:
     Attributes:
         token: tells this program's executors from all others.
         stops: of the pools that have not ended.
+        workers: what tells a pool's executors from the others, by its function and its libraries' digest.
         why_one_node: for the closing line.
     """
 
@@ -90,6 +91,7 @@ class Session:
         self.mesh: Final = mesh
         self.token: Final = os.urandom(8).hex()
         self.stops: Final[set[Callable[[], None]]] = set()
+        self.workers: dict[tuple[str, bytes], str] = {}
         self.why_one_node = ""
         self._release = release
         self._workspaces: dict[Path, Workspace] = {}

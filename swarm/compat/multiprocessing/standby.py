@@ -1,7 +1,8 @@
 """The real workers of a pool, which wait before their initializer while its calls run on the mesh.
 
-They have the program's globals exactly as the start method leaves them. One of them pickles what the nodes
-need of those. If the pool turns out to need this computer, they go on as if nothing had happened.
+They have the program's globals and libraries exactly as the start method leaves them. One of them pickles
+what the nodes need of those, and a second tells it which random generators the two share. If the pool turns
+out to need this computer, they go on as if nothing had happened.
 """
 
 from __future__ import annotations
@@ -11,26 +12,13 @@ import os
 import signal
 from collections.abc import Callable, Iterable
 from multiprocessing.connection import wait
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
+from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.compat.multiprocessing.calls import NeedsClient
-from swarm.compat.multiprocessing.inspection import Inspector, Mentions
-from swarm.compat.multiprocessing.process_state import ProcessState, current_state
 
 if TYPE_CHECKING:
     from swarm.adapter.workers import Name
-
-
-class Layer(NamedTuple):
-    """A part of the program, the Pythons that can load it, and what it mentions.
-
-    The value of the first is the initializer and its arguments, and only that one has a `state`.
-    """
-
-    data: bytes
-    python: str
-    mentions: Mentions
-    state: ProcessState | None
+    from swarm.compat.multiprocessing.layers import Layers
 
 
 @final
@@ -40,28 +28,34 @@ class Standby:
     Attributes:
         initargs: the arguments of that function.
         processes: those workers, for the pool to fill in.
+        is_serial: whether the pool has one worker on the mesh too.
     """
 
     def __init__(self, context: Any, initializer: Callable[..., object] | None, initargs: Any) -> None:
-        self._requests, requests = context.Pipe()
-        (start, self._start), (end, self._end) = context.Pipe(False), context.Pipe(False)
-        self.initargs: Final = (context.Lock(), requests, start, end, initializer, initargs)
+        self._lines, lines = zip(context.Pipe(), context.Pipe(), strict=True)
+        (start, self._start), (self._ended, self._end) = context.Pipe(False), context.Pipe(False)
+        posts = [(context.Lock(), line) for line in lines]
+        self.initargs: Final = (posts, start, self._ended, initializer, initargs)
         self.has_initializer: Final = _is_for_nodes(initializer)
         self.processes: list[Any] = []
+        self.is_serial = False
         self.is_forked: Final = context.get_start_method() == "fork"
         self._is_released = False
 
-    def layer(self, names: Iterable[Name]) -> Layer:
-        """Return the next layer, with some definitions; raises NeedsClient."""
-        self._requests.send(sorted(names))
-        if self._requests not in wait(
-            [self._requests, self.initargs[3], *[one.sentinel for one in self.processes]]
-        ):
-            raise NeedsClient("")  # the real pool tells why a worker has ended
-        answer: Layer | str = self._requests.recv()
-        if isinstance(answer, str):
-            raise NeedsClient(answer)
-        return answer
+    def layers(self, names: Iterable[Name], packages: Iterable[str]) -> Layers:
+        """Return the next layers, with some definitions and the settings of packages; raises NeedsClient."""
+        from swarm.compat.multiprocessing.libraries.settings import REFERENCE, reference_of
+
+        answer = self._ask(0, (sorted(names), sorted(packages)))
+        while type(answer) is tuple:
+            topic, subject = answer
+            if topic == REFERENCE:
+                answer = self._ask(0, reference_of(tuple(subject)))
+            elif len(self.processes) > 1:
+                answer = self._ask(0, self._ask(1, subject))
+            else:  # many workers on the mesh must not all draw the numbers of the only real one
+                answer = self._ask(0, None if self.is_serial else [""] * len(subject))
+        return answer  # type: ignore[no-any-return]
 
     def release(self, to_work: bool) -> None:
         """Let the workers go on, with their initializer if they are `to_work`; only the first time counts."""
@@ -69,14 +63,35 @@ class Standby:
             self._is_released = True
             (self._start if to_work else self._end).send_bytes(b".")
 
+    def _ask(self, worker: int, request: object) -> Any:
+        (line := self._lines[worker]).send(request)
+        if line not in wait([line, self._ended, *[one.sentinel for one in self.processes]]):
+            raise NeedsClient("")  # the real pool tells why a worker has ended
+        if isinstance(answer := line.recv(), NeedsClient):
+            raise answer
+        return answer
 
-def stand_by(first: Any, requests: Any, start: Any, end: Any, initializer: Any, initargs: Any) -> None:
+
+def stand_by(posts: Any, start: Any, end: Any, initializer: Any, initargs: Any) -> None:
     """Be the initializer of a real worker. Nobody reads `start` and `end`, so later workers see them too."""
     parent: Any = multiprocessing.parent_process()
     signals = [start, end, parent.sentinel]
     handler = signal.signal(signal.SIGINT, signal.SIG_IGN)  # the program gets it too, and decides
-    if first.acquire(False):
-        _serve(requests, signals, (initializer, initargs) if _is_for_nodes(initializer) else (None, ()))
+
+    def receive(line: Any) -> Any:
+        if wait([line, *signals]) != [line]:
+            raise EOFError
+        return line.recv()
+
+    try:
+        if posts[0][0].acquire(False):
+            _write_layers(
+                posts[0][1], receive, (initializer, initargs) if _is_for_nodes(initializer) else None
+            )
+        elif posts[1][0].acquire(False):
+            _tell_states(posts[1][1], receive)
+    except EOFError:
+        pass
     ready = wait(signals)
     signal.signal(signal.SIGINT, handler)
     if parent.sentinel in ready:
@@ -91,19 +106,32 @@ def _is_for_nodes(initializer: Any) -> bool:
     return initializer is not None and name != ("tqdm.std", "set_lock")
 
 
-def _serve(requests: Any, signals: list[Any], value: object) -> None:
-    from swarm.adapter.workers import ImageWriter  # the other workers do not need it
-    from swarm.compat.multiprocessing.library_setup import setup_steps
+def _write_layers(line: Any, receive: Callable[[Any], Any], initializer: object) -> None:
+    from swarm.compat.multiprocessing.layers import LayerWriter  # the other workers do not need it
 
-    writer = ImageWriter(inspector := Inspector())
-    while wait([requests, *signals]) == [requests]:
-        names = requests.recv()
+    def ask(topic: str, subject: object) -> Callable[[], Any]:
+        line.send((topic, subject))
+        return lambda: receive(line)
+
+    writer = None
+    while True:
+        names, packages = receive(line)
         try:
-            data = writer.layer(names, value)
-            state = current_state(True)._replace(steps=tuple(setup_steps())) if value else None
-            requests.send(Layer(data, writer.python, inspector.mentions(data), state))
+            writer = writer or LayerWriter(ask, initializer)
+            line.send(writer.write(names, packages))
         except NeedsClient as reason:
-            requests.send(str(reason))
+            line.send(reason)
+        except EOFError:
+            raise
         except Exception as error:
-            requests.send(f"{repr(names[0][1]) if names else 'its initializer'} cannot be sent: {error}")
-        value = None
+            line.send(
+                NeedsClient(f"{repr(names[0][1]) if names else 'its initializer'} cannot be sent: {error}")
+            )
+
+
+def _tell_states(line: Any, receive: Callable[[Any], Any]) -> None:
+    while True:
+        paths = receive(line)
+        from swarm.compat.multiprocessing.libraries.changes import states_at
+
+        line.send(states_at(paths))

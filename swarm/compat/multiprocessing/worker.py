@@ -14,13 +14,14 @@ from typing import Any, Final, NamedTuple, final
 
 import swarm
 from swarm.adapter import workers
-from swarm.compat.multiprocessing.calls import NeedsClient, Outcome, run_calls
+from swarm.compat.multiprocessing.calls import NeedsClient, NeedsRerun, Outcome, run_calls
 from swarm.compat.multiprocessing.guard import Guard
 from swarm.compat.multiprocessing.inspection import Inspector
-from swarm.compat.multiprocessing.library_setup import repeat
+from swarm.compat.multiprocessing.libraries.settings import Settings
 from swarm.compat.multiprocessing.misses import checking_misses
+from swarm.compat.multiprocessing.new_folders import claim
 from swarm.compat.multiprocessing.output import Capture, Output
-from swarm.compat.multiprocessing.process_state import apply_settings, enter_state
+from swarm.compat.multiprocessing.process_state import apply_filters, enter_state
 
 _POOLS_MAX: Final = 2
 """Whose state an executor keeps: it is not told when a pool ends."""
@@ -31,26 +32,33 @@ class Order(NamedTuple):
 
     Attributes:
         pool, number: count the program's pools, and the pool's chunks.
+        is_serial: whether the pool runs one chunk at a time.
         tasks_max: after so many chunks the process ends; 0 for never.
-        has_packages: whether the calls use more than Python's own library.
+        unchecked: the packages that the program has loaded and whose settings are not sent yet, with spaces.
         root: the client's folder, in hexadecimal so that it is not translated.
         layer_count, function_count: how many of the task's parts are layers, and belong to the function.
     """
 
     pool: int
     number: int
+    is_serial: bool
     is_star: bool
     budget_s: float
     tasks_max: int
     variables: dict[str, str]
-    has_packages: bool
+    unchecked: str
     root: str
     layer_count: int
     function_count: int
 
 
 class Reply(NamedTuple):
-    """From which node a chunk returns, and either its pickled `Outcome` and output, or why it did not run."""
+    """From which node a chunk returns, and either its pickled `Outcome` and output, or why it did not run.
+
+    Attributes:
+        refusal: why it needs the client.
+        lacked: the argument of `NeedsRerun`.
+    """
 
     node: str
     data: bytes
@@ -58,6 +66,7 @@ class Reply(NamedTuple):
     output: Output
     bytecode: dict[str, bytes]
     refusal: str = ""
+    lacked: list[str] | None = None
 
 
 @final
@@ -66,7 +75,7 @@ class _Worker:
 
     def __init__(self, state: bytes, number: int) -> None:
         self._state = pickle.loads(workers.paths_for_task(state))
-        self._root, self._steps = os.getcwd(), list(self._state.steps)
+        self._root = os.getcwd()
         enter_state(self._state, self._root)
         self._folder = self._state.folder
         self._image = workers.Image()
@@ -75,16 +84,12 @@ class _Worker:
         process: Any = multiprocessing.current_process()
         process.name, process._identity = f"MeshPoolWorker-{number}", (number,)
 
-    def prepare(self, order: Order, guard: Guard) -> None:
+    def prepare(self, order: Order) -> None:
         os.chdir(self._folder)
         os.environ.update(order.variables.items() - self._variables.items())
         self._variables = order.variables
         if self._state.umask is not None:
             os.umask(self._state.umask)
-        for step in [step for step in self._steps if order.has_packages or not step.is_foreign]:
-            self._steps.remove(step)
-            repeat(step, guard.without_effects())
-            workers.discard_writes()
 
     def run(self, order: Order, parts: tuple[Any, ...], capture: Capture, guard: Guard) -> Outcome:
         if self._state.levels and not self.task_count:
@@ -98,18 +103,25 @@ class _Worker:
         )
         values = [image.add_layer(workers.paths_for_task(_content(layer))) for layer in layers]
         sys.modules.update(image.modules)
-        with checking_misses(self._root, bytes.fromhex(order.root), guard.temporary), guard.watching():
-            apply_settings(self._state)
-            for initializer, initargs in filter(None, values):
-                if initializer is not None:
-                    initializer(*initargs)
-                    if _has_finalizers():
-                        raise NeedsClient("its initializer leaves work for the end of the worker")
+        for settings in [one for one in values if isinstance(one, Settings)]:
+            settings.apply(guard.without_effects)
+            workers.discard_writes()
+        unchecked = frozenset(order.unchecked.split())
+        with (
+            checking_misses(self._root, bytes.fromhex(order.root), guard.temporary),
+            guard.watching(unchecked),
+        ):
+            apply_filters(self._state)
+            for initializer, initargs in [one for one in values if type(one) is tuple]:
+                initializer(*initargs)
+                if _has_finalizers():
+                    raise NeedsClient("its initializer leaves work for the end of the worker")
             function, items = [
                 image.load(workers.paths_for_task(data), buffers)
                 for data, *buffers in (parts[order.layer_count : middle], parts[middle:])
             ]
-            apply_settings(self._state)
+            apply_filters(self._state)
+            guard.check_packages()
             if not self.task_count:
                 capture.announce()
             outcome = run_calls(function, order.is_star, items, order.budget_s)
@@ -143,7 +155,7 @@ def run_chunk(fields: tuple[Any, ...], state: bytes, *parts: Any) -> Reply:
         _workers[order.pool] = worker
         if len(_workers) > _POOLS_MAX:
             del _workers[next(iter(_workers))]
-        worker.prepare(order, guard)
+        worker.prepare(order)
         with capture.capturing() as output:
             outcome = worker.run(order, parts, capture, guard)
         for error, _ in outcome.errors.values():
@@ -153,9 +165,13 @@ def run_chunk(fields: tuple[Any, ...], state: bytes, *parts: Any) -> Reply:
                 raise error
         pickled = _dumped(outcome, not order.layer_count)
         guard.check_result(pickled.data)
+        if not order.is_serial:
+            claim(order.pool, order.number, guard.root, guard.folders)
     except BaseException as error:
         _workers.pop(order.pool, None)
         workers.discard_writes()
+        if isinstance(error, NeedsRerun):
+            return Reply(node, b"", [], [], {}, "", error.args[0])
         reason = str(error) if isinstance(error, NeedsClient) else f"it fails on {node} with {error!r}"
         return Reply(node, b"", [], [], {}, reason)
     if worker.task_count == order.tasks_max:

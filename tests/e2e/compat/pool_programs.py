@@ -130,6 +130,61 @@ SPREAD = {
             mimetypes.add_type("text/own", ".own")
             main(calendar.SUNDAY)
     """,
+    "settings": """
+        import functools, ssl, xml.etree.ElementTree as ET
+        import dateutil.parser, numpy as np, pyarrow, yaml
+        from dateutil.parser import DEFAULTPARSER
+        from PIL import Image
+        pyarrow.set_io_thread_count(3)
+        def configure(digits):
+            before = np.seterr(divide="raise"), np.set_printoptions(precision=digits)
+            np.random.seed(digits)
+            if digits: yaml.SafeLoader.add_constructor("!own", lambda *_: digits)
+            info = dateutil.parser.DEFAULTPARSER.info
+            info.dayfirst = True
+            ET.register_namespace("own", "urn:own")
+            ssl._create_default_https_context = ssl._create_unverified_context
+            Image.new = functools.wraps(Image.new)(lambda *_: "patched")
+        def look():
+            yield np.geterr(), str(np.array([1 / 3])), np.random.rand(), pyarrow.io_thread_count()
+            yield DEFAULTPARSER is dateutil.parser.DEFAULTPARSER, dateutil.parser.parse("1/2/2003")
+            yield ET.tostring(ET.Element("{urn:own}a")), ssl._create_default_https_context().check_hostname
+        def listed(): return *look(), Image.new("L", (1, 1))
+        def late():
+            module = __import__("lmay"[::-1])
+            return "!own" in module.SafeLoader.yaml_constructors and module.safe_load("!own a")
+        configure(3)
+        with fork.Pool() as pool: print(pool.apply(late), pool.apply(listed))
+        del yaml.SafeLoader.yaml_constructors["!own"]
+        with fork.Pool() as pool: print(pool.apply(late))
+    """,
+    "generators": """
+        import random
+        if __name__ == "__main__" or "seeded" in os.environ: random.seed(1)
+        def first(_): return FIRST
+        def spoil(): os.spoiled = True
+        def look(): return hasattr(os, "spoiled")
+        def draw():
+            global FIRST
+            FIRST = random.random()
+        def draws(method):
+            with mp.get_context(method).Pool(2, draw, (), 1) as pool: return set(pool.map(first, range(3), 1))
+        if __name__ == "__main__":
+            print(len(draws("fork")), len(draws("spawn")))
+            os.environ["seeded"] = ""
+            print(draws("spawn"))
+            for function in (spoil, look):
+                with fork.Pool(1) as pool: print(pool.apply(function))
+    """,
+    "folders": """
+        def elect(n):
+            os.mkdir(f"own-{n}")
+            if not os.path.exists("out"): Path("out").mkdir(exist_ok=True)
+            try: os.mkdir("winner")
+            except FileExistsError: return 0
+            return 1
+        with fork.Pool() as pool: print(sum(pool.map(elect, range(6))), sorted(os.listdir())[-3:])
+    """,
     "joblib": """
         import joblib, numpy
         class Sum(float): pass
@@ -142,7 +197,7 @@ SPREAD = {
 }
 
 LOCAL = """
-    import counter, joblib, numpy, socket, sqlite3, tempfile, threading
+    import contextlib, counter, joblib, numpy, pyarrow, socket, sqlite3, tempfile, threading, yaml
     def run(function, *items, setup=None):
         pool = fork.Pool(1, setup)
         result = pool.map_async(function, items)
@@ -179,6 +234,22 @@ LOCAL = """
     sqlite3.connect("db").execute("create table t (n)")
     print(run(insert, 1, 2), sqlite3.connect("db").execute("select * from t").fetchall())
     print(joblib.Parallel(n_jobs=2)([joblib.delayed(read)("../outside")]))
+    def count(_):
+        while True:
+            with contextlib.suppress(FileExistsError):
+                os.mkdir("lock")
+                break
+        Path("count").write_text(read("count") + "1")
+        os.rmdir("lock")
+    Path("count").touch()
+    with fork.Pool() as pool: pool.map(count, range(4))
+    def set_threads(): pyarrow.set_io_thread_count(5)
+    def threads(_): return pyarrow.io_thread_count()
+    set_threads()
+    print(run(threads, 1))
+    def sees_lock(_): return hasattr(yaml, "lock")
+    yaml.lock = lock
+    print(run(sees_lock, 1))
 """
 """Each of its pools stays on the client, for a reason of its own."""
-LOCAL_COUNT = 18
+LOCAL_COUNT = 21

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 import signal
@@ -144,6 +145,21 @@ def test_a_submitted_script_is_spread_or_told_of_the_flag(rig):
     _, output, errors = rig.run([*SWARM, "submit", "--no-stdin", "--spread", "job.py"], source)
     assert (output.strip(), errors.count("--spread")) == ("{'Mesh'} alpha", 0), errors
     assert len(list(rig.folder.glob("swarm-*/**/*.out"))) == 4
+
+
+def test_a_detached_script_is_spread_with_the_settings_of_its_libraries(rig):
+    source = """
+        import calendar
+        def work(n):
+            Path(f"{n}").mkdir()
+            return mp.current_process().name[:4], calendar.firstweekday(), Path("texts/a.txt").read_text()
+        calendar.setfirstweekday(4)
+        with fork.Pool() as pool: print(set(pool.map(work, range(4))))
+    """
+    _, output, errors = rig.run([*SWARM, "submit", "--spread", "--detach", "--json", "job.py"], source)
+    job = json.loads(output)["job"]
+    code, output, errors = rig.run([*SWARM, "attach", job])
+    assert (code, output.strip()) == (0, r"{('Mesh', 4, 'alpha\n')}"), errors
 
 
 def test_dask_and_ray_get_the_adapters(rig):

@@ -1,0 +1,76 @@
+"""What a real worker pickles for the nodes: the program's definitions, and its libraries' settings."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, NamedTuple, final
+
+from swarm.adapter.serialization import needs_in
+from swarm.adapter.workers import ImageWriter, Name
+from swarm.compat.multiprocessing.calls import NeedsClient
+from swarm.compat.multiprocessing.inspection import Inspector, Mentions
+from swarm.compat.multiprocessing.libraries.settings import Ask, Libraries, Settings
+from swarm.compat.multiprocessing.process_state import ProcessState, current_state
+
+
+class Layers(NamedTuple):
+    """The next parts of the program, the Pythons that can load them, and what they mention.
+
+    The value of a layer is the initializer with its arguments, some `Settings`, or None.
+
+    Attributes:
+        unchecked, digest: see `Libraries`.
+    """
+
+    pickles: list[bytes]
+    python: str
+    mentions: Mentions
+    state: ProcessState
+    unchecked: frozenset[str]
+    digest: bytes
+
+
+def packages_in(pickled: bytes) -> set[str]:
+    """Return the installed packages that a pickle is likely to need."""
+    return {need.lstrip("?~").partition(".")[0] for need in needs_in(pickled)}
+
+
+@final
+class LayerWriter:
+    """Writes the layers of this process, the first of them with the initializer."""
+
+    def __init__(self, ask: Ask, initializer: object) -> None:
+        self._state, self._initializer = current_state(True), initializer
+        self._libraries, self._inspector = Libraries(ask), Inspector()
+        self._writer = ImageWriter(self._inspector)
+        self._writer.first_reducer = self._libraries.reduce
+
+    def write(self, names: Iterable[Name], packages: Iterable[str]) -> Layers:
+        """Return the layers with some definitions and the settings of packages; raises what pickling does."""
+        pickles = [self._writer.layer(names, self._initializer)]
+        mentions, self._initializer = self._inspector.mentions(pickles[0]), None
+        while settings := self._libraries.take(packages_in(pickles[-1]).union(packages)):
+            pickles.append(self._layer_of(settings))
+            # Libraries remember paths of this computer in caches. A node notices if a call uses one.
+            mentions.words.update(self._inspector.mentions(b"").words)
+        libraries = self._libraries
+        return Layers(
+            pickles, self._writer.python, mentions, self._state, libraries.unchecked(), libraries.digest
+        )
+
+    def _layer_of(self, settings: Settings) -> bytes:
+        try:
+            return self._writer.layer([], settings)
+        except (Exception, NeedsClient) as error:
+            names = ["".join(one.path) for one in settings.changes if not self._can_send(one)]
+            what = names[0] if names else "a library"
+            raise NeedsClient(f"it has changed {what}, which cannot be sent ({error})") from None
+
+    def _can_send(self, value: Any) -> bool:
+        writer = ImageWriter(Inspector())
+        writer.first_reducer = self._libraries.reduce
+        try:
+            writer.layer([], value)
+        except (Exception, NeedsClient):
+            return False
+        return True

@@ -1,0 +1,1 @@
+"""Gives workers the state that a program has left in its installed libraries."""
