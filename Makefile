@@ -23,6 +23,8 @@ ARGS ?=
 PART ?= 1/1
 # More targets that `test-slow` runs, each in a lane of its own.
 BESIDE ?=
+# How many lanes `test-slow` runs at once.
+LANES ?= 5
 BOARDS ?= arm64 armhf armel
 PYTHONS ?= python3.11 python3.12 python3.13 python3.14 python3.15
 TARGETS ?= pure $(foreach suite,bookworm trixie,$(addprefix $(suite)-,arm64 armhf amd64))
@@ -140,11 +142,12 @@ demo: $(DEMO)/.swarm  ## a mesh of three nodes counts the words of real files, t
 test: $(PURE)/.dev $(PURE)/.swarm  ## the quick tests, on the pure build; needs no compiler and no root
 	@$(PURE_BIN)/python tools/side_by_side.py 1 "$(MAKE) pure PART=1/3" 2 "$(MAKE) pure PART=2/3" 3 "$(MAKE) pure PART=3/3"
 
-# Real meshes mostly wait and simulations only compute, so they share two cores well.
+# Real meshes mostly wait and simulations only compute, so they share two cores well. The longest lanes come first.
 test-slow: $(VENV)/.dev $(VENV)/.swarm $(PURE)/.swarm  ## all tests on the compiled build, with namespaces (as root) and parity
-	@$(BIN)/python tools/side_by_side.py cores "$(MAKE) -k cores sockets parity" \
-		$(foreach part,1 2 3,nodes-$(part) "$(MAKE) -k netns e2e PART=$(part)/3") \
-		$(foreach target,$(BESIDE),$(target) "$(MAKE) $(target)")
+	@$(BIN)/python tools/side_by_side.py --at-most=$(LANES) cores "$(MAKE) -k cores sockets parity" \
+		$(foreach target,$(BESIDE),$(target) "$(MAKE) $(target)") \
+		$(foreach part,1 2 3,netns-$(part) "$(MAKE) netns PART=$(part)/3") \
+		$(foreach part,1 2 3 4 5 6 7 8 9 10,e2e-$(part) "$(MAKE) e2e PART=$(part)/10")
 
 changed: $(VENV)/.dev $(PURE)/.dev $(PURE)/.docs $(PURE)/.swarm  ## all deterministic checks, and tests with real nodes near the changes since BASE
 	@$(PURE_BIN)/python tools/changed.py $(BASE) $(CHANGED_SECONDS) > $(WORK)/changed.txt

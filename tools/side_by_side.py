@@ -1,7 +1,8 @@
 """Run several commands at once, every line of theirs with its name in front; fail when one of them fails.
 
-`python tools/side_by_side.py NAME "COMMAND" [NAME "COMMAND" ...]`: no shell is between. What waits
-most of its time (real meshes on real networks) and what computes all of it (simulations) fill two cores so.
+`python tools/side_by_side.py [--at-most=N] NAME "COMMAND" [NAME "COMMAND" ...]`: no shell is between. Beyond
+the first N commands, each starts when another has ended. What waits most of its time (real meshes on real
+networks) and what computes all of it (simulations) fill two cores so.
 The last lines of what failed are said again at the end, where whoever reads only the end finds them.
 """
 
@@ -9,6 +10,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import shlex
 import signal
 import subprocess
@@ -28,9 +30,11 @@ class Lane:
         name: stands in front of its lines.
         command: a program and its arguments, quoted as for a shell.
         width: columns for the name.
+        room: is released when the command has ended.
     """
 
-    def __init__(self, name: str, command: str, width: int) -> None:
+    def __init__(self, name: str, command: str, width: int, room: threading.Semaphore) -> None:
+        self._room = room
         self._name = name
         self._width = width
         self._began = time.monotonic()
@@ -75,6 +79,7 @@ class Lane:
         code = self._process.wait()
         how = "done" if code == 0 else f"failed with {code}"
         self._say(f"{how} after {time.monotonic() - self._began:.0f} s")
+        self._room.release()
 
     def _say(self, line: str) -> None:
         sys.stdout.write(f"{self._name:<{self._width}} | {line}\n")
@@ -83,7 +88,9 @@ class Lane:
 
 def main(arguments: list[str]) -> int:
     """Run the commands; return 0 when all ended well, 1 when not, 2 for a wrong use."""
-    names, commands = arguments[::2], arguments[1::2]
+    limit = re.fullmatch(r"--at-most=([1-9]\d*)", arguments[0]) if arguments else None
+    names, commands = arguments[bool(limit) :: 2], arguments[bool(limit) + 1 :: 2]
+    room = threading.Semaphore(int(limit[1]) if limit else len(names))
     if not commands or len(names) != len(commands):
         print(__doc__, file=sys.stderr)
         return _WRONG_USE
@@ -100,7 +107,10 @@ def main(arguments: list[str]) -> int:
         if signal.getsignal(number) is not signal.SIG_IGN:
             signal.signal(number, forward)
     for name, command in zip(names, commands, strict=True):
-        lanes.append(Lane(name, command, width))
+        room.acquire()
+        if received:
+            break
+        lanes.append(Lane(name, command, width, room))
         if received:  # while it started
             lanes[-1].send_signal(received[0])
     codes = [lane.join() for lane in lanes]

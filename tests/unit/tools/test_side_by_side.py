@@ -59,3 +59,8 @@ def test_each_lane_has_a_session_and_a_signal_ends_them_all(number):
     for session in sessions:
         with pytest.raises(ProcessLookupError):
             os.killpg(session, 0)
+
+
+def test_beyond_the_limit_a_command_starts_when_another_has_ended() -> None:
+    code, lines = run("--at-most=1", "a", "sh -c 'sleep 0.2; exit 3'", "b", "echo next")
+    assert (code, [line[0] for line in lines[:3]]) == (1, ["a", "b", "b"])
