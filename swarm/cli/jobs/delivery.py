@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import shlex
 import time
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Container, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -57,8 +57,8 @@ class Delivery:
     before_change: Callable[[Path], object] = lambda _path: None
     origins: tuple[str, ...] = ()
     submitted_at: float = field(default_factory=time.time)
-    task_names: dict[int, str] = field(default_factory=dict)
-    printed: set[int] = field(default_factory=set)
+    task_names: Mapping[int, str] = field(default_factory=dict)
+    printed: Container[int] = ()
     values: list[list[tuple[Result, object]]] = field(default_factory=list)
     lost: int = 0
     _saved: set[int] = field(default_factory=set)
@@ -87,21 +87,20 @@ class Delivery:
             return
         self._done_count, pause_s = done, PAUSE_MIN_S
         with contextlib.suppress(SwarmError, TimeoutError):
-            ended = list_results(opened, job.job, say=complain)[1]
-            tasks = [task for task in ended if task[0].order not in self._saved]
+            tasks = list_results(opened, job.job, say=complain)[1]
             pause_s = max(pause_s, PAUSE_FACTOR * (time.monotonic() - begun))
             self.expect(tasks)
-            for listed in tasks:
+            for listed in tasks if self.save or self.output or self.folders else ():
                 if self._is_to_save(listed):
                     self._save([one.fetched(opened) for one in listed])
         self._look_at = time.monotonic() + pause_s
 
-    def expect(self, tasks: list[list[Result]]) -> None:
+    def expect(self, tasks: Iterable[list[Result]]) -> None:
         """Choose the default folder if these tasks have created files that have no other place."""
         if not self.folders and any(map(_has_files, tasks)):
             self._use_default()
 
-    def deliver(self, opened: Mesh, tasks: list[list[Result]]) -> None:
+    def deliver(self, opened: Mesh, tasks: Iterable[list[Result]]) -> None:
         """Fetch, save and print results. One that the mesh has lost is reported, and the others go on.
 
         Raises:
@@ -195,7 +194,7 @@ class Delivery:
                 self.save, self.lost = None, self.lost + bool(self.folders)
                 complain(str(error))
 
-    def report_fetched(self, opened: Mesh, tasks: list[list[Result]]) -> None:
+    def report_fetched(self, opened: Mesh, tasks: Iterable[list[Result]]) -> None:
         """Tell the mesh if these, all results of an ended job, are saved: a full store may then drop them."""
         if (self.save or self.output) and not (self.lost or self.is_tree):
             report_fetched(opened, tasks)

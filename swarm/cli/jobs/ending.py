@@ -10,7 +10,7 @@ from swarm.cli.jobs.failed_files import save_failed_files
 from swarm.cli.shared import complain, print_json, to_json
 from swarm.cli.text import counted, printable
 from swarm.client.management.queries import asker, job_details, job_row
-from swarm.client.management.results import Result, list_results
+from swarm.client.management.results import Listing, list_results
 from swarm.client.views.usage import job_usage_line
 
 if TYPE_CHECKING:
@@ -128,12 +128,12 @@ def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, hint: str) 
         complain(hint)
 
 
-def _show_summary(job: ClientJob, name: str, delivery: Delivery, tasks: list[list[Result]]) -> None:
+def _show_summary(job: ClientJob, name: str, delivery: Delivery, tasks: Listing) -> None:
     total, done, failed, _ = job.counts
     state = {"done": "is done", "cancelled": "was cancelled"}.get(job.state, job.state)
     why = f": {printable(job.reason)}" if job.reason and job.state != "done" and not failed else ""
     counts = f"{done} of {counted(total, 'task')} succeeded" + (f", {failed} failed" if failed else "")
-    if not any([result.size for task in tasks for result in task]):
+    if not any(result.size for task in tasks for result in task):
         where = f"`swarm logs {name}` shows its output"
     elif places := delivery.places():
         where = f"its results are in {' and '.join(places)}"

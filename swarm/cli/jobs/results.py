@@ -76,7 +76,8 @@ def results_command(
     delivery = Delivery(save, output, as_json, is_quiet, is_tree=is_tree, folders=out_dir)
     delivery.submitted_at = submitted_at
     with connect(home, mesh, "swarm results") as opened:
-        state, tasks = list_results(opened, identity, with_printed=True, say=complain)
+        state, listing = list_results(opened, identity, with_printed=True, say=complain)
+        tasks = list(listing)
         if task is not None:
             named = [results for results in tasks if results[0].name == task]
             rows = [] if named else job_details(asker(opened), identity, task, complain)["tasks_detail"]

@@ -6,10 +6,10 @@ import contextlib
 import math
 import re
 import time
-from collections.abc import Callable, Collection, Hashable, Iterator, Sequence
+from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeAlias, final
+from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar, final
 
 from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.ending import show_detached, show_end
@@ -29,7 +29,8 @@ if TYPE_CHECKING:
     from swarm.workspace.project import Workspace
 
 Kept: TypeAlias = "dict[Hashable, Future[Any]]"
-"""The futures of the tasks whose results are wanted, by name."""
+"""The futures of the tasks whose results are wanted, by name; a map has none, but `FutureTable.bare`."""
+T = TypeVar("T")
 
 CANCEL_TIMEOUT_S: Final = 5.0
 _PRINTED: Final = re.compile(r"after (\d+) bytes of standard output")
@@ -53,7 +54,7 @@ class Work:
         workspace: what its tasks see of the current folder.
         words: its command line, for the variables that it names.
         origins: folders that its files come from, besides the current one.
-        on_stdout: is shown the name and standard output of each task of a map.
+        on_stdout: is shown the position, from 0, and the standard output of each task of a map.
     """
 
     name: str
@@ -68,7 +69,7 @@ class Work:
     workspace: Workspace | None = None
     words: Sequence[str] = ()
     origins: tuple[Path, ...] = ()
-    on_stdout: Callable[[str, bytes], None] | None = None
+    on_stdout: Callable[[int, bytes], None] | None = None
 
 
 def launch(work: Work, given: dict[str, Any]) -> int:
@@ -124,7 +125,7 @@ def launch(work: Work, given: dict[str, Any]) -> int:
         shows_output = given["shows_output"] or work.is_script
         with _cancelled_if_incomplete(opened, job):
             try:
-                _run(opened, job, work, kept, delivery, shows_output)
+                _run(opened, job, work, delivery, shows_output)
             except KeyboardInterrupt:
                 _interrupt(opened, job, delivery, given["home"], given["mesh"])
                 raise
@@ -135,11 +136,13 @@ def launch(work: Work, given: dict[str, Any]) -> int:
 
 
 def _delivery(work: Work, given: dict[str, Any], job: ClientJob, kept: Kept) -> Delivery:
-    names = {one.task: (str(key), job.builder.output_names(one.task)) for key, one in kept.items()}
-    is_quiet = given["output"] is not None and len(kept) > 1 and not work.is_map
+    keys = {one.task: str(key) for key, one in kept.items()}
+    tasks = job.table.bare if work.is_map else keys
+    names = _ByTask(tasks, lambda task: (keys.get(task, job.task_name(task)), job.builder.output_names(task)))
+    is_quiet = given["output"] is not None and len(kept) > 1
     delivery = Delivery(given["save"], given["output"], given["as_json"], is_quiet, names, given["is_tree"])
     delivery.default = default_folder(job.job)
-    delivery.task_names = {task: job.task_name(task) for task in names}
+    delivery.task_names = _ByTask(tasks, job.task_name)
     is_here = given["is_tree"] and given["save"] is not None and given["save"].resolve() == Path.cwd()
     delivery.folders = () if is_here else work.folders()
     delivery.is_output, delivery.origins = work.is_output, _origins(work, given)
@@ -147,6 +150,25 @@ def _delivery(work: Work, given: dict[str, Any], job: ClientJob, kept: Kept) -> 
     if (workspace := work.workspace) is not None:  # later tasks may still ask for the old version
         delivery.before_change = lambda path: None if job.is_finished() else workspace.preserve(path)
     return delivery
+
+
+@final
+class _ByTask(Mapping[int, T]):
+    """What a function returns for some tasks, without the memory of a dictionary."""
+
+    def __init__(self, tasks: Collection[int], value_of: Callable[[int], T]) -> None:
+        self._tasks, self._value_of = tasks, value_of
+
+    def __getitem__(self, task: int) -> T:
+        if task not in self._tasks:
+            raise KeyError(task)
+        return self._value_of(task)
+
+    def __iter__(self) -> Iterator[int]:
+        return iter(self._tasks)
+
+    def __len__(self) -> int:
+        return len(self._tasks)
 
 
 def _origins(work: Work, given: dict[str, Any]) -> tuple[str, ...]:
@@ -165,9 +187,7 @@ def _tell_how_to_save(job: ClientJob, delivery: Delivery) -> None:
         complain("nothing is saved with --detach; give the directory to one of those commands")
 
 
-def _run(
-    opened: Mesh, job: ClientJob, work: Work, kept: Kept, delivery: Delivery, shows_output: bool
-) -> None:
+def _run(opened: Mesh, job: ClientJob, work: Work, delivery: Delivery, shows_output: bool) -> None:
     """Start a job and wait for its end."""
     from swarm.core.ids import short
 
@@ -179,18 +199,13 @@ def _run(
         terminal.show_progress(job)
         delivery.keep_up(opened, job)
 
-    def has_failed(task: int) -> bool | None:
-        future = futures.get(task)
-        return None if future is None or not future.done() else future.failure() is not None
-
-    futures = {future.task: future for future in kept.values()}
-    ordered = kept if work.is_map and not delivery.as_json else {}
+    ordered = () if delivery.as_json else job.table.bare
     labelled = (2,) if job.builder.run_count > 1 else ()
     terminal = Terminal(lambda task: printable(job.task_name(task)), labelled, delivery.as_json)
-    in_order = _InOrder(work, ordered, terminal, delivery.printed, shows_output)
+    delivery.printed = in_order = _InOrder(work, job, ordered, terminal, shows_output)
     restarts = Restarts(asker(opened), terminal.write)
     show = in_order.take if ordered else terminal.take
-    errors = RepeatedErrors(show, job.task_name, has_failed)
+    errors = RepeatedErrors(show, job.task_name, job.table.bare.has_failed)
     follower = Follower(job, errors.take if work.is_map and labelled else show, step)
     opened.start_job(job, with_output=shows_output)
     try:
@@ -252,17 +267,26 @@ def _cancelled_if_incomplete(opened: Mesh, job: ClientJob) -> Iterator[None]:
 
 @final
 class _InOrder:
-    """Prints the standard output of tasks in their order, each as soon as those before it have ended."""
+    """Prints the standard output of tasks in their order, each as soon as those before it have ended.
+
+    It contains the tasks whose result it has printed.
+    """
 
     def __init__(
-        self, work: Work, kept: Kept, terminal: Terminal, printed: set[int], shows_output: bool
+        self, work: Work, job: ClientJob, tasks: Collection[int], terminal: Terminal, shows_output: bool
     ) -> None:
         self._on_stdout = work.on_stdout
-        self._waiting = list(reversed(kept.values()))
+        self._job, self._tasks = job, tasks
+        self._waiting = enumerate(tasks)
+        self._next = next(self._waiting, None)
         self._terminal = terminal
-        self._printed = printed
         self._shows_output = shows_output
         self._of_failed: dict[int, tuple[int, bytearray]] = {}
+
+    def __contains__(self, task: object) -> bool:
+        if not isinstance(task, int) or (self._next is not None and task >= self._next[1]):
+            return False
+        return task in self._tasks and not self._job.table.bare.has_failed(task)
 
     def take(self, task: int, attempt: int, stream: int, data: bytes) -> None:
         """Take output that is no result: standard error, and the standard output of a failed attempt."""
@@ -275,25 +299,25 @@ class _InOrder:
 
     def step(self, drain: Callable[[], None]) -> None:
         """Print what is due; `drain` hands on the output that came just before a task's failure."""
-        while self._waiting and self._waiting[-1].done():
-            future = self._waiting.pop()
-            failure = future.failure()
-            if failure is None:
-                self._of_failed.pop(future.task, None)
-                self._printed.add(future.task)
-                data = future.fetched()[0]
+        job = self._job
+        while self._next is not None and job.table.bare.has_failed(self._next[1]) is not None:
+            (position, task), self._next = self._next, next(self._waiting, None)
+            outcome = job.table.bare.take(task)
+            if not isinstance(outcome, Exception):
+                self._of_failed.pop(task, None)
+                data = job.fetch_blocking(task, 0, None) if outcome.data is None else outcome.data
                 self._terminal.write(1, data)
                 if self._on_stdout is not None:
-                    self._on_stdout(future.task_name(), data)
+                    self._on_stdout(position, data)
                 continue
             drain()
-            data = bytes(self._of_failed.pop(future.task, (0, b""))[1])
+            data = bytes(self._of_failed.pop(task, (0, b""))[1])
             self._terminal.write(1, data)
-            told = _PRINTED.search(str(failure).partition("\n")[0])
+            told = _PRINTED.search(str(outcome).partition("\n")[0])
             is_cut = len(data) < int(told[1]) if told else len(data) == _OLD_TAIL_SIZE
             if is_cut and self._shows_output:
                 notice = (
-                    f"swarm: task {future.task_name()!r} failed, so its standard output is cut to "
+                    f"swarm: task {job.task_name(task)!r} failed, so its standard output is cut to "
                     f"{len(data)} bytes; to get all, ignore the exit code:"
                     """ -- sh -c '"$@" || true' sh COMMAND\n"""
                 )

@@ -7,6 +7,7 @@ import math
 import os
 import re
 import sys
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import IO, Any, Final
 
@@ -29,6 +30,7 @@ from swarm.cli.submit.map_tasks import MapTasks
 from swarm.cli.submit.map_template import Template, check_syntax, split_sources
 from swarm.cli.submit.options import JobCommand, job_options, task_options
 from swarm.cli.windows_words import local_paths, with_slashes
+from swarm.client.shrinking import ShrunkList
 
 _COMMAND: Final = "swarm.map.command"
 _INSTEAD: Final = {
@@ -149,7 +151,7 @@ def _check_command(command: list[str]) -> None:
         )
 
 
-def _first_cells(rows: list[Row], given: dict[str, Any], lists: list[list[str]]) -> list[str]:
+def _first_cells(rows: Sequence[Row], given: dict[str, Any], lists: list[list[str]]) -> list[str]:
     """Return what would be the names of the columns if ``--header``, and perhaps ``--csv``, were added."""
     if given["header"] or given["inputs"] or given["numbers"] is not None or (lists and not given["lines"]):
         return []
@@ -159,11 +161,12 @@ def _first_cells(rows: list[Row], given: dict[str, Any], lists: list[list[str]])
     return [cell.strip(' "') for cell in cells]
 
 
-def _warn_of_cells(rows: list[Row], columns: set[int], is_split: bool) -> None:
+def _warn_of_cells(rows: Sequence[Row], columns: set[int], is_split: bool) -> None:
     """Point out signs of a misread table: totals and units leave cells empty, and only CSV has quotes."""
+    width = len(rows[0])
     for number, row in enumerate(rows, 1) if columns else ():
-        if len(row) > len(rows[0]):
-            complain(f"task {number} has {len(row)} columns and the first has {len(rows[0])}")
+        if len(row) > width:
+            complain(f"task {number} has {len(row)} columns and the first has {width}")
             return
         for column in sorted(columns):
             text = row[column - 1].text
@@ -173,25 +176,29 @@ def _warn_of_cells(rows: list[Row], columns: set[int], is_split: bool) -> None:
                 return
 
 
-def _choose_layout(given: dict[str, Any], rows: list[Row], has_columns: bool) -> None:
+def _choose_layout(given: dict[str, Any], rows: Sequence[Row], has_columns: bool) -> None:
     """Turn ``--in-place`` into ``--save`` and ``--tree``."""
-    files = [item for row in rows for item in row if item.file]
+
+    def files() -> Iterator[Item]:
+        return (item for row in rows for item in row if item.origin)
+
     if not given["in_place"]:
-        if given["save"] and any([absolute(given["save"] / item.place) == item.file for item in files[:1]]):
+        first = next(files(), None) if given["save"] else None
+        if first and absolute(given["save"] / first.place) == first.file:
             given["is_tree"] = True  # the inputs have the names that the folders of tasks would have
         return
     if given["save"] or given["output"]:
         raise click.UsageError("--in-place saves beside the inputs; leave out --save and -o")
     here = Path.cwd()
-    outside = [item.file for item in files if item.file != here / item.place]
+    outside = next((item.file for item in files() if item.origin != here), None)
     if outside and (has_columns or given["keep_paths"]):
         flag = "--workspace" if given["workspace"] else "--in-place"
-        raise click.UsageError(f"{flag} needs {outside[0]} inside the current directory; run it from there")
-    given["save"] = common_folder([item.file for item in files if item.file]) if outside else Path()
+        raise click.UsageError(f"{flag} needs {outside} inside the current directory; run it from there")
+    given["save"] = common_folder(item.file for item in files()) if outside else Path()
     given["is_tree"] = True
 
 
-def _rows(given: dict[str, Any], lists: list[list[str]]) -> tuple[list[Row], list[str]]:
+def _rows(given: dict[str, Any], lists: list[list[str]]) -> tuple[Sequence[Row], list[str]]:
     """Return a row for each task, and the names of the columns."""
     inputs, numbers, lines = given["inputs"], given["numbers"], given["lines"]
     is_table = given["colsep"] is not None or given["is_csv"]
@@ -223,7 +230,7 @@ def _rows(given: dict[str, Any], lists: list[list[str]]) -> tuple[list[Row], lis
         raise click.UsageError("the rows have different numbers of columns, so ':::' cannot add one")
     check_count(len(first) * math.prod(map(len, lists)))
     items = [[cell_item(value, given["are_files"]) for value in values] for values in lists]
-    return [(*row, *more) for row in first for more in itertools.product(*items)], names
+    return ShrunkList((*row, *more) for row in first for more in itertools.product(*items)), names
 
 
 def _listed_rows(

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, final
 
-from swarm.cli.submit.map_items import Item, Row, is_below
+from swarm.cli.submit.map_items import CACHED_MAX, Item, Row, is_below
 from swarm.cli.submit.map_template import Template
 
 if TYPE_CHECKING:
@@ -53,7 +53,7 @@ class NamedFiles:
         self._outputs: set[str] = set()
         self._key = word and ascii((word, self._here, template.words))
         self._log = SaveLog(Home(default_home()).saved)
-        self._is_sent = functools.lru_cache(4096)(self._may_send)
+        self._is_sent = functools.lru_cache(CACHED_MAX)(self._may_send)
 
     def of_task(self, row: Row, number: int) -> list[Item]:
         """Return the files that a task gets besides its items."""
@@ -61,14 +61,14 @@ class NamedFiles:
         texts = [(one, text) for one in self._patterns for text in expand(one, row, number)]
         for line in [text for one in self._lines for text in expand(one, row, number)]:
             texts += [(text, text) for text, _ in _words_in(line)]
-        own = {item.place for item in row if item.file}
+        own = {item.place for item in row if item.origin}
         for pattern, text in texts:
             if (place := posixpath.normpath(text)) in own or not is_below(text):
                 continue
             is_beside = row[0].given and re.match(r"(\./)?\{1?(\.|//)?\}", pattern)
-            path = (origin_of(row[0]) if is_beside else self._here) / place
-            if self._is_sent(path):
-                found[place] = Item(place, path)
+            item = Item(place, row[0].origin if is_beside else self._here)
+            if self._is_sent(item.file):
+                found[place] = item
             elif pattern != text and pattern not in self._appended:
                 self._outputs.add(place)
         return list(found.values())
@@ -102,11 +102,6 @@ class NamedFiles:
             return False
         name = path.relative_to(self._here).as_posix() if self._here in path.parents else ""
         return not name or (name not in self._selection.files and self._selection.may_send(name, True))
-
-
-def origin_of(item: Item) -> Path:
-    """Return the folder of this computer that the path of an item's file starts from."""
-    return item.file.parents[item.place.count("/")] if item.file and item.file.name else Path.cwd()
 
 
 def _words_in(word: str) -> list[tuple[str, bool]]:

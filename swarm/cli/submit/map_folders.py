@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.cli.submit.input_files import absolute
-from swarm.cli.submit.map_items import Item, Row, is_below
+from swarm.cli.submit.map_items import CACHED_MAX, Item, Row, is_below
 from swarm.cli.submit.map_template import Template
 from swarm.trees.walk import walk
 
@@ -60,7 +60,7 @@ class NamedFolders:
         self._patterns = [path for word in template.words[1:] for path in _paths_in(word)]
         self._found: set[str] = set()
         self._of_inputs: set[str] = set()
-        self._is_dir = functools.cache(os.path.isdir)
+        self._is_dir = functools.lru_cache(CACHED_MAX)(os.path.isdir)
         self._is_small = functools.cache(_is_small)
         self._content = functools.cache(functools.partial(_content, may_send=may_send))
 
@@ -84,8 +84,10 @@ class NamedFolders:
             if self._has_columns or not pattern.startswith("{"):
                 for path in self._template.expand(pattern, row, number):
                     self._add(path, not pattern.startswith("{"), sent, folders)
-        places = [item.place for item in row if item.file]
-        self._of_inputs.update([folder for place in places for folder in _with_parents(place)])
+        places = [item.place for item in row if item.origin]
+        self._of_inputs.update(
+            filter(self._is_dir, [one for place in places for one in _with_parents(place)])
+        )
         sent = [item for item in dict.fromkeys(sent) if not self._is_covered(item.place, places)]
         self._found.update(folders, [item.place for item in sent if self._is_dir(item.text)])
         places += [item.place for item in sent]
@@ -145,10 +147,10 @@ def _paths_in(word: str) -> list[str]:
 def _content(folder: str, may_send: Callable[[str], bool]) -> tuple[list[Item], list[str]]:
     """Return a folder as one input or, if it has private entries, as its other files and folders."""
     entries = {f"{folder}/{entry.name}": entry for entry in walk(Path(folder))}
-    names = list(filter(may_send, entries))
+    names, here = list(filter(may_send, entries)), Path.cwd()
     if len(names) == len(entries):
-        return [Item(folder, absolute(Path(folder)))], []
-    files = [Item(name, absolute(Path(name))) for name in names if entries[name].is_file]
+        return [Item(folder, here)], []
+    files = [Item(name, here) for name in names if entries[name].is_file]
     return files, [folder, *[name for name in names if entries[name].is_folder]]
 
 

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import posixpath
 import re
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple, TypeAlias, final
 
@@ -16,11 +17,14 @@ from swarm.cli.submit.input_files import absolute
 from swarm.cli.submit.map_tables import check_count
 
 NAME_SIZE_MAX: Final = 120
+CACHED_MAX: Final = 4096
+"""Paths of which a map remembers what it has found out."""
 _SEARCHED_BYTES: Final = 4096
 
 _RANGE: Final = re.compile(
     r"\s*(\d{1,18})\s*(?:(?:-|\u2013|\.\.)\s*(\d{1,18})\s*(?::\s*(\d{1,18})\s*)?)?", re.ASCII
 )
+_folder: Final = functools.lru_cache(16)(Path)  # items share their origin
 _THOUSANDS: Final = re.compile(r"(?<!\d)[1-9]\d{0,2},0\d\d(?!\d)")
 
 
@@ -29,18 +33,24 @@ class Item(NamedTuple):
 
     Attributes:
         text: replaces a placeholder; of a file, its path in the task's folder.
-        file: where that file is on this computer, None for a number or line.
+        origin: the folder of this computer that this path starts from, None for a number or line.
         given: the path that it was given by, if that has been shortened.
     """
 
     text: str
-    file: Path | None = None
+    origin: Path | None = None
     given: str = ""
 
     @property
     def place(self) -> str:
         """The path of its file in the task's folder, without ``./`` and the like."""
         return posixpath.normpath(self.text)
+
+    @property
+    def file(self) -> Path:
+        """Where its file is on this computer."""
+        assert self.origin is not None, "only a file has a path"
+        return self.origin / self.place
 
 
 Row: TypeAlias = tuple[Item, ...]
@@ -62,12 +72,11 @@ def file_items(names: Sequence[str], keeps_paths: bool = False) -> list[Item]:
     if keeps_paths:
         items = [kept_item(name) for name in names]
     else:
-        paths = [absolute(Path(name)) for name in names]
-        top = common_folder(paths)
-        texts = [path.relative_to(top).as_posix() for path in paths]
+        top = common_folder(absolute(Path(name)) for name in names)
+        texts = (absolute(Path(name)).relative_to(top).as_posix() for name in names)
         items = [
-            Item(text, path, "" if text == posixpath.normpath(name.replace(os.sep, "/")) else name)
-            for text, path, name in zip(texts, paths, names, strict=True)
+            Item(text, top, "" if text == posixpath.normpath(name.replace(os.sep, "/")) else name)
+            for text, name in zip(texts, names, strict=True)
         ]
     for name, item in zip(names, items, strict=True):
         try:
@@ -87,26 +96,25 @@ class ShortenedPaths:
     """
 
     def __init__(self, rows: Sequence[Row], shows_folder: bool) -> None:
-        named = zip(task_names(rows), rows, strict=True) if any([row[0].given for row in rows]) else ()
-        self._items = {name: row[0] for name, row in named if row[0].given}
-        self._shows_folder = shows_folder
+        self._rows, self._shows_folder, self._is_said = rows, shows_folder, False
 
-    def check(self, task: str, output: bytes) -> None:
-        """Take the standard output of a task."""
-        item = self._items.get(task)
-        if item is None or not output:
+    def check(self, position: int, output: bytes) -> None:
+        """Take the standard output of the task of a row."""
+        item = self._rows[position][0]
+        if self._is_said or not item.given or not output:
             return
         name = re.escape(item.text.encode())
         if self._shows_folder or re.search(rb"(?<![\w/.-])%b(?![\w.-])" % name, output[:_SEARCHED_BYTES]):
-            self._items.clear()
+            self._is_said = True
             complain(f"tasks see {item.given!r} as {item.text!r}; add --keep-paths to keep the folders")
 
 
-def common_folder(paths: Sequence[Path]) -> Path:
+def common_folder(paths: Iterable[Path]) -> Path:
     """Return the deepest directory that contains all of some absolute paths."""
-    if len({path.anchor for path in paths}) > 1:
+    folders = {str(path.parent) for path in paths}
+    if len({Path(folder).anchor for folder in folders}) > 1:
         raise click.UsageError("the inputs are on different drives; map those of one drive at a time")
-    return Path(os.path.commonpath([path.parent for path in paths]) if paths else "")
+    return Path(os.path.commonpath(list(folders)) if folders else "")
 
 
 def is_below(text: str) -> bool:
@@ -121,11 +129,12 @@ def kept_item(name: str) -> Item:
     An absolute path, or one with ``..``, becomes relative: to the current directory if it is inside, else to
     the root.
     """
-    path = absolute(Path(name))
+    here = _folder(Path.cwd())
     if is_below(name):
-        return Item(name.replace(os.sep, "/"), path)
-    here = Path.cwd()
-    return Item(path.relative_to(here if here in path.parents else path.anchor).as_posix(), path)
+        return Item(name.replace(os.sep, "/"), here)
+    path = absolute(Path(name))
+    origin = here if here in path.parents else _folder(path.anchor)
+    return Item(path.relative_to(origin).as_posix(), origin)
 
 
 def cell_item(text: str, are_files: bool | None) -> Item:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, final
 
@@ -12,9 +12,9 @@ import click
 from swarm.cli.shared import complain
 from swarm.cli.submit.input_files import absolute, shared_inputs, use_workspace, workspace_for
 from swarm.cli.submit.launch import Kept, Work
-from swarm.cli.submit.map_files import NamedFiles, origin_of
+from swarm.cli.submit.map_files import NamedFiles
 from swarm.cli.submit.map_folders import SMALL_BYTES_MAX, NamedFolders
-from swarm.cli.submit.map_items import Item, Row, ShortenedPaths, task_names
+from swarm.cli.submit.map_items import CACHED_MAX, Item, Row, ShortenedPaths, task_names
 from swarm.cli.submit.map_template import Template
 
 if TYPE_CHECKING:
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from swarm.client.specs.tasks import Program
     from swarm.workspace.project import Workspace
 
+BUNDLE_TASKS: Final = 500
 _HINT: Final = "tasks get only the files that the command names; with --workspace they see the whole folder"
 
 
@@ -40,7 +41,7 @@ class MapTasks:
     def __init__(
         self,
         template: Template,
-        rows: list[Row],
+        rows: Sequence[Row],
         options: dict[str, Any],
         given: dict[str, Any],
         has_columns: bool,
@@ -51,7 +52,7 @@ class MapTasks:
 
         self._template, self._rows, self._options, self._given = template, rows, options, given
         self._shared = shared_inputs(given["shared"], template.words)
-        self._read = functools.lru_cache(4096)(read_input)  # combinations repeat their files
+        self._read = functools.lru_cache(CACHED_MAX)(read_input)  # combinations repeat their files
         self._selection = Selection()
         self._is_plain = not (given["working_dir"] or given["workspace"])
         has_values = given["are_files"] is not False
@@ -82,7 +83,7 @@ class MapTasks:
     def _make_workspace(self) -> Workspace:
         words = self._files.words_to_scan(self._rows)
         workspace = workspace_for(words, self._given, self._shared, self._given["in_place"])
-        workspace.note_inputs([item.place for row in self._rows for item in row if item.file])
+        workspace.note_inputs([item.place for row in self._rows for item in row if item.origin])
         for number, row in enumerate(self._rows, 1) if workspace.is_detached else ():
             workspace.note_inputs([item.place for item in self._files.of_task(row, number)])
         return workspace
@@ -101,7 +102,7 @@ class MapTasks:
             was_sent=self._was_sent,
             workspace=self._workspace,
             words=words,
-            origins=(origin_of(self._rows[0][0]),),
+            origins=(self._rows[0][0].origin or Path(),),
             on_stdout=ShortenedPaths(self._rows, any(["//}" in word for word in words])).check,
         )
 
@@ -114,27 +115,29 @@ class MapTasks:
             raise click.UsageError(
                 "--workspace needs swarm 0.5.0 on all nodes; run `swarm upgrade`, or leave it out"
             )
-        kept: Kept = {}
+        added = job.table.bare
 
         def progress() -> str:
-            is_shown = kept and is_wanted()  # the first task may show the progress of its packages
-            return f"reading inputs: {len(kept):,} of {len(self._rows):,} tasks" if is_shown else ""
+            is_shown = added and is_wanted()  # the first task may show the progress of its packages
+            return f"reading inputs: {len(added):,} of {len(self._rows):,} tasks" if is_shown else ""
 
         with status(progress):
             for number, (name, row) in enumerate(zip(task_names(self._rows), self._rows, strict=True), 1):
-                kept[name] = job.builder.add_task(self._program(name, row, number))
+                job.table.leave_bare(job.builder.add_task(self._program(name, row, number)))
+                if number % BUNDLE_TASKS == 0 or number == len(self._rows):
+                    job.builder.bundle()
         for name in [name for name in self._selection.withheld if _is_in(name, self._shared)]:
             del self._selection.withheld[name]
         for line in self._selection.report():
             complain(line)
-        return kept
+        return {}
 
     def _program(self, name: str, row: Row, number: int) -> Program:
         from swarm.client.specs.program_orders import CREATED
         from swarm.client.specs.tasks import program
 
         argv, more, empty = self._folders.prepare(row, number)
-        places = {*self._shared, *[item.place for item in (*row, *more) if item.file]}
+        places = {*self._shared, *[item.place for item in (*row, *more) if item.origin]}
         named = self._files.of_task(row, number) if self._sends_named else []
         if self._workspace:
             named = [item for item in named if item.place not in self._workspace.selection.files]
@@ -143,7 +146,7 @@ class MapTasks:
         more += [item for item in named if not _is_in(item.place, places) and item.place != state]
         if more:
             self._others[name] = more
-        files = {item.place: item.file for item in (*row, *more) if item.file}
+        files = {item.place: item.file for item in (*row, *more) if item.origin}
         own = {place: self._read(path) for place, path in files.items()}
         for place in [place for place in own if self._shared.get(place, own[place]).key != own[place].key]:
             raise click.UsageError(f"an input and a --with file are both called {place!r}")
@@ -165,14 +168,14 @@ class MapTasks:
         return built
 
     @functools.cached_property
-    def _rows_by_name(self) -> dict[str, Row]:
-        return dict(zip(task_names(self._rows), self._rows, strict=True))
+    def _positions(self) -> dict[str, int]:
+        return {name: position for position, name in enumerate(task_names(self._rows))}
 
     def _was_sent(self, task: str, name: str, path: Path) -> bool:
         return path.exists() and any(
             item.file / Path(name).relative_to(item.place) == absolute(path)
-            for item in (*self._rows_by_name[task], *self._others.get(task, ()))
-            if item.file and Path(name).is_relative_to(item.place)
+            for item in (*self._rows[self._positions[task]], *self._others.get(task, ()))
+            if item.origin and Path(name).is_relative_to(item.place)
         )
 
 

@@ -134,7 +134,7 @@ class Template:
             values = _values(key, part, row, number)
             script, end = script + pattern[end : found.start()], found.end()
             is_command = pattern.strip() == found[0]
-            if is_command and key != "%" and not any([item.file for item in _items(key, row)]):
+            if is_command and key != "%" and not any([item.origin for item in _items(key, row)]):
                 script += " ".join(values)  # the line is the command, as in GNU parallel
             else:
                 script += " ".join(HOLE * len(values))
@@ -147,7 +147,7 @@ class Template:
             for found, key, _ in self._placeholders(pattern)[:1]:
                 if found.start() == 0 and re.match(r"[\s;&|<>]", pattern[found.end() :]):
                     items = (item for row in rows for item in _items(key, row))
-                    if line := next((one.text for one in items if " " in one.text and not one.file), ""):
+                    if line := next((one.text for one in items if " " in one.text and not one.origin), ""):
                         cure = f"to run it as a line of shell, begin the script with: eval {found[0]}"
                         return [f"{line!r:.80} is taken as the name of a program; {cure}"]
         return []
@@ -249,4 +249,4 @@ def _values(key: str, part: str, row: Row, number: int) -> list[str]:
 
 
 def _text_of(item: Item) -> str:
-    return f"./{item.text}" if item.file and item.text.startswith("-") else item.text  # not an option
+    return f"./{item.text}" if item.origin and item.text.startswith("-") else item.text  # not an option

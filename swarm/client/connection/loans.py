@@ -183,7 +183,7 @@ class Loans:
     def _all_restored(self, source: SourceFile | PackedFiles) -> SourceFile | PackedFiles:
         if isinstance(source, SourceFile):
             return self._restored(source)
-        return PackedFiles(tuple(map(self._restored, source.files)), source.size)
+        return PackedFiles([self._restored(file) for file in source.files()])
 
     def _restored(self, file: SourceFile) -> SourceFile:
         """Return a file with its new date if only that has changed, as when it was copied back."""

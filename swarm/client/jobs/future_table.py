@@ -14,6 +14,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
 from swarm.client.jobs.futures import Future, replaces
+from swarm.client.jobs.outcomes import Outcomes
 from swarm.core.errors import SwarmError
 from swarm.wire.facts import Output
 
@@ -29,6 +30,7 @@ class FutureTable:
         arrays: the maps that have items without a task, or may get more.
         surplus_done: how many more calls have ended in ranges than ranges have.
         spare_numbers: counts the items that were asked for their task when the job had ended.
+        bare: the tasks that do without futures, see :meth:`leave_bare`.
     """
 
     def __init__(self) -> None:
@@ -46,6 +48,7 @@ class FutureTable:
         self.arrays: Final[list[Any]] = []  # of `ArrayTask`, whose module imports this one
         self.surplus_done = 0
         self.spare_numbers: Final = itertools.count()
+        self.bare: Final = Outcomes()
 
     def remember(self) -> None:
         """Keep all outcomes from now on: futures may be made after their tasks have ended."""
@@ -77,6 +80,12 @@ class FutureTable:
         elif self._error is not None:
             future.settle(self._error)
 
+    def leave_bare(self, future: Future[Any]) -> None:
+        """Have the outcome of the last task, which has not been sent, go to `bare` instead of its future."""
+        self.bare.add(future.index)
+        del self._first[future.index]
+        future.index = -1  # its loss means nothing
+
     def is_wanted(self, task: int) -> bool:
         """Return whether somebody holds a future of the task, or may ask for one.
 
@@ -85,7 +94,9 @@ class FutureTable:
         reference = self._first.get(task)
         if self.remembers or (reference is not None and reference() is not None) or task in self._pinned:
             return True
-        return task in self._others and any(other() is not None for other in self._others.get(task, ()))
+        if task in self._others:
+            return any(other() is not None for other in self._others.get(task, ()))
+        return reference is None and task in self.bare
 
     def cancel(self, task: int) -> None:
         """Take that the submitter cancelled a future of the task."""
@@ -98,7 +109,7 @@ class FutureTable:
 
     def mark_kept(self, task: int) -> None:
         """Remember that the mesh was told to keep the task's result for us."""
-        if task not in self._pinned:
+        if task not in self._pinned and (task in self._first or task not in self.bare):
             self._kept[task] = None
 
     def pin(self, tasks: Iterable[int]) -> None:
@@ -123,6 +134,10 @@ class FutureTable:
             has_others: the task has several outputs, so that futures of them may still be asked for.
             ran: see `Future.ran`.
         """
+        reference = self._first.get(task)
+        if reference is None and task in self.bare:
+            self.bare.settle(task, outcomes[0])
+            return
         others: Sequence[weakref.ref[Future[Any]]] = ()
         if has_others or self.remembers:
             with self._lock:
@@ -131,7 +146,7 @@ class FutureTable:
                     known = self._outcomes[task] = outcomes
                 outcomes = known
                 others = self._others.get(task, ())
-        reference = self._first.get(task)
+                reference = self._first.get(task)  # it may have been registered since
         future = None if reference is None else reference()
         if future is not None:
             future.ran = ran
@@ -192,7 +207,7 @@ class FutureTable:
     def end(self, error: SwarmError) -> None:
         """Settle every future that is left, and every later one, with an error."""
         with self._lock:
-            self._error = error
+            self._error, self.bare.error = error, self.bare.error or error
             left = [*self._first.values()]
             for others in self._others.values():
                 left.extend(others)

@@ -175,7 +175,7 @@ class JobHandle:
         state, tasks = list_results(self._session, self.id, True, self._say)
         if state != "done":
             self._say(f"job {self.id} is in the state {state!r}, so some results are missing")
-        return state, tasks
+        return state, list(tasks)
 
 
 def _task_result(results: list[Result]) -> TaskResult:

@@ -8,7 +8,7 @@ import io
 import pickle
 import re
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Final, final
 
@@ -55,15 +55,15 @@ class ResultFolder:
         self.root: Final = root
         self._say, self._option = say, option
         self._taken: dict[str, int] = {}
-        self._folders: dict[tuple[int, str], Path] = {}
+        self._folders: dict[tuple[int, str], str] = {}
 
     def folder_of(self, index: int, name: str) -> Path:
         """Return the folder of a task; it is not made."""
         if (index, name) not in self._folders:
-            self._folders[index, name] = self.root / self._unique(file_name(name))
-        return self._folders[index, name]
+            self._folders[index, name] = self._unique(file_name(name))
+        return self.root / self._folders[index, name]
 
-    def reserve(self, names: dict[int, str]) -> None:
+    def reserve(self, names: Mapping[int, str]) -> None:
         """Choose the folders of tasks by index, so that they do not depend on which task ends first."""
         for index in sorted(names) if len(names) > len(self._folders) else []:
             self.folder_of(index, names[index])

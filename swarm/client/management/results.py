@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import contextlib
+import heapq
 import sys
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from itertools import groupby
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.client.management.queries import ASK_TIMEOUT_S, Say, warn
+from swarm.client.shrinking import Shrunk
 from swarm.core.errors import SwarmError
 
 if TYPE_CHECKING:
@@ -73,9 +76,61 @@ class Result:
             return f"<{self.size} bytes that cannot be loaded here: {error}>"
 
 
+@final
+class _JobResults:
+    """The results of one job, in order; `shift` and `origins` are those of the retry that was asked for."""
+
+    def __init__(
+        self, opened: Session, identity: str | bytes, shift: int = 0, origins: tuple[str, ...] | None = None
+    ) -> None:
+        self._pages: list[
+            tuple[Shrunk[list[tuple[int, int, str, str, str, int, int]]], list[bytes | None]]
+        ] = []
+        page: dict[str, Any] = {"job": identity, "next": 0}
+        while "next" in page:
+            page = dict(opened.call("results", {"job": page["job"], "first": page["next"]}, ASK_TIMEOUT_S))
+            rows = page.pop("results")
+            self._pages.append((Shrunk(list(map(_described, rows))), [row["data"] for row in rows]))
+        self.answer: Final = page
+        self.shift: Final = shift
+        self.origins: Final = tuple(map(str, page.get("origins", ()))) if origins is None else origins
+
+    def __iter__(self) -> Iterator[list[Result]]:
+        job, shift = self.answer["job"], self.shift
+        for rows, contents in self._pages:  # the outputs of a task are on one page
+            results = (
+                Result(job, row[0], row[1], row[0] + shift, *row[2:], data, False, self.origins)
+                for row, data in zip(rows.restored(), contents, strict=True)
+            )
+            yield from (list(own) for _, own in groupby(results, lambda result: result.task))
+
+
+@final
+class Listing:
+    """The results of a job, task by task in their order. It keeps them in little memory, and makes them anew.
+
+    Args:
+        jobs: the results of the job, and of those before it; the first that has a task counts.
+        printed: goes behind the other results of its task.
+    """
+
+    def __init__(self, jobs: list[_JobResults], printed: Result | None) -> None:
+        self._jobs, self._printed = jobs, printed
+
+    def __iter__(self) -> Iterator[list[Result]]:
+        printed = [] if self._printed is None else [self._printed]
+        merged = heapq.merge(*self._jobs, [printed] if printed else [], key=_order)
+        for order, (first, *others) in groupby(merged, _order):
+            yield first + printed if others and printed and order == _order(printed) else first
+
+
+def _order(results: list[Result]) -> int:
+    return results[0].order
+
+
 def list_results(
     opened: Session, identity: str | bytes, with_printed: bool = False, say: Say = warn
-) -> tuple[str, list[list[Result]]]:
+) -> tuple[str, Listing]:
     """Return the state of a job and its results, task by task; for a retry also those of the jobs before it.
 
     With `with_printed`, the standard output of a script that has ended is one of them.
@@ -85,25 +140,20 @@ def list_results(
     """
     from swarm.client.errors import Refused
 
-    answer = _all_pages(opened, identity)
-    state, shift = str(answer["state"]), 0
-    found: dict[int, list[Result]] = {}
-    seen: list[bytes] = []
-    is_printed = with_printed and answer.get("is_script") and state != "running"
-    printed = _printed_by_script(opened, answer["job"], say) if is_printed else None
-    while answer["job"] not in seen:
-        seen.append(answer["job"])
-        for order, results in groupby(answer["results"], lambda result: result.order):
-            found.setdefault(order, list(results))
-        if answer.get("retry_of"):
-            shift += answer["shift"]
+    last = _JobResults(opened, identity)
+    state = str(last.answer["state"])
+    is_printed = with_printed and last.answer.get("is_script") and state != "running"
+    printed = _printed_by_script(opened, last.answer["job"], say) if is_printed else None
+    jobs: dict[bytes, _JobResults] = {}
+    while last.answer["job"] not in jobs:
+        jobs[last.answer["job"]] = last
+        if last.answer.get("retry_of"):
             try:
-                answer = _all_pages(opened, answer["retry_of"], shift, answer["origins"])
+                shift = last.shift + last.answer["shift"]
+                last = _JobResults(opened, last.answer["retry_of"], shift, last.origins)
             except Refused as error:
                 say(f"the results from before the retry are missing: {error}")
-    if printed is not None:
-        found.setdefault(printed.order, []).append(printed)
-    return state, [found[order] for order in sorted(found)]
+    return state, Listing(list(jobs.values()), printed)
 
 
 def _printed_by_script(opened: Session, job: bytes, say: Say) -> Result | None:
@@ -127,34 +177,9 @@ def _printed_by_script(opened: Session, job: bytes, say: Say) -> Result | None:
     return Result(job, task, 1, task, script["name"], STDOUT, "", len(data), ENCODING_RAW, data, True)
 
 
-def _all_pages(
-    opened: Session, identity: str | bytes, shift: int = 0, origins: tuple[str, ...] | None = None
-) -> dict[str, Any]:
-    """Return the last page with the results of all. Rows take more memory than results, so none is kept."""
-    page: dict[str, Any] = {"job": identity, "next": 0}
-    results: list[Result] = []
-    while "next" in page:
-        page = dict(opened.call("results", {"job": page["job"], "first": page["next"]}, ASK_TIMEOUT_S))
-        origins = tuple(map(str, page.get("origins", ()))) if origins is None else origins
-        results += [_result(page["job"], row, row["task"] + shift, origins) for row in page["results"]]
-    return {**page, "results": results, "origins": origins}
-
-
-def _result(job: bytes, row: dict[str, Any], order: int, origins: tuple[str, ...]) -> Result:
+def _described(row: dict[str, Any]) -> tuple[int, int, str, str, str, int, int]:
     role, path = sys.intern(row.get("role", VALUE)), row.get("path", "")  # a leader of 0.1.0 tells neither
-    return Result(
-        job,
-        row["task"],
-        row["output"],
-        order,
-        row["name"],
-        role,
-        path,
-        row["size"],
-        row["encoding"],
-        row["data"],
-        origins=origins,
-    )
+    return row["task"], row["output"], row["name"], role, path, row["size"], row["encoding"]
 
 
 def is_text(data: bytes) -> bool:
@@ -165,7 +190,7 @@ def is_text(data: bytes) -> bool:
         return False
 
 
-def report_fetched(opened: Session, tasks: list[list[Result]]) -> None:
+def report_fetched(opened: Session, tasks: Iterable[list[Result]]) -> None:
     """Tell the mesh that these, all results of an ended job, are saved: a full store may then drop them."""
     for job in {results[0].job for results in tasks}:
         with contextlib.suppress(SwarmError, TimeoutError):  # they merely stay for longer

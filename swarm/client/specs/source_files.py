@@ -6,8 +6,9 @@ import hashlib
 import os
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Self, final
+from typing import Final, Self, final
 
+from swarm.client.shrinking import Shrunk
 from swarm.core.errors import ConfigError
 from swarm.core.ids import DIGEST_SIZE
 
@@ -70,22 +71,28 @@ class SourceFile:
 
 
 @final
-@dataclass(frozen=True, slots=True)
 class PackedFiles:
     """Small files that are sent as one object of `size` bytes; see `swarm.client.jobs.building.packs`."""
 
-    files: tuple[SourceFile, ...]
-    size: int
+    __slots__ = ("_rows", "size")
+
+    def __init__(self, files: list[SourceFile]) -> None:
+        self.size: Final = sum([file.size for file in files])
+        self._rows: Final = Shrunk([(file.path, file.size, file.mtime_ns, file.digest) for file in files])
+
+    def files(self) -> list[SourceFile]:
+        """Return the files."""
+        return [SourceFile(*row) for row in self._rows.restored()]
 
     def paths(self) -> list[str]:
         """Return the paths of the files."""
-        return [file.path for file in self.files]
+        return [file.path for file in self.files()]
 
     def check(self, by_digest: bool = False) -> None:
         """Raise ConfigError if one of them has changed; see :meth:`SourceFile.check`."""
-        for file in self.files:
+        for file in self.files():
             file.check(by_digest)
 
     def read(self) -> bytes:
         """Return their contents, one after the other; ConfigError if one has changed."""
-        return b"".join([file.read() for file in self.files])
+        return b"".join([file.read() for file in self.files()])

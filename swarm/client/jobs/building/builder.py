@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, cast
 
 from swarm.client.errors import Diverged
+from swarm.client.jobs.building.bundles import Bundle, unbundle
 from swarm.client.jobs.building.data_cache import DataCache
 from swarm.client.jobs.building.groups import MEMBERS_MIN, SLICES_MIN, JobGroups
 from swarm.client.jobs.building.lending import Lending
@@ -176,11 +177,12 @@ class JobBuilder:
         self._wake = wake
         self._lock = threading.Lock()
         self._names: dict[int, str] = {}
+        self._bundled_names: Final[list[str]] = []  # by task, in place of `_names` and `_output_names`
+        self._bundled_outputs: Final[list[tuple[str, ...]]] = []
         self._pending: list[PendingTask] = []
         self._first_pending, self._pending_bytes = 0, 0
         self._uploads: list[Upload] = []
         self._data: dict[bytes, int] = {}
-        self._members: Final[dict[bytes, int]] = {}  # the same for data in packs
         self._packs: Final = JobPacks(functools.partial(self._append, is_own=False), self._add_pack)
         self._uploaded: Final = DataCache(1)
         self._function_data: Final = DataCache(_FUNCTIONS_MIN)
@@ -233,7 +235,7 @@ class JobBuilder:
         if self.following is None or not self.following.offered():
             return
         known: dict[TaskOptions, TaskOptions] = {}
-        for index, task in enumerate(self._pending):
+        for index, task in enumerate(self._unbundled()):
             if task.kind not in _UNRUN and not task.options.pin:
                 if task.options not in known:
                     environment = self.following.naming_catalog(task.options.environment)
@@ -245,11 +247,32 @@ class JobBuilder:
     def content(self) -> bytes:
         """Return a digest of all tasks that were added and not taken."""
         with self._lock:
-            pending = list(self._pending)
+            pending = list(self._unbundled())
         pending = self._environments.without_folders(pending, changed) if self._environments else pending
         specs = ((task.spec(bool(task.is_kept)), task.is_kept) for task in pending)
         parts = [digest_of_task(spec) + spec.signature + repr(kept).encode() for spec, kept in specs]
         return digest_of(b"".join(parts))
+
+    def bundle(self) -> None:
+        """Keep the tasks so far in little memory; for a job that is sent only when it is complete."""
+        assert not self.parts_taken, "a job is bundled before it is sent"
+        with self._lock:
+            self._packs.close()
+            first = len(self._bundled_names)
+            if not (tasks := self._pending[first:]):
+                return
+            self._pending[first:] = [Bundle(tasks)] * len(tasks)
+            equal: dict[tuple[str, ...], tuple[str, ...]] = {}
+            outputs = [self._output_names.pop(task, ()) for task in range(first, len(self._pending))]
+            self._bundled_outputs.extend([equal.setdefault(names, names) for names in outputs])
+            self._bundled_names.extend([task.name for task in tasks])
+            self._names.clear()
+
+    def _unbundled(self, count: int = UNBOUNDED) -> list[PendingTask]:
+        """Return the pending tasks, of which the first `count` may be read."""
+        if self._bundled_names:
+            unbundle(self._pending, count)
+        return self._pending
 
     def add_call(
         self,
@@ -505,7 +528,7 @@ class JobBuilder:
             GraphError: it has no such slice, or has several and none is chosen.
         """
         source = self.source_of(reference)
-        names = self._output_names.get(source[0], ()) if isinstance(source, tuple) and not source[1] else ()
+        names = self.output_names(source[0]) if isinstance(source, tuple) and not source[1] else ()
         if number is None:
             if isinstance(names, SliceNames) and len(names) > 1:
                 cure = "choose one outside the function: submit(function, group(futures)[r])"
@@ -543,7 +566,7 @@ class JobBuilder:
         Raises:
             GraphError: the task has no output of that name.
         """
-        names = self._output_names.get(task, ())
+        names = self.output_names(task)
         if not names and name == "0":
             return 0
         if name and name not in names:
@@ -553,11 +576,13 @@ class JobBuilder:
 
     def output_names(self, task: int) -> tuple[str, ...]:
         """Return the names of a task's outputs, () when it has only its result."""
-        return self._output_names.get(task, ())
+        bundled = self._bundled_outputs
+        return bundled[task] if 0 <= task < len(bundled) else self._output_names.get(task, ())
 
     def task_name(self, task: int) -> str:
         """Return the name of a task, its number when this client did not submit it."""
-        return self._names.get(task, f"task {task}")
+        bundled = self._bundled_names
+        return bundled[task] if 0 <= task < len(bundled) else self._names.get(task, f"task {task}")
 
     def task_count(self) -> int:
         """Return how many tasks were added, data included."""
@@ -579,7 +604,7 @@ class JobBuilder:
     def not_cancellable(self, tasks: Sequence[int]) -> list[int]:
         """Return those of the tasks that have not been taken, or that one of these still needs."""
         with self._lock:
-            first, pending = self._first_pending, list(self._pending)
+            first, pending = self._first_pending, list(self._unbundled())
         needed: set[int] = set()
         for index in reversed(range(first, first + len(pending))):
             if index in needed or not self._table.is_given_up(index):
@@ -601,7 +626,7 @@ class JobBuilder:
         """
         with self._lock:
             self._packs.close()
-            count = bounded_count(self._pending, room, self.part_tasks)
+            count = bounded_count(self._unbundled(self.part_tasks + 1), room, self.part_tasks)
             if not count:
                 return None
             lendable = [at for at in range(count) if self._pending[at].is_lendable]
@@ -609,14 +634,17 @@ class JobBuilder:
                 lendable = []
             elif not self.parts_taken:  # nodes hold calls only for a job that they know
                 count, lendable = max(lendable[0], 1), []
-            taken, self._pending = self._pending[:count], self._pending[count:]
+            taken = self._pending[:count]
+            del self._pending[:count]
             first, number = self._first_pending, self.parts_taken
             self._first_pending = end = first + count
             self.parts_taken += 1
             uploads = [upload for upload in self._uploads if upload.task < end]
             self._uploads = [upload for upload in self._uploads if upload.task >= end]
-            if self.is_checkpointed or not (self._pending or self._is_recorded):
+            if is_last or self.is_checkpointed or not (self._pending or self._is_recorded):
                 self._data.clear()
+            if is_last:
+                self._packs.forget()
             total = number + 1 if is_last and not self._pending else 0
             size = sum([task.payload_size() + task.upload_size for task in taken])
             self._pending_bytes -= size
@@ -758,7 +786,7 @@ class JobBuilder:
             for data in cast("Iterable[Data]", run):
                 if data.key in keys:  # equal results of two futures
                     self._data.pop(data.key, None)
-                    self._members.pop(data.key, None)
+                    self._packs.members.pop(data.key, None)
                 keys.add(data.key)
                 task.inputs.extend((self._append_input(data), 0))
         if packs := self._packs.inputs_for(task.inputs):
@@ -802,10 +830,11 @@ class JobBuilder:
     def _append_input(self, data: Data) -> int:
         """Return the task of an input. A session needs no packs: its backlog and checkpoints bound it."""
         may_pack = self._meta.get("session") is not True and self.mesh_level() >= LEVEL_0_5
-        if may_pack and data.key not in self._members and data.key not in self._data:
+        members = self._packs.members
+        if may_pack and data.key not in members and data.key not in self._data:
             if self._packs.takes(data, self.memory_free()):
-                self._members[data.key] = self._packs.add(data, self._append)
-        return self._members[data.key] if data.key in self._members else self._append_data(data, False)
+                self._packs.add(data, self._append)
+        return members[data.key] if data.key in members else self._append_data(data, False)
 
     def _add_pack(self, pending: PendingTask, upload: Upload) -> None:
         self._pending_bytes += len(pending.payload) + upload.size
@@ -834,7 +863,7 @@ class JobBuilder:
             return index
         if self._end is not None:
             raise self._end.with_traceback(None)
-        if len(self._names) >= TASKS_MAX or index + 1 >= INDEX_MAX:
+        if len(self._names) + len(self._bundled_names) >= TASKS_MAX or index + 1 >= INDEX_MAX:
             raise GraphError(
                 f"{pending.name!r} would be task {index + 1} of this session, and a job has at most "
                 f"{TASKS_MAX} at a time and {INDEX_MAX - 1} in all; open another session with swarm.connect()"

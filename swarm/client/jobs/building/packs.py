@@ -46,6 +46,9 @@ class JobPacks:
     Args:
         append: gives the task of a pack its number. It is complete only after :meth:`close`.
         upload: takes a complete task, and its bytes.
+
+    Attributes:
+        members: the task of each, by the key of its data.
     """
 
     def __init__(
@@ -55,7 +58,8 @@ class JobPacks:
         self._upload: Final = upload
         self._open: Final[dict[bool, _OpenPack]] = {}  # by whether its members are files
         self._inline_bytes = 0
-        self._pack_of: Final[dict[int, int]] = {}
+        self.members: Final[dict[bytes, int]] = {}
+        self._pack_of: Final[list[int | None]] = []  # by task
 
     def takes(self, data: Data, memory_free: int) -> bool:
         """Return whether new data belongs into a pack, and else count it; `memory_free` is 0 if unknown."""
@@ -65,8 +69,8 @@ class JobPacks:
         self._inline_bytes += data.size
         return self._inline_bytes > allowance
 
-    def add(self, data: Data, append: Callable[[PendingTask], int]) -> int:
-        """Put data into a pack, and return the task of its member; ConfigError if its file has changed."""
+    def add(self, data: Data, append: Callable[[PendingTask], int]) -> None:
+        """Put data into a pack, and append the task of its member; ConfigError if its file has changed."""
         content, is_file = data.read(), data.file is not None
         if is_file in self._open and self._open[is_file].size + data.size > PACK_BYTES:
             self._close(self._open.pop(is_file))
@@ -79,15 +83,19 @@ class JobPacks:
         pack.size += data.size
         payload = Data(member_of(pack.task, entry), ENCODING_MEMBER).payload()
         task = append(PendingTask(KIND_DATA, data.name, -1, payload, [], 1, make_options(), False))
-        self._pack_of[task] = pack.task
-        return task
+        self.members[data.key] = task
+        self._pack_of.extend([None] * (task - len(self._pack_of)) + [pack.task])
 
     def inputs_for(self, inputs: list[int]) -> list[int]:
         """Return the packs of the members among the flat inputs of a task, as further inputs."""
-        packs = (
-            [self._pack_of[task] for task in inputs[::2] if task in self._pack_of] if self._pack_of else ()
-        )
-        return [number for pack in dict.fromkeys(packs) for number in (pack, 0)]
+        count = len(self._pack_of)
+        packs = [self._pack_of[task] for task in inputs[::2] if task < count] if count else ()
+        return [number for pack in dict.fromkeys(packs) if pack is not None for number in (pack, 0)]
+
+    def forget(self) -> None:
+        """Forget the members: no task is added any more."""
+        self.members.clear()
+        self._pack_of.clear()
 
     def close(self) -> None:
         """Complete the packs that are not full."""
@@ -98,7 +106,7 @@ class JobPacks:
         digest = pack.hash.digest()
         pack.pending.payload = data_payload(Output(digest, pack.size, ENCODING_RAW, None))
         pack.pending.upload_size = pack.size
-        files = tuple([one.file for one in pack.members if one.file is not None])
+        files = [one.file for one in pack.members if one.file is not None]
         content = b"".join([one.data for one in pack.members])
-        source = PackedFiles(files, pack.size) if files else None
+        source = PackedFiles(files) if files else None
         self._upload(pack.pending, Upload(pack.task, content, ENCODING_RAW, digest, file=source))

@@ -1,0 +1,61 @@
+"""The outcomes of tasks that have no futures, as those of `swarm map`: a byte for each, once it is read."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from typing import Final, final
+
+from swarm.client.jobs.futures import replaces
+from swarm.core.errors import SwarmError
+from swarm.wire.facts import Output
+
+_OTHER, _OPEN, _DONE, _FAILED = range(4)
+
+
+@final
+class Outcomes(Collection[int]):
+    """Tasks whose results the mesh keeps as long as their job. The session settles; one other thread reads.
+
+    Attributes:
+        error: of all tasks that have not ended, once their job has.
+    """
+
+    def __init__(self) -> None:
+        self.error: SwarmError | None = None
+        self._states: Final = bytearray()  # by task
+        self._count = 0
+        self._unread: Final[dict[int, Output | SwarmError]] = {}
+
+    def __contains__(self, task: object) -> bool:
+        return isinstance(task, int) and 0 <= task < len(self._states) and self._states[task] != _OTHER
+
+    def __iter__(self) -> Iterator[int]:
+        return (task for task, state in enumerate(self._states) if state != _OTHER)
+
+    def __len__(self) -> int:
+        return self._count
+
+    def add(self, task: int) -> None:
+        """Take up a task that comes after all others here."""
+        self._states.extend([_OTHER] * (task - len(self._states)) + [_OPEN])
+        self._count += 1
+
+    def settle(self, task: int, outcome: Output | SwarmError) -> None:
+        """Give a task its error or its first output; see `Future.settle` for later ones."""
+        if self._states[task] == _OPEN and self.error is None:
+            self._unread[task] = outcome
+            self._states[task] = _DONE if isinstance(outcome, Output) else _FAILED
+        elif (known := self._unread.get(task)) is not None and replaces(outcome, known):
+            self._unread[task] = outcome
+
+    def has_failed(self, task: int) -> bool | None:
+        """Return whether a task has ended badly; None while it has not ended, or if it is not here."""
+        if task not in self or (self.error is None and self._states[task] == _OPEN):
+            return None
+        return self._states[task] != _DONE
+
+    def take(self, task: int) -> Output | SwarmError:
+        """Return the outcome of a task that has ended, and forget it."""
+        outcome = self._unread.pop(task, self.error)
+        assert outcome is not None, "an outcome is taken once, after its task has ended"
+        return outcome
