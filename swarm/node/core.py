@@ -796,7 +796,7 @@ class Node:
         self.gateway.say_watches()
         told = serve_gateway(self.gateway, self.records, self.exec, self._now)
         self._own.extend(self.records.take_effects() + told)
-        self._own.extend(inventory_of(self.exec, leader, request, self._now))
+        self._own.extend(inventory_of(self.exec, leader, request, self._now, level or LEVEL_0_5))
 
     def _send_reports(self) -> None:
         """Tell the leader what happened here: at once, or with the next batch while there is more to do."""

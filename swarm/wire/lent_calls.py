@@ -108,12 +108,22 @@ class LentCalls:
             rows.append([task, self.payloads[task], None if result is None else result.to_wire()])
         return [[job, batch] for batch in cut_rows(rows)]
 
-    def take_update_untrusted(self, rows: list[object]) -> None:
-        """Keep the results among the completions of an update; raises DecodeError."""
+    def take_update_untrusted(self, rows: list[object]) -> list[object]:
+        """Keep the results among the completions of an update; raises DecodeError.
+
+        Returns:
+            The rows without stubs, which a leader older than 0.5 tells until it has them made again.
+        """
+        told: list[object] = []
         for row in rows:
             fields = Body([row]).take_list()
             if Body(fields).take_int() in self.payloads:
-                self._keep(completion_untrusted(fields))
+                completion = completion_untrusted(fields)
+                if is_stub(completion.outputs):
+                    continue
+                self._keep(completion)
+            told.append(row)
+        return told
 
     def take_fetched(self, task: int, data: bytes) -> None:
         """Keep the bytes of a result that an update had no room for."""

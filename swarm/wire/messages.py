@@ -296,6 +296,8 @@ CLIENT_CALL: Final = 86
 """[request, op: str, args: map]"""
 LEND: Final = "lend"
 """The call by which a client shows that it can still send a job's lent data; the answer lists lost tasks."""
+AWAITED_CALLS: Final = "awaited_calls"
+"""The call that lists the lent calls of a job which the asked node waits for; to a leader it is LEND."""
 CLIENT_REPLY: Final = 87
 """[request, ok: bool, value, gaps?]; when not ok the value is {"code": int, "message": str}"""
 CLIENT_UNWATCH: Final = 88

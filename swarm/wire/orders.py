@@ -188,7 +188,7 @@ class Assignment(Record):
         self.kind: Final = kind
         self.name: Final = name
         self.function: Final = function
-        self.payload: Final = payload
+        self.payload = payload
         self.inputs: Final = inputs
         self.output_count: Final = output_count
         self.cpus: Final = cpus

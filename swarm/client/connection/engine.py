@@ -24,6 +24,7 @@ import trio
 from swarm.client.connection.backlog import Backlog
 from swarm.client.connection.cancels import Cancels
 from swarm.client.connection.checkpoints import CODE_FAILED, LOOK_S, Checkpoints
+from swarm.client.connection.couriers import Couriers
 from swarm.client.connection.large_results import LargeResults
 from swarm.client.connection.loans import SPREAD_BYTES, Loans, is_own_address
 from swarm.client.connection.session import Outgoing, Peer, Session, is_welcome
@@ -118,6 +119,7 @@ class Engine:
             session, transport, self.call, lambda: self._address, self._is_going_on
         )
         self._loans: Final = Loans(session, self.objects, self.call)
+        self._couriers: Final = Couriers(session, transport.dial)
         self._cancels: dict[JobId, Cancels] = {}
         self._checkpoints: Final = Checkpoints(
             session, self.results, self.call, self._put, self._wait_for_news
@@ -486,7 +488,7 @@ class Engine:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._read, link, nursery.cancel_scope)
                 nursery.start_soon(self._write, link, nursery.cancel_scope)
-                nursery.start_soon(self._tick, nursery.cancel_scope)
+                nursery.start_soon(self._tick, nursery)
                 nursery.start_soon(self._watch, link, nursery.cancel_scope)
                 nursery.start_soon(self._watch_key, nursery.cancel_scope)
                 nursery.start_soon(self._make_checkpoints)
@@ -577,13 +579,14 @@ class Engine:
             if await self._checkpoints.make_due(list(self._jobs.values())):
                 self._work.set()
 
-    async def _tick(self, scope: trio.CancelScope) -> None:
+    async def _tick(self, nursery: trio.Nursery) -> None:
         self._heard_at, self._asked_at = trio.current_time(), None
         while True:
             await trio.sleep(TICK_S)
             if self._is_mute():
-                scope.cancel()
+                nursery.cancel_scope.cancel()
                 return
+            self._couriers.look(nursery)
             self._wake_lock.update(any(map(self._needs_client, self._jobs.values())), trio.current_time())
             self.session.retry_watches()
             for cancels in self._cancels.values():

@@ -438,7 +438,7 @@ class Session:
             if body.has_more():
                 watch.follower.on_left_out(body.take_list())
             if job in self.lent_calls:
-                self.lent_calls[job].take_update_untrusted(completions)
+                completions = self.lent_calls[job].take_update_untrusted(completions)
             watch.follower.on_update(state, counts, completions, reason, is_whole)
 
     def _on_accepted(self, body: Body) -> None:

@@ -17,7 +17,8 @@ Timers: TIMEOUT of an executor's first task; IDLE, STALL, RESPAWN and FROZEN of 
 
 Invariants (`swarm.exec.worker.invariants`; T1..T5 are the table's):
     I1  A run is filed under its order, its job and its attempt; an attempt has at most one run.
-    I2  WAITING: it waits for exactly `missing_count` > 0 objects. Otherwise for none, or its `source`.
+    I2  WAITING: it waits for exactly `missing_count` > 0 objects, a lent call among them. Otherwise
+        for none, or its `source`.
     I3  READY: in its lane's heap. The lane's count is the number of its READY runs.
     I4  SENT or RUNNING: in the queue of exactly one BUSY executor, under its present handle; RUNNING if and
         only if it is the first. Its inputs are present, except for the output of its `source`.
@@ -67,7 +68,7 @@ from swarm.exec.worker.reports import (
 from swarm.exec.worker.runs import Runs
 from swarm.exec.worker.slots import Slots
 from swarm.exec.worker.states import ExecutorState, Run, RunState
-from swarm.wire.facts import Failure, Output, digest_of_inputs
+from swarm.wire.facts import Completion, Failure, Output, digest_of_inputs
 from swarm.wire.messages import INLINE_SIZE_MIN, KIND_COMPARISON, KIND_PROCESS
 from swarm.wire.orders import Assignment, InputRef
 from swarm.wire.ranges import MARK
@@ -155,6 +156,13 @@ class ExecCore:
         self._advance_clock(now)
         for assignment in assignments:
             self.lifecycle.admit(assignment, now)
+
+    def take_call(self, job: JobId, task: int, payload: bytes, result: Completion | None, now: float) -> None:
+        """Take a lent call for the run that waits for it, with the result that its client has, if any."""
+        self._advance_clock(now)
+        run = self.lifecycle.awaiting_calls(job).get(task)
+        if run is not None:
+            self.lifecycle.take_call(run, payload, result, now)
 
     def cancel(self, attempts: list[AttemptKey], now: float) -> None:
         """Drop attempts, killing the executors of running ones; nothing is reported about them."""

@@ -23,7 +23,7 @@ from swarm.exec.worker.reports import ExecCounts, add_times, completion_of
 from swarm.exec.worker.runs import EndedAttempts, Runs
 from swarm.exec.worker.slots import Slots
 from swarm.exec.worker.states import Run, RunState
-from swarm.wire.facts import Completion, Failure, Output, node_lost
+from swarm.wire.facts import Completion, Failure, Output, data_bytes, node_lost
 from swarm.wire.messages import KIND_COMPARISON, KIND_PROCESS
 from swarm.wire.orders import Assignment
 
@@ -100,7 +100,24 @@ class Lifecycle:
         self._runs.add(run)
         if assignment.pin:
             self._pinned.add(assignment)
+        if run.awaits_call():
+            run.missing_count = 1
         self._inputs.request(run, now)
+
+    def awaiting_calls(self, job: JobId) -> dict[int, Run]:
+        """Return the runs of a job that wait for their lent calls, by task."""
+        return {run.assignment.task: run for run in self._runs.of_job(job) if run.awaits_call()}
+
+    def take_call(self, run: Run, payload: bytes, result: Completion | None, now: float) -> None:
+        """Let a run that waits for its call go on, or end it with the result that its client has read."""
+        if result is not None and result.outputs is not None and data_bytes(result):
+            run.digests = [ref.digest or b"" for ref in run.assignment.inputs]
+            self.end(run, result.duration_s, result.outputs, None, now)
+        elif payload:
+            run.assignment.payload = payload
+            run.missing_count -= 1
+            if run.missing_count == 0:
+                self._dispatcher.make_ready(run)
 
     def _refuses_pinned(self, assignment: Assignment) -> bool:
         """Fail an attempt of a task that may have started before; return whether it was one."""

@@ -35,7 +35,7 @@ from swarm.core.effects import ExecutorTask
 from swarm.core.ids import AttemptKey, ObjectName
 from swarm.core.resources import HeldUnits
 from swarm.exec.worker.output_quota import TextRoom
-from swarm.wire.messages import KIND_PROCESS
+from swarm.wire.messages import KIND_PROCESS, KIND_PYTHON
 from swarm.wire.orders import Assignment, without_attachment
 
 
@@ -137,6 +137,10 @@ class Run:
         self.is_alone = False
         self.printed_bytes: list[int] = []
         self.text_room: TextRoom | None = None
+
+    def awaits_call(self) -> bool:
+        """Return whether it is a lent call without its payload, as a leader older than 0.5 orders it."""
+        return not self.assignment.payload and self.assignment.kind == KIND_PYTHON
 
     def key(self) -> AttemptKey:
         """Return (job, task, attempt)."""

@@ -35,6 +35,7 @@ from swarm.wire.live import warning_rows
 from swarm.wire.messages import (
     ANSWER,
     ASK,
+    AWAITED_CALLS,
     CLIENT_ACCEPTED,
     CLIENT_CALL,
     CLIENT_LEND,
@@ -80,7 +81,7 @@ LEADER_OPS: Final = (
     LEND,
     FILES_OP,
 )
-OWN_OPS: Final = ("status", "nodes")
+OWN_OPS: Final = ("status", "nodes", AWAITED_CALLS)
 AGAIN_S: Final = 0.3
 ARRAY_32: Final = b"\xdd"
 """How a msgpack array begins whose length follows in four bytes."""
@@ -300,7 +301,9 @@ class Gateway:
         return ""
 
     def _take_call(self, question: Question, now: float) -> None:
-        if question.op in OWN_OPS:
+        if question.op == AWAITED_CALLS and self._leader == self._me:
+            self._take_call(Question(question.session, question.request, LEND, question.args), now)
+        elif question.op in OWN_OPS:
             self._effects.append(question)
         elif question.op == "close":
             self._end_group(now)
