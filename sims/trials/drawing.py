@@ -310,6 +310,45 @@ def _apart(seed: int, rng: Rng) -> Case:
     return replace(case, network=NetworkConfig(), events=tuple(drawn.events), core=tuple(range(count)))
 
 
+def _relays(seed: int, rng: Rng) -> Case:
+    """A slow host reaches the fittest only through others, and one of those loses its link as a task ends.
+
+    The task is so long that the leader no longer expects a loss on that way: only the relay knows of it.
+    """
+    speed = rng.choose([0.1, 0.1, 0.5])
+    hosts = [HostSpec(name=f"n{index}", cores=1.0, fitness=10 if index else 100) for index in range(4)]
+    hosts[1] = replace(hosts[1], speed=speed)
+    plan = JobPlan(at_s=9.0, host=0, shape="bag", width=1, task_s=8.0, size_bytes=10, pins=("n1",))
+    cut_s, cut = plan.at_s + plan.task_s / speed + rng.uniform(-1.0, 1.5), [0, rng.choose([2, 3])]
+    drawn = Draw(rng, 4, cut_s + rng.uniform(16.0, 26.0), False)
+    drawn.add(0.0, "block", groups=[[0, 1], [0, 1]])
+    drawn.add(cut_s, "block", groups=[cut, cut])
+    return Case(
+        seed=seed,
+        profile="relays",
+        hosts=tuple(hosts),
+        network=NetworkConfig(),
+        events=tuple(drawn.events),
+        jobs=(plan,),
+        faults_s=round(drawn.end_s, 3),
+        core=(0, 1, 2, 3),
+    )
+
+
+def _keepers(seed: int, rng: Rng) -> Case:
+    """Hosts are away in turn for so long that copies are made, given up and, in the end, needed again."""
+    count = 4 + rng.below(2)
+    case = _mixed(seed, "keepers", rng, count, 70.0)
+    drawn, order = Draw(rng, count, 70.0, False), rng.sample(list(range(count)), count)
+    for number, index in enumerate(order[:2]):
+        at_s = 12.0 + 28.0 * number + rng.uniform(0.0, 3.0)
+        drawn.add(at_s, "cut", groups=[[index], [other for other in order if other != index]])
+        drawn.add(at_s + rng.uniform(15.0, 22.0), "heal")
+    jobs = [replace(plan, at_s=BEGIN_S, task_s=min(plan.task_s, 0.1)) for plan in case.jobs]
+    core = tuple(sorted(order[:-1]))
+    return replace(case, network=NetworkConfig(), events=tuple(drawn.events), jobs=tuple(jobs), core=core)
+
+
 def _ended(seed: int, rng: Rng) -> Case:
     """Jobs that are cancelled or end soon, and are forgotten while nodes with their records are down."""
     count = 5 + rng.below(3)
@@ -619,6 +658,8 @@ PROFILES: Final[dict[str, Callable[[int, Rng], Case]]] = {
     "lossy": _lossy,
     "large": _large,
     "apart": _apart,
+    "relays": _relays,
+    "keepers": _keepers,
     "ended": _ended,
     "versions": _versions,
     "crowd": _crowd,
@@ -643,7 +684,8 @@ strict: a mesh of voters, with drift and sleep; lapse: one whose leaders outlive
 that are held back; sessions: clients that drop futures and submit checkpoints; stragglers: slow nodes, second
 copies and crashes of leaders; boards: slow nodes with a large job; files: clients that write files;
 cards: the same on slow, full and damaged disks, with cold starts and long absences; laptops: clients
-that lend their inputs, sleep, and share a machine with a node; calls: sessions that lend their calls."""
+that lend their inputs, sleep, and share a machine with a node; calls: sessions that lend their calls; relays:
+a relay loses its link to the target; keepers: copies of ended jobs move there and back."""
 RELAYED: Final = ("soak", "large")
 """Profiles of which some cases end like those of star."""
 SUSPENDING: Final = ("small", "large", "owners", "star")
