@@ -62,6 +62,30 @@ PROGRAMS = {
             found = differential_evolution(cost, [(-5, 5)] * 3, workers=-1, **options)
             print(found.x, found.fun, found.nfev)
     """,
+    "settings": """
+        import argparse, calendar, collections, copy, csv, dataclasses, datetime, decimal, enum, fractions
+        import functools, glob, gzip, hashlib, inspect, json, locale, mimetypes, multiprocessing, pathlib
+        import pickle, platform, random, shutil, socket, sqlite3, string, traceback, typing, urllib.parse
+        import urllib.request, uuid, zipfile
+        import numpy as np, scipy.stats
+        from PIL import Image, ImageFile
+        def configure():
+            argparse.ArgumentParser().parse_known_args(), datetime.datetime.strptime("2020", "%Y")
+            copy.deepcopy(list(pathlib.Path().glob("*"))), inspect.stack(), platform.platform(), uuid.uuid4()
+            mimetypes.add_type("text/own", ".own"), calendar.setfirstweekday(3), calendar.month_name[1]
+            csv.register_dialect("bars", delimiter="|"), urllib.parse.quote("a b"), string.Template("$a")
+            decimal.getcontext().prec, ImageFile.LOAD_TRUNCATED_IMAGES = 4, True
+            np.random.seed(1), np.set_printoptions(precision=2), Image.open("photos/0.jpg").load()
+        def look():
+            found = mimetypes.guess_type("a.own"), calendar.firstweekday(), csv.get_dialect("bars").delimiter
+            drawn = str(scipy.stats.norm.rvs(size=2))
+            return found, decimal.Decimal(1) / 3, ImageFile.LOAD_TRUNCATED_IMAGES, drawn
+        configure()
+        if __name__ == "__main__":
+            for method in ("fork", "spawn"):
+                with multiprocessing.get_context(method).Pool() as pool:
+                    print(pool.apply(look))
+    """,
     "progress": """
         from tqdm.contrib.concurrent import process_map
         def digits(n):

@@ -9,7 +9,7 @@ from swarm.adapter.serialization import needs_in
 from swarm.adapter.workers import ImageWriter, Name
 from swarm.compat.multiprocessing.calls import NeedsClient
 from swarm.compat.multiprocessing.inspection import Inspector, Mentions
-from swarm.compat.multiprocessing.libraries.settings import Ask, Libraries, Settings
+from swarm.compat.multiprocessing.libraries.settings import Ask, Libraries, Settings, unsendable
 from swarm.compat.multiprocessing.process_state import ProcessState, current_state
 
 
@@ -41,7 +41,8 @@ class LayerWriter:
 
     def __init__(self, ask: Ask, initializer: object) -> None:
         self._state, self._initializer = current_state(True), initializer
-        self._libraries, self._inspector = Libraries(ask), Inspector()
+        self._inspector = Inspector()
+        self._libraries = Libraries(ask, self._inspector)
         self._writer = ImageWriter(self._inspector)
         self._writer.first_reducer = self._libraries.reduce
 
@@ -55,16 +56,15 @@ class LayerWriter:
             mentions.words.update(self._inspector.mentions(b"").words)
         libraries = self._libraries
         return Layers(
-            pickles, self._writer.python, mentions, self._state, libraries.unchecked(), libraries.digest
+            pickles, self._writer.python, mentions, self._state, libraries.unchecked(), libraries.digest()
         )
 
     def _layer_of(self, settings: Settings) -> bytes:
         try:
             return self._writer.layer([], settings)
         except (Exception, NeedsClient) as error:
-            names = ["".join(one.path) for one in settings.changes if not self._can_send(one)]
-            what = names[0] if names else "a library"
-            raise NeedsClient(f"it has changed {what}, which cannot be sent ({error})") from None
+            faulty = next((one for one in settings.changes if not self._can_send(one)), None)
+            raise unsendable(faulty, error) from None
 
     def _can_send(self, value: Any) -> bool:
         writer = ImageWriter(Inspector())

@@ -50,7 +50,7 @@ class Standby:
         while type(answer) is tuple:
             topic, subject = answer
             if topic == REFERENCE:
-                answer = self._ask(0, reference_of(tuple(subject)))
+                answer = self._ask(0, reference_of(*subject))
             elif len(self.processes) > 1:
                 answer = self._ask(0, self._ask(1, subject))
             else:  # many workers on the mesh must not all draw the numbers of the only real one

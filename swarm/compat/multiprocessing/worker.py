@@ -104,7 +104,7 @@ class _Worker:
         values = [image.add_layer(workers.paths_for_task(_content(layer))) for layer in layers]
         sys.modules.update(image.modules)
         for settings in [one for one in values if isinstance(one, Settings)]:
-            settings.apply(guard.without_effects)
+            settings.apply(image, guard.without_effects)
             workers.discard_writes()
         unchecked = frozenset(order.unchecked.split())
         with (

@@ -252,15 +252,17 @@ def _is_mutable(value: object) -> bool:
 def import_all(modules: Iterable[str]) -> None:
     """Import those of some modules that can be; another process has them, perhaps by other means."""
     for name in modules:
+        if name.endswith(".__main__"):  # it would run
+            continue
         with contextlib.suppress(Exception):
             importlib.import_module(name)
 
 
 def _write_reference() -> None:
-    sys.path[:], modules = marshal.load(sys.stdin.buffer)  # noqa: S302 - from the parent
+    sys.path[:], modules, imported = marshal.load(sys.stdin.buffer)  # noqa: S302 - from the parent
     with open(os.dup(1), "wb") as output:
         os.dup2(2, 1)  # imports may print
-        import_all(modules)
+        import_all(imported)
         output.write(marshal.dumps(Graph(modules).nodes))
     os._exit(0)  # nor need their threads end
 

@@ -9,11 +9,12 @@ import importlib
 import marshal
 import subprocess
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
+from contextlib import AbstractContextManager
 from types import FunctionType, ModuleType
 from typing import Any, Final, NamedTuple, TypeAlias, final
 
-from swarm.adapter.workers import own_modules
+from swarm.adapter.workers import Image, Pickled, dump_named, own_modules
 from swarm.compat.multiprocessing.calls import NeedsClient
 from swarm.compat.multiprocessing.libraries import changes, object_graph
 from swarm.compat.multiprocessing.libraries.changes import Change, Path
@@ -42,15 +43,17 @@ class Settings(NamedTuple):
 
     Attributes:
         modules: those that the program has loaded of the libraries that it has changed.
+        standard: the changes of the standard library, each apart: another Python may lack what one names.
         native: by module; see `NATIVE_STATE`.
     """
 
     modules: list[str]
     changes: list[Change]
+    standard: list[Pickled]
     calls: list[NativeCall]
     native: dict[str, Any]
 
-    def apply(self, without_effects: Callable[[], contextlib.AbstractContextManager[None]]) -> None:
+    def apply(self, image: Image, without_effects: Callable[[], AbstractContextManager[None]]) -> None:
         """Give them to this process; NeedsClient if a library is another one here."""
         import_all(self.modules)
         for call in self.calls:
@@ -58,40 +61,44 @@ class Settings(NamedTuple):
         for name, state in self.native.items():
             NATIVE_STATE[name][1](importlib.import_module(name), state)
         found = []
+        for pickled in self.standard:
+            with contextlib.suppress(ImportError, AttributeError, KeyError):
+                change = image.load(pickled.data, pickled.buffers)
+                found.append((change, changes.find(change.path)))
         for change in self.changes:
             try:
                 found.append((change, changes.find(change.path)))
             except (KeyError, ImportError):
-                if package_of(change.path[0]) not in sys.stdlib_module_names:  # else of another Python
-                    raise NeedsClient(f"it has changed {''.join(change.path)}, which a node lacks") from None
+                raise NeedsClient(f"it has changed {''.join(change.path)}, which a node lacks") from None
         for change, target in found:
             changes.apply(change, target)
 
 
 @final
 class Libraries:
-    """The installed packages of this process, which is a real worker that has not begun to work.
+    """The libraries of this process, which is a real worker that has not begun to work.
 
-    Attributes:
-        digest: differs for two workers unless one can be given the settings of the other after its own.
+    Args:
+        inspect: sees the objects that it pickles.
     """
 
-    def __init__(self, ask: Ask) -> None:
-        self.digest = b""
-        self._ask, self._program = ask, Program()
-        self._modules: dict[str, list[str]] = {}
+    def __init__(self, ask: Ask, inspect: Callable[[Any], object]) -> None:
+        self._ask, self._inspect, self._program = ask, inspect, Program()
         own = set(map(package_of, own_modules()))
-        for name in sys.modules.copy():
-            if (package := package_of(name)) not in own and package not in OF_THE_PROCESS:
+        self._loaded = [name for name in sys.modules.copy() if package_of(name) not in own]
+        self._modules: dict[str, list[str]] = {}
+        for name in self._loaded:
+            if (package := package_of(name)) not in OF_THE_PROCESS:
                 self._modules.setdefault(package, []).append(name)
+        self._history: list[object] = []
+        self._is_begun = False
         self._uses = functools.cache(self._used_by)
         installed = self._modules.keys() - sys.stdlib_module_names
         ours = self._closure(self._used_by("swarm")) - self._closure(self._program.imports)
         self._unchecked = (installed & sys.modules.keys()) - ours
-        self._standard = self._modules.keys() & sys.stdlib_module_names & {"builtins", *self._program.imports}
         self._paths: dict[int, Path] = {}
         self._graphs: list[Graph] = []  # which keep the ids of `_paths` valid
-        self._pending = Settings([], [], [], {})
+        self._pending = Settings([], [], [], [], {})
         self._owners = {
             id(value): package
             for package in self._unchecked & self._program.imports
@@ -99,6 +106,10 @@ class Libraries:
             for value in variables_of(sys.modules.get(name)).values()
             if package_of(type(value).__module__) == package and not isinstance(value, type)
         }
+
+    def digest(self) -> bytes:
+        """Return what differs for two workers unless one can be given the other's settings after its own."""
+        return hashlib.blake2b(repr(self._history).encode()).digest()
 
     def unchecked(self) -> frozenset[str]:
         """Return the packages that a worker must not use yet."""
@@ -113,35 +124,62 @@ class Libraries:
 
     def take(self, packages: Iterable[str]) -> Settings | None:
         """Return the settings of some packages and all that they use, once; raises NeedsClient."""
+        if not self._is_begun:
+            self._is_begun = True
+            self._check_standard()
         self._check(set(packages))
-        settings, self._pending = self._pending, Settings([], [], [], {})
+        settings, self._pending = self._pending, Settings([], [], [], [], {})
+        self._history += settings.calls
         return settings if any(settings) else None
 
     def _check(self, packages: set[str]) -> None:
-        installed = self._closure(packages & self._unchecked) & self._unchecked
-        wanted, self._standard = installed | self._standard, set()
-        self._unchecked -= installed
-        if not wanted:
-            return
-        modules = [name for package, names in self._modules.items() if package in wanted for name in names]
-        reference = self._ask(REFERENCE, modules)
+        if installed := self._closure(packages & self._unchecked) & self._unchecked:
+            self._unchecked -= installed
+            modules = self._modules_of(installed)
+            found, paths = self._compare(modules, modules)
+            self._paths |= paths
+            changed = {package_of(one.path[0]) for one in found if STATE not in one.assigned}
+            self._pending.modules.extend(self._modules_of(changed))
+            self._pending.changes.extend(found)
+            self._pending.calls.extend(self._program.native_calls(installed - NATIVE_STATE.keys()))
+            self._take_native_state(installed)
+
+    def _check_standard(self) -> None:
+        """Take the settings of the standard modules that the program imports."""
+        packages = self._modules.keys() & sys.stdlib_module_names & {"builtins", *self._program.imports}
+        modules = self._modules_of(packages)
+        found = self._compare(modules, modules)[0]
+        if any([STATE not in one.assigned for one in found]):  # any import may have filled their registries
+            found = self._compare(modules, self._loaded)[0]
+        for change in found:
+            if len(change.path) > 1:
+                self._pending.standard.append(self._pickled(change))
+                continue
+            self._pending.standard.append(self._pickled(change._replace(assigned={})))
+            for step, value in change.assigned.items():
+                self._pending.standard.append(self._pickled(Change(change.path, {step: value}, [])))
+        self._take_native_state(packages)
+
+    def _pickled(self, change: Change) -> Pickled:
+        try:
+            return dump_named(change, self._inspect, script_by_value=True)
+        except (Exception, NeedsClient) as error:
+            raise unsendable(change, error) from None
+
+    def _modules_of(self, packages: Collection[str]) -> list[str]:
+        return [name for name in self._loaded if package_of(name) in packages]
+
+    def _compare(self, modules: list[str], imported: list[str]) -> tuple[list[Change], dict[int, Path]]:
+        reference = self._ask(REFERENCE, (tuple(modules), tuple(imported)))
         self._graphs.append(graph := Graph(modules))
         found, paths = changes.compare(graph, marshal.loads(reference()))  # noqa: S302 - from our script
-        self._paths |= {key: path for key, path in paths.items() if package_of(path[0]) in installed}
-        generators = [one for one in found if STATE in one.assigned]
         lasting = [one for one in found if STATE not in one.assigned]
-        changed = {package_of(one.path[0]) for one in lasting} & installed
-        calls = self._program.native_calls(installed - NATIVE_STATE.keys())
-        self._pending.modules.extend([name for name in modules if package_of(name) in changed])
-        self._pending.changes.extend(lasting + self._common(generators))
-        self._pending.calls.extend(calls)
-        for name in NATIVE_STATE.keys() & modules:
+        self._history += [(one.path, label_of(tuple(one.assigned.items())), one.removed) for one in lasting]
+        return lasting + self._common([one for one in found if STATE in one.assigned]), paths
+
+    def _take_native_state(self, packages: Collection[str]) -> None:
+        for name in NATIVE_STATE.keys() & packages & sys.modules.keys():
             self._pending.native[name] = NATIVE_STATE[name][0](sys.modules[name])
-        if lasting or calls:
-            summary = [(one.path, label_of(tuple(one.assigned.items())), one.removed) for one in lasting]
-            self.digest = hashlib.blake2b(
-                self.digest + repr((summary, calls)).encode(), digest_size=8
-            ).digest()
 
     def _common(self, generators: list[Change]) -> list[Change]:
         """Leave out the random generators that each worker has seeded for itself."""
@@ -168,11 +206,17 @@ class Libraries:
         return set(map(package_of, homes)) & self._modules.keys()
 
 
+def unsendable(change: Change | None, error: BaseException) -> NeedsClient:
+    """Return the reason why a pool with a change that cannot be pickled stays here."""
+    name = "".join([*change.path, *list(change.assigned)[:1]]) if change else "a library"
+    return NeedsClient(f"it has changed {name}, which cannot be sent ({error})")
+
+
 @functools.lru_cache(maxsize=8)
-def reference_of(modules: tuple[str, ...]) -> bytes:
-    """Return the graph of some modules in a new interpreter, for `marshal`; raises NeedsClient."""
+def reference_of(modules: tuple[str, ...], imported: tuple[str, ...]) -> bytes:
+    """Return the graph of some modules after some imports in a new Python, for `marshal`; or NeedsClient."""
     command = [sys.executable, "-P", object_graph.__file__]
-    order = marshal.dumps((list(map(str, sys.path)), modules))
+    order = marshal.dumps((list(map(str, sys.path)), modules, imported))
     done = subprocess.run(command, input=order, capture_output=True, check=False)
     if done.returncode:
         raise NeedsClient(
