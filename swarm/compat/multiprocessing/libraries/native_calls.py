@@ -2,7 +2,7 @@
 
 They are its statements that drop the result of a package's C function, as ``cv2.setNumThreads(0)`` does,
 directly or through the package's Python functions. A worker repeats those that have certainly run. One that
-only may have run keeps the pool on this computer.
+only may have run keeps the pool on this computer. A property that the program assigns is read and set again.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _FUNCTIONS: Final = (ast.FunctionDef, ast.AsyncFunctionDef)
 
 
 class NativeCall(NamedTuple):
-    """An expression, and its pickled variables."""
+    """Some statements, and their pickled variables."""
 
     text: str
     values: bytes
@@ -53,6 +53,8 @@ class Program:
         self._certain: list[tuple[ast.Call, Mapping[str, Any]]] = []
         self._possible: list[tuple[ast.Call, Mapping[str, Any]]] = []
         self._functions: dict[str, list[tuple[ast.AST, Mapping[str, Any]]]] = {}
+        self._targets: list[tuple[ast.Attribute, Mapping[str, Any]]] = []
+        self._sources: dict[int, str] = {}
         passed = []
         modules = dict.fromkeys(own_modules().values())
         for variables in sorted(map(vars, modules), key=lambda one: one["__name__"].endswith("main__")):
@@ -67,20 +69,41 @@ class Program:
         """Return the calls into some packages that a worker must repeat; raises NeedsClient."""
         cure = "call it at the top of the script, or in the initializer"
         for call, scope in self._possible:
-            if _is_native(_resolve(call.func, scope), packages, set()):
+            if _is_native(self._resolve(call.func, scope), packages, set()):
                 raise NeedsClient(f"{ast.unparse(call.func)}() may have changed a library's C code; {cure}")
-        found = []
-        for call, scope in self._certain:
-            if _is_native(_resolve(call.func, scope), packages, set()):
-                names = {one.id for one in ast.walk(call) if isinstance(one, ast.Name)} & scope.keys()
-                try:
-                    values = dump_named({name: scope[name] for name in names}, script_by_value=True)
-                except Exception:
-                    values = None
-                if values is None or values.buffers:
-                    raise NeedsClient(f"the arguments of {ast.unparse(call.func)}() cannot be sent")
-                found.append(NativeCall(ast.unparse(call), values.data))
+        found = [
+            self._packed(ast.unparse(call), call, scope)
+            for call, scope in self._certain
+            if _is_native(self._resolve(call.func, scope), packages, set())
+        ]
+        for target, scope in self._targets:
+            kind = type(owner := self._resolve(target.value, scope))
+            member = inspect.getattr_static(kind, target.attr, None)
+            is_property = inspect.isdatadescriptor(member) and not inspect.ismemberdescriptor(member)
+            if is_property and package_of(kind.__module__) in packages:
+                value = getattr(owner, target.attr)
+                found.append(self._packed(f"{ast.unparse(target)} = _value", target, scope, _value=value))
         return found
+
+    def _packed(self, text: str, node: ast.AST, scope: Mapping[str, Any], **values: Any) -> NativeCall:
+        lines = [text]
+        for name in sorted({one.id for one in ast.walk(node) if isinstance(one, ast.Name)} & scope.keys()):
+            if source := self._sources.get(id(scope[name])):
+                lines.insert(0, f"from {source} as {name}")
+            else:
+                values[name] = scope[name]
+        with contextlib.suppress(Exception):
+            if not (pickled := dump_named(values, script_by_value=True)).buffers:
+                return NativeCall("\n".join(lines), pickled.data)
+        raise NeedsClient(f"the values in {text!r} cannot be sent")
+
+    def _resolve(self, node: ast.expr, scope: Mapping[str, Any]) -> Any:
+        """Return what a dotted name stands for if it begins with an import, else None."""
+        first = node
+        while isinstance(first, ast.Attribute):
+            first = first.value
+        start = _resolve(first, scope)
+        return _resolve(node, scope) if isinstance(start, ModuleType) or id(start) in self._sources else None
 
     def _index(self, tree: ast.Module, variables: Mapping[str, Any]) -> None:
         imported: dict[str, Any] = {}
@@ -93,6 +116,10 @@ class Program:
                     name = alias.asname or package_of(alias.name)
                     value = sys.modules.get(home or (alias.name if alias.asname else name))
                     imported[name] = variables_of(value).get(alias.name) if home else value
+                    if home and imported[name] is not None:
+                        self._sources[id(imported[name])] = f"{home} import {alias.name}"
+            elif isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store):
+                self._targets.append((node, scope))
             elif isinstance(node, (*_FUNCTIONS, ast.ClassDef)):
                 self._functions.setdefault(node.name, []).append((node, scope))
         scope.update(imported | scope)  # a function that has returned may have had imports of its own
@@ -151,41 +178,46 @@ def _passed_statements(
 
 
 def _before(scope: ast.AST, line: int) -> Iterable[tuple[ast.stmt, bool]]:
-    """Return what precedes a line in the blocks around it, and what an earlier round of a loop has run."""
+    """Return what precedes a line in the blocks around it, and what loops and `with` blocks add."""
     for field in ("body", "orelse", "handlers", "finalbody"):
         block = getattr(scope, field, [])
         for at, one in enumerate(block):
             if one.lineno <= line <= one.end_lineno:
                 later = block[at + 1 :] if isinstance(scope, ast.For | ast.While) else []
                 earlier = [(statement, True) for statement in block[:at]]
+                entered = [
+                    item.context_expr for item in getattr(scope, "items", []) if not item.optional_vars
+                ]
+                later = [*later, *map(ast.Expr, entered)]
                 return [*[(statement, False) for statement in later], *earlier, *_before(one, line)]
     return []
 
 
 def _resolve(node: ast.expr, scope: Mapping[str, Any]) -> Any:
     """Return what a dotted name stands for, None for any other expression."""
-    if isinstance(node, ast.Attribute) and isinstance(owner := _resolve(node.value, scope), ModuleType):
-        return variables_of(owner).get(node.attr)
+    if isinstance(node, ast.Attribute):
+        return inspect.getattr_static(_resolve(node.value, scope), node.attr, None)
     return scope.get(node.id) if isinstance(node, ast.Name) else None
 
 
 def _is_native(callee: Any, packages: Collection[str], seen: set[int]) -> bool:
     """Return whether calling something for its effect leads to a C function of some packages."""
     if isinstance(callee, type):
-        callee = vars(callee).get("__init__")
-    if type(callee) not in (FunctionType, MethodType):
-        home = getattr(callee, "__module__", None) if inspect.isroutine(callee) else ""
-        if home is None:  # an extension need not say where its functions are
-            return any(
-                [one is callee for name in packages for one in variables_of(sys.modules[name]).values()]
-            )
-        return package_of(home) in packages
-    function = inspect.unwrap(getattr(callee, "__func__", callee))
-    if id(function) in seen or package_of(getattr(function, "__module__", "")) not in packages:
+        return any([_is_native(vars(callee).get(name), packages, seen) for name in ("__init__", "__enter__")])
+    if not inspect.isroutine(callee) or id(callee) in seen:
         return False
-    seen.add(id(function))
-    scope = getattr(function, "__globals__", {})
-    return any([_is_native(_resolve(one, scope), packages, seen) for one in _callees(function)])
+    seen.add(id(callee))
+    function = inspect.unwrap(callee.__func__ if isinstance(callee, MethodType) else callee)
+    home = getattr(getattr(function, "__objclass__", function), "__module__", None)
+    if home is None:  # an extension need not say
+        return any([one is function for name in packages for one in variables_of(sys.modules[name]).values()])
+    if package_of(home) not in packages:
+        return False
+    if type(function) is not FunctionType:
+        return type(inspect.getattr_static(function, "__call__", None)) is not FunctionType
+    return any(
+        [_is_native(_resolve(one, function.__globals__), packages, seen) for one in _callees(function)]
+    )
 
 
 @functools.cache
