@@ -25,6 +25,7 @@ from swarm.client.connection.backlog import Backlog
 from swarm.client.connection.cancels import Cancels
 from swarm.client.connection.checkpoints import CODE_FAILED, LOOK_S, Checkpoints
 from swarm.client.connection.couriers import Couriers
+from swarm.client.connection.doorbell import Doorbell
 from swarm.client.connection.large_results import LargeResults
 from swarm.client.connection.loans import SPREAD_BYTES, Loans, is_own_address
 from swarm.client.connection.session import Outgoing, Peer, Session, is_welcome
@@ -128,11 +129,9 @@ class Engine:
         self._compression: Final = Compression()
         self._thread = 0
         self._unwatched: dict[JobId, bool] = {}
-        self._token: trio.lowlevel.TrioToken | None = None
-        self._is_waking = False
         self._is_urgent = False
         self._bunching: list[int] = []
-        self._work = trio.Event()
+        self._work: Final = Doorbell()
         self._address: Address = ("", 0)
         self._changed = trio.Event()
         self._heard_at = 0.0
@@ -150,9 +149,10 @@ class Engine:
         Raises:
             ConnectFailed: no node could be reached at the start.
         """
-        self._token, self._thread = trio.lowlevel.current_trio_token(), threading.get_ident()
+        self._thread = threading.get_ident()
         is_first = True
         try:
+            self._work.open()
             while True:
                 try:
                     opened = self._successor or await self._connect(0.0 if is_first else self._give_up_s)
@@ -184,6 +184,7 @@ class Engine:
                 job.fail(self._error)
             self.session.fail(self._error)
             self._wake_lock.release()
+            self._work.close()
             self._notify()
             with trio.CancelScope(shield=True):
                 if self._successor is not None:
@@ -192,21 +193,16 @@ class Engine:
 
     def wake(self) -> None:
         """Have jobs looked at soon; from any thread, cheap when that is under way already."""
-        if not self._is_waking and self._token is not None and threading.get_ident() not in self._bunching:
-            self._is_waking = True
-            try:
-                self._token.run_sync_soon(self._on_wake)
-            except BaseException as error:  # also an interrupt, after which nobody would be woken any more
-                self._is_waking = False
-                if not isinstance(error, trio.RunFinishedError):
-                    raise
+        if threading.get_ident() not in self._bunching:
+            self._is_urgent = True
+            self._work.ring()
 
     def _hurry(self) -> bool:
         """Have parts taken, also inside a bunch; return whether the calling thread can wait for that."""
-        if self._token is None or self._error is not None:
+        if not self._thread or self._error is not None:
             return False
-        with contextlib.suppress(trio.RunFinishedError):
-            self._token.run_sync_soon(self._on_wake, idempotent=True)
+        self._is_urgent = True
+        self._work.ring()
         return threading.get_ident() != self._thread
 
     @contextlib.contextmanager
@@ -224,7 +220,7 @@ class Engine:
         """Send a job's parts from now on, and follow it from the first one (trio thread)."""
         if self._takes(job):
             self._unwatched[job.job] = with_output
-            self._work.set()
+            self._work.ring()
 
     def address(self) -> Address:
         """Return where the node is that it is attached to."""
@@ -238,7 +234,7 @@ class Engine:
         """Follow a job that somebody else submitted, with its output (trio thread)."""
         if self._takes(job):
             self.session.watch(job.job, True, job)
-            self._work.set()
+            self._work.ring()
 
     def follow_output(self, job: ClientJob) -> ClientJob:
         """Return what is told the output of a job from now on: `job`, unless the job is followed already."""
@@ -280,7 +276,7 @@ class Engine:
             self._unwatched[job.job] = True
         elif job.job in self._jobs and not job.is_finished():
             self.session.watch(job.job, True, job)
-            self._work.set()
+            self._work.ring()
 
     async def call(self, op: str, args: dict[str, object], gaps: dict[str, object] | None = None) -> Any:
         """Return the mesh's answer to a question, asked again through another node when one dies.
@@ -303,7 +299,7 @@ class Engine:
             answered.set()
 
         request = self.session.call(op, args, on_reply)
-        self._work.set()
+        self._work.ring()
         try:
             await answered.wait()
         finally:
@@ -357,7 +353,7 @@ class Engine:
                 asked_at = trio.current_time()
                 for part in parts:
                     self.session.submit(job.job, part, is_uploaded=True)
-                self._work.set()
+                self._work.ring()
                 await self.wait_accepted(job)
                 before, parts = parts, self.session.take_lone_parts(job.job)
                 if len(parts) == len(before) and trio.current_time() - asked_at < NOBODY_ASKED_S:
@@ -492,7 +488,7 @@ class Engine:
                 nursery.start_soon(self._watch, link, nursery.cancel_scope)
                 nursery.start_soon(self._watch_key, nursery.cancel_scope)
                 nursery.start_soon(self._make_checkpoints)
-                nursery.start_soon(self._loans.keep_asking, self._on_wake)
+                nursery.start_soon(self._loans.keep_asking, self._work.ring)
                 if (known := self._transport.reach.known_nodes) is not None:
                     seen = [self._address, *[peer.address for peer in self.session.peers]]
                     with trio.CancelScope(shield=True):  # also for a command that ends at once
@@ -514,7 +510,7 @@ class Engine:
                 if self._is_writer_idle:  # most news leave nothing to send: it is not woken to find that out
                     self._collect()
                 if not self._is_writer_idle or self.session.has_outgoing():
-                    self._work.set()
+                    self._work.ring()
                 self._notify()
         except SwarmError:
             scope.cancel()
@@ -532,7 +528,6 @@ class Engine:
                 else:
                     self._is_writer_idle = True
                     await self._work.wait()
-                    self._work = trio.Event()
         except* SwarmError:  # a broken upload may come in one group with the cancellation by `_read`
             scope.cancel()
 
@@ -577,7 +572,7 @@ class Engine:
             await self._wait_for_news()
             await trio.sleep(LOOK_S)
             if await self._checkpoints.make_due(list(self._jobs.values())):
-                self._work.set()
+                self._work.ring()
 
     async def _tick(self, nursery: trio.Nursery) -> None:
         self._heard_at, self._asked_at = trio.current_time(), None
@@ -592,7 +587,7 @@ class Engine:
             for cancels in self._cancels.values():
                 cancels.retry()
             self._tell_standstills()
-            self._work.set()
+            self._work.ring()
 
     def _needs_client(self, job: ClientJob) -> bool:
         """Return whether a job that was submitted here has tasks left, which may need this client's data."""
@@ -657,7 +652,9 @@ class Engine:
 
     def _collect(self) -> None:
         """Turn what was added to the jobs into parts, and what was dropped into releases."""
-        is_held, self._is_urgent = bool(self._bunching) and not self._is_urgent, False
+        is_held = bool(self._bunching)
+        if self._is_urgent:  # cleared only once it is seen, since other threads set it
+            is_held = self._is_urgent = False
         may_release = trio.current_time() >= self._release_at
         for job in list(self._jobs.values()):
             if is_held and job.builder.pending_count() < PART_TASKS_MAX:
@@ -700,10 +697,6 @@ class Engine:
         if backlog is not None and part is not None:
             backlog.add(part, now)
         return part
-
-    def _on_wake(self) -> None:
-        self._is_waking, self._is_urgent = False, True
-        self._work.set()
 
     def _notify(self) -> None:
         changed, self._changed = self._changed, trio.Event()

@@ -105,6 +105,7 @@ class WebSocket:
         self._size = 0
         self._end: LinkLost | RemoteProtocolError | None = None
         self._is_torn = False
+        self._is_parsed = False  # frames may have come with the handshake
         self._meter: Final = ActivityMeter(stream)
 
     @property
@@ -187,6 +188,9 @@ class WebSocket:
         """
         messages: list[bytes] = []
         while self._end is None:
+            if self._is_parsed:
+                await self._receive()
+                continue
             for event in self._connection.events():
                 if isinstance(event, BytesMessage):
                     self._on_bytes(event, messages)
@@ -194,10 +198,9 @@ class WebSocket:
                     await self._on_event(event)
                 if self._end is not None:
                     break  # type: ignore[unreachable]  # the handlers set it
+            self._is_parsed = True
             if messages:
                 return messages
-            if self._end is None:
-                await self._receive()
         # A copy: its traceback holds this object, and a cycle would keep the TLS buffers until a full pass.
         raise copy.copy(self._end)
 
@@ -209,6 +212,7 @@ class WebSocket:
             return
         if data:
             self._connection.receive_data(data)
+            self._is_parsed = False
         else:
             self._end = LinkLost("the connection ended without a goodbye", was_closed=True)
 

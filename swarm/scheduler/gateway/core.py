@@ -349,7 +349,7 @@ class Gateway:
     def on_accepted(self, token: int, job: JobId, number: int, holders: list[NodeId]) -> None:
         """Take that a part is on the disks of its keepers: tell its client."""
         session, request = self._tokens.pop(token)
-        names: list[object] = [self.names.get(node, short(node)) for node in holders]
+        names: list[object] = [self.names.get(node) or short(node) for node in holders]
         self._send(session, CLIENT_ACCEPTED, [request, job, number, names])
 
     def answer(self, question: Question, value: object) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import socket
 import sys
 import threading
 from collections.abc import Sequence
@@ -229,17 +230,19 @@ def test_a_forked_child_does_not_wait_for_futures_of_its_parent() -> None:
 
 
 def test_an_interrupt_while_submitting_slows_down_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
-    class Interrupted:
-        def run_sync_soon(self, _function: object) -> None:
+    def send(sock: socket.socket, data: bytes) -> int:
+        if threading.current_thread() is threading.main_thread():
             raise KeyboardInterrupt
+        return socket.SocketType.send(sock, data)
 
     monkeypatch.setattr(engine, "TICK_S", 1000.0)  # which wakes it as well
     with opened(FakeMesh("a")) as mesh:
         mesh.submit(max, 1, 2).result(timeout=10)
         with monkeypatch.context() as meanwhile:
-            meanwhile.setattr(mesh.engine, "_token", Interrupted())
-            with pytest.raises(KeyboardInterrupt):
-                mesh.submit(max, 1, 2)
+            meanwhile.setattr(socket.socket, "send", send)
+            with pytest.raises(KeyboardInterrupt):  # noqa: PT012 - the session may be awake already
+                while True:
+                    mesh.submit(max, 1, 2)
         assert mesh.submit(max, 1, 2).result(timeout=10)
 
 
