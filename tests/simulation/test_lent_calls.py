@@ -34,11 +34,11 @@ def started(count):
     return trial
 
 
-def copies(count, is_session=True, is_at_leader=True):
+def copies(count, is_session=True, is_at_leader=True, task_s=PLAN.task_s):
     """Return how many times the arguments and results are journalled, and sent between nodes."""
     trial = started(count)
     entry = next(one for one in trial.cluster.hosts if one.node.scheduler.is_leading == is_at_leader)
-    plan = replace(PLAN, host=entry.index, pause_s=0.05, is_session=is_session)
+    plan = replace(PLAN, host=entry.index, pause_s=0.05, is_session=is_session, task_s=task_s)
     client = trial.submit(plan)
     assert client.wait_final(60.0)
     assert [len(one.outputs[0].data) for one in client.results.values()] == [12_000] * 320
@@ -51,6 +51,11 @@ def test_lent_calls_go_no_further_than_to_the_leader(count, is_at_leader):
     written, sent = copies(count, is_at_leader=is_at_leader)
     assert written < 0.2
     assert sent < (0.3 if is_at_leader else 1.3)
+
+
+@pytest.mark.parametrize(("task_s", "least", "most"), [(0.004, 0.0, 0.3), (0.05, 0.6, 1.3)])
+def test_other_nodes_get_the_calls_that_the_leader_does_not_keep_up_with(task_s, least, most):
+    assert least < copies(6, task_s=task_s)[1] < most
 
 
 def test_another_job_has_its_three_journals():

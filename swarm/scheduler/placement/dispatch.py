@@ -15,6 +15,7 @@ from typing import Final
 
 from swarm.core.effects import Effect, Message, Notify
 from swarm.core.ids import INDEX_MAX, AttemptKey, JobId, NodeId, short
+from swarm.core.rounding import to_ms
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.tally import Vote
@@ -300,7 +301,7 @@ class Dispatcher:
         return placed + self._place_passed(job, passed, most - placed, now)
 
     def _with_payload(self, job: Job, task: Task, able: list[Worker], now: float) -> list[Worker]:
-        """Return the nodes that have a task's payload if no other could help them, else []."""
+        """Return the nodes that have a task's payload if it should wait for them, else []."""
         holders: list[Worker] = []
         cores, link_bytes_s = 0.0, 0.0
         for worker in able:
@@ -313,11 +314,17 @@ class Dispatcher:
         if not (link_bytes_s and cores and self.estimates.is_measured(task)) or task.failed_on:
             return []
         size = len(job.payload_of(task)) + max(self.estimates.output_bytes(task, 0), 0.0)
-        # A lent call would cross the leader's link both ways, which it has to share with the client.
-        margin = 1.0 if task.index in job.calls.held else LINK_MARGIN
-        if margin * self.estimates.task_s(task) * task.spec.options.cpus / cores > size / link_bytes_s:
+        task_s, is_lent = self.estimates.task_s(task), task.index in job.calls.held
+        run_s, carry_s = task_s * task.spec.options.cpus / cores, size / link_bytes_s
+        # A lent call would cross the leader's link both ways, which it has to share with the client. More
+        # nodes do not widen that link, so they get only what piles up in front of the holders.
+        if (1.0 if is_lent else LINK_MARGIN) * run_s <= carry_s:
+            wait_s = WAIT_MAX_S
+        elif is_lent and task_s <= self._config.window_s:
+            wait_s = to_ms(self._config.window_s * carry_s / run_s)
+        else:
             return []
-        task.local_until, task.why_bytes = task.local_until or now + WAIT_MAX_S, len(job.payload_of(task))
+        task.local_until, task.why_bytes = task.local_until or now + wait_s, len(job.payload_of(task))
         return holders
 
     def _place_passed(self, job: Job, passed: list[tuple[Task, list[Worker]]], most: int, now: float) -> int:
