@@ -29,6 +29,12 @@ OPTIMISATION = "1"
 """Of 0..3. Level 2 makes the simulator 5 % faster and the build a fifth longer; see the decision record."""
 PRELUDE = f'#include "__native_{GROUP}.h"\n#include "__native_internal_{GROUP}.h"\n'.encode()
 """How the C file of each module begins. gcc precompiles it, because parsing it is a third of the work."""
+SPLITTING = "-freorder-blocks-and-partition"
+COLD = "".join(
+    f"__attribute__((cold)) extern __typeof__({name}) {name};\n"
+    for name in ("CPy_AddTraceback", "CPy_AttributeError", "CPy_TypeError", "CPy_TypeErrorTraceback")
+).encode()
+"""With these two, gcc sets apart the code that raises errors, a quarter of all, and nodes do not load it."""
 
 
 def compiler_missing() -> str:
@@ -139,15 +145,24 @@ class build_mypyc(build_ext):  # noqa: N801 - setuptools shows the class name as
             flags: dict[str, list[str]] = {}
             if len(sharing) > 3 and Path(self.compiler.compiler_so[0]).name.endswith("gcc"):
                 prelude = Path(sharing[0]).with_name("prelude.c")
-                prelude.write_bytes(PRELUDE)
-                compile_with(str(prelude), "-x", "c-header").replace(f"{prelude}.gch")
-                flags = {one: ["-include", str(prelude)] for one in sharing}
+                is_split = splits_functions(self.compiler.compiler_so[0])
+                layout = ["-freorder-functions", SPLITTING] if is_split else []
+                prelude.write_bytes(PRELUDE + COLD if is_split else PRELUDE)
+                compile_with(str(prelude), *layout, "-x", "c-header").replace(f"{prelude}.gch")
+                flags = {one: [*layout, "-include", str(prelude)] for one in sharing}
             with ThreadPoolExecutor(worker_count()) as pool:
                 list(pool.map(lambda one: compile_with(one, *flags.get(one, [])), stale))
             return [str(object_of(one)) for one in sources]
 
         self.compiler.compile = compile_in_parallel
         super().build_extensions()
+
+
+def splits_functions(compiler: str) -> bool:
+    """Return whether a compiler uses `SPLITTING` at level 2, as gcc does for x86 but not for ARM."""
+    question = [compiler, "-O2", "-Q", "--help=optimizers"]
+    answer = subprocess.run(question, capture_output=True, check=False, env={**os.environ, "LC_ALL": "C"})
+    return [SPLITTING.encode(), b"[enabled]"] in [line.split() for line in answer.stdout.splitlines()]
 
 
 def worker_count() -> int:

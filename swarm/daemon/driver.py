@@ -19,7 +19,7 @@ from __future__ import annotations
 import gc
 import math
 from collections.abc import Sequence
-from typing import Final, final
+from typing import TYPE_CHECKING, Final, final
 
 import trio
 
@@ -52,8 +52,6 @@ from swarm.core.effects import (
 )
 from swarm.core.errors import StorageError
 from swarm.core.ids import Address, JobId, NodeId, ObjectName
-from swarm.daemon.backend_interface import World
-from swarm.daemon.node_interface import NodeFace
 from swarm.daemon.recorder import Recorder
 from swarm.daemon.storage.journal import Journal, Write
 from swarm.daemon.storage.journal_thread import JournalThread
@@ -62,6 +60,10 @@ from swarm.home.logs import Log
 from swarm.node.barrier import Barrier
 from swarm.node.capacity import SLOW_SYNC
 from swarm.node.reports import TERM_ENDED
+
+if TYPE_CHECKING:
+    from swarm.daemon.backend_interface import World
+    from swarm.daemon.node_interface import NodeFace
 
 LONGEST_WAIT_S: Final = 1.0
 """The node's clock is read at least so often, so that a sleep of the machine is noticed soon after it."""
