@@ -7,6 +7,7 @@ import functools
 import hashlib
 import importlib
 import marshal
+import os
 import subprocess
 import sys
 from collections.abc import Callable, Collection, Iterable
@@ -93,9 +94,9 @@ class Libraries:
         self._history: list[object] = []
         self._is_begun = False
         self._uses = functools.cache(self._used_by)
-        installed = self._modules.keys() - sys.stdlib_module_names
+        installed = set(filter(_is_package, self._modules.keys() - sys.stdlib_module_names))
         ours = self._closure(self._used_by("swarm")) - self._closure(self._program.imports)
-        self._unchecked = (installed & sys.modules.keys()) - ours
+        self._unchecked = installed - ours
         self._paths: dict[int, Path] = {}
         self._graphs: list[Graph] = []  # which keep the ids of `_paths` valid
         self._pending = Settings([], [], [], [], {})
@@ -204,6 +205,12 @@ class Libraries:
                 elif kind is ModuleType:
                     homes.add(vars(value).get("__name__"))
         return set(map(package_of, homes)) & self._modules.keys()
+
+
+def _is_package(name: str) -> bool:
+    """Return False for a module that Cython has made up, and for one that Python's build has generated."""
+    spec = variables_of(sys.modules.get(name)).get("__spec__")
+    return spec is not None and os.path.dirname(spec.origin or "") != os.path.dirname(os.__file__)
 
 
 def unsendable(change: Change | None, error: BaseException) -> NeedsClient:
