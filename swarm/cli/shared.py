@@ -129,7 +129,7 @@ def load_client() -> None:
     gc.disable()
     try:
         # The libraries come first: deep in nested imports, CPython keeps mapping and unmapping stack memory.
-        for name in ("trio", "trio_websocket", "swarm.client.mesh"):
+        for name in ("trio", "trio_websocket", "cryptography.x509", "swarm.client.mesh"):
             importlib.import_module(name)
         gc.freeze()
     finally:

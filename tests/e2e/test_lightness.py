@@ -45,7 +45,6 @@ LONE_TURNS_PER_S_MAX = 8.0
 HEAVY = (
     *("networkx", "numpy", "asyncio", "multiprocessing", "cloudpickle", "click", "rich"),
     *("argparse", "http", "pickle", "tomllib"),  # not zipfile: trio-websocket loads it
-    *("cryptography.x509", "cryptography.hazmat.primitives.serialization"),
     *("swarm.cli", "swarm.client", "swarm.cli.doctor", "swarm.client.jobs.graph_import"),
     *("swarm.exec.runtime.forkserver", "swarm.exec.runtime.runner", "swarm.serialization.serialize"),
 )

@@ -20,6 +20,7 @@ from typing import Final, final
 
 from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from swarm.channels.endpoint import DELIVERED, Event
 from swarm.client.processes.mailbox import Site, new_post
@@ -27,7 +28,6 @@ from swarm.client.processes.post import Post
 from swarm.client.processes.requests import own_link, send_reply
 from swarm.core.errors import ConnectFailed, SwarmError
 from swarm.core.ids import JOB_ID_SIZE
-from swarm.net.security.identity import public_bytes
 from swarm.wire.channel_frames import CALLS
 from swarm.wire.facts import digest_of
 from swarm.wire.processes import EXITED
@@ -64,7 +64,7 @@ class Desk:
                 self._thread = threading.Thread(target=self._listen, name="swarm desk", daemon=True)
                 self._thread.start()
                 self._site.on_close.append(self._close)
-        return self._pid + self._token + public_bytes(self._key.public_key())
+        return self._pid + self._token + self._key.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
 
     def _listen(self) -> None:
         """Keep an endpoint: one gives up when this computer is offline for minutes."""

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from swarm.core.errors import StorageError
 from swarm.core.ids import NODE_ID_SIZE, NodeId
@@ -25,10 +26,6 @@ SEED_SIZE: Final = 32
 
 def public_bytes(key: Ed25519PublicKey) -> bytes:
     """Return the 32 raw bytes of a key, also where cryptography is too old for `public_bytes_raw`."""
-    if hasattr(key, "public_bytes_raw"):
-        return key.public_bytes_raw()
-    from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat  # 1 MiB, with SSH keys
-
     return key.public_bytes(Encoding.Raw, PublicFormat.Raw)
 
 

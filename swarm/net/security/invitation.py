@@ -14,6 +14,8 @@ import os
 from hashlib import blake2b
 from typing import Final, final
 
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
+
 from swarm.core.errors import ConfigError, DecodeError
 from swarm.core.ids import Address
 from swarm.core.quorums import AVAILABLE, QUORUMS
@@ -104,10 +106,11 @@ class Invitation(Record):
             if self.quorum != AVAILABLE:
                 more = [self.number, self.quorum]
             return _armour(NODE_PREFIX, pack([self.secret, self.mesh, addresses, *more]))
+        authority_key = certificates.public_key_of(self.credentials.authority)
         fields = [
             self.credentials.key_seed,
             certificates.signature_of(self.credentials.certificate),
-            certificates.public_key_of(self.credentials.authority),
+            public_bytes(authority_key),
             certificates.signature_of(self.credentials.authority),
             self.mesh,
             addresses,
@@ -165,9 +168,9 @@ def _take_addresses(body: Body) -> list[Address]:
 def _take_credentials(body: Body) -> Credentials:
     key = NodeKey(body.take_id(SEED_SIZE))
     leaf_signature = body.take_id(SIGNATURE_SIZE)
-    authority_key = body.take_id(_PUBLIC_KEY_SIZE)
+    authority_key = Ed25519PublicKey.from_public_bytes(body.take_id(_PUBLIC_KEY_SIZE))
     authority = certificates.rebuild_authority(authority_key, body.take_id(SIGNATURE_SIZE))
-    public_key = public_bytes(key.private_key.public_key())
+    public_key = key.private_key.public_key()
     leaf = certificates.rebuild_leaf(authority_key, public_key, ROLE_CLIENT, leaf_signature)
     return Credentials(ROLE_CLIENT, key.node_id, authority, leaf, key.seed)
 

@@ -18,6 +18,7 @@ from typing import Final, final
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from swarm.core.errors import ConfigError, RemoteProtocolError
 from swarm.core.ids import short
@@ -54,9 +55,6 @@ LABELS: Final[dict[str, tuple[bytes, int]]] = {
     "orders": (b"swarm 1 order key", 32),
 }
 """Purpose -> (HKDF info, bytes derived)."""
-
-_BEFORE_SEED: Final = bytes.fromhex("302e 020100 3005 06032b6570 0422 0420")
-"""With the seed behind it, an Ed25519 key in PKCS #8 (RFC 8410, section 7)."""
 
 
 class KeyContext(ssl.SSLContext):
@@ -105,7 +103,7 @@ class Credentials(Record):
     @property
     def fingerprint(self) -> bytes:
         """Name of the key of the mesh that these credentials belong to; holders of either role know it."""
-        return _fingerprint(certificates.public_key_of(self.authority))
+        return _fingerprint(public_bytes(certificates.public_key_of(self.authority)))
 
     def server_context(self) -> KeyContext:
         """Return a context that accepts all protocols, from holders of a certificate of this mesh only."""
@@ -130,8 +128,10 @@ class Credentials(Record):
         context.check_hostname = False  # identity is never an address: see peer_identity
         context.verify_mode = ssl.CERT_REQUIRED
         context.load_verify_locations(cadata=self.authority)
-        key = ssl.DER_cert_to_PEM_cert(_BEFORE_SEED + self.key_seed).replace("CERTIFICATE-", "PRIVATE KEY-")
-        _load_chain(context, (key + ssl.DER_cert_to_PEM_cert(self.certificate)).encode())
+        key = Ed25519PrivateKey.from_private_bytes(self.key_seed)
+        pem = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
+        pem += ssl.DER_cert_to_PEM_cert(self.certificate).encode()
+        _load_chain(context, pem)
         return context
 
 
