@@ -95,13 +95,17 @@ def dump_named(value: object, inspect: Inspect = id, *, script_by_value: bool = 
 def _is_imported(item: object, module: str, name: str) -> bool:
     with contextlib.suppress(AttributeError, KeyError):
         found = functools.reduce(getattr, filter(None, name.split(".")), sys.modules[module])
-        return found is item and module != "__main__" and LOCAL_MODULES.is_local(module)
+        return found is item and module not in ("__main__", "__mp_main__") and LOCAL_MODULES.is_local(module)
     return False
 
 
 @final
 class ImageWriter(ByValuePickler):
-    """Writes the layers of this process, whose variables must not change between them."""
+    """Writes the layers of this process, whose variables must not change between them.
+
+    Attributes:
+        variables: the global ones that the layers have.
+    """
 
     def __init__(self, inspect: Inspect) -> None:
         self._file = io.BytesIO()
@@ -109,6 +113,7 @@ class ImageWriter(ByValuePickler):
         self._inspect = inspect
         self._earlier: set[tuple[int, str]] = set()
         self._written: set[tuple[int, str]] = set()
+        self.variables: Final[set[Name]] = set()
         self._whole: set[str] = set()
 
     def layer(self, names: Iterable[Name], value: object = None) -> bytes:
@@ -145,6 +150,7 @@ class ImageWriter(ByValuePickler):
     def _drop_earlier(self, state: dict[str, Any], variables: dict[str, Any]) -> None:
         for name in list(state):
             self._written.add((id(variables), name))
+            self.variables.add((str(variables.get("__name__")), name))
             if (id(variables), name) in self._earlier:
                 del state[name]
 

@@ -67,7 +67,8 @@ def file_items(names: Sequence[str], keeps_paths: bool = False) -> list[Item]:
     for name in names:
         if not os.path.exists(name):  # noqa: PTH110 - a Path may raise
             raise click.UsageError(
-                f"the input {name!r} does not exist; for values that are not files, use --lines or --range"
+                f"the input {name!r} does not exist; "
+                "for values that are not files, use --lines or --range without --files"
             )
     if keeps_paths:
         items = [kept_item(name) for name in names]

@@ -9,14 +9,15 @@ from swarm.adapter.serialization import needs_in
 from swarm.adapter.workers import ImageWriter, Name
 from swarm.compat.multiprocessing.calls import NeedsClient
 from swarm.compat.multiprocessing.inspection import Inspector, Mentions
-from swarm.compat.multiprocessing.libraries.settings import Ask, Libraries, Settings, unsendable
+from swarm.compat.multiprocessing.libraries.settings import SIBLING, Ask, Libraries, Settings, unsendable
 from swarm.compat.multiprocessing.process_state import ProcessState, current_state
+from swarm.compat.multiprocessing.worker_values import digests_of, unseeded_among
 
 
 class Layers(NamedTuple):
     """The next parts of the program, the Pythons that can load them, and what they mention.
 
-    The value of a layer is the initializer with its arguments, some `Settings`, or None.
+    The value of a layer is the initializer with its arguments, `Settings`, `Unseeded` or None.
 
     Attributes:
         unchecked, digest: see `Libraries`.
@@ -39,7 +40,8 @@ def packages_in(pickled: bytes) -> set[str]:
 class LayerWriter:
     """Writes the layers of this process, the first of them with the initializer."""
 
-    def __init__(self, ask: Ask, initializer: object) -> None:
+    def __init__(self, ask: Ask, initializer: object, is_forked: bool) -> None:
+        self._ask, self._is_forked, self._compared = ask, is_forked, set[Name]()
         self._state, self._initializer = current_state(True), initializer
         self._inspector = Inspector()
         self._libraries = Libraries(ask, self._inspector)
@@ -54,6 +56,11 @@ class LayerWriter:
             pickles.append(self._layer_of(settings))
             # Libraries remember paths of this computer in caches. A node notices if a call uses one.
             mentions.words.update(self._inspector.mentions(b"").words)
+        if not self._is_forked and (fresh := sorted(self._writer.variables.union(names) - self._compared)):
+            self._compared.update(fresh)
+            others = self._ask(SIBLING, (digests_of, fresh))()
+            if others and (unseeded := unseeded_among(fresh, others)).generators:
+                pickles.append(self._writer.layer([], unseeded))
         libraries = self._libraries
         return Layers(
             pickles, self._writer.python, mentions, self._state, libraries.unchecked(), libraries.digest()

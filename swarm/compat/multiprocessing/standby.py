@@ -1,7 +1,7 @@
 """The real workers of a pool, which wait before their initializer while its calls run on the mesh.
 
 They have the program's globals and libraries exactly as the start method leaves them. One of them pickles
-what the nodes need of those, and a second tells it which random generators the two share. If the pool turns
+what the nodes need of those, and a second tells it which values the two share. If the pool turns
 out to need this computer, they go on as if nothing had happened.
 """
 
@@ -35,11 +35,11 @@ class Standby:
         self._lines, lines = zip(context.Pipe(), context.Pipe(), strict=True)
         (start, self._start), (self._ended, self._end) = context.Pipe(False), context.Pipe(False)
         posts = [(context.Lock(), line) for line in lines]
-        self.initargs: Final = (posts, start, self._ended, initializer, initargs)
+        self.is_forked: Final = context.get_start_method() == "fork"
+        self.initargs: Final = (posts, start, self._ended, self.is_forked, initializer, initargs)
         self.has_initializer: Final = _is_for_nodes(initializer)
         self.processes: list[Any] = []
         self.is_serial = False
-        self.is_forked: Final = context.get_start_method() == "fork"
         self._is_released = False
 
     def layers(self, names: Iterable[Name], packages: Iterable[str]) -> Layers:
@@ -54,7 +54,7 @@ class Standby:
             elif len(self.processes) > 1:
                 answer = self._ask(0, self._ask(1, subject))
             else:  # many workers on the mesh must not all draw the numbers of the only real one
-                answer = self._ask(0, None if self.is_serial else [""] * len(subject))
+                answer = self._ask(0, None if self.is_serial else [""] * len(subject[1]))
         return answer  # type: ignore[no-any-return]
 
     def release(self, to_work: bool) -> None:
@@ -72,7 +72,7 @@ class Standby:
         return answer
 
 
-def stand_by(posts: Any, start: Any, end: Any, initializer: Any, initargs: Any) -> None:
+def stand_by(posts: Any, start: Any, end: Any, is_forked: bool, initializer: Any, initargs: Any) -> None:
     """Be the initializer of a real worker. Nobody reads `start` and `end`, so later workers see them too."""
     parent: Any = multiprocessing.parent_process()
     signals = [start, end, parent.sentinel]
@@ -86,10 +86,13 @@ def stand_by(posts: Any, start: Any, end: Any, initializer: Any, initargs: Any) 
     try:
         if posts[0][0].acquire(False):
             _write_layers(
-                posts[0][1], receive, (initializer, initargs) if _is_for_nodes(initializer) else None
+                posts[0][1],
+                receive,
+                is_forked,
+                (initializer, initargs) if _is_for_nodes(initializer) else None,
             )
         elif posts[1][0].acquire(False):
-            _tell_states(posts[1][1], receive)
+            _compare(posts[1][1], receive)
     except EOFError:
         pass
     ready = wait(signals)
@@ -106,7 +109,7 @@ def _is_for_nodes(initializer: Any) -> bool:
     return initializer is not None and name != ("tqdm.std", "set_lock")
 
 
-def _write_layers(line: Any, receive: Callable[[Any], Any], initializer: object) -> None:
+def _write_layers(line: Any, receive: Callable[[Any], Any], is_forked: bool, initializer: object) -> None:
     from swarm.compat.multiprocessing.layers import LayerWriter  # the other workers do not need it
 
     def ask(topic: str, subject: object) -> Callable[[], Any]:
@@ -117,7 +120,7 @@ def _write_layers(line: Any, receive: Callable[[Any], Any], initializer: object)
     while True:
         names, packages = receive(line)
         try:
-            writer = writer or LayerWriter(ask, initializer)
+            writer = writer or LayerWriter(ask, initializer, is_forked)
             line.send(writer.write(names, packages))
         except NeedsClient as reason:
             line.send(reason)
@@ -129,9 +132,7 @@ def _write_layers(line: Any, receive: Callable[[Any], Any], initializer: object)
             )
 
 
-def _tell_states(line: Any, receive: Callable[[Any], Any]) -> None:
+def _compare(line: Any, receive: Callable[[Any], Any]) -> None:
     while True:
-        paths = receive(line)
-        from swarm.compat.multiprocessing.libraries.changes import states_at
-
-        line.send(states_at(paths))
+        function, subjects = receive(line)
+        line.send(function(subjects))

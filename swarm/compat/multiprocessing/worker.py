@@ -22,6 +22,7 @@ from swarm.compat.multiprocessing.misses import checking_misses
 from swarm.compat.multiprocessing.new_folders import claim
 from swarm.compat.multiprocessing.output import Capture, Output
 from swarm.compat.multiprocessing.process_state import apply_filters, enter_state
+from swarm.compat.multiprocessing.worker_values import Unseeded
 
 _POOLS_MAX: Final = 2
 """Whose state an executor keeps: it is not told when a pool ends."""
@@ -106,6 +107,8 @@ class _Worker:
         for settings in [one for one in values if isinstance(one, Settings)]:
             settings.apply(image, guard.without_effects)
             workers.discard_writes()
+        for unseeded in [one for one in values if isinstance(one, Unseeded)]:
+            unseeded.apply()
         unchecked = frozenset(order.unchecked.split())
         with (
             checking_misses(self._root, bytes.fromhex(order.root), guard.temporary),

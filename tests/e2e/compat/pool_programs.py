@@ -176,6 +176,29 @@ SPREAD = {
             for function in (spoil, look):
                 with fork.Pool(1) as pool: print(pool.apply(function))
     """,
+    "patches": """
+        import codecs, copy, copyreg, json, logging, numbers, random, sqlite3
+        class Money: pass
+        OWN = random.Random()
+        def configure():
+            logging.addLevelName(25, "NOTE")
+            setattr(logging, "TRACE", 5)
+            logging.Logger.trace = os.cpu_count = lambda *_: 99
+            numbers.Number.register(Money)
+            copyreg.pickle(Money, lambda _: (str, ("reduced",)))
+            sqlite3.register_adapter(Money, lambda _: "adapted")
+            json.dumps.__kwdefaults__["allow_nan"] = False
+        def look(_):
+            row = sqlite3.connect(":memory:").execute("select ?", [Money()]).fetchone()
+            seen = logging.getLevelName(25), logging.TRACE, logging.root.trace(), os.cpu_count(), row
+            seen += isinstance(Money(), numbers.Number), copy.copy(Money()), b"\\xe9".decode("utf8", "own")
+            return (*seen, json.dumps.__kwdefaults__["allow_nan"]), OWN.random()
+        configure()
+        codecs.register_error("own", lambda error: ("?", error.end))
+        if __name__ == "__main__":
+            with mp.get_context("spawn").Pool(2, None, (), 1) as pool:
+                print([len(set(one)) > 1 or one[0] for one in zip(*pool.map(look, range(2), 1))])
+    """,
     "folders": """
         def elect(n):
             os.mkdir(f"own-{n}")

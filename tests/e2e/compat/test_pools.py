@@ -88,6 +88,16 @@ def test_pools_that_need_this_computer_stay_right_and_say_why(rig):
     assert errors.count(STAYS) == LOCAL_COUNT, errors
 
 
+def test_a_value_that_each_spawned_worker_makes_keeps_the_pool_here(rig):
+    source = """
+        OWNER = os.getpid()
+        def is_own(): return OWNER == os.getpid()
+        if __name__ == "__main__":
+            with mp.get_context("spawn").Pool(2) as pool: print(pool.apply(is_own))
+    """
+    assert "'OWNER'" in rig.compare(source)
+
+
 def test_options_send_hidden_files_and_secrets_and_limit_the_workers(rig):
     source = """
         def work(_): return Path(".env").read_text(), os.environ["API_TOKEN"], os.getpid()

@@ -12,7 +12,7 @@ from swarm.compat.multiprocessing.libraries import changes
 from swarm.compat.multiprocessing.libraries.object_graph import Graph
 
 SOURCE = """
-import collections, contextvars, enum, random, threading
+import abc, collections, contextvars, enum, random, threading
 class Level:
     __slots__ = ("number", "unset")
     def __init__(self, number): self.number = number
@@ -38,6 +38,8 @@ table, names, order = {"a": 1, int: [1]}, {"a", "b"}, collections.OrderedDict(a=
 rows, pair, checked, alias = list(range(12)), (1, []), Checked(a=1), table
 local, variable, generator = threading.local(), contextvars.ContextVar("v"), random.Random(1)
 lock = threading.Lock()
+def read(size=1, *, mode=1): return size, mode
+class Base(abc.ABC): pass
 """
 EDITS = {
     "current = HIGH": "current is HIGH, LOW.number, HIGH.number",
@@ -56,6 +58,8 @@ EDITS = {
     "dict.update(checked, a=2)": "checked",
     "local.name = 'a'; variable.set([1])": "local.name, variable.get()",
     "generator.seed(7)": "generator.random()",
+    "read.__kwdefaults__['mode'] = 2; read.__defaults__ = (3,)": "read()",
+    "Base.register(int)": "isinstance(1, Base)",
     "del lock": "'lock' in dir()",
 }
 

@@ -12,11 +12,12 @@ import sys
 import types
 from collections import OrderedDict, deque
 from collections.abc import Iterator, Sequence
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple, TypeAlias
 
 from swarm.compat.multiprocessing.libraries.object_graph import (
     CONTEXT,
     OF_THE_PROCESS,
+    REGISTERED,
     STATE,
     Graph,
     Node,
@@ -27,6 +28,8 @@ from swarm.compat.multiprocessing.libraries.object_graph import (
 )
 
 Path: TypeAlias = tuple[str, ...]
+
+_SETTERS: Final = {STATE: "__setstate__", CONTEXT: "set", REGISTERED: "register"}
 
 
 class Change(NamedTuple):
@@ -59,6 +62,9 @@ def compare(graph: Graph, reference: Sequence[Node]) -> tuple[list[Change], dict
                 pairs.append(pair)
         if own and (assigned or len(leaves) + len(links) != len(old_leaves) + len(old_links)):
             removed = {*old_leaves, *old_links}.difference(leaves, links)
+            if package_of(paths[own, other][0]) in OF_THE_PROCESS:
+                assigned = _patches(graph.objects[own], assigned, {*old_leaves, *old_links})
+                removed = set()
             changes += _change(graph.objects[own], paths[own, other], assigned, removed)
     return changes, {id(graph.objects[own]): path for (own, _), path in reversed(paths.items()) if own}
 
@@ -87,6 +93,15 @@ def _match(graph: Graph, reference: Sequence[Node]) -> set[tuple[int, int]]:
             twins.add((own, other))
             taken |= {own, ~other}
     return twins
+
+
+def _patches(value: Any, steps: set[str], earlier: set[str]) -> set[str]:
+    """Return the differences in a module or class of the process that are not about the process itself."""
+    if not issubclass(type(value), type | types.ModuleType):
+        return set()
+    parts = parts_of(value)
+    constants = {step for step in steps - earlier if isinstance(parts[step], int | str)}
+    return constants | {step for step in steps if isinstance(parts[step], type | types.FunctionType)}
 
 
 def _change(value: Any, path: Path, steps: set[str], removed: set[str]) -> Iterator[Change]:
@@ -137,10 +152,8 @@ def apply(change: Change, target: Any) -> None:
         else:
             base.__delitem__(target, keys[step] if keys else int(step[1:-1]))
     for step, (key, value) in change.assigned.items():
-        if step == STATE:
-            target.__setstate__(value)
-        elif step == CONTEXT:
-            target.set(value)
+        if method := _SETTERS.get(step.partition("(<")[0]):
+            getattr(target, method)(value)
         elif step[0] == ".":
             _set_attribute(target, step[1:], value)
         elif base is set:

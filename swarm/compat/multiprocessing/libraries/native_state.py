@@ -1,4 +1,4 @@
-"""The settings that the standard library and NumPy keep in C code, out of sight of `object_graph`."""
+"""The settings that the standard library and NumPy keep out of sight of `object_graph`."""
 
 from __future__ import annotations
 
@@ -33,10 +33,16 @@ def _set_locale(locale: Any, state: Any) -> None:
         locale.setlocale(getattr(locale, name), value)
 
 
+def _set_levels(logging: Any, state: Any) -> None:
+    for name, level in state.items() - logging.getLevelNamesMapping().items():
+        logging.addLevelName(level, name)
+
+
 NATIVE_STATE: Final[dict[str, tuple[Callable[[Any], Any], Callable[[Any, Any], object]]]] = {
     "csv": (_get_csv, _set_csv),
     "decimal": (lambda decimal: decimal.getcontext(), lambda decimal, context: decimal.setcontext(context)),
     "locale": (_get_locale, _set_locale),
+    "logging": (lambda logging: logging.getLevelNamesMapping(), _set_levels),
     "numpy": (
         lambda numpy: (numpy.geterr(), numpy.geterrcall()),
         lambda numpy, state: (numpy.seterr(**state[0]), numpy.seterrcall(state[1])),

@@ -6,6 +6,7 @@ has before it is given any settings. So it imports only the standard library.
 
 from __future__ import annotations
 
+import abc
 import contextlib
 import enum
 import functools
@@ -14,6 +15,7 @@ import importlib
 import itertools
 import marshal
 import os
+import pickle
 import re
 import sys
 import types
@@ -33,6 +35,8 @@ OF_THE_PROCESS: Final = frozenset(
 """Packages whose state describes one process or its terminal. `ProcessState` has what a worker inherits."""
 STATE: Final = ".__getstate__()"
 """The step to what an object keeps in native code, as a random generator does."""
+REGISTERED: Final = ".register"
+"""Begins the step to a virtual subclass."""
 CONTEXT: Final = ".get()"
 """The step to the value of a context variable."""
 
@@ -127,6 +131,10 @@ def label_of(value: Any) -> str:
 
 
 def _native_value(value: Any, reader: _Reader) -> str:
+    if reader.has_native_state:
+        with contextlib.suppress(Exception):
+            if value.__getstate__() is None:  # it can only be replaced, as NumPy's `Generator`
+                return hashlib.blake2b(pickle.dumps(value)).hexdigest()
     if reader.show is object.__repr__ or type(value) is types.SimpleNamespace:
         return ""
     try:
@@ -159,8 +167,12 @@ def parts_of(value: Any) -> dict[str, Any]:
     elif base is list or base is tuple or base is deque:
         parts = {f"[{at}]": one for at, one in enumerate(base.__iter__(value))}
     elif base is types.FunctionType:
+        parts = {".__defaults__": value.__defaults__, ".__kwdefaults__": value.__kwdefaults__}
         for name, cell in zip(value.__code__.co_freevars, value.__closure__ or (), strict=True):
             parts[f".__closure__[{name}]"] = cell
+    elif base is type and "_abc_impl" in variables_of(value) and issubclass(type(value), abc.ABCMeta):
+        registry = vars(abc)["_get_dump"](value)[0]  # nothing else lists them
+        parts = {f"{REGISTERED}({label_of(one())})": one() for one in registry}
     elif base is types.MethodType:
         return {".__self__": value.__self__}
     elif base is types.CellType:
@@ -172,12 +184,16 @@ def parts_of(value: Any) -> dict[str, Any]:
     elif reader.has_native_state:
         with contextlib.suppress(Exception):
             parts[STATE] = hashlib.blake2b(_flattened(value.__getstate__()).encode()).hexdigest()
+    return parts | _attributes_of(value, reader)
+
+
+def _attributes_of(value: Any, reader: _Reader) -> dict[str, Any]:
+    variables = list(variables_of(value).items())
+    found = {f".{name}": one for name, one in variables if name not in _INTERPRETERS_OWN}
     for step, slot in reader.slots.items():
         with contextlib.suppress(AttributeError):
-            parts[step] = slot.__get__(value)
-    if variables := variables_of(value):
-        parts |= {f".{name}": one for name, one in list(variables.items()) if name not in _INTERPRETERS_OWN}
-    return parts
+            found[step] = slot.__get__(value)
+    return found
 
 
 def _flattened(state: Any) -> str:
@@ -225,7 +241,7 @@ class Graph:
         reader = _reader(value)
         if (base := reader.base) is types.FunctionType:
             return (
-                not (value.__closure__ or value.__dict__)
+                not (value.__closure__ or value.__defaults__ or value.__kwdefaults__ or value.__dict__)
                 or package_of(value.__module__) not in self._packages
             )
         if base is type:

@@ -34,7 +34,7 @@ from swarm.compat.multiprocessing.libraries.object_graph import (
 REFERENCE: Final = "reference"
 """The topic that is answered by :func:`reference_of`."""
 SIBLING: Final = "sibling"
-"""The topic that is answered by `states_at` in another real worker, or by None if there is only one."""
+"""Has another real worker call a function with a list. Without one, the answer is None or empty texts."""
 Ask: TypeAlias = Callable[[str, Any], Callable[[], Any]]
 """Sends the pool a topic and an argument, and returns a function that waits for the answer."""
 
@@ -44,7 +44,7 @@ class Settings(NamedTuple):
 
     Attributes:
         modules: those that the program has loaded of the libraries that it has changed.
-        standard: the changes of the standard library, each apart: another Python may lack what one names.
+        standard: changes within the standard library, each apart: another Python may lack what one names.
         native: by module; see `NATIVE_STATE`.
     """
 
@@ -147,25 +147,36 @@ class Libraries:
 
     def _check_standard(self) -> None:
         """Take the settings of the standard modules that the program imports."""
-        packages = self._modules.keys() & sys.stdlib_module_names & {"builtins", *self._program.imports}
+        imports = {"builtins", *self._program.imports} - {"concurrent", "multiprocessing"}
+        packages = imports & sys.stdlib_module_names & set(self._loaded)
         modules = self._modules_of(packages)
         found = self._compare(modules, modules)[0]
         if any([STATE not in one.assigned for one in found]):  # any import may have filled their registries
             found = self._compare(modules, self._loaded)[0]
         for change in found:
-            if len(change.path) > 1:
-                self._pending.standard.append(self._pickled(change))
-                continue
-            self._pending.standard.append(self._pickled(change._replace(assigned={})))
-            for step, value in change.assigned.items():
-                self._pending.standard.append(self._pickled(Change(change.path, {step: value}, [])))
+            pieces = [Change(change.path, {step: value}, []) for step, value in change.assigned.items()]
+            for piece in [change] if change.path[1:] else [change._replace(assigned={}), *pieces]:
+                self._take_standard(piece)
         self._take_native_state(packages)
+        # Its registries can be neither listed nor read.
+        self._pending.calls.extend(self._program.native_calls({"_codecs"} if "codecs" in packages else ()))
 
-    def _pickled(self, change: Change) -> Pickled:
+    def _take_standard(self, change: Change) -> None:
+        homes, own = set[object](), own_modules().keys()
+
+        def inspect(item: Any) -> None:
+            self._inspect(item)
+            if issubclass(type(item), type | FunctionType):
+                homes.add(item.__globals__.get("__name__") if type(item) is FunctionType else item.__module__)
+
         try:
-            return dump_named(change, self._inspect, script_by_value=True)
+            pickled = dump_named(change, inspect, script_by_value=True)
         except (Exception, NeedsClient) as error:
             raise unsendable(change, error) from None
+        if homes & own:  # it must be the very definition that the calls use
+            self._pending.changes.append(change)
+        else:
+            self._pending.standard.append(pickled)
 
     def _modules_of(self, packages: Collection[str]) -> list[str]:
         return [name for name in self._loaded if package_of(name) in packages]
@@ -184,7 +195,11 @@ class Libraries:
 
     def _common(self, generators: list[Change]) -> list[Change]:
         """Leave out the random generators that each worker has seeded for itself."""
-        states = self._ask(SIBLING, [one.path for one in generators])() if generators else None
+        states = (
+            self._ask(SIBLING, (changes.states_at, [one.path for one in generators]))()
+            if generators
+            else None
+        )
         return [
             one for at, one in enumerate(generators) if not states or one.assigned[STATE][0] == states[at]
         ]
