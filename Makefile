@@ -144,9 +144,11 @@ test: $(PURE)/.dev $(PURE)/.swarm  ## the quick tests, on the pure build; needs 
 
 # Real meshes mostly wait and simulations only compute, so they share two cores well. The longest lanes come first.
 test-slow: $(VENV)/.dev $(VENV)/.swarm $(PURE)/.swarm  ## all tests on the compiled build, with namespaces (as root) and parity
-	@$(BIN)/python tools/side_by_side.py --at-most=$(LANES) cores "$(MAKE) -k cores sockets parity" \
+	@$(BIN)/python tools/side_by_side.py --at-most=$(LANES) \
+		$(foreach part,1 2,cores-$(part) "$(MAKE) cores PART=$(part)/2") \
 		$(foreach target,$(BESIDE),$(target) "$(MAKE) $(target)") \
 		$(foreach part,1 2 3,netns-$(part) "$(MAKE) netns PART=$(part)/3") \
+		sockets "$(MAKE) -k sockets parity" \
 		$(foreach part,1 2 3 4 5 6 7 8 9 10,e2e-$(part) "$(MAKE) e2e PART=$(part)/10")
 
 changed: $(VENV)/.dev $(PURE)/.dev $(PURE)/.docs $(PURE)/.swarm  ## all deterministic checks, and tests with real nodes near the changes since BASE
