@@ -37,7 +37,7 @@ def record(runs):
     found["all"] = {**found["pure"], **found["all"]}
     kept = {
         target: {file: round(s) for file, s in sorted(found[target].items()) if s >= 1 or target == "all"}
-        for target in ("all", "e2e", "netns", "pure")
+        for target in ("all", "cores", "e2e", "netns", "pure")
     }
     DURATIONS.write_text(json.dumps(kept, indent=0) + "\n")
 
