@@ -232,7 +232,8 @@ record. From level 0.4, [is_tail: bool] may follow: these are the new rows and t
 that lacks that one answers with an empty log, which asks for all rows"""
 RECORD_HISTORY: Final = 116
 """[what, list of job] between a leader of level 5 and a holder of many ended jobs. 0: my report leaves these
-out; 1: report these now; 2: these have been reported. See `swarm.scheduler.records.history`"""
+out; 1: report these now; 2: these have been reported; 3: send tombstones between these two ids; 4: those have
+been sent. See `history` and `tombstone_search` in `swarm.scheduler.records`"""
 LENT_CALLS: Final = 117
 """[job, list of [task, payload, completion or nil]]: CLIENT_LEND on its way to the leader"""
 

@@ -71,9 +71,9 @@ class Mesh:
         return client.job
 
     def ask(self, op, job, **args):
-        index = self.hosts()[-1].index
+        index, name = self.hosts()[-1].index, job if isinstance(job, str) else short(job)
         session = self.cluster.attach(index)
-        call = pack_frame(CLIENT_CALL, Stamp(b"", NO_BALLOT, 0), [1, op, {"job": short(job), **args}])
+        call = pack_frame(CLIENT_CALL, Stamp(b"", NO_BALLOT, 0), [1, op, {"job": name, **args}])
         self.cluster.send_from_client(index, session, call)
         while True:
             self.wait(0.1)
@@ -222,6 +222,24 @@ def test_a_removed_job_goes_from_all_stores_also_of_a_node_that_was_away(after_s
     mesh.wait(10.0)
     assert "removed with `swarm rm`" in mesh.ask("results", client.job)
     assert [host.store for host in mesh.hosts()] == [{}, {}, {}]
+
+
+@pytest.mark.parametrize("letters", [5, 16])
+def test_a_leader_that_was_away_for_the_whole_life_of_a_job_knows_that_it_has_expired(letters):
+    mesh = Mesh(keep_s=20.0)
+    (away,) = mesh.cluster.leaders()
+    mesh.cluster.kill(away)
+    mesh.wait(10.0)
+    job = mesh.run("job")
+    mesh.wait(90.0)
+    others = [host.index for host in mesh.hosts()]
+    for index in others:
+        mesh.cluster.kill(index)
+    mesh.start([away])
+    mesh.start(others)
+    assert mesh.cluster.leaders() == [away]
+    assert "its results expired" in mesh.ask("job", short(job)[:letters])
+    assert "is known" in mesh.ask("job", bytes(10))
 
 
 def test_only_fetched_jobs_make_room_the_oldest_first():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, final
 
-from swarm.core.ids import JobId
+from swarm.core.ids import JOB_ID_SIZE, JobId, ids_beginning
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.leader.files.attendance import Attendance
 from swarm.scheduler.leader.files.core import Files
@@ -16,6 +16,7 @@ from swarm.scheduler.recovery.inventory import Found
 from swarm.scheduler.recovery.loading import read_meta
 from swarm.scheduler.term import Part, Term
 from swarm.wire.files import is_name_record
+from swarm.wire.levels import LEVEL_0_5
 from swarm.wire.processes import LIST
 
 LISTS: Final = ("jobs", LIST)
@@ -54,7 +55,20 @@ class Listings(Part):
         """Return whether the answer to a request is about to become more complete."""
         if now >= asked.at + WAIT_S or asked.op not in LISTS + ABOUT_ONE:
             return False
-        return len(self._on_their_way(asked, now)) > 0
+        return len(self._on_their_way(asked, now)) > 0 or self._awaits_tombstone(asked, now)
+
+    def _awaits_tombstone(self, asked: Request, now: float) -> bool:
+        """Return whether a request names a job that is unknown here, and other nodes may still know it."""
+        term, wanted = self.term, asked.args.get("job")
+        if asked.op in LISTS or not isinstance(wanted, (bytes, str)) or wanted in term.jobs:
+            return False
+        first, last = (wanted, wanted) if isinstance(wanted, bytes) else ids_beginning(wanted, JOB_ID_SIZE)
+        if len(first) != JOB_ID_SIZE or first > last or any([first <= job <= last for job in term.jobs]):
+            return False
+        if term.records.verdict(first) or term.records.forgotten(first, last):
+            return False
+        nodes = [node for node, one in term.workers.items() if node != term.me and one.level >= LEVEL_0_5]
+        return term.records.tombstone_search.is_pending(first, last, nodes, asked.at, now)
 
     def name_unread(self) -> None:
         """Have the jobs listed of which only the first part has come so far."""

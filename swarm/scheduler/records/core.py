@@ -61,6 +61,7 @@ from swarm.scheduler.records.job_log import TABLE_LOGS, log_rows, merge_logs
 from swarm.scheduler.records.pending_writes import FETCH_BYTES_S, Keeping, Promise, fetch_time_s
 from swarm.scheduler.records.pulls import Pulls
 from swarm.scheduler.records.replica_eviction import GivingUp
+from swarm.scheduler.records.tombstone_search import FOUND_MAX, SEARCH, SEARCHED, TombstoneSearch
 from swarm.scheduler.records.tombstones import TABLE_TOMB_DATES, Tombstones
 from swarm.scheduler.records.write_behind import UnsyncedPart, WriteBehind, has_large_payloads, is_plain
 from swarm.scheduler.records.write_path import Acceptances, PartAccepted, PartRefused
@@ -147,6 +148,7 @@ class JobRecords:
         self.archived: Final = ArchivedJobs(self._effects)
         self._tombstones: Final = Tombstones(config, self.archived, self._effects)
         self._tombs: Final = self._tombstones.verdicts
+        self.tombstone_search: Final = TombstoneSearch(self._effects)
         self._news: Final[list[News]] = []
         self.pulls = Pulls(self._records, self._effects, self._news)
         self.history = History(config.slice_jobs, self._effects, self._news)
@@ -219,6 +221,13 @@ class JobRecords:
             self.history.on_reported(sender, jobs, now)
         elif what == NAMED and self._leader == self._me:
             self.history.add(sender, jobs, now)
+        elif what == SEARCH and jobs:
+            found = [self.tombstone(job) for job in self.forgotten(jobs[0], jobs[-1])[:FOUND_MAX]]
+            if found:
+                self._effects.append(Message(sender, JOB_FORGET, [found]))
+            self._effects.append(Message(sender, RECORD_HISTORY, [SEARCHED, jobs]))
+        elif what == SEARCHED and jobs:
+            self.tombstone_search.on_searched(sender, jobs[0], jobs[-1])
 
     def is_awaited(self, job: JobId) -> bool:
         """Return whether more of a job's record is about to reach this leader."""
