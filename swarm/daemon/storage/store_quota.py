@@ -72,9 +72,9 @@ class StoreRoom:
             excess = await trio.to_thread.run_sync(self._excess, size, 0.0)
             fresh_s = max(FRESH_S, LOOK_PAUSE * (time.monotonic() - began_s))
             self._roomy_until_s, self._allowance = began_s + fresh_s, int(-excess * SPARE_SHARE)
-        if excess > 0 and excess > sum([size for _, size in [*self._spare_copies(), *self._fetched_jobs()]]):
+        if not self._can_free(excess):
             return False
-        self._drop_some(excess)
+        self._evict_jobs(self._drop_copies(excess))
         return True
 
     def bound(self) -> int:
@@ -83,7 +83,15 @@ class StoreRoom:
 
     async def keep_spare(self) -> None:
         """Drop copies until executors, too, have some room."""
-        self._drop_some(await trio.to_thread.run_sync(self._excess, 0, SPARE_SHARE))
+        excess = await trio.to_thread.run_sync(self._excess, 0, SPARE_SHARE)
+        # Jobs expire on every node, which is in vain if other files keep this disk full.
+        is_useful = excess > 0 and self._can_free(await trio.to_thread.run_sync(self._excess, 0, 0.0))
+        excess = self._drop_copies(excess)
+        if is_useful:
+            self._evict_jobs(excess)
+
+    def _can_free(self, size: int) -> bool:
+        return size <= 0 or size <= sum([one for _, one in [*self._spare_copies(), *self._fetched_jobs()]])
 
     def _excess(self, size: int, share: float) -> int:
         """Evict packages for so many bytes and a share of the bound, and return the excess; blocks."""
@@ -96,12 +104,16 @@ class StoreRoom:
 
         return evict_packages(self._store, excess)
 
-    def _drop_some(self, excess: int) -> None:
+    def _drop_copies(self, excess: int) -> int:
+        """Drop spare copies for so many bytes, and return how many bytes are still too many."""
         for name, length in self._spare_copies() if excess > 0 else []:
             if excess > 0:
                 self._drop(name, [])
                 self.counts["copies_dropped"] += 1
                 excess -= length
+        return excess
+
+    def _evict_jobs(self, excess: int) -> None:
         for job, length in self._fetched_jobs() if excess > 0 else []:
             if excess > 0:
                 self._evict(job)

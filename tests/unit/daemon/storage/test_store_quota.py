@@ -45,6 +45,15 @@ def test_copies_go_first_and_then_nothing_more_comes(tmp_path: Path) -> None:
     assert (tmp_path / "own").exists()
 
 
+@pytest.mark.parametrize(("others", "expected"), [(850, [JOB]), (950, [JOB]), (1100, [])])
+def test_a_job_expires_for_room_only_if_that_ends_the_lack(tmp_path, others, expected):
+    (tmp_path / "others").write_bytes(bytes(others))
+    (tmp_path / "fetched").write_bytes(bytes(100))
+    evicted = []
+    trio.run(StoreRoom(tmp_path, 1000, list, print, 0, lambda: [(JOB, 100)], evicted.append).keep_spare)
+    assert evicted == expected
+
+
 def test_an_output_beyond_the_bound_is_the_fault_of_the_node(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
