@@ -12,7 +12,7 @@ from swarm.compat.multiprocessing.libraries import changes
 from swarm.compat.multiprocessing.libraries.object_graph import Graph
 
 SOURCE = """
-import abc, collections, contextvars, enum, random, threading
+import abc, collections, contextvars, enum, operator, random, threading
 class Level:
     __slots__ = ("number", "unset")
     def __init__(self, number): self.number = number
@@ -37,7 +37,7 @@ current, mode, options, step, hostile = LOW, Mode.FAST, Options(), counter(), Ho
 table, names, order = {"a": 1, int: [1]}, {"a", "b"}, collections.OrderedDict(a=1, b=2)
 rows, pair, checked, alias = list(range(12)), (1, []), Checked(a=1), table
 local, variable, generator = threading.local(), contextvars.ContextVar("v"), random.Random(1)
-lock = threading.Lock()
+lock, pick, add = threading.Lock(), operator.itemgetter("0xff0000"), rows.append
 def read(size=1, *, mode=1): return size, mode
 class Base(abc.ABC): pass
 """
@@ -60,6 +60,7 @@ EDITS = {
     "generator.seed(7)": "generator.random()",
     "read.__kwdefaults__['mode'] = 2; read.__defaults__ = (3,)": "read()",
     "Base.register(int)": "isinstance(1, Base)",
+    "pick = operator.itemgetter('0x00ff00')": "pick",
     "del lock": "'lock' in dir()",
 }
 

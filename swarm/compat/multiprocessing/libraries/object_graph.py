@@ -10,6 +10,7 @@ import abc
 import contextlib
 import enum
 import functools
+import gc
 import hashlib
 import importlib
 import itertools
@@ -56,7 +57,7 @@ _BASES: Final = (
     *(dict, set, list, deque, tuple, frozenset, type, ContextVar),
     *(types.ModuleType, types.FunctionType, types.CellType, *_WRAPPED),
 )
-_ADDRESS: Final = re.compile(r"0x[0-9a-fA-F]{6,}")
+_NUMBER: Final = re.compile(r"0x[0-9a-fA-F]+")
 
 
 def package_of(name: object) -> str:
@@ -143,8 +144,22 @@ def _native_value(value: Any, reader: _Reader) -> str:
             return hashlib.blake2b(view.tobytes(), digest_size=16).hexdigest() * is_plain
     except (TypeError, ValueError):
         with contextlib.suppress(Exception):
-            return _ADDRESS.sub("", reader.show(value))
+            return _without_addresses(reader.show(value), value)
     return ""
+
+
+def _without_addresses(text: str, value: Any) -> str:
+    """Return an object's repr without the addresses, which differ in each process."""
+    if "0x" not in text:
+        return text
+    ids = {id(value), *map(id, gc.get_referents(value))}
+    text = _NUMBER.sub(lambda number: "" if int(number[0], 16) in ids else number[0], text)
+    try:
+        if "0x" in text:
+            value.__reduce_ex__(pickle.HIGHEST_PROTOCOL)
+    except Exception:  # a handle, such as a pointer of cffi: its numbers mean nothing in another process
+        return _NUMBER.sub("", text)
+    return text
 
 
 def keys_of(value: Any) -> dict[str, Any]:
