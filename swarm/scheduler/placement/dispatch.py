@@ -78,7 +78,7 @@ LINK_MARGIN: Final = 2.0
 """Tasks stay with the nodes that have their payloads if those run them so many times as fast as a link could
 carry them to others. The rate of the link may be a guess."""
 BURST_S: Final = 1.0
-"""Of lent calls that run as fast as a link carries them, so much work may queue for the nodes that hold them."""
+"""So much work may queue for the holders of lent calls that run as fast as a link carries them."""
 CONFINED_RETRY_S: Final = 0.1
 CONFINED_MAX: Final = 100
 """So many tasks of a kind, whose only nodes are full, one pass sets aside in favour of those behind them."""

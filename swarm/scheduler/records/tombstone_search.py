@@ -30,7 +30,7 @@ class TombstoneSearch:
         self._searches: dict[tuple[JobId, JobId], tuple[float, list[NodeId]]] = {}  # start, who has to answer
 
     def is_pending(self, first: JobId, last: JobId, nodes: list[NodeId], since: float, now: float) -> bool:
-        """Return whether one of `nodes` has yet to answer for a range; ask if nobody did at or after `since`."""
+        """Return whether one of `nodes` has yet to answer for a range; ask again if older than `since`."""
         search = self._searches.get((first, last))
         if search is None or search[0] < since:
             self._searches = {key: one for key, one in self._searches.items() if now < one[0] + KEPT_S}
