@@ -15,6 +15,7 @@ from typing import Final
 
 from swarm.core.effects import Effect, Message, Notify
 from swarm.core.ids import INDEX_MAX, AttemptKey, JobId, NodeId, short
+from swarm.core.rounding import to_ms
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.tally import Vote
@@ -78,7 +79,7 @@ LINK_MARGIN: Final = 2.0
 """Tasks stay with the nodes that have their payloads if those run them so many times as fast as a link could
 carry them to others. The rate of the link may be a guess."""
 BURST_S: Final = 1.0
-"""So much work may queue for the holders of lent calls that run as fast as a link carries them."""
+"""Lent calls arrive in bursts. Short ones wait so long for their holders before those count as overloaded."""
 CONFINED_RETRY_S: Final = 0.1
 CONFINED_MAX: Final = 100
 """So many tasks of a kind, whose only nodes are full, one pass sets aside in favour of those behind them."""
@@ -319,10 +320,13 @@ class Dispatcher:
         run_s, carry_s = task_s * task.spec.options.cpus / cores, size / link_bytes_s
         # A lent call would cross the leader's link both ways, which it has to share with the client. More
         # nodes do not widen that link, so they get only what piles up in front of the holders.
-        is_burst = is_lent and job.ready_count * run_s <= BURST_S * carry_s / run_s
-        if (1.0 if is_lent else LINK_MARGIN) * run_s > carry_s and not is_burst:
+        if (1.0 if is_lent else LINK_MARGIN) * run_s <= carry_s:
+            wait_s = WAIT_MAX_S
+        elif is_lent and task_s <= self._config.window_s:
+            wait_s = to_ms(BURST_S * min(1.0, 2 * LINK_MARGIN * carry_s / run_s))
+        else:
             return []
-        task.local_until, task.why_bytes = task.local_until or now + WAIT_MAX_S, len(job.payload_of(task))
+        task.local_until, task.why_bytes = task.local_until or now + wait_s, len(job.payload_of(task))
         return holders
 
     def _place_passed(self, job: Job, passed: list[tuple[Task, list[Worker]]], most: int, now: float) -> int:
