@@ -53,7 +53,9 @@ def test_lent_calls_go_no_further_than_to_the_leader(count, is_at_leader):
     assert sent < (0.3 if is_at_leader else 1.3)
 
 
-@pytest.mark.parametrize(("task_s", "least", "most"), [(0.004, 0.0, 0.3), (0.05, 0.6, 1.3)])
+@pytest.mark.parametrize(
+    ("task_s", "least", "most"), [(0.004, 0.0, 0.3), (0.012, 0.0, 0.3), (0.05, 0.6, 1.3)]
+)
 def test_other_nodes_get_the_calls_that_the_leader_does_not_keep_up_with(task_s, least, most):
     assert least < copies(6, task_s=task_s)[1] < most
 
