@@ -98,6 +98,22 @@ def test_a_value_that_each_spawned_worker_makes_keeps_the_pool_here(rig):
     assert "'OWNER'" in rig.compare(source)
 
 
+@pytest.mark.parametrize("method", ["fork", "forkserver", "spawn"])
+def test_a_patch_of_the_standard_library_is_never_dropped(rig, method):
+    source = f"""
+        import datetime
+        class Fixed(datetime.date):
+            @classmethod
+            def today(cls): return cls(2001, 2, 3)
+        datetime.date = Fixed
+        def day(_): return datetime.date.today().isoformat()
+        if __name__ == "__main__":
+            with mp.get_context({method!r}).Pool() as pool: print(pool.map(day, range(3)))
+    """
+    errors = rig.compare(source)
+    assert RAN in errors or STAYS in errors, errors
+
+
 def test_options_send_hidden_files_and_secrets_and_limit_the_workers(rig):
     source = """
         def work(_): return Path(".env").read_text(), os.environ["API_TOKEN"], os.getpid()
