@@ -5,11 +5,12 @@ from __future__ import annotations
 import importlib
 import pickle
 import sys
+from types import MappingProxyType
 
 import pytest
 
 from swarm.compat.multiprocessing.libraries import changes
-from swarm.compat.multiprocessing.libraries.object_graph import Graph
+from swarm.compat.multiprocessing.libraries.object_graph import Graph, label_of
 
 SOURCE = """
 import abc, collections, contextvars, enum, operator, random, threading
@@ -83,6 +84,10 @@ def differences(fresh, edit):
     reference = Graph(["some_library"]).nodes
     exec(edit, variables := fresh())
     return variables, *changes.compare(Graph(["some_library"]), reference)
+
+
+def test_a_short_number_in_an_object_that_cannot_be_pickled_is_no_address():
+    assert label_of(MappingProxyType({"mask": "0x1"})) != label_of(MappingProxyType({"mask": "0x2"}))
 
 
 def test_an_untouched_library_has_no_changes(fresh):

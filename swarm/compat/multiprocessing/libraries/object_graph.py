@@ -57,7 +57,7 @@ _BASES: Final = (
     *(dict, set, list, deque, tuple, frozenset, type, ContextVar),
     *(types.ModuleType, types.FunctionType, types.CellType, *_WRAPPED),
 )
-_NUMBER: Final = re.compile(r"0x[0-9a-fA-F]+")
+_NUMBER: Final = re.compile(r"0x[0-9a-fA-F]{6,}")
 
 
 def package_of(name: object) -> str:
@@ -155,7 +155,7 @@ def _without_addresses(text: str, value: Any) -> str:
     ids = {id(value), *map(id, gc.get_referents(value))}
     text = _NUMBER.sub(lambda number: "" if int(number[0], 16) in ids else number[0], text)
     try:
-        if "0x" in text:
+        if _NUMBER.search(text):
             value.__reduce_ex__(pickle.HIGHEST_PROTOCOL)
     except Exception:  # a handle, such as a pointer of cffi: its numbers mean nothing in another process
         return _NUMBER.sub("", text)
