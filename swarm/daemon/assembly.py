@@ -18,7 +18,7 @@ from typing import Final, cast, final
 
 from swarm.core.effects import Persist
 from swarm.core.errors import DecodeError
-from swarm.core.ids import Address, ObjectName
+from swarm.core.ids import Address, ObjectName, short
 from swarm.core.machines import ISOLATES, TRUSTS, key_id, machine_tags
 from swarm.core.quorums import STRICT
 from swarm.core.resources import plain_counts
@@ -48,7 +48,13 @@ from swarm.daemon.storage.scrubber import Scrubber
 from swarm.daemon.storage.store_quota import StoreRoom
 from swarm.election.config import ElectionConfig
 from swarm.election.voters.ledger import LEDGER_KEY, LEDGER_TABLE, founding_row
-from swarm.exec.ipc.variables import FREE_MIN_VARIABLE, NODE_VARIABLE, STORE_MAX_VARIABLE, TRAITS_VARIABLE
+from swarm.exec.ipc.variables import (
+    FREE_MIN_VARIABLE,
+    NODE_ID_VARIABLE,
+    NODE_VARIABLE,
+    STORE_MAX_VARIABLE,
+    TRAITS_VARIABLE,
+)
 from swarm.exec.isolation.android import EXECUTOR_IDLE_S, SCRIPT_COUNT_MAX, is_android
 from swarm.exec.isolation.limits import ISOLATED
 from swarm.exec.pool.executors import ExecutorPool
@@ -303,6 +309,7 @@ class Assembly:
                 STORE_MAX_VARIABLE: str(settings.store_bytes_max),
                 FREE_MIN_VARIABLE: str(settings.limits.free_bytes_min),
                 NODE_VARIABLE: settings.name,
+                NODE_ID_VARIABLE: short(self.key.node_id),
                 TRAITS_VARIABLE: self._traits,
             },
             self.starts.on_ready,

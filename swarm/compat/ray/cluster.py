@@ -7,6 +7,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+import swarm
 from swarm.compat.ray import session
 from swarm.compat.ray.options import NODE_PREFIX
 
@@ -52,9 +53,15 @@ def living() -> list[dict[str, Any]]:
     return [row for row in session.mesh().nodes() if row["state"] == "alive"]
 
 
+def own_node_id() -> str:
+    """Return the id of the node that runs this task, or that this driver is connected to."""
+    # A task's client attaches to another node when its own is slow to answer.
+    return swarm.this_task().node_id or str(session.mesh().status()["node"])
+
+
 def own_node() -> dict[str, Any]:
-    """Return the row of the node that runs this task, or that this driver is connected to."""
-    own = session.mesh().status()["node"]
+    """Return the row of that node."""
+    own = own_node_id()
     return next(row for row in session.mesh().nodes() if row["id"] == own)
 
 

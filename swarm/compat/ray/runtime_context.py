@@ -22,7 +22,7 @@ class RuntimeContext:
 
     def get_node_id(self) -> str:
         """Return the id of this node; in the driver, of the node that it is connected to."""
-        return str(cluster.own_node()["id"])
+        return cluster.own_node_id()
 
     def get_node_labels(self) -> dict[str, str]:
         """Return the tags of that node."""

@@ -13,6 +13,9 @@ SLOT_MARK: Final = "\0slot\0"
 NODE_VARIABLE: Final = "SWARM_NODE"
 """In the environment of every task: the name of the node that runs it."""
 
+NODE_ID_VARIABLE: Final = "SWARM_NODE_ID"
+"""In the environment of every task: the id of that node, as `swarm nodes --json` shows it."""
+
 TRAITS_VARIABLE: Final = "SWARM_NODE_TRAITS"
 """JSON: the node's tags, and its amounts by name, by which a program's variant is chosen."""
 

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any, Final, final
 
 from swarm.core.resources import GPU
-from swarm.exec.ipc.variables import CUDA_VARIABLE, GUESTS_VARIABLE, NODE_VARIABLE
+from swarm.exec.ipc.variables import CUDA_VARIABLE, GUESTS_VARIABLE, NODE_ID_VARIABLE, NODE_VARIABLE
 from swarm.exec.runtime import progress_reporting
 from swarm.exec.runtime.checkpointing import frames, restored_state
 
@@ -33,6 +33,7 @@ class RunningTask:
         number: its place in the job, for `swarm job ID` and `swarm logs ID NUMBER`.
         attempt: 1 for the first run; more when a node died, or it failed and has retries.
         node: name of the node that runs it.
+        node_id: id of that node, as in :meth:`swarm.Mesh.nodes`; two nodes may have one name.
         cpus: cores that it asked for.
         memory_bytes, disk_bytes: what it asked for, 0 for nothing.
         resources: the units that it holds alone, by name, numbered from 0: ``{"gpu": [1]}``.
@@ -46,6 +47,7 @@ class RunningTask:
         "memory_bytes",
         "name",
         "node",
+        "node_id",
         "number",
         "resources",
     )
@@ -58,6 +60,7 @@ class RunningTask:
         self.number: Final = int(number)
         self.attempt: Final[int] = frame[13] if frame else 1
         self.node: Final = os.environ.get(NODE_VARIABLE, "")
+        self.node_id: Final = os.environ.get(NODE_ID_VARIABLE, "")
         self.cpus: Final[float] = frame[10] if frame else 1.0
         self.memory_bytes: Final[int] = frame[9] if frame else 0
         self.disk_bytes: Final[int] = frame[11] if frame else 0

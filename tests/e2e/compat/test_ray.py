@@ -17,7 +17,7 @@ import pytest
 
 import swarm
 from swarm.compat import ray
-from swarm.compat.ray import exceptions
+from swarm.compat.ray import exceptions, session
 from swarm.compat.ray.bundles import Ledger
 from swarm.compat.ray.util.queue import Empty, Full, Queue
 from swarm.compat.ray.util.scheduling_strategies import (
@@ -302,6 +302,21 @@ def test_resources_and_affinity():
     ref = where.options(scheduling_strategy=NodeAffinitySchedulingStrategy("gone", soft=False)).remote()
     with pytest.raises(exceptions.TaskUnschedulableError, match="gone"):
         ray.get(ref)
+
+
+def test_a_task_knows_its_node_when_its_client_is_attached_to_another(mesh):
+    """A client goes to another node when its own is slow to answer."""
+
+    @ray.remote(max_calls=1)
+    def where(address):
+        session._state.mesh = swarm.connect(address)
+        context = ray.get_runtime_context()
+        return session.mesh().status()["node"], context.get_node_id(), context.get_node_labels()
+
+    own, other = mesh.nodes()
+    pinned = where.options(scheduling_strategy=NodeAffinitySchedulingStrategy(own["id"], soft=False))
+    attached, node, labels = ray.get(pinned.remote(other["address"]))
+    assert (attached, node, labels["ray.io/node-id"]) == (other["id"], own["id"], own["id"])
 
 
 # Actors
