@@ -166,11 +166,14 @@ class Trial:
                 self._ask_for(wish, plan)
 
     def step(self, until_s: float) -> None:
-        """Let everything happen up to a time, then look around."""
+        """Let everything happen up to a time, then let the clients act; checkers look every `STEP_S`."""
         cluster = self.cluster
-        cluster.run_until(max(until_s, cluster.engine.now))
-        for checker in self.checkers:
-            checker.look(cluster.engine.now)
+        while True:
+            cluster.run_until(max(min(until_s, cluster.engine.now + STEP_S), cluster.engine.now))
+            for checker in self.checkers:
+                checker.look(cluster.engine.now)
+            if cluster.engine.now >= until_s:
+                break
         self.stage.finish_drains()
         for _, client in self.clients:
             client.poll()
