@@ -106,11 +106,7 @@ class NameLog:
     def _remove_if_stale(self, row: Row) -> None:
         if self.removals.is_stale(row):
             self.change(row.moved("", b""))
-            self._check_inside(row.path)
-
-    def _check_inside(self, folder: str) -> None:
-        """Have a folder made again that another leader took away without knowing all that is in it."""
-        self._unchecked.update({one.path: True for one in self._names.below(folder, "", True, 1)})
+            self._unchecked[row.path] = True
 
     def needed(self) -> int:
         """Return the value of `ended` from which on all changes so far are on disk."""
@@ -171,8 +167,8 @@ class NameLog:
                 known = self._names.rows.get(row.id)
                 if self._merge(row):
                     self._unchecked[row.path] = True
-                    if known is not None and known.path:
-                        self._check_inside(known.path)
+                    if known is not None:  # a folder may have gone without all that is in it
+                        self._unchecked[known.path] = True
                     self._remove_if_stale(row)
                 if not row.path:
                     self._note_removal(row, False)

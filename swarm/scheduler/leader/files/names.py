@@ -104,13 +104,19 @@ class Names:
                 return Row(identity, 1, token, path, Content(FOLDER, mtime))
 
     def repairs(self, path: str) -> list[Row]:
-        """Return rows that leave one row at a path, and a folder above it; their paths need the same."""
+        """Return the rows that repair a path; their own paths need the same afterwards.
+
+        A path has one row at most, with a folder above it. It is a folder if anything lies below it.
+        """
         rows = self._at.get(path, [])
         changes: list[Row] = []
         for row in rows[1:]:
             aside = "" if row.is_folder() else f"{path}.conflict-{row.id.hex()[:8]}"
             # Not the next version: a rename that this leader has not heard of is to win.
             changes.append(Row(row.id, row.version, row.token + b"!", aside, row.content, row.serial))
+        if path and not (rows and rows[0].is_folder()):
+            inside = self.below(path, "", True, 1)
+            changes.extend([self.new_folder(path, one.id, one.content.mtime) for one in inside])
         parent = self.find(parent_of(path))
         if rows and (parent is None or not parent.is_folder()):
             changes.append(self.new_folder(parent_of(path), rows[0].id, rows[0].content.mtime))
