@@ -41,6 +41,8 @@ SLICES_BYTES: Final = 100_000
 """What a holder sends when it is asked for slices."""
 KEPT_CONNECTION_S: Final = 30.0
 KEPT_CONNECTION_COUNT: Final = 16
+PUSHED_NOTE: Final = b"pushed"
+"""Marks the end of a push at its target, rather than at the holder."""
 
 _ASK: Final = 0
 _ANSWERED: Final = 1
@@ -291,6 +293,8 @@ class Carrier(Streams):
         if fetch.pusher_epoch >= 0:
             if fetch.is_here:
                 self.hosts[fetch.host].place_copy(fetch.effect)
+                arrival = Arrival(fetch.epoch, fetch.source, PUSHED_NOTE)
+                self.engine.schedule(now, kinds.FETCHED, fetch.host, arrival, fetch)
             self.engine.schedule(
                 now, kinds.FETCHED, fetch.source, Arrival(fetch.pusher_epoch, fetch.host, b""), fetch
             )

@@ -17,7 +17,7 @@ from hashlib import blake2b
 from typing import Final
 
 from sims.mesh import trace as kinds
-from sims.mesh.carrier import EVERYBODY, Fetch
+from sims.mesh.carrier import EVERYBODY, PUSHED_NOTE, Fetch
 from sims.mesh.damage import Damage
 from sims.mesh.disk import KEEP
 from sims.mesh.engine import Event
@@ -227,20 +227,9 @@ class Loop(Workplace, ABC):
         if kind == kinds.RESULT:
             assert isinstance(extra, ExecutorTask), "a result belongs to a task"
             self._finish_task(now, local, host, node, arrival.source, extra)
-        elif kind == kinds.FETCHED and isinstance(extra, Fetch) and extra.pusher_epoch >= 0:
-            node.on_object_pushed(extra.effect.name, self.hosts[extra.host].node_id, extra.is_here, local)
         elif kind == kinds.FETCHED:
             assert isinstance(extra, Fetch), "the end of a fetch carries it"
-            self._next_fetch(now, host)
-            for observer in self.observers:
-                observer.on_copied(host, extra.effect.name, extra.failed, extra.is_here, now)
-            if extra.is_here:
-                host.place_copy(extra.effect)
-                node.on_object_fetched(extra.effect.name, extra.effect.kept_encoding != NOT_KEPT, local)
-            elif extra.gathering is not None:
-                node.on_slices_missing(extra.effect.name, list(extra.lacking), local)
-            else:
-                node.on_object_missing(extra.effect.name, extra.failed, local)
+            self._take_copy(now, local, host, node, arrival, extra)
         elif kind == kinds.KEPT:
             assert isinstance(extra, (KeepObject, ReadObject, RepairBlock, Sync)), "it carries its effect"
             self._end_disk_work(now, local, host, node, extra)
@@ -252,6 +241,27 @@ class Loop(Workplace, ABC):
         elif kind == kinds.RECALL:
             assert isinstance(extra, RecallTasks), "a recall carries its effect"
             self._recall_tasks(now, local, host, node, extra)
+
+    def _take_copy(
+        self, now: float, local: float, host: Host, node: Node, arrival: Arrival, fetch: Fetch
+    ) -> None:
+        """Tell a node how a fetch or a push has ended."""
+        name = fetch.effect.name
+        if arrival.payload == PUSHED_NOTE:
+            node.on_replica_put(name, local)
+        elif fetch.pusher_epoch >= 0:
+            node.on_object_pushed(name, self.hosts[fetch.host].node_id, fetch.is_here, local)
+        else:
+            self._next_fetch(now, host)
+            for observer in self.observers:
+                observer.on_copied(host, name, fetch.failed, fetch.is_here, now)
+            if fetch.is_here:
+                host.place_copy(fetch.effect)
+                node.on_object_fetched(name, fetch.effect.kept_encoding != NOT_KEPT, local)
+            elif fetch.gathering is not None:
+                node.on_slices_missing(name, list(fetch.lacking), local)
+            else:
+                node.on_object_missing(name, fetch.failed, local)
 
     def _end_disk_work(
         self,

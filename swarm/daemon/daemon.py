@@ -188,6 +188,7 @@ class Daemon:
             parts.settings.limits.free_bytes_min,
             self._control,
             parts.inputs.on_draft_put,
+            parts.inputs.on_replica_put,
         )
         served = (self.links, self.sessions, self.object_server, parts.keys.serve, self.channels)
         self.server = Server(parts.sockets, credentials, *served)

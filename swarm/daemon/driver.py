@@ -265,6 +265,10 @@ class Driver:
         now = self._input("on_object_put", (name, digest, size, encoding))
         self._node.on_object_put(name, digest, size, encoding, now)
 
+    def on_replica_put(self, name: ObjectName) -> None:
+        """See `Node.on_replica_put`."""
+        self._node.on_replica_put(name, self._input("on_replica_put", (name,)))
+
     def on_object_damaged(self, name: ObjectName, digest: bytes, size: int) -> None:
         """See `Node.on_object_damaged`."""
         now = self._input("on_object_damaged", (name, digest, size))

@@ -111,6 +111,11 @@ class Inputs:
             self._kept.drafts.add(object_path(name))
             self._driver.on_object_put(name, digest, size, encoding)
 
+    def on_replica_put(self, name: ObjectName) -> None:
+        """Pass on that another node has pushed an object into the store."""
+        if self._driver is not None:
+            self._driver.on_replica_put(name)
+
     def _take(self, datagram: bytes, source: Address) -> str:
         """Pass on a datagram to whom it is for; return why it is none of a member's, "" if it is."""
         if is_pairing(datagram):

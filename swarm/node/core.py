@@ -40,7 +40,18 @@ from swarm.core.effects import (
     SpillObject,
 )
 from swarm.core.errors import DecodeError
-from swarm.core.ids import EVERYWHERE, NO_BALLOT, NO_NODE, Address, Ballot, JobId, NodeId, ObjectName
+from swarm.core.ids import (
+    EVERYWHERE,
+    NO_BALLOT,
+    NO_NODE,
+    Address,
+    Ballot,
+    JobId,
+    NodeId,
+    ObjectName,
+    object_path,
+    parse_object_path,
+)
 from swarm.core.quorums import STRICT
 from swarm.core.resources import RESOURCES_CLAIMED
 from swarm.core.rng import Rng
@@ -129,11 +140,14 @@ COUNTS: Final = (
 that were kept back because no lease covered them any more, and what members of another kind of mesh said."""
 LEAST_WAIT_S: Final = 0.001
 REFRESH_PAUSE_S: Final = 0.02
+PUSHED_WAIT_S: Final = 60.0
+"""How long a pushed replica is kept without an order to take it."""
 
 TIMER_COUNCIL: Final = 1
 TIMER_REPORT: Final = 2
 TIMER_MEMBERS: Final = 3
 TIMER_LEAVE: Final = 4
+TIMER_PUSHED: Final = 5
 ROUNDS_MAX: Final = 10_000
 
 
@@ -457,6 +471,15 @@ class Node:
         if not is_block(name[0]):
             self.gateway.on_object_put(name)
 
+    def on_replica_put(self, name: ObjectName, now: float) -> None:
+        """Another node pushed an object into the own store.
+
+        The leader then orders this node to fetch it, which finds it there. No order comes if the pusher or
+        the leader has died, or the object was released meanwhile; then the file is deleted.
+        """
+        self._advance(now)
+        self._timers.set(TIMER_PUSHED, object_path(name).encode(), now + PUSHED_WAIT_S)
+
     def on_object_kept(self, name: ObjectName, digest: bytes, now: float) -> None:
         """A `KeepObject` ended well; a leader that is not the one who asked will ask for itself."""
         self._advance(now)
@@ -504,6 +527,10 @@ class Node:
         while due is not None:
             if due[0] == TIMER_LEAVE:
                 self.gossip.leave(now)
+            elif due[0] == TIMER_PUSHED:
+                name = parse_object_path(due[1].decode())
+                if self.exec.find_object(name) is None:
+                    self._out.append(DropObject(name))
             elif due[0] != TIMER_REPORT:
                 self._members_changed = True
             due = self._timers.pop_due(now)

@@ -107,6 +107,7 @@ class ObjectServer:
         free_bytes_min: int = 0,
         control: Callable[[str], Awaitable[str]] | None = None,
         on_draft: Callable[[ObjectName, bytes, int, int], None] | None = None,
+        on_replica: Callable[[ObjectName], None] = lambda _: None,
     ) -> None:
         """Prepare.
 
@@ -125,10 +126,12 @@ class ObjectServer:
             rates: how fast objects may leave and come; None for any speed.
             free_bytes_min: a PUT that would leave less of the disk free is refused.
             on_draft: in place of `on_put`, for an object that was not synced; None syncs all.
+            on_replica: in place of `on_put`, for an object that another node has pushed.
         """
         self._store: Final = store
         self._on_put: Final = on_put
         self._on_draft: Final = on_draft
+        self._on_replica: Final = on_replica
         self._store_bytes_max: Final = store_bytes_max
         self._free_bytes_min: Final = free_bytes_min
         self._health: Final = health
@@ -357,9 +360,11 @@ class ObjectServer:
             self._incoming_bytes -= size
             for file in files:
                 file.abandon()
-        if replica is None:
-            for item, file in zip(objects, files, strict=True):
+        for item, file in zip(objects, files, strict=True):
+            if replica is None:
                 (on_draft or self._on_put)(item.name, file.digest(), item.size, item.encoding)
+            else:
+                self._on_replica(item.name)
         return digests
 
     async def _check_quota(self, size: int) -> None:

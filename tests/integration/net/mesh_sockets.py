@@ -70,6 +70,7 @@ class Station:
         self.frames: list[tuple[int, bytes]] = []
         self.sessions_closed: list[int] = []
         self.puts: list[tuple[ObjectName, bytes, int, int]] = []
+        self.replicas: list[ObjectName] = []
         self.sockets = open_sockets(0, "127.0.0.1")
         self.links = PeerLinks(
             self.credentials,
@@ -93,6 +94,7 @@ class Station:
             drafts=self.drafts,
             make_room=self._make_room,
             rates=self.rates,
+            on_replica=self.replicas.append,
         )
         self.server = Server(self.sockets, self.credentials, self.links, self.sessions, self.objects)
         self.scope = trio.CancelScope()

@@ -10,6 +10,7 @@ from types import SimpleNamespace
 import pytest
 import trio
 
+from swarm.core.effects import PushObject
 from swarm.core.errors import ConnectionLost
 from swarm.core.ids import JOB_ID_SIZE, ObjectName, object_path
 from swarm.net.object_files import IncomingObject
@@ -42,6 +43,20 @@ def test_no_connection_is_kept_over_a_sleep_of_the_host(
     clock = SimpleNamespace(time=lambda: 1e9)
     monkeypatch.setattr(object_client, "time", clock)
     trio.run(_host_sleeps, tmp_path, clock)
+
+
+async def _push(path: Path) -> None:
+    async with stations(path, 2) as (a, b), ObjectClient(a.credentials) as client:
+        a.store.mkdir()
+        (a.store / FILE).write_bytes(DATA)
+        assert not await client.push_object(PushObject(NAME, bytes(16), b.node_id, [b.address]), a.store)
+        assert b.replicas == []
+        assert await client.push_object(PushObject(NAME, digest_of(DATA), b.node_id, [b.address]), a.store)
+        assert (b.replicas, b.puts, (b.store / FILE).read_bytes()) == ([NAME], [], DATA)
+
+
+def test_a_node_is_told_of_a_replica_that_was_pushed_to_it(tmp_path: Path) -> None:
+    trio.run(_push, tmp_path)
 
 
 async def _long_search(path: Path) -> None:

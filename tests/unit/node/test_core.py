@@ -15,7 +15,7 @@ from swarm.core.rng import Rng
 from swarm.exec.worker.pause import DRAINING, GOES_ON
 from swarm.node import Node
 from swarm.node.config import NodeConfig
-from swarm.node.core import REFRESH_PAUSE_S
+from swarm.node.core import PUSHED_WAIT_S, REFRESH_PAUSE_S
 from swarm.wire.codec import Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.executor_frames import DONE
 from swarm.wire.messages import (
@@ -32,6 +32,7 @@ from swarm.wire.messages import (
     INVENTORY,
     JOB_FORGET,
     OBJECT_COPIED,
+    OBJECT_WANTED,
     QUARANTINED,
     RECORD_STORE,
     RECORD_STORED,
@@ -334,6 +335,19 @@ def test_what_a_client_put_while_no_leader_was_seen_is_told_when_it_is_back() ->
     assert env.take(OBJECT_COPIED) == [[[[JOB, 0, 0, b"d" * 16]]]]
     env.hear_leader(51)
     assert env.take(OBJECT_COPIED) == []
+
+
+@pytest.mark.parametrize("is_wanted", [False, True])
+def test_a_pushed_object_stays_only_if_the_leader_wants_it(is_wanted: bool) -> None:
+    env, name = NodeEnv(), (JOB, 0, 0)
+    env.node.on_replica_put(name, env.now)
+    if is_wanted:
+        env.receive(OBJECT_WANTED, [[[JOB, [0, 0, b"d" * 16, 100_000, 0, None, [ONE]]]]])
+        env.node.on_object_fetched(name, False, env.now)
+    env.now += PUSHED_WAIT_S
+    env.node.handle_deadline(env.now)
+    env.pump()
+    assert (DropObject(name) in env.effects) != is_wanted
 
 
 @pytest.mark.parametrize("how", ["put", "fetched"])
