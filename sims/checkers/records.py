@@ -309,7 +309,7 @@ class StatusChecker(Checker):
         if before == "done" and state in FINAL and not is_excused:
             self.fail("S9", f"job {job.hex()[:6]} was done, now {self.name(host)} shows it as {state}")
         is_excused = is_forgotten or (state not in FINAL and self._is_premature(host, job))
-        if is_calm and not is_excused:
+        if is_calm and not is_excused and (state in FINAL or not self._is_out_of_reach(job)):
             self.fail("S9", f"job {job.hex()[:6]} was {before}, now {self.name(host)} shows it as {state}")
 
     def on_input(self, host: Host, kind: str, source: int, payload: bytes, now: float) -> None:
@@ -361,6 +361,22 @@ class StatusChecker(Checker):
         since_s = self._first_shown[job] - UNDER_WAY_S
         away = [at_s for at_s in self.truth.troubled_at if at_s and at_s >= since_s]
         return len(away)
+
+    def _is_out_of_reach(self, job: bytes) -> bool:
+        """Return whether all hosts were away in turn, and only those that are down have a part or the end.
+
+        In a mesh of fewer than `COPIES` hosts, one may go before the other has caught up with it.
+        """
+        hosts = self.cluster.hosts
+        if self._count_away(job) < len(hosts):
+            return False
+        running = {key for host in hosts if host.node is not None for key in self._kept_on(host, job)}
+        return any([key not in running for host in hosts for key in self._kept_on(host, job)])
+
+    def _kept_on(self, host: Host, job: bytes) -> list[bytes]:
+        """Return the keys of a job's parts on a disk, and b"" for its end."""
+        keys = [key for key in host.disk.tables.get("parts", {}) if key.startswith(job)]
+        return [*keys, b""] if self._knows_end(host, job) else keys
 
     def _take_winner(self, host: Host, ballot: Ballot, job: bytes, row: list[object]) -> None:
         """Judge what a leader tells its watchers: small results travel in messages and are never lost."""
