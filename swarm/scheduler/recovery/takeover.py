@@ -289,7 +289,7 @@ class Takeover:
             else:
                 rest.append(completion)
         if job.has_validation:
-            self._leader.judge(job, self._dispatcher.now)
+            yield from self._judge_votes(job)
         for completion in sorted(rest, key=failure_order):
             self._leader.apply(job, completion, False, self._dispatcher.now)
             yield COMPLETION_COST
@@ -302,6 +302,15 @@ class Takeover:
         self._adopt(job.job)
         for completion in last:
             self._leader.apply(job, completion, False, self._dispatcher.now)
+
+    def _judge_votes(self, job: Job) -> Iterator[int]:
+        """Accept the results that have their quorums; those behind a wide fan-out need another round."""
+        self._leader.judge(job, self._dispatcher.now)
+        while job.is_loading and job.backlog:
+            job.work_off()
+            yield job.slice_tasks
+            if not job.backlog:
+                self._leader.judge(job, self._dispatcher.now)
 
     def forget_job(self, job_id: JobId) -> None:
         """Stop recovering a job that has a tombstone."""
