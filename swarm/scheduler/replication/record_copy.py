@@ -55,15 +55,16 @@ class Copying:
 
     def send_some(self, records: JobRecords) -> int:
         """Send the next piece; return about how many bytes that took, at least 1."""
+        record = records.record(self.job)  # None if it was forgotten in this very step
         if self.pages:
             return records.send_page(self.node, self.job, self.pages.pop()) + MESSAGE_BYTES
         if not self._are_intents_sent:
             self._are_intents_sent = True
-            records.send_intents(self.node, self.job)
+            if record is not None:
+                records.send_intents(self.node, self.job)
             return MESSAGE_BYTES
         number = self._parts[self._part_at]
         self._part_at += 1
-        record = records.record(self.job)
         if record is None or number not in record.parts:
             return MESSAGE_BYTES  # a checkpoint has replaced it meanwhile
         return records.send_copy(self.node, self.job, number, self._sources) + MESSAGE_BYTES
