@@ -332,10 +332,11 @@ class Scheduler:
         """Forget a job; `is_more` if its tombstone says something new about its results."""
         job = self.jobs.pop(job_id, None)
         is_archived = self.archivist.on_forgotten(job_id, job, self.pending.found(job_id), now)
-        if not is_archived and (job is None or not job.verdict):
+        is_untold = job is None or not self.watches.has_told_end(job)
+        if is_untold and not is_archived:
             why = self._records.archived.why_gone(job_id)
             self.watches.tell_end(job_id, self._records.verdict(job_id), why)
-        elif is_archived and (job is None or not job.verdict):
+        elif is_untold:
             for node in self.watches.watchers(job_id):
                 self.archivist.watch(job_id, node, now)
         if job is not None or is_more or self.pending.has(job_id):

@@ -186,6 +186,10 @@ class Watches:
         for node in self.watchers(job):
             self.tell_forgotten(job, verdict, node, why)
 
+    def has_told_end(self, job: Job) -> bool:
+        """Return whether all watchers were sent the end of a job; it may be decided, but withheld."""
+        return job.verdict != "" and job.told_gist[0] == job.verdict and not self._owed.get(job.job)
+
     def tell_news(self, job: Job, now: float, having: list[NodeId] | None = None) -> float:
         """Send what changed since the last time to all watchers who have been sent the whole before.
 
