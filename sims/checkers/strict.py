@@ -91,12 +91,13 @@ class HoldChecker(Checker):
     """S4 (strict) whoever answered a beat votes for nobody else for a lease, restarts included.
 
     Unless whoever stands is the leader whom it answered, or says that nobody leads under that ballot. That
-    leader may have said so itself when it asked for a successor.
+    leader may have said so itself when it asked for a successor. An answer bears the ballot of its beat.
     """
 
     def __init__(self, truth: Truth) -> None:
         super().__init__(truth)
         self._beaten: Final[dict[tuple[int, Ballot], float]] = {}
+        self._beats: Final[set[tuple[int, Ballot, int]]] = set()
         self._answered: Final[dict[bytes, tuple[Ballot, float]]] = {}
         self._released: Final[dict[tuple[int, Ballot], Ballot]] = {}
         self._resigned: Final[dict[int, Ballot]] = {}
@@ -107,6 +108,7 @@ class HoldChecker(Checker):
         frame = read(payload)
         if frame.kind == BEAT:
             self._beaten[(host.index, frame.ballot)] = now
+            self._beats.add((host.index, frame.ballot, frame.beat))
         elif frame.kind == STAND:
             resigned = (frame.body[0], frame.body[1])
             self._resigned[host.index] = max(resigned, self._resigned.get(host.index, resigned))
@@ -120,7 +122,9 @@ class HoldChecker(Checker):
         frame = read(effect.payload)
         if frame.kind == BEAT_REPLY:
             if frame.body[0] > 0:
-                beaten_at = self._beaten.get((host.index, frame.ballot), now)
+                if (host.index, frame.ballot, frame.body[0]) not in self._beats:  # it would extend a lease
+                    self.fail("S4", f"{self.name(host)} answers a beat that it never had under this ballot")
+                beaten_at = self._beaten[(host.index, frame.ballot)]
                 self._answered[host.node_id] = (frame.ballot, beaten_at)
             return
         _, counter, owner, is_pre_vote, is_granted = frame.body[:5]
