@@ -55,8 +55,9 @@ def living() -> list[dict[str, Any]]:
 
 def own_node_id() -> str:
     """Return the id of the node that runs this task, or that this driver is connected to."""
-    # A task's client attaches to another node when its own is slow to answer.
-    return swarm.this_task().node_id or str(session.mesh().status()["node"])
+    if session.scope().kind == "driver":
+        return str(session.mesh().status()["node"])
+    return swarm.this_task().node_id  # its client attaches to another node when this one is slow to answer
 
 
 def own_node() -> dict[str, Any]:

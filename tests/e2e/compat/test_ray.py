@@ -319,6 +319,11 @@ def test_a_task_knows_its_node_when_its_client_is_attached_to_another(mesh):
     assert (attached, node, labels["ray.io/node-id"]) == (other["id"], own["id"], own["id"])
 
 
+def test_a_driver_that_a_node_of_another_mesh_runs_names_its_own(mesh, monkeypatch):
+    monkeypatch.setenv("SWARM_NODE_ID", "a" * 26)
+    assert ray.get_runtime_context().get_node_id() == mesh.status()["node"]
+
+
 # Actors
 
 
