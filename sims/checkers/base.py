@@ -122,7 +122,7 @@ class Truth(Observer):
         host = self.cluster.hosts[index]
         now = self.cluster.engine.now
         troubled_at = max(self.troubled_at[index], host.disk_stuck_until, host.stalled_until)
-        return index not in self.starving and now - troubled_at >= for_s
+        return index not in self.starving and now >= host.slow_until and now - troubled_at >= for_s
 
     def is_net_quiet(self, for_s: float) -> bool:
         """Return whether the network carried everything between all hosts for so long."""

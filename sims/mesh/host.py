@@ -44,6 +44,7 @@ class Host:
         stalled_until: true time until which its process takes no input.
         disk_stuck_until: true time before which no durable write ends.
         slow_sync_s: the shortest and longest time of a sync on a worn card; zeros on a good one.
+        slow_until: true time at which the last slow commit ends, also if the card has become good meanwhile.
         is_full: its store takes no further copy; there is still room for the journal.
         wall_offset_s: how far its wall clock is from its monotonic one.
         input_s: seconds for which an input keeps its process busy.
@@ -104,6 +105,7 @@ class Host:
         self.backlog: list[Event] = []
         self.barrier = Barrier()
         self.slow_sync_s = (0.0, 0.0)
+        self.slow_until = 0.0
         self._sync_rng: Final = Rng(f"{seed}:{spec.name}:syncs")
         self.is_full = False
         self.wall_offset_s = 0.0
@@ -252,10 +254,12 @@ class Host:
         if self._grouped:
             self._grouped -= 1
             return max(true_s + self.settings.sync_s, self.disk_stuck_until)
+        ends_at = self.sync_ends_at(true_s)
         if self.slow_sync_s[1]:
             rows = [one for one in self.barrier.waiting if isinstance(one, Persist) and one.durable]
             self._grouped = len(rows) - 1
-        return self.sync_ends_at(true_s)
+            self.slow_until = ends_at
+        return ends_at
 
     def now(self, true_s: float) -> float:
         """Return what the host's clock shows."""

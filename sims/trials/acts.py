@@ -121,7 +121,7 @@ def _end_clones_of(stage: Stage, index: int) -> None:
     for target, source in list(stage.truth.clones.items()):
         if index in (source, target):
             stage.truth.end_clone(target)
-            stage.records.lose(target)
+            _forget(stage, target)  # it may have taken an identity of its own
             stage.cluster.end_clone(target)
 
 
