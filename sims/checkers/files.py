@@ -30,6 +30,7 @@ class FileChecker(Checker):
         self.clients: Final[list[FileClient]] = []
         self._rows: Final[dict[bytes, list[tuple[bytes, bool]]]] = {}
         self._seen: Final[dict[object, list[bytes]]] = {}
+        self._is_well = False
 
     def names_on(self, host: Host) -> dict[bytes, bool]:
         """Return the ids in the whole name records on a disk, and whether any of those removes them."""
@@ -56,7 +57,10 @@ class FileChecker(Checker):
 
     def look(self, now: float) -> None:
         hosts = self.cluster.hosts
-        names = [self.names_on(host) for host in hosts] if self.clients else []
+        if not self.clients:
+            return
+        names = [self.names_on(host) for host in hosts]
+        self._is_well = all([self.truth.is_well(host.index, WELL_S) for host in hosts])
         for client in self.clients:
             for row in [row for row in client.written.values() if row.id not in client.doomed]:
                 having = [host for host in hosts if names[host.index].get(row.id) is False]
@@ -76,8 +80,7 @@ class FileChecker(Checker):
 
     def _judge(self, key: object, having: list[Host], copies: int, what: str) -> None:
         hosts, before = self.cluster.hosts, self._seen.get(key)
-        is_well = all([self.truth.is_well(host.index, WELL_S) for host in hosts])
-        if before is None and is_well and len(having) < min(copies, len(hosts)):
+        if before is None and self._is_well and len(having) < min(copies, len(hosts)):
             self.fail("F1", f"{what} is acknowledged with {len(having)} copies on disk")
         is_excused = (
             len(self.truth.forgot) > 0
