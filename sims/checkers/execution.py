@@ -23,6 +23,7 @@ from sims.checkers.ways import Ways
 from sims.mesh.executors import named_inputs
 from sims.mesh.host import Host
 from sims.mesh.observer import MESSAGE
+from sims.network.network import LATE_S
 from swarm.core.effects import DropObject, Effect, ExecutorTask, KillExecutor, RunTasks, SendMessage
 from swarm.core.ids import BORROWED_STEP
 
@@ -82,7 +83,7 @@ class RunChecker(Checker):
         self.plain: Final[dict[bytes, bool]] = {}
         self.speculative: Final[dict[bytes, bool]] = {}
         self.redundant: Final[dict[bytes, bool]] = {}
-        self._won: dict[tuple[bytes, int], float] = {}
+        self._won: dict[tuple[bytes, int], tuple[float, Host]] = {}
         self._begun: dict[tuple[bytes, int], list[tuple[int, int, float]]] = {}
         self._givers: dict[tuple[bytes, int], dict[int, bool]] = {}
         self._ways: Final = Ways(truth)
@@ -104,8 +105,9 @@ class RunChecker(Checker):
         if task.job in self.plain and end_s - begin_s >= WORK_S:
             self._begun.setdefault(key, []).append((host.index, host.epoch, begin_s))
         if how == "done" and task.job in self.plain and task.job in self.speculative:
-            late_s = end_s - self._won.setdefault(key, end_s)
-            if late_s > STOP_S and self._ended_in_peace(key, host, late_s):
+            won_s, winner = self._won.setdefault(key, (end_s, host))
+            late_s = end_s - won_s
+            if late_s > STOP_S and self._is_reported(key, winner) and self._ended_in_peace(key, host, late_s):
                 self.fail(
                     "E4", f"{self.name(host)} ends task {task.task} {late_s:.1f} s after its other copy"
                 )
@@ -115,6 +117,11 @@ class RunChecker(Checker):
                 "E4",
                 f"{self.name(host)} runs task {task.task} to its end, {end_s - ended_s:.1f} s after its job",
             )
+
+    def _is_reported(self, key: tuple[bytes, int], winner: Host) -> bool:
+        """Return whether the winner's report reached the leader in time for an order to stop to arrive."""
+        latest_s = self.cluster.engine.now - LATE_S
+        return not any([self._ways.are_late(winner, leader, latest_s) for leader in self._leaders(key)])
 
     def _ended_in_peace(self, key: tuple[bytes, int], host: Host, ended_for_s: float) -> bool:
         """Return whether nobody took facts along since shortly before a job's end, so that it runs again.
