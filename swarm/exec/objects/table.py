@@ -131,6 +131,7 @@ class ObjectTable:
         self._jobs: dict[JobId, dict[int, ObjectEntry]] = {}
         self.queue: Final[dict[ObjectName, ObjectEntry]] = {}  # waits for its fetch to begin
         self._flying_count = 0
+        self._read_here: dict[ObjectName, dict[ObjectName, bytes]] = {}  # gathering -> own members' digests
         self._addresses: dict[NodeId, list[Address]] = {}
         self.bytes_in_memory = 0
         self.settled: list[int] = []
@@ -430,11 +431,14 @@ class ObjectTable:
             self.stray_fetch_count += 1
             return
         self.fetch_failed_count += 1
+        read_here = self._read_here.get(name, {})
         holders = {member.task: member.holders for member in self._end_fetch(entry).members or []}
         for member in missing:
             own = self.find(member)
-            if own is not None and own.is_on_disk() and own.fetch is not FetchState.FLYING:
-                self.on_missing(member, [])
+            # The failure says nothing about a file that was made since the gathering began.
+            if own is not None and own.digest == read_here.get(member):
+                if own.is_on_disk() and own.fetch is not FetchState.FLYING:
+                    self.on_missing(member, [])
             for holder in holders.get(member[1]) or [self._node_id]:
                 self.report_lost(member, holder)
         self._tidy(entry)
@@ -490,6 +494,7 @@ class ObjectTable:
         sources: list[tuple[NodeId, list[Address], list[tuple[ObjectName, bytes]]]] = []
         if held[self._node_id]:
             sources.append((self._node_id, [], held[self._node_id]))
+            self._read_here[name] = dict(held[self._node_id])
         sources.extend([(node, self._addresses[node], held[node]) for node in others[turn:] + others[:turn]])
         return GatherSlices(name, names, inline, sources)
 
@@ -505,6 +510,7 @@ class ObjectTable:
         assert ref is not None, "a flying fetch has its reference"
         entry.fetch = FetchState.NONE
         entry.fetching = None
+        self._read_here.pop(entry.name, None)
         self._flying_count -= 1
         return ref
 

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from swarm.core.effects import DropObject, Effect, FetchObject, SpillObject
-from swarm.core.ids import ObjectName
+from swarm.core.effects import DropObject, Effect, FetchObject, GatherSlices, SpillObject
+from swarm.core.ids import GATHERED, ObjectName
 from swarm.exec.objects.table import ENTRY_COST_BYTES, NODE_USER, FetchState, ObjectTable
 from swarm.wire.facts import digest_of
+from swarm.wire.messages import ENCODING_SLICES
+from swarm.wire.orders import InputRef
 from tests.unit.exec.exec_harness import JOB, ME, OTHER_JOB, PEER, brought, held, output_of, promised
 
 NAME: ObjectName = (JOB, 1, 0)
@@ -397,4 +399,26 @@ def test_an_object_that_is_released_while_it_is_fetched_ahead_is_dropped(setting
     table.release(NAME)
     table.on_fetched(NAME)
     assert (setting.take(), table.find(NAME)) == ([DropObject(NAME)], None)
+    table.check_invariants()
+
+
+@pytest.mark.parametrize(
+    ("before", "meanwhile", "is_dropped"),
+    [("x", None, True), (None, "x", False), ("other", None, False), ("x", "other", False)],
+)
+def test_a_failed_gathering_drops_only_the_own_file_that_it_could_not_read(
+    setting: Setting, before, meanwhile, is_dropped
+) -> None:
+    table, gathered = setting.table, (JOB, 2, GATHERED)
+    ref = InputRef(2, GATHERED, b"g" * 16, 0, ENCODING_SLICES, None, [])
+    ref.members = [held(1, "x", [PEER])]
+    if before:
+        table.store(NAME, output_of(before, on_disk=True))
+    table.want(gathered, 1, ref)
+    assert [type(effect) for effect in setting.take()] == [GatherSlices]
+    if meanwhile:
+        table.store(NAME, output_of(meanwhile, on_disk=True))
+    table.on_slices_missing(gathered, [NAME])
+    assert setting.take() == ([DropObject(NAME)] if is_dropped else [])
+    assert table.lost == [[*NAME, holder] for holder in ([ME, PEER] if is_dropped else [PEER])]
     table.check_invariants()
