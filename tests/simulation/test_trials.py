@@ -183,7 +183,11 @@ def test_a_clone_is_there_for_a_while_and_promises_nothing() -> None:
     hosts = trial.cluster.hosts
     before = [host.node_id for host in hosts]
     run_trial(trial)
-    assert list(trial.truth.forgot) == [before[1], before[0], before[4], before[3]]
+    forgot = list(trial.truth.forgot)
+    assert [one for one in forgot if one in before] == [before[1], before[0], before[4], before[3]]
+    renewed = set(forgot) - set(before)
+    assert len(renewed) == 2, "both clones took new identities, whose disks were removed with them"
+    assert not renewed & {host.node_id for host in hosts}
     assert not trial.truth.clones
     assert hosts[0].node_id == before[0]
     assert len({host.node_id for host in hosts}) == len(hosts)
