@@ -64,7 +64,7 @@ class Components:
         self.dispatcher.checkpoints = self.checkpoints.jobs
         term = Term(config, node_id, records, self.dispatcher.workers)
         self.term: Final = term
-        self.watches: Final = Watches(config.output_bytes_max)
+        self.watches: Final = Watches(config.output_bytes_max, is_end_awaited=records.is_end_awaited)
         self.pending: Final = Pending()
         self.background: Final = Background(term)
         self.custody: Final = Custody(term)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from typing import Final, final
 
 from swarm.core.effects import Effect, Message
@@ -57,13 +58,20 @@ class Watches:
     Args:
         output_bytes_max: printed output kept for one job.
         all_output_bytes_max: memory for that of all jobs.
+        is_end_awaited: whether a job has ended by its record, of which more is about to arrive.
 
     Attributes:
         replays, replay_at: the whole states that are being sent, and when `tell_owed` sends the next slice.
         unsaved: by job, at most how many rows it has printed since its log was written into its record.
     """
 
-    def __init__(self, output_bytes_max: int, all_output_bytes_max: int = ALL_BYTES_MAX) -> None:
+    def __init__(
+        self,
+        output_bytes_max: int,
+        all_output_bytes_max: int = ALL_BYTES_MAX,
+        is_end_awaited: Callable[[JobId], bool] = lambda _: False,
+    ) -> None:
+        self._is_end_awaited: Final = is_end_awaited
         self._watchers: dict[JobId, dict[NodeId, bool]] = {}
         self._owed: dict[JobId, dict[NodeId, bool]] = {}
         self._output: Final = AllOutput(output_bytes_max, all_output_bytes_max)
@@ -97,14 +105,10 @@ class Watches:
             self._owed.setdefault(job, {})[node] = True
 
     def tell_owed(self, jobs: dict[JobId, Job], now: float) -> None:
-        """Send the whole state of jobs to whom it is owed; of a job without parts nothing is known yet.
-
-        Watchers may know that a job ended under an earlier leader: they are not told that it runs while its
-        end is withheld.
-        """
+        """Send the whole state of jobs to whom it is owed, once it is known whether they have ended."""
         for job_id, nodes in list(self._owed.items()):
             job, begun = jobs.get(job_id), len(self.replays)
-            if job is not None and (_is_unknown(job) or (job.is_reloaded and job.is_withheld)):
+            if job is not None and self._is_uncertain(job):
                 continue
             del self._owed[job_id]
             if job is not None:
@@ -116,6 +120,17 @@ class Watches:
             key = next(iter(self.replays))
             self._continue_replay(self.replays.pop(key), key[1], False)
             self.replay_at = now + SLICE_PAUSE_S
+
+    def _is_uncertain(self, job: Job) -> bool:
+        """Return whether a job would be shown as running although watchers may know that it has ended.
+
+        Its record is unread or still arriving, or an earlier leader's verdict is being replicated.
+        """
+        if job.is_loading:
+            return True
+        if job.verdict:
+            return job.is_withheld and (job.is_reloaded or not job.parts_added)
+        return not job.parts_added or self._is_end_awaited(job.job)
 
     def unwatch(self, job: JobId, node: NodeId) -> None:
         """Stop telling a node."""
@@ -198,7 +213,7 @@ class Watches:
         Returns:
             When to call this again for counts that were held back; infinity when there are none.
         """
-        if _is_unknown(job):
+        if self._is_uncertain(job):
             return math.inf
         gist = (job.state(), min(job.parts_added, 1), job.told_reason(), len(job.left_out))
         if job.running and not job.updates and gist == job.told_gist:
@@ -349,11 +364,6 @@ def _certain(job: Job, completions: list[Completion]) -> list[Completion]:
 def _is_missing(task: Task | None) -> bool:
     """Return whether a lent call lacks its result. A client releases only those whose results it has."""
     return task is not None and task.is_kept and (not task.is_final() or is_stub(task.outputs))
-
-
-def _is_unknown(job: Job) -> bool:
-    """Return whether a job has not been read yet, so that it may have ended long ago."""
-    return job.is_loading or (not job.parts_added and job.state() == "running")
 
 
 def completion_of(task: Task) -> Completion | None:

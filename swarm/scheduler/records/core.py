@@ -233,6 +233,11 @@ class JobRecords:
         """Return whether more of a job's record is about to reach this leader."""
         return job in self.history.holders or self.pulls.is_awaited(job)
 
+    def is_end_awaited(self, job: JobId) -> bool:
+        """Return whether a job has ended by its record, of which more is about to reach this leader."""
+        record = self._records.get(job)
+        return record is not None and record.ended != 0 and self.is_awaited(job)
+
     def forget_reports(self, node: NodeId, now: float) -> None:
         """Await nothing more from a node that is gone or will report anew."""
         self.pulls.forget_node(node, now)

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import pytest
+
 from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.records.pulls import PATIENCE_S
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import JobPart, TaskOptions
 from swarm.wire.messages import (
@@ -233,6 +236,43 @@ def test_a_job_that_was_done_is_not_shown_as_running_by_a_later_leader() -> None
     updates = env.take_updates(ONE)
     assert updates[0].is_whole
     assert {update.state for update in updates} == {"done"}
+
+
+def returning_with_the_end() -> SchedulerEnv:
+    """Return a leader with the first of a job's two parts. ONE has just offered the other, and the end."""
+    env = SchedulerEnv(2)
+    env.submit(bag(1), total=2)
+    env.watch(ME)
+    assert {update.state for update in env.take_updates(ME)} == {"running"}
+    results = [Completion(index, 1, ONE, b"", 0.1, [output_of("x")], None).to_wire() for index in (0, 1)]
+    env.receive(ONE, RECORD_OFFER, [[[JOB, [0, 1], 2, False, 1]]])
+    env.receive(ONE, FACTS, [JOB, results])
+    env.watch(ONE)
+    assert env.take(RECORD_WANT, ONE) == [[[[JOB, [1]]]]]
+    return env
+
+
+def test_a_job_is_not_shown_as_running_while_the_parts_of_its_end_are_fetched() -> None:
+    env = returning_with_the_end()
+    env.receive(ONE, RECORD_GIVE, [JOB, 1, 2, part(task(kept=True), first=1).to_wire()])
+    env.wait(CONFIG.end_confirm_s)
+    for watcher in (ME, ONE):
+        updates = env.take_updates(watcher)
+        assert {update.state for update in updates} == {"done"}
+        assert {index for update in updates for index in update.tasks} == {0, 1}
+
+
+@pytest.mark.parametrize("is_dead", [True, False])
+def test_watchers_hear_of_a_job_again_when_the_parts_of_its_end_do_not_come(is_dead) -> None:
+    env = returning_with_the_end()
+    assert env.take_updates(ME) == []
+    if is_dead:
+        env.lose(ONE)
+    else:
+        env.now += PATIENCE_S
+        env.records.handle_deadline(env.now)
+        env.pump()
+    assert [(update.state, update.tasks) for update in env.take_updates(ME)] == [("running", [0])]
 
 
 def test_of_a_job_without_parts_a_new_leader_tells_nothing() -> None:
