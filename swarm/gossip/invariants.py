@@ -100,6 +100,7 @@ def _check_bounds(
     assert len(membership.queue) <= config.rumour_queue_max, "I7: the rumours are bounded"
     assert len(detector.probes) <= config.probes_max, "I7: the probes are bounded"
     assert len(detector.relays) <= config.relays_max, "I7: the relays are bounded"
+    assert len(detector.nacked) <= config.relays_max, "I7: the nacked relays are bounded"
     assert len(discovery.contacts) <= config.contacts_max, "I7: the contacts are bounded"
     for node_id in membership.queue.members():
         assert membership.table.get(node_id) is not None, "I7: rumours are about members of the table"

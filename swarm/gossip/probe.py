@@ -56,6 +56,7 @@ class Probe:
         self.started: Final = now
         self.ping_count = 0
         self.is_heard = False
+        self.go_between: NodeId = b""  # the helper that was asked at the start
         self.helpers: list[NodeId] = []
         self.nacks: list[NodeId] = []
 
@@ -75,6 +76,7 @@ class FailureDetector:
 
     Attributes:
         order, probes, relays: whom to probe next, and what is under way.
+        nacked: the latest relays that ended with a nack, oldest first; a late answer is still forwarded.
     """
 
     def __init__(self, context: Context, membership: Membership) -> None:
@@ -83,11 +85,13 @@ class FailureDetector:
         self.order = ProbeOrder(context.rng)
         self.probes: dict[int, Probe] = {}
         self.relays: dict[int, Relay] = {}
+        self.nacked: dict[int, Relay] = {}
         self._by_target: dict[NodeId, int] = {}
         self._confirmed_at: dict[NodeId, float] = {}
         self._spared: dict[NodeId, int] = {}
         self._failed: dict[NodeId, Probe] = {}
         self._last_helper: NodeId = NO_NODE
+        self._indirect: Final = RoundTrip()  # one for all targets, since each is probed only once a round
 
     def start(self, now: float) -> None:
         """Begin to probe, at a random moment of the first period."""
@@ -244,6 +248,9 @@ class FailureDetector:
         relay = self.relays.get(sequence)
         if relay is not None:
             self._forget_relay(sequence)
+            self.nacked[sequence] = relay
+            if len(self.nacked) > self._context.config.relays_max:
+                del self.nacked[next(iter(self.nacked))]
             rumours = self._membership.packet_rumours(relay.origin, 0)
             self._context.send(relay.source, NACK, [relay.sequence, rumours])
 
@@ -274,6 +281,12 @@ class FailureDetector:
                 self._forget_relay(sequence)
                 self.answer_ping(relay.origin, relay.sequence, relay.source)
             return relay.target == sender
+        relay = self.nacked.get(sequence)
+        if relay is not None and relay.target == sender:
+            # The origin may still be waiting. The answer may also be old, so it does not prove its source.
+            del self.nacked[sequence]
+            self.answer_ping(relay.origin, relay.sequence, relay.source)
+            return False
         failed = self._failed.get(sender)
         if failed is not None and failed.sequence == sequence:
             # The next probe has to wait longer, or this member would be suspected for ever. But an answer
@@ -288,6 +301,8 @@ class FailureDetector:
         if sender == probe.target:
             self._observe(probe, now - probe.started)
         else:
+            if sender == probe.go_between:
+                self._indirect.observe(now - probe.started)
             self._context.go_betweens[probe.target] = sender
             self._last_helper = sender
         self._succeed(probe)
@@ -350,6 +365,7 @@ class FailureDetector:
         self._ping(probe)
         known = self._context.go_betweens.get(target, b"")
         if known and not is_confirming:
+            probe.go_between = known
             self._ask_helpers(probe, [known])
         if is_confirming:
             self._context.emit(Message(target, PUSH_PULL, [sequence, False, []]))
@@ -362,6 +378,8 @@ class FailureDetector:
             return
         round_trip = self._membership.round_trips.get(target)
         direct_s = config.probe_timeout_s if round_trip is None else round_trip.timeout_s(config)
+        if known and self._indirect.mean_s >= 0:
+            direct_s = max(direct_s, self._indirect.timeout_s(config))
         total_s = max(config.probe_share * config.probe_interval_s, 2 * direct_s)
         if not self._is_group_lost():
             direct_s = self._membership.awareness.scale_s(direct_s)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from itertools import pairwise
 
 import pytest
@@ -138,6 +139,49 @@ def test_a_helper_that_is_the_target_answers_for_itself() -> None:
     core = acquainted()
     core.receive_packet(ONE, messages.PING_REQ, [77, OWN, "10.0.0.1", 7117, []], PLACE_ONE, 1.0)
     assert packets(core.take_effects(), messages.ACK)[0].body[0] == 77
+
+
+def test_an_answer_that_comes_after_the_nack_is_forwarded_once() -> None:
+    """Of those requests only the latest are remembered."""
+    core = acquainted(GossipConfig(relays_max=2))
+    pings = []
+    for sequence in range(3):
+        now = 1.0 + sequence * CONFIG.nack_after_s
+        core.receive_packet(ONE, messages.PING_REQ, [sequence, TWO, "10.0.0.3", 7117, []], PLACE_ONE, now)
+        pings.append(packets(core.take_effects(), messages.PING)[-1])
+        core.handle_deadline(now + CONFIG.nack_after_s)
+        assert len(packets(core.take_effects(), messages.NACK)) == 1
+    for sender, place, expected in ((ONE, PLACE_ONE, []), (TWO, PLACE_TWO, [1, 2]), (TWO, PLACE_TWO, [])):
+        for ping in pings:
+            core.receive_packet(sender, messages.ACK, [ping.body[0], core_digest(core), []], place, 2.0)
+        forwarded = packets(core.take_effects(), messages.ACK)
+        assert [(one.destination, one.body[0]) for one in forwarded] == [(PLACE_ONE, n) for n in expected]
+    core.check_invariants()
+
+
+def answer_through_a_helper(core, delay_s):
+    """Let TWO answer the next request to probe ONE so late. ONE itself is out of reach."""
+    answer_at, sequence = math.inf, None
+    while core.next_deadline() < answer_at:
+        now = core.next_deadline()
+        core.handle_deadline(now)
+        for packet in [effect for effect in core.take_effects() if isinstance(effect, Packet)]:
+            if packet.kind == messages.PING and packet.body[1] == TWO:
+                core.receive_packet(
+                    TWO, messages.ACK, [packet.body[0], core_digest(core), []], PLACE_TWO, now
+                )
+            elif packet.kind == messages.PING_REQ and sequence is None:
+                answer_at, sequence = now + delay_s, packet.body[0]
+    core.receive_packet(TWO, messages.ACK, [sequence, core_digest(core), []], PLACE_TWO, answer_at)
+
+
+def test_a_probe_through_a_helper_waits_as_long_as_such_probes_take() -> None:
+    core = acquainted()
+    for delay_s in (0.1, 0.5, 0.9):
+        answer_through_a_helper(core, delay_s)
+        assert states(core)[ONE] == "alive"
+    answer_through_a_helper(core, 2.1 * CONFIG.probe_timeout_max_s)
+    assert states(core)[ONE] == "suspect"
 
 
 def test_relays_are_bounded() -> None:
