@@ -214,6 +214,9 @@ class Watches:
             When to call this again for counts that were held back; infinity when there are none.
         """
         if self._is_uncertain(job):
+            if job.updates:  # they may be a whole record's: a replay sends them in slices
+                self.owe(job.job, self.watchers(job.job))
+                job.updates = []
             return math.inf
         gist = (job.state(), min(job.parts_added, 1), job.told_reason(), len(job.left_out))
         if job.running and not job.updates and gist == job.told_gist:

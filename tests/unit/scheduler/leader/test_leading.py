@@ -254,6 +254,7 @@ def returning_with_the_end() -> SchedulerEnv:
 
 def test_a_job_is_not_shown_as_running_while_the_parts_of_its_end_are_fetched() -> None:
     env = returning_with_the_end()
+    assert env.job().updates == [], "a large record's would pile up, and go out in one step"
     env.receive(ONE, RECORD_GIVE, [JOB, 1, 2, part(task(kept=True), first=1).to_wire()])
     env.wait(CONFIG.end_confirm_s)
     for watcher in (ME, ONE):
@@ -272,7 +273,8 @@ def test_watchers_hear_of_a_job_again_when_the_parts_of_its_end_do_not_come(is_d
         env.now += PATIENCE_S
         env.records.handle_deadline(env.now)
         env.pump()
-    assert [(update.state, update.tasks) for update in env.take_updates(ME)] == [("running", [0])]
+    first = env.take_updates(ME)[0]
+    assert (first.state, first.tasks, first.is_whole) == ("running", [0], True)
 
 
 def test_of_a_job_without_parts_a_new_leader_tells_nothing() -> None:
