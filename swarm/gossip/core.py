@@ -280,6 +280,7 @@ class Gossip:
         self._advance(now)
         if self._is_running():
             self._anti_entropy.on_peer_lost(peer)
+            self._detector.on_stream_lost(peer)
             entry = self._membership.table.get(peer)
             if was_refused and entry is not None and not entry.is_translated():
                 self._detector.on_hard_evidence(peer, False, now)

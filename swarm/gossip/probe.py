@@ -90,6 +90,7 @@ class FailureDetector:
         self._confirmed_at: dict[NodeId, float] = {}
         self._spared: dict[NodeId, int] = {}
         self._failed: dict[NodeId, Probe] = {}
+        self._stream_lost: dict[NodeId, bool] = {}  # and the member has not answered directly since
         self._last_helper: NodeId = NO_NODE
         self._indirect: Final = RoundTrip()  # one for all targets, since each is probed only once a round
 
@@ -153,6 +154,12 @@ class FailureDetector:
         if confirming is not None:
             confirming.is_proven = is_proof
 
+    def on_stream_lost(self, target: NodeId) -> None:
+        """Note that the stream to a member broke or could not be opened."""
+        entry = self._membership.table.get(target)
+        if entry is not None and entry.is_listed():
+            self._stream_lost[target] = True
+
     def on_packet(self, sender: NodeId, source: Address, is_unicast: bool, now: float) -> None:
         """Take what a packet says, whatever is in it: `source` is its sender's, who is in reach if unicast.
 
@@ -184,6 +191,7 @@ class FailureDetector:
         self.order.remove(target)
         self._spared.pop(target, 0)
         self._failed.pop(target, None)
+        self._stream_lost.pop(target, False)
         self._context.go_betweens.pop(target, b"")
         sequence = self._by_target.get(target, 0)
         if sequence:
@@ -200,7 +208,8 @@ class FailureDetector:
         helpers = self._membership.choose_peers(self._context.config.helper_count, probe.target)
         # Who reached one that we do not reach may be the only one that reaches others, too.
         self._ask_helpers(probe, [*probe.helpers, self._last_helper, *helpers])
-        if probe.target not in self._context.go_betweens:
+        # One lost datagram is enough to have a go-between, so that alone says nothing about the stream.
+        if probe.target not in self._context.go_betweens or probe.target not in self._stream_lost:
             self._context.emit(Message(probe.target, PUSH_PULL, [sequence, False, []]))
 
     def on_ping_again(self, sequence: int, now: float) -> None:
@@ -275,6 +284,7 @@ class FailureDetector:
         """
         # It is the sender's own, however late: we reach it, and it reaches us.
         self._context.go_betweens.pop(sender, b"")
+        self._stream_lost.pop(sender, False)
         relay = self.relays.get(sequence)
         if relay is not None:
             if relay.target == sender:
@@ -310,6 +320,7 @@ class FailureDetector:
 
     def on_stream_answer(self, sender: NodeId, sequence: int) -> bool:
         """A reply over the stream; return whether it answers a probe."""
+        self._stream_lost.pop(sender, False)
         probe = self.probes.get(sequence)
         if probe is None or probe.target != sender:
             return False

@@ -184,6 +184,26 @@ def test_a_probe_through_a_helper_waits_as_long_as_such_probes_take() -> None:
     assert states(core)[ONE] == "suspect"
 
 
+@pytest.mark.parametrize(
+    ("events", "is_tried"),
+    [([], True), (["lost"], False), (["lost", "ack"], True), (["lost", "stream"], True)],
+)
+def test_when_the_go_between_is_silent_the_stream_is_tried_unless_it_has_failed(events, is_tried) -> None:
+    core = acquainted()
+    for event in events:
+        if event == "lost":
+            core.on_peer_lost(ONE, False, 1.0)
+            sequence = packets(core.take_effects(), messages.PING)[0].body[0]
+        elif event == "ack":
+            core.receive_packet(ONE, messages.ACK, [sequence, core_digest(core), []], PLACE_ONE, 1.0)
+        else:
+            core.receive_message(ONE, messages.PUSH_PULL, [sequence, True, []], 1.0)
+    answer_through_a_helper(core, 0.1)
+    assert core.go_betweens() == {ONE: TWO}
+    _, done = run_until_probe_fails(core, ONE)
+    assert [effect.peer for effect in done if isinstance(effect, Message)] == [ONE] * is_tried
+
+
 def test_relays_are_bounded() -> None:
     core = acquainted(GossipConfig(relays_max=3))
     for sequence in range(5):
