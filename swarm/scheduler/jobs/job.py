@@ -145,6 +145,7 @@ class Job:
         is_crowded_out: whether it has ended and later jobs need its memory.
         is_loading: whether the leader has yet to read all of its record; nothing is decided meanwhile.
         is_reloaded: whether it had ended before this leader came.
+        is_restored: whether lost results have returned with its end, and were not computed again.
         is_suspended: whether nothing of it is given out because somebody said so; `stall` says it.
         suspended_tasks: the same for single tasks; those that are READY may be in no heap meanwhile.
     """
@@ -200,7 +201,7 @@ class Job:
         self.cpus_running = 0.0
         self.verdict, self.reason, self.stall, self.disagreement = "", "", "", ""
         self.is_discarded = self.has_speculative = self.has_validation = self.has_pinned = False
-        self.is_loading = self.misses_program = False
+        self.is_loading = self.is_restored = self.misses_program = False
         self.left_out: dict[tuple[NodeId, bytes], list[object]] = {}
         self.is_reloaded = self.is_suspended = self.is_withheld = self.is_safekeeping = False
         self.started_at: Final = now

@@ -11,14 +11,14 @@ from typing import Final, final
 
 from swarm.core.effects import Notify
 from swarm.core.ids import JobId, short
-from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.job import VERDICT_DONE, Job
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.leader.components import Components
 from swarm.scheduler.leader.outcomes import note_trouble, take_failure, take_success
 from swarm.scheduler.leader.task_intents import is_overruled
 from swarm.scheduler.recovery.death_counts import COUNT_BASE
-from swarm.scheduler.recovery.earlier_winners import CHOOSER, choice_of
-from swarm.scheduler.recovery.loading import is_vote
+from swarm.scheduler.recovery.earlier_winners import CHOOSER, choice_of, returned_winners
+from swarm.scheduler.recovery.loading import is_vote, verdict_of
 from swarm.scheduler.recovery.script_starts import started_attempt
 from swarm.scheduler.term import TIMER_UNLOCATED
 from swarm.wire.facts import Completion
@@ -86,6 +86,19 @@ class Completions:
                 self._quarantine.on_failure(job_id, task, completion.node, kind, self._dispatcher, now)
             take_failure(job, task, completion, completion.failure, self._dispatcher, self._config, now)
             self._directory.note_failure(job, completion.failure)
+
+    def restore_results(self, job: Job, now: float) -> None:
+        """Stop recomputing the results of a job that is done by its record, if nodes have reported them.
+
+        This happens once, so that a job which cannot end still gets to recompute what it needs.
+        """
+        if job.verdict or job.is_restored or job.has_validation:
+            return
+        if verdict_of(self._records.record(job.job)) == VERDICT_DONE:
+            facts = self._records.facts_of(job.job)
+            for winner in returned_winners(job.tasks, facts, self._pending.found(job.job)):
+                job.is_restored = True
+                self._apply_success(job, job.tasks[winner.task], winner, False, now)
 
     def _apply_leader_fact(self, job: Job, task: Task, fact: Completion, now: float) -> None:
         """Apply a fact that a leader has recorded about a task."""

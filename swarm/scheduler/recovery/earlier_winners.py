@@ -19,6 +19,7 @@ from typing import Final
 from swarm.core.ids import NODE_ID_SIZE
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.jobs.task_table import TaskTable
+from swarm.scheduler.records.fact_table import FactTable
 from swarm.scheduler.recovery.inventory import Found
 from swarm.wire.facts import Completion, Failure, digest_of_inputs
 from swarm.wire.messages import ERROR_NODE, KIND_GROUP
@@ -69,6 +70,24 @@ def winners_first(
                 break
     chosen = {index: winners[index] for index in disputed if index in winners}
     return list(chosen.values()) + [one for one in completions if chosen.get(one.task) is not one]
+
+
+def returned_winners(tasks: TaskTable, facts: FactTable, found: list[Found]) -> list[Completion]:
+    """Return the earlier winners of the tasks that run again because their outputs were lost, inputs first.
+
+    There are none unless `found` has the outputs of at least one of these tasks, and of all that are kept.
+    """
+    held = {(row.task, row.digest): True for row in found}
+    winners: list[Completion] = []
+    for task in tasks.unpacked():
+        if task.lost is None or task.is_final():
+            continue
+        digests = [task.inputs_digest, *task.lost[2]]
+        known = [one for one in facts.of_task(task.index) if digests_of(one) == digests]
+        if task.is_kept and not (known and _is_there(known[0], held)):
+            return []
+        winners.extend(known[:1])
+    return winners if any([_is_there(one, held) for one in winners]) else []
 
 
 def chosen_first(completions: list[Completion]) -> list[Completion]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from swarm.scheduler.jobs.job import VERDICT_DONE, VERDICTS
 from swarm.wire.facts import Completion
 from swarm.wire.messages import FACTS, INVENTORY, OBJECT_LOST, RECORD_GIVE, RECORD_OFFER, REPORT_WANTED
@@ -111,3 +113,28 @@ def test_a_job_that_has_ended_does_not_run_again_while_its_parts_come() -> None:
     env.wait(5.0)
     assert env.take_given() == []
     assert env.job().verdict == VERDICT_DONE
+
+
+@pytest.mark.parametrize("has_result", [True, False])
+def test_a_result_that_returns_with_the_end_of_its_job_is_not_computed_again(has_result) -> None:
+    env = SchedulerEnv(1)
+    made = [output_of(text, is_large=True) for text in ("0:0", "1:0")]
+    rows = [
+        Completion(0, 1, ONE, digest_for(), 0.1, [made[0]], None).to_wire(),
+        Completion(1, 1, ONE, digest_for("0"), 0.1, [made[1]], None).to_wire(),
+    ]
+    env.receive(ME, RECORD_OFFER, [[[JOB, [0], 1, False, 0]]])
+    env.receive(ME, FACTS, [JOB, rows])
+    env.receive(ME, RECORD_GIVE, [JOB, 0, 1, chain(2).to_wire()])
+    env.wait(5.0)
+    again = env.take_given()[0]
+    assert again.key == (ME, 0, 2)
+    work_s = dict(env.job().history.run_s)
+
+    env.join(ONE, is_reporting=False)
+    env.receive(ONE, RECORD_OFFER, [[[JOB, [0], 1, False, VERDICTS.index(VERDICT_DONE) + 1, [], 2]]])
+    env.report(ONE, objects=[(JOB, 1, 0, made[1].digest)] if has_result else [])
+    assert env.job().verdict == (VERDICT_DONE if has_result else "")
+    assert ((0, 2) in env.take_cancelled(ME)) == has_result
+    assert list(env.task(1).holders) == [ONE] * has_result
+    assert env.job().history.run_s == work_s
