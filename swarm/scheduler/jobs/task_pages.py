@@ -11,7 +11,7 @@ import zlib
 from array import array
 from typing import Any, Final, final
 
-from swarm.scheduler.jobs.task_states import CANCELLED, DONE, FAILED, READY, WAITING, Task
+from swarm.scheduler.jobs.task_states import ASSIGNED, CANCELLED, DONE, FAILED, READY, WAITING, Task
 from swarm.wire.codec import pack, unpack_untrusted
 from swarm.wire.facts import Failure, Output
 from swarm.wire.job_part import TaskSpec, data_output_untrusted
@@ -51,6 +51,8 @@ def selector(states: list[int], required: int = 0, excluded: int = 0) -> bytes:
     return bytes([flags & STATE_MASK in states and flags & mask == required for flags in range(256)])
 
 
+AWAITED: Final = selector([WAITING, READY, ASSIGNED], KEPT)
+"""Selects the tasks whose results a client still waits for."""
 _UNFINISHED: Final = selector([WAITING, READY])
 _CANCELLING: Final = bytes([(f & ~STATE_MASK) | CANCELLED if _UNFINISHED[f] else f for f in range(256)])
 

@@ -88,11 +88,11 @@ class Completions:
             self._directory.note_failure(job, completion.failure)
 
     def restore_results(self, job: Job, now: float) -> None:
-        """Stop recomputing the results of a job that is done by its record, if nodes have reported them.
+        """Stop recomputing the results of a job that is done by its record, if all that are wanted are back.
 
         This happens once, so that a job which cannot end still gets to recompute what it needs.
         """
-        if job.verdict or job.is_restored or job.has_validation:
+        if job.verdict or job.is_restored or job.has_validation or not job.has_all_parts():
             return
         if verdict_of(self._records.record(job.job)) == VERDICT_DONE:
             facts = self._records.facts_of(job.job)

@@ -577,8 +577,8 @@ class Scheduler:
         for job_id in list(self._touched):
             job = self.jobs.get(job_id)
             if job is not None and not job.is_loading:
+                self._completions.restore_results(job, now)
                 if self.pending.has(job_id):
-                    self._completions.restore_results(job, now)
                     list(self._takeover.apply_pending(job))
                 self._intake.apply_intents(job, now)
                 if job.has_pinned:

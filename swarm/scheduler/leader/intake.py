@@ -10,8 +10,8 @@ from swarm.core.ids import NodeId
 from swarm.scheduler.jobs.compaction import apply_checkpoint
 from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.job import VERDICT_CANCELLED, VERDICT_DONE, VERDICT_FAILED, VERDICTS, Job
-from swarm.scheduler.jobs.task_pages import KEPT, selector
-from swarm.scheduler.jobs.task_states import ASSIGNED, READY, WAITING
+from swarm.scheduler.jobs.task_pages import AWAITED
+from swarm.scheduler.jobs.task_states import READY
 from swarm.scheduler.leader.components import Components
 from swarm.scheduler.leader.job_cleanup import bytes_in_memory, why_failed
 from swarm.scheduler.leader.reports import drop_released
@@ -24,8 +24,6 @@ from swarm.wire.job_part import job_part_untrusted
 from swarm.wire.lent_calls import lent_sizes
 from swarm.wire.messages import INTENT_CANCEL, INTENT_CLOSE, INTENT_END, INTENT_SUSPEND, INTENT_TASKS
 from swarm.wire.processes import META_KEY
-
-_AWAITED: Final = selector([WAITING, READY, ASSIGNED], KEPT)
 
 
 @final
@@ -206,4 +204,4 @@ def take_end(job: Job, records: JobRecords) -> bool:
 
 
 def _has_all_results(job: Job) -> bool:
-    return job.has_all_parts() and not job.tasks.find(_AWAITED, 0, 1)
+    return job.has_all_parts() and not job.tasks.find(AWAITED, 0, 1)

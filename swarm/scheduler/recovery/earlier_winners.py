@@ -17,6 +17,7 @@ from itertools import islice, product
 from typing import Final
 
 from swarm.core.ids import NODE_ID_SIZE
+from swarm.scheduler.jobs.task_pages import AWAITED
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.jobs.task_table import TaskTable
 from swarm.scheduler.records.fact_table import FactTable
@@ -75,19 +76,24 @@ def winners_first(
 def returned_winners(tasks: TaskTable, facts: FactTable, found: list[Found]) -> list[Completion]:
     """Return the earlier winners of the tasks that run again because their outputs were lost, inputs first.
 
-    There are none unless `found` has the outputs of at least one of these tasks, and of all that are kept.
+    There are none unless every result that the client still lacks is in `facts`, and if large, in `found`.
     """
+    lost = [task for task in tasks.unpacked() if task.lost is not None and not task.is_final()]
+    if not lost:
+        return []
     held = {(row.task, row.digest): True for row in found}
-    winners: list[Completion] = []
-    for task in tasks.unpacked():
-        if task.lost is None or task.is_final():
-            continue
-        digests = [task.inputs_digest, *task.lost[2]]
-        known = [one for one in facts.of_task(task.index) if digests_of(one) == digests]
-        if task.is_kept and not (known and _is_there(known[0], held)):
+    for awaited in tasks.read(tasks.find(AWAITED)[::-1]):  # the last facts are the last to arrive
+        if not any([_is_there(one, held) for one in _candidates(awaited, facts)]):
             return []
-        winners.extend(known[:1])
-    return winners if any([_is_there(one, held) for one in winners]) else []
+    return [one for task in lost for one in _candidates(task, facts)[:1]]
+
+
+def _candidates(task: Task, facts: FactTable) -> list[Completion]:
+    """Return the successes of a task; of one whose outputs were lost, only those that made the same."""
+    successes = [one for one in facts.of_task(task.index) if one.outputs is not None]
+    if task.lost is None:
+        return successes
+    return [one for one in successes if digests_of(one) == [task.inputs_digest, *task.lost[2]]]
 
 
 def chosen_first(completions: list[Completion]) -> list[Completion]:

@@ -115,8 +115,10 @@ def test_a_job_that_has_ended_does_not_run_again_while_its_parts_come() -> None:
     assert env.job().verdict == VERDICT_DONE
 
 
+@pytest.mark.parametrize("known", [1, 2])
 @pytest.mark.parametrize("has_result", [True, False])
-def test_a_result_that_returns_with_the_end_of_its_job_is_not_computed_again(has_result) -> None:
+def test_a_result_that_returns_with_the_end_of_its_job_is_not_computed_again(has_result, known) -> None:
+    """The leader has `known` successes of a chain of two, and no outputs. Then a keeper returns."""
     env = SchedulerEnv(1)
     made = [output_of(text, is_large=True) for text in ("0:0", "1:0")]
     rows = [
@@ -124,17 +126,17 @@ def test_a_result_that_returns_with_the_end_of_its_job_is_not_computed_again(has
         Completion(1, 1, ONE, digest_for("0"), 0.1, [made[1]], None).to_wire(),
     ]
     env.receive(ME, RECORD_OFFER, [[[JOB, [0], 1, False, 0]]])
-    env.receive(ME, FACTS, [JOB, rows])
+    env.receive(ME, FACTS, [JOB, rows[:known]])
     env.receive(ME, RECORD_GIVE, [JOB, 0, 1, chain(2).to_wire()])
     env.wait(5.0)
     again = env.take_given()[0]
     assert again.key == (ME, 0, 2)
-    work_s = dict(env.job().history.run_s)
 
     env.join(ONE, is_reporting=False)
     env.receive(ONE, RECORD_OFFER, [[[JOB, [0], 1, False, VERDICTS.index(VERDICT_DONE) + 1, [], 2]]])
+    env.receive(ONE, FACTS, [JOB, rows])
     env.report(ONE, objects=[(JOB, 1, 0, made[1].digest)] if has_result else [])
     assert env.job().verdict == (VERDICT_DONE if has_result else "")
     assert ((0, 2) in env.take_cancelled(ME)) == has_result
     assert list(env.task(1).holders) == [ONE] * has_result
-    assert env.job().history.run_s == work_s
+    assert env.job().history.run_s[ONE] == pytest.approx(0.2)
