@@ -241,6 +241,8 @@ def test_jobs_are_read_and_killed(boards, served):
     assert stock(served, f"jobs/{job}/results/2/out.txt") == b"made 2\n"
     job = boards.command("submit", "--detach", "--command", "--", "sleep", "600").split()[0]
     stock(served, f"jobs/{job}/ctl", b"kill\n")
+    # An end is shown once the job's keepers have it on disk.
+    wait_for(lambda: json.loads(stock(served, f"jobs/{job}/status"))["state"] != "running", 60, "the end")
     assert json.loads(stock(served, f"jobs/{job}/status"))["state"] == "cancelled"
 
 
