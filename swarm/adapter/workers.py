@@ -5,6 +5,7 @@ from __future__ import annotations
 from swarm.exec.runtime.calls.child_processes import enter_call
 from swarm.exec.runtime.client_requests import ask_client, call_watcher
 from swarm.exec.runtime.data import relocated
+from swarm.exec.runtime.python_path import path_with_own_python
 from swarm.exec.runtime.this_task import is_last
 from swarm.serialization.program_image import Image, ImageWriter, Name, Pickled, dump_named, own_modules
 
@@ -18,6 +19,7 @@ __all__ = [
     "dump_named",
     "enter_image",
     "own_modules",
+    "path_with_own_python",
     "paths_for_client",
     "paths_for_task",
     "retire_executor",

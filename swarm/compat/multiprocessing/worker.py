@@ -78,6 +78,7 @@ class _Worker:
         self._state = pickle.loads(workers.paths_for_task(state))
         self._root = os.getcwd()
         enter_state(self._state, self._root)
+        os.environ["PATH"] = workers.path_with_own_python()
         self._folder = self._state.folder
         self._image = workers.Image()
         self._variables: dict[str, str] = {}

@@ -53,6 +53,7 @@ from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.data.files import InputFiles, inside, keep_place, making, wrong
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed
+from swarm.exec.runtime.python_path import path_with_own_python
 from swarm.exec.runtime.start_errors import is_shortage, missing_command, not_found, why_not_started
 from swarm.exec.runtime.startup import with_startup
 from swarm.exec.runtime.workspace.input_status import restore, statuses_in
@@ -277,7 +278,8 @@ def run_script(
     args = [relocated.given_text(str(word)) for word in words]
     variables = {key: str(value) for key, value in _text_map(order, "env").items()}
     # Equal hashes in every life, so that what it submits again is written in the same order.
-    environment = {"PYTHONHASHSEED": "0", **os.environ, **_script_variables, **variables}
+    environment = {"PYTHONHASHSEED": "0", **os.environ, "PATH": path_with_own_python()}
+    environment |= _script_variables | variables
     environment.update({"SWARM_JOB": job, "SWARM_SCRIPT_PARENT": str(os.getpid())})
     environment = with_startup(environment, {} if order.get("spread") else None)
     argv = [sys.executable, "-u", name, *args]
