@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import warnings
 from typing import Any
 
 from swarm.core.errors import ConnectionLost
@@ -11,6 +10,7 @@ from swarm.exec.isolation.sandbox import SANDBOX_VARIABLE
 from swarm.exec.runtime.this_task import guest_home
 from swarm.home.api_client import CallRefused, call_local
 from swarm.home.directory import Home
+from swarm.thread_warnings import suppress_warnings
 
 
 def node_home() -> Home:
@@ -23,7 +23,7 @@ def node_home() -> Home:
 def ask_mesh(op: str, args: dict[str, Any]) -> Any:
     """Return the answer to a query, None if there is none, as without a leader; raises ConnectFailed."""
     try:
-        with warnings.catch_warnings(action="ignore"):  # about absent nodes, which is for people
+        with suppress_warnings():  # about absent nodes, which is for people
             return call_local(node_home(), op, args)
     except (CallRefused, ConnectionLost):
         return None

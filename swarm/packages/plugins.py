@@ -10,7 +10,6 @@ import contextlib
 import functools
 import re
 import sys
-import warnings
 from collections import Counter
 from collections.abc import Collection
 from pathlib import Path
@@ -20,6 +19,7 @@ from typing import Final
 from swarm.packages.installed import Installed, header, installed_here, providers_of
 from swarm.packages.platforms import normalized
 from swarm.serialization.modules.local_modules import LOCAL_MODULES
+from swarm.thread_warnings import suppress_warnings
 
 _MODULES_MAX: Final = 50
 """So many of the user's modules are read for a hint."""
@@ -66,7 +66,7 @@ def _bare_imports(*sources: str | bytes) -> dict[str, int]:
     for source in sources:
         with (
             contextlib.suppress(SyntaxError, ValueError, RecursionError),
-            warnings.catch_warnings(action="ignore"),
+            suppress_warnings(),
         ):
             nodes += ast.walk(ast.parse(source))
     uses = Counter([node.id for node in nodes if isinstance(node, ast.Name)])

@@ -6,7 +6,6 @@ import os
 import re
 import shlex
 import shutil
-import warnings
 import zipfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -18,6 +17,8 @@ from installer.records import RecordEntry
 from installer.scripts import Script
 from installer.sources import WheelFile
 from installer.utils import Scheme, parse_entrypoints
+
+from swarm.thread_warnings import suppress_warnings
 
 _PYTHON_LINE: Final = re.compile(rb"#!(?:.*python.*|.*sh\n'''exec' .*\n' ''')\r?\n")
 _LAUNCHER: Final = "#!{shell}\n'''exec' {python} \"$0\" \"$@\"\n' '''\n"
@@ -45,7 +46,7 @@ def unpack_wheel(archive: zipfile.ZipFile, name: str, prefix: Path, site: str) -
     places = {"purelib": site, "platlib": site, "scripts": "bin", "headers": "include", "data": ""}
     target = _Destination({key: str(prefix / place) for key, place in places.items()}, "python", "posix")
     try:
-        with warnings.catch_warnings(action="ignore"):
+        with suppress_warnings():
             install(WheelFile(archive), target, {"INSTALLER": b"swarm\n"})
     except (OSError, MemoryError):
         raise

@@ -5,13 +5,13 @@ from __future__ import annotations
 import functools
 import os
 import re
-import warnings
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.core.errors import ConfigError
 from swarm.formats.text import read_text
+from swarm.thread_warnings import suppress_warnings
 from swarm.trees.privacy import composed, is_home
 from swarm.trees.walk import Entry, listed, walk
 
@@ -172,7 +172,7 @@ def _parse(lines: Sequence[str], where: str) -> _Patterns:
         last = composed(line).removeprefix("!").rstrip().rstrip("/").rpartition("/")[2]
         texts.add(max(re.split(r"^[^[]*\].*|\[.*\]|[*?\s\\]", last), key=len))
         try:
-            with warnings.catch_warnings(action="ignore", category=FutureWarning):  # of `re`, about "[["
+            with suppress_warnings():  # of `re`, about "[["
                 patterns += GitIgnoreSpec.from_lines([_exact(composed(line))]).patterns
         except (ValueError, re.error):
             if where.endswith(".gitignore"):  # git passes over such a line, so its user has never noticed it

@@ -13,9 +13,10 @@ import itertools
 import os
 import posixpath
 import re
-import warnings
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, final
+
+from swarm.thread_warnings import suppress_warnings
 
 _UNKNOWN: Final = "\0"
 _VALUES_MAX: Final = 256
@@ -108,7 +109,7 @@ class Mentions:
     def add_python(self, source: bytes | str, name: str) -> None:
         """Add the imports and variables of the module at path `name`; :meth:`evaluate` finds its paths."""
         try:
-            with warnings.catch_warnings(action="ignore"):
+            with suppress_warnings():
                 tree = ast.parse(source)
         except (SyntaxError, ValueError, RecursionError, MemoryError):  # whoever runs it will say so
             return

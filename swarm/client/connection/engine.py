@@ -387,7 +387,7 @@ class Engine:
                     f"no node of mesh {self._mesh!r} can be reached ({'; '.join(dict.fromkeys(failures))}):"
                     " start one with `swarm join`, or get an invitation with its present address"
                 )
-            await trio.sleep(wait_s * random.uniform(0.7, 1.3))  # noqa: S311 - only spreads retries
+            await trio.sleep(wait_s * random.SystemRandom().uniform(0.7, 1.3))
             wait_s = min(2 * wait_s, RETRY_MAX_S)
 
     async def _attach(self, opened: _Opened) -> None:
@@ -406,7 +406,7 @@ class Engine:
             seen.update(present)
             if lost := [address for node, address in seen.items() if node not in present]:
                 try:
-                    await self._transport.ask_about_key(random.sample(lost, len(lost)))
+                    await self._transport.ask_about_key(random.SystemRandom().sample(lost, len(lost)))
                 except KeyRetired:
                     scope.cancel()
             await trio.sleep(KEY_CHECK_S)
@@ -449,7 +449,7 @@ class Engine:
         A node that starts again may have another port; that of the own home says which.
         """
         peers = [peer.address for peer in self.session.peers]
-        random.shuffle(peers)
+        random.SystemRandom().shuffle(peers)
         candidates = dict.fromkeys([*peers, *self._transport.reach.node_addresses(), *self._known])
         candidates.pop(dead, None)
         return [*candidates, dead] if dead[0] else list(candidates)
@@ -642,7 +642,7 @@ class Engine:
         silent = [job for job in self._jobs.values() if job.builder.parts_taken and self._is_accepted(job)]
         if not silent:
             return
-        job = random.choice(silent)  # noqa: S311 - one question at a time, however many jobs there are
+        job = random.SystemRandom().choice(silent)  # one question at a time, however many jobs there are
 
         def on_reply(answer: object) -> None:
             if isinstance(answer, Refused) and answer.code == CODE_FAILED and not job.is_finished():

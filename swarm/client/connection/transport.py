@@ -81,7 +81,7 @@ class NetTransport:
         known = dict.fromkeys([*reach.addresses, *reach.remembered_addresses()])
         missing = [address for address in known if address != attached and address not in members]
         others = [address for address in members if address != attached]
-        await self.ask_about_key(random.sample(others, min(len(others), 1)) + missing)
+        await self.ask_about_key(random.SystemRandom().sample(others, min(len(others), 1)) + missing)
 
     async def ask_about_key(self, addresses: Sequence[Address]) -> None:
         """Raise KeyRetired if one of these nodes says that the mesh has a new key, or any has said so."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from collections import deque
 from collections.abc import Callable
-from random import getrandbits
+from random import Random
 from typing import Any, Final
 
 from swarm.compat.storm.multilang import READ_BYTES, Child, Fault, Origin
@@ -35,6 +35,7 @@ class Bolt(Task):
         self._queue: deque[tuple[int, int, int, list[Item]]] = deque()
         self._pending: dict[str, list[Any]] = {}  # by id: the tree, the XOR of new edges, when, the number
         self._acks: Tree = {}
+        self._random_bits = Random().getrandbits  # noqa: S311 - ids, no secrets
         self._window: int = self.component.conf[BOLT_PENDING]
         self._tick_s: float = self.component.conf.get(TICK_PERIOD) or math.inf
         self._tick_at = math.inf
@@ -140,7 +141,7 @@ class Bolt(Task):
         for route in routes:
             tree: Tree = {}
             for anchor in anchors:
-                edge = getrandbits(62)
+                edge = self._random_bits(62)
                 anchor[1] ^= edge
                 for root in anchor[0]:
                     tree[root] = tree.get(root, 0) ^ edge

@@ -35,7 +35,7 @@ def chooser(
         return lambda values: singles[hash_of(key(values)) % len(singles)]
     if given.grouping == "LOCAL_OR_SHUFFLE" and local:
         singles = [(target,) for target in local]
-    turns = itertools.cycle(random.sample(singles, len(singles)))
+    turns = itertools.cycle(random.SystemRandom().sample(singles, len(singles)))
     return lambda _values: next(turns)
 
 

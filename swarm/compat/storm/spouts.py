@@ -44,7 +44,8 @@ class Spout(Task):
         super().__init__(number, topology, router, counts, log)
         conf = self.component.conf
         self._handlers |= {"emit": self._on_emit, "sync": self._on_sync, "error": self._on_error}
-        self._root = random.getrandbits(44) * (TASK_MASK + 1) + number
+        self._random_bits = random.Random().getrandbits  # noqa: S311 - ids, no secrets
+        self._root = self._random_bits(44) * (TASK_MASK + 1) + number
         self._is_tracked, self._is_adaptive = conf.get(ACKERS) != 0, not conf.get(SPOUT_PENDING)
         self._limit: int = conf.get(SPOUT_PENDING) or PENDING_MIN
         self._slow_s = self.component.timeout_s / 4
@@ -159,7 +160,7 @@ class Spout(Task):
         self._root = root = self._root + TASK_MASK + 1
         is_tracked, total = own_id is not None and self._is_tracked, 0
         for route in routes:
-            edge = random.getrandbits(62) if is_tracked else 0
+            edge = self._random_bits(62) if is_tracked else 0
             total ^= edge
             route.items.append((origin, values, {root: edge} if is_tracked else {}))
         if own_id is not None:

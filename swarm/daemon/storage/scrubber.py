@@ -85,7 +85,7 @@ class Scrubber:
 
     async def _scrub(self) -> None:
         names = await trio.to_thread.run_sync(blocks_in, self._store, abandon_on_cancel=True)
-        random.shuffle(names)  # a node that is switched off every night never ends a pass
+        random.SystemRandom().shuffle(names)  # a node that is switched off every night never ends a pass
         for name in names:
             found = await self.verify(name)
             await trio.sleep(max(PAUSE_MIN_S, found.size / SCRUB_BYTES_S if found else 0))

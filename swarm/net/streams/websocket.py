@@ -15,9 +15,11 @@ import copy
 import errno
 import functools
 import json
+import logging
 import re
 import struct
 from collections.abc import Awaitable, Callable, Sequence
+from contextvars import ContextVar
 from typing import Any, Final, TypeVar, final
 
 import trio
@@ -282,6 +284,11 @@ class WebSocket:
         await trio.aclose_forcefully(self.stream)
 
 
+# In a program that logs at DEBUG, the library would describe our handshakes. The program's own stay logged.
+_is_own_handshake: Final = ContextVar("is_own_handshake", default=False)
+logging.getLogger("trio-websocket").addFilter(lambda _record: not _is_own_handshake.get())
+
+
 @final
 class _Handshake:
     """The stream that trio-websocket gets: it stops at the end of the HTTP head.
@@ -301,6 +308,7 @@ class _Handshake:
     async def run(self, wrap: Callable[[trio.Nursery, Any], Awaitable[T]]) -> T:
         """Return what one of the library's `wrap_*_stream` does, and stop its reader task."""
         done: list[T] = []
+        _is_own_handshake.set(True)
         try:
             with self._scope:
                 async with trio.open_nursery() as nursery:
@@ -310,6 +318,8 @@ class _Handshake:
             if isinstance(error := group.exceptions[0], ConnectionRejected):
                 reason = message_in_untrusted(error.body or b"")
                 self._failure = UpgradeRefused(error.status_code, reason)
+        finally:
+            _is_own_handshake.set(False)
         if not done:
             raise self._failure
         return done[0]

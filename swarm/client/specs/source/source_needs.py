@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import ast
 import re
-import warnings
 
 from swarm.client.packages.newer_syntax import parsed_for_imports
 from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL, dynamic_among, is_foreign
+from swarm.thread_warnings import suppress_warnings
 
 
 def needs_of_source(source: str | bytes, package: str = "", prefix: str = "") -> set[str]:
     """Return the needs of a module's source; none if this Python cannot parse it."""
     try:
-        with warnings.catch_warnings(action="ignore"):
+        with suppress_warnings():
             tree = parsed_for_imports(source)
     except (SyntaxError, ValueError, RecursionError, MemoryError):
         return set()
