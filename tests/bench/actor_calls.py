@@ -48,21 +48,11 @@ def swarm_actor():
 
 @contextlib.contextmanager
 def ray_actor():
-    os.environ["RAY_USAGE_STATS_ENABLED"] = "0"
-    os.environ["RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"] = "0"  # so that it keeps to the loopback interface
-    import ray
-    from ray.cluster_utils import Cluster
+    from tests.bench.real_ray import ray_cluster  # with --beside, this file runs without the other tests
 
-    node = {"num_cpus": 1, "object_store_memory": 500_000_000, "node_ip_address": "127.0.0.1"}
-    cluster = Cluster(initialize_head=True, head_node_args={**node, "include_dashboard": False})
-    try:
-        cluster.add_node(**node, resources={"other": 1})
-        ray.init(address=cluster.address, _node_ip_address="127.0.0.1", log_to_driver=False)
+    with ray_cluster({}, {"resources": {"other": 1}}) as ray:
         actor = ray.remote(resources={"other": 1})(make_class()).remote()
         yield actor.add.remote, actor.size.remote, ray.get
-    finally:
-        ray.shutdown()
-        cluster.shutdown()
 
 
 def awaited(add, size, get, count=500):

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from tests.bench.idle_nodes import measure_idle
+from tests.bench.real_ray import ray_environment
 from tests.mesh_processes import cpu_seconds, descendants
 
 PEERS = {"pool": "concurrent", "ray": "ray", "dask": "distributed"}
@@ -59,13 +60,11 @@ class Running:
             **os.environ,
             "HOME": str(home),
             "SWARM_EXECUTOR_PRIORITY": "normal",  # as the workers of the others
-            "RAY_USAGE_STATS_ENABLED": "0",
         }
         if python != sys.executable:  # it has a swarm of its own
             environment.pop("PYTHONPATH", None)
         if engine == "ray":
-            command = [Path(python).with_name("ray"), "get-auth-token", "--generate"]
-            subprocess.run(command, env=environment, check=True, capture_output=True)
+            environment |= ray_environment(home)
         command = [python, "-P", Path(__file__).with_name("task_engines.py"), engine, str(workers)]
         began_s, pipe = time.perf_counter(), subprocess.PIPE
         self.process = subprocess.Popen(

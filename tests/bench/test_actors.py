@@ -15,7 +15,7 @@ from swarm.version import is_compiled
 pytestmark = pytest.mark.bench
 
 NAMESPACE = ["unshare", "-rn", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
-"""Ray listens on all interfaces and looks for a cloud's metadata service, so it gets a network of its own."""
+"""Ray listens on all interfaces, so it gets a network of its own."""
 
 
 @pytest.mark.timeout(900)

@@ -13,6 +13,7 @@ import time
 import pytest
 
 from tests.apart import mesh_apart
+from tests.bench.real_ray import ray_environment
 from tests.mesh_processes import EXAMPLES
 from tests.netns.groups import Group
 from tests.netns.household import Household, needs_household
@@ -120,22 +121,10 @@ from ray.util.multiprocessing import Pool
 ray.init("local", num_cpus=2, include_dashboard=False, object_store_memory=10**8,
          _node_ip_address="127.0.0.1")
 """
-RAY_OFFLINE = {
-    "RAY_USAGE_STATS_ENABLED": "0",
-    "RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0",
-    "RAY_AUTH_MODE": "disabled",
-    "TPU_ACCELERATOR_TYPE": "v2-8",
-    "TPU_NAME": "none",
-    "TPU_WORKER_ID": "0",
-    "TPU_TOPOLOGY": "2x2",
-}
-"""With these and a cluster file in its home, Ray asks no metadata server."""
 
 
 @pytest.mark.skipif(not importlib.util.find_spec("ray"), reason="needs ray")
 def test_beside_rays_pool(tmp_path):
-    (tmp_path / "ray_bootstrap_config.yaml").write_text("provider: {type: local}\n")
-
     def run(words, source, variables):
         (tmp_path / "job.py").write_text(source)
         began = time.monotonic()
@@ -147,9 +136,9 @@ def test_beside_rays_pool(tmp_path):
     began = time.monotonic()
     with mesh_apart(tmp_path):
         start_s, ratios = time.monotonic() - began, []
-        run([], f"{RAY}print(0)", RAY_OFFLINE | {"HOME": str(tmp_path)})  # it compiles its modules
+        run([], f"{RAY}print(0)", ray_environment(tmp_path))  # it compiles its modules
         for name, source in ON_LOOPBACK.items():
-            ray_s, right = run([], RAY + source, RAY_OFFLINE | {"HOME": str(tmp_path)})
+            ray_s, right = run([], RAY + source, ray_environment(tmp_path))
             own_s, seen = run(["-m", "swarm", "python"], f"from multiprocessing import Pool\n{source}", {})
             assert seen == right
             ratios.append((start_s + own_s) / ray_s)

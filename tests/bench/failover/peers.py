@@ -18,6 +18,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from tests.bench.failover.tasks import TASKS, Ran
+from tests.bench.real_ray import ray_environment
 from tests.mesh_processes import descendants
 from tests.netns.lab import Lab, NamespaceHost
 
@@ -128,13 +129,13 @@ def ray_kill(say: Say) -> dict[str, Any]:
 def _python(host: NamespaceHost, module: str, *words: str) -> subprocess.Popen[str]:
     """Start a module; its output, which nobody reads, goes nowhere."""
     inside = f'exec {sys.executable} -m {module} "$@" >>log.txt 2>&1'
-    return host.spawn("sh", "-c", inside, "sh", *words, environment=_environment())
+    return host.spawn("sh", "-c", inside, "sh", *words, environment=_environment(host))
 
 
-def _environment() -> dict[str, str]:
-    """Return the variables of both systems; without tokens, of which every host would need the same."""
+def _environment(host: NamespaceHost) -> dict[str, str]:
+    """Return the variables of both systems."""
     common = {"PYTHONPATH": ":".join(sys.path), "PYTHONWARNINGS": "ignore"}
-    return {**common, "RAY_DEDUP_LOGS": "0", "RAY_AUTH_MODE": "disabled"}
+    return {**common, "RAY_DEDUP_LOGS": "0", **ray_environment(host.folder, on_loopback=False)}
 
 
 def _wait_listening(host: NamespaceHost, address: str, port: int) -> None:
@@ -163,7 +164,7 @@ def _kill_in_mid_job(
 ) -> dict[str, Any]:
     path = host.folder / "ran"
     words = [arguments[0], str(path), str(TASKS), str(WATCHED_S), *arguments[1:]]
-    process = host.spawn(sys.executable, "-c", client, *words, environment=_environment())
+    process = host.spawn(sys.executable, "-c", client, *words, environment=_environment(host))
     give_up = time.monotonic() + START_TIMEOUT_S
     while len(Ran(path).begins) < KILLED_AFTER_TASKS:
         if process.poll() is not None or time.monotonic() > give_up:

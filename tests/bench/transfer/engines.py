@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import logging
 import os
 import sys
 import time
@@ -13,6 +12,7 @@ from typing import Any, Protocol
 import numpy
 
 import swarm
+from tests.bench.real_ray import ray_cluster
 from tests.mesh_processes import Host, agreed_leader, wait_for
 
 PLACES = ("giving", "taking")
@@ -105,7 +105,9 @@ def all_movers() -> Iterator[list[Mover]]:
         with contextlib.suppress(ImportError):
             movers.append(DaskMover(stack.enter_context(_dask())))
         try:
-            movers.append(RayMover(stack.enter_context(_ray())))
+            movers.append(
+                RayMover(stack.enter_context(ray_cluster(*[{"resources": {place: 1}} for place in PLACES])))
+            )
         except Exception as error:  # noqa: BLE001 - a crowded machine is too slow for its start, in many ways
             print(f"Ray is left out: {error}")
         yield movers
@@ -129,22 +131,6 @@ def _dask() -> Iterator[Any]:
     cluster = LocalCluster(n_workers=2, threads_per_worker=1, processes=True, dashboard_address=None)
     with cluster, Client(cluster) as client:
         yield client
-
-
-@contextlib.contextmanager
-def _ray() -> Iterator[Any]:
-    import ray
-    from ray.cluster_utils import Cluster
-
-    cluster = Cluster()
-    try:
-        for place in PLACES:
-            cluster.add_node(num_cpus=1, resources={place: 1}, object_store_memory=500_000_000)
-        ray.init(address=cluster.address, log_to_driver=False, logging_level=logging.ERROR)
-        yield ray
-    finally:
-        ray.shutdown()
-        cluster.shutdown()
 
 
 def _checked(began_s: float, is_right: bool) -> float:

@@ -18,6 +18,7 @@ import pytest
 pytest.importorskip("numpy", reason="arrays are moved, and numpy is not installed")
 
 from swarm.net.security.invitation import new_secret
+from tests.bench.real_ray import ray_environment
 from tests.bench.transfer.engines import PLACES
 from tests.bench.transfer.raw import BLOCKING_TLS, TRIO_TLS
 from tests.mesh_processes import finished_json, new_invitation
@@ -28,7 +29,6 @@ PER_TRIO_MIN = 0.7
 RAW_PORT = 7300
 DASK_PORT = 8786
 RAY_PORT = 6379
-RAY_VARIABLES = {"RAY_AUTH_MODE": "disabled", "RAY_USAGE_STATS_ENABLED": "0", "PYTHONUNBUFFERED": "1"}
 
 pytestmark = [pytest.mark.bench, needs_lab("tc")]
 
@@ -86,7 +86,7 @@ def test_an_array_moves_between_hosts(
             lab.limit(link)
         invitation = new_invitation("between", [node.address for node in nodes], secret)
         environment = {"SWARM_MESH": invitation, "PYTHONPATH": ":".join(sys.path), "PYTHONWARNINGS": "ignore"}
-        environment.update(RAY_VARIABLES)
+        environment.update(ray_environment(lab.hosts[0].folder, on_loopback=False), PYTHONUNBUFFERED="1")
         raw = lab.hosts[1].address, str(RAW_PORT)
         command = [sys.executable, "-m", "tests.bench.transfer.raw", *raw]
         giver = lab.hosts[1].spawn(*command, environment=environment)
