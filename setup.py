@@ -6,6 +6,7 @@ tools/build_backend.py decides. docs/internals/decisions/0006-mypyc.md has the r
 
 from __future__ import annotations
 
+import gc
 import os
 import shlex
 import shutil
@@ -129,6 +130,16 @@ class build_mypyc(build_ext):  # noqa: N801 - setuptools shows the class name as
     def build_extensions(self) -> None:
         """Compile the files of an extension side by side, leaving out those that did not change."""
         compile_serially = self.compiler.compile
+        is_gcc = Path(self.compiler.compiler_so[0]).name.endswith("gcc")
+
+        def precompile(name: str, text: bytes, flags: list[str], options: dict[str, Any]) -> list[str]:
+            header = Path(self.build_temp, name)
+            header.parent.mkdir(parents=True, exist_ok=True)
+            header.write_bytes(text)
+            options = {**options, "extra_preargs": [*flags, "-x", "c-header"]}
+            [made] = compile_serially([str(header)], output_dir=self.build_temp, **options)
+            Path(made).replace(f"{header}.gch")
+            return [*flags, "-include", str(header)]
 
         def compile_in_parallel(sources: list[str], output_dir: str, **options: Any) -> list[str]:
             headers = [Path(header) for header in options.get("depends") or []]
@@ -136,24 +147,32 @@ class build_mypyc(build_ext):  # noqa: N801 - setuptools shows the class name as
             def object_of(source: str) -> Path:
                 return Path(self.compiler.object_filenames([source], output_dir=output_dir)[0])
 
-            def compile_with(source: str, *flags: str) -> Path:
-                compile_serially([source], output_dir=output_dir, **{**options, "extra_preargs": list(flags)})
-                return object_of(source)
+            def compile_one(source: str) -> None:
+                compile_serially(
+                    [source], output_dir=output_dir, **{**options, "extra_preargs": flags.get(source)}
+                )
 
             stale = [one for one in sources if not is_current(object_of(one), [Path(one), *headers])]
             sharing = [one for one in stale if Path(one).read_bytes().startswith(PRELUDE)]
-            flags: dict[str, list[str]] = {}
-            if len(sharing) > 3 and Path(self.compiler.compiler_so[0]).name.endswith("gcc"):
-                prelude = Path(sharing[0]).with_name("prelude.c")
+            if len(sharing) > 3 and is_gcc:
                 is_split = splits_functions(self.compiler.compiler_so[0])
                 layout = ["-freorder-functions", SPLITTING] if is_split else []
-                prelude.write_bytes(PRELUDE + COLD if is_split else PRELUDE)
-                compile_with(str(prelude), *layout, "-x", "c-header").replace(f"{prelude}.gch")
-                flags = {one: [*layout, "-include", str(prelude)] for one in sharing}
+                text = PRELUDE + COLD if is_split else PRELUDE
+                flags.update(dict.fromkeys(sharing, precompile("prelude.c", text, layout, options)))
             with ThreadPoolExecutor(worker_count()) as pool:
-                list(pool.map(lambda one: compile_with(one, *flags.get(one, [])), stale))
+                for count, _ in enumerate(pool.map(compile_one, stale), 1):
+                    if count % 15 == 0:
+                        print(f"swarm: compiled {count} of {len(stale)} files", flush=True)
             return [str(object_of(one)) for one in sources]
 
+        # Each module has a small extension that loads the group. Nearly all of its cost is parsing Python.h.
+        flags: dict[str, list[str]] = {}
+        shims = [one for one in self.extensions if len(one.sources) == 1]
+        if len(shims) > 3 and is_gcc:
+            common = precompile(
+                "python.c", b"#include <Python.h>\n", [], {"extra_postargs": shims[0].extra_compile_args}
+            )
+            flags.update({one.sources[0]: common for one in shims})
         self.compiler.compile = compile_in_parallel
         super().build_extensions()
 
@@ -183,9 +202,11 @@ def translate(files: list[str]) -> list[Extension]:
     # Neither the installed packages nor a type error in an interpreted module may decide whether it compiles.
     isolation = ["--config-file=", "--no-site-packages", "--follow-imports=silent"]
     arguments = [*isolation, "--ignore-missing-imports", "--check-untyped-defs", *files]
+    print(f"swarm: translating {len(files)} modules to C", flush=True)
     extensions: list[Extension] = mypycify(
         arguments, opt_level=OPTIMISATION, debug_level="0", multi_file=True, group_name=GROUP
     )
+    gc.freeze()  # collecting the syntax trees at exit would take longer than packing the wheel
     # With hidden symbols, calls between modules need no table. A new compiler's warnings are no failure.
     for extension in extensions:
         extension.extra_compile_args = [*extension.extra_compile_args, "-fvisibility=hidden", "-w"]

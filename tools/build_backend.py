@@ -99,18 +99,20 @@ def _compile(folder: str) -> str:
     """Build the compiled wheel in a process that may crash; return why that failed, "" if it did not."""
     if importlib.util.find_spec("mypyc") is None:
         return "mypy was not available"
-    print("compiling swarm takes a few minutes; SWARM_MYPYC=0 skips it", flush=True)
-    done = subprocess.run(
+    print("swarm: compiling takes a few minutes; SWARM_MYPYC=0 skips it", flush=True)
+    error = None
+    with subprocess.Popen(
         [sys.executable, "-P", "-c", _BUILD, folder],
         env={**os.environ, "SWARM_MYPYC": "1"},
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
-        check=False,
-    )
-    sys.stdout.buffer.write(done.stdout)
+    ) as done:
+        for line in done.stdout or ():
+            sys.stdout.buffer.write(line)
+            sys.stdout.flush()
+            error = error or re.match(r".*(error: |Error\b).*", line.decode("ascii", "ignore"))
     if not done.returncode:
         return ""
-    error = re.search(r".*(error: |Error\b).*", done.stdout.decode("ascii", "ignore"))
     return f"compiling failed ({error[0].strip()[:200] if error else f'exit code {done.returncode}'})"
 
 
