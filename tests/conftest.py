@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-import functools
 import gc
-import itertools
-import json
 import math
 import os
 import signal
-from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -17,7 +13,7 @@ import pytest_timeout
 from hypothesis import HealthCheck, settings
 
 from tests.effort import examples
-from tests.lanes import DURATIONS, MEASURED, lanes_of
+from tests.lane_plugin import Lane
 
 TESTS = Path(__file__).resolve().parent
 MARKED_FOLDERS = ("bench", "e2e", "integration", "netns", "simulation")
@@ -72,6 +68,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--part", default="1/1", help="k/n: the k-th of n parts of equal duration")
     parser.addoption("--target", default="", help="the target of `make`, whose durations count")
     parser.addoption("--only", default="", help="a file that lists the test files to divide; by default all")
+    parser.addoption("--journeys", action="store_true", help="of unchanged components, only the journeys")
 
 
 def pytest_collection_finish() -> None:
@@ -79,30 +76,10 @@ def pytest_collection_finish() -> None:
     gc.freeze()
 
 
-@functools.cache
-def _own_files(part: str, target: str, only: str) -> set[str]:
-    number, count = map(int, part.split("/"))
-    files = [path.relative_to(TESTS.parent).as_posix() for path in TESTS.rglob("test_*.py")]
-    recorded = json.loads(DURATIONS.read_text())
-    durations = recorded.get(target, recorded["all"])
-    lanes = lanes_of(Path(only).read_text().split() if only else files, durations, count)
-    return {str(TESTS.parent / file) for file, lane in lanes.items() if lane == number - 1}
-
-
-def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """Leave out the files of other parts unread: collecting all of them takes a minute."""
-    own = _own_files(*map(config.getoption, ("part", "target", "only")))
-    return True if collection_path.match("test_*.py") and str(collection_path.resolve()) not in own else None
-
-
-def pytest_terminal_summary(terminalreporter, config: pytest.Config) -> None:
-    """Leave the seconds of each file for `make durations`."""
+def pytest_configure(config: pytest.Config) -> None:
+    """Make a run by `make` a lane."""
     if config.getoption("target"):
-        seconds = Counter()
-        for report in itertools.chain(*terminalreporter.stats.values()):
-            if isinstance(report, pytest.TestReport):
-                seconds[report.fspath] += report.duration
-        (config.rootpath / MEASURED).write_text(json.dumps(seconds))
+        config.pluginmanager.register(Lane(config, TESTS.parent))
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

@@ -1,12 +1,13 @@
-"""Divides test files among lanes by their recorded durations; run as a script, it records them.
+"""Divides test files among lanes by their recorded durations; run as a script, it updates the record.
 
-Every run by `make` leaves the seconds of its files in its folder. `durations.json` has them for each target,
-and under "all" for all tests of a file.
+Every run by `make` leaves its measurements in its folder. `durations.json` has, for each file and target, the
+seconds on the clock and the CPU seconds. The key `journeys` has those of a component's file when only its
+journeys run, and `passed` the digest with which all its tests last passed.
 """
 
 import json
 import sys
-from collections import Counter, defaultdict
+from collections import Counter
 from pathlib import Path
 
 DURATIONS = Path(__file__).with_name("durations.json")
@@ -24,23 +25,27 @@ def lanes_of(files, durations, count):
     return lanes
 
 
-def record(runs):
-    """Rewrite `durations.json` from the folders of a complete run."""
-    found = defaultdict(Counter)
-    for target in TARGETS:
-        for path in sorted(runs.glob(f"{target}-[0-9]*/{MEASURED}"), key=lambda path: path.stat().st_mtime):
-            dict.update(found[target], json.loads(path.read_text()))
-        if not found[target]:
-            sys.exit(f"{runs} has no run of `make {target}`; run .ci/run first")
-        if target != "pure":  # the others run its tests too, except the rules for the sources
-            found["all"].update(found[target])
-    found["all"] = {**found["pure"], **found["all"]}
-    kept = {
-        target: {file: round(s) for file, s in sorted(found[target].items()) if s >= 1 or target == "all"}
-        for target in ("all", "cores", "e2e", "netns", "pure")
-    }
-    DURATIONS.write_text(json.dumps(kept, indent=0) + "\n")
+def duration(row, target, only_journeys):
+    """Return the expected seconds of a file in a target, given its row of the record."""
+    whole = max(row.get(one, [0])[0] for one in ([target] if target in TARGETS else TARGETS))
+    return min(whole, row.get("journeys", [whole / 4])[0]) if only_journeys else whole
+
+
+def record(runs, durations=DURATIONS):
+    """Update the record from the folders of runs, and return the CPU seconds of each target."""
+    rows = json.loads(durations.read_text())
+    for path in sorted(runs.glob(f"*/{MEASURED}"), key=lambda path: path.stat().st_mtime):
+        for file, row in json.loads(path.read_text()).items():
+            rows.setdefault(file, {}).update(row)
+    lines, totals = [], Counter()
+    for file, row in sorted(rows.items()):
+        kept = {key: value for key, value in sorted(row.items()) if value not in ([0, 0], "")}
+        if kept and (durations.parents[1] / file).exists():
+            lines.append(f"{json.dumps(file)}: {json.dumps(kept)}")
+            totals.update({target: row[target][1] for target in TARGETS if target in row})
+    durations.write_text("{\n" + ",\n".join(lines) + "\n}\n")
+    return dict(totals)
 
 
 if __name__ == "__main__":
-    record(Path(sys.argv[1]))
+    print("CPU seconds:", record(Path(sys.argv[1])))

@@ -28,7 +28,7 @@ T = TypeVar("T")
 
 ROOT = Path(__file__).resolve().parents[1]
 EXAMPLES = ROOT / "examples"
-POLL_S = 0.02
+POLL_S, POLL_MAX_S = 0.02, 0.25
 HAS_PROC = Path("/proc/self/stat").exists()
 COMMAND_TIMEOUT_S = 240.0
 PATIENCE = 3
@@ -61,7 +61,8 @@ def wait_for(look: Callable[[], T], seconds: float = 20.0, what: str = "") -> T:
     `seconds` are those of a quiet machine; a slow or busy one is given `PATIENCE` times as long.
     """
     patience_s = PATIENCE * seconds
-    give_up = time.monotonic() + patience_s
+    began = time.monotonic()
+    give_up = began + patience_s
     last: object = None
     while True:
         try:
@@ -75,7 +76,8 @@ def wait_for(look: Callable[[], T], seconds: float = 20.0, what: str = "") -> T:
         assert time.monotonic() < give_up, (
             f"{what or 'it'} did not come about in {patience_s:g} s; last: {last}"
         )
-        time.sleep(POLL_S)  # what is looked at is anything, in other processes
+        # Each look costs CPU time here and in a node. Backing off adds at most 5 % to a long wait.
+        time.sleep(min(max(POLL_S, (time.monotonic() - began) / 20), POLL_MAX_S))
 
 
 def is_running(pid: int) -> bool:

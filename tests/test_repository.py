@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 import importlib.util
 import os
+import random
 import re
 import subprocess
 import sys
@@ -153,7 +154,8 @@ def test_only_changed_files_are_compiled_again(setup_script: ModuleType, tmp_pat
 
 
 def test_pure_packages_are_the_ones_under_contract() -> None:
-    contracts = PYPROJECT["tool"]["importlinter"]["contracts"]
+    settings = tomllib.loads((ROOT / "tools/import_contracts.toml").read_text(encoding="utf-8"))
+    contracts = settings["tool"]["importlinter"]["contracts"]
     forbidden = next(contract for contract in contracts if contract["id"] == "pure")
     assert forbidden["source_modules"] == PYPROJECT["tool"]["swarm"]["pure"]
 
@@ -173,12 +175,14 @@ def test_links_outside_the_manual_lead_somewhere(page: str) -> None:
     assert [target for target in targets if not (ROOT / target).exists()] == []
 
 
-def test_makefile_lists_itself() -> None:
-    text = (ROOT / "Makefile").read_text(encoding="utf-8")
-    phony = text[text.index(".PHONY:") : text.index("\n\n", text.index(".PHONY:"))]
-    targets = phony.replace("\\\n", " ").split()[1:]
-    explained = re.findall(r"^([a-z0-9-]+):.*## ", text, re.MULTILINE)
-    assert sorted(targets) == sorted(explained)
+def test_make_lists_the_main_targets_and_more_lists_the_rest() -> None:
+    main, more = (
+        re.findall(r"(?m)^  make (\S+)", subprocess.check_output(["make", goal], cwd=ROOT, text=True))
+        for goal in ("help", "more")
+    )
+    text = "".join(path.read_text(encoding="utf-8") for path in [ROOT / "Makefile", *ROOT.glob("tools/*.mk")])
+    assert {"help", *main, *more} == set(re.findall(r"(?m)^([a-z0-9-]+):", text))
+    assert len(main) <= 8
 
 
 def test_continuous_integration_runs_the_command_of_the_readme() -> None:
@@ -243,6 +247,15 @@ def test_no_import_cycle_between_files() -> None:
             imports.add_edges_from((module, target) for target in targets if target in files)
     assert imports.has_edge("swarm.client.remote", "swarm.client.mesh"), "late imports are seen"
     assert [group for group in networkx.strongly_connected_components(imports) if len(group) > 1] == []
+
+
+def test_swarm_never_draws_from_the_global_generator() -> None:
+    """It belongs to the program or task in whose process swarm runs."""
+    names = "|".join(name for name in random.__all__ if name.islower())
+    draw = re.compile(rf"(?<![\w.])random\.({names})\(|from random import .*\b({names})\b")
+    assert [
+        path for path in ROOT.glob("swarm/**/*.py") if draw.search(path.read_text(encoding="utf-8"))
+    ] == []
 
 
 def test_requirements_of_a_group() -> None:

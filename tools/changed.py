@@ -98,7 +98,10 @@ def main() -> None:
     base, left_s = sys.argv[1], float(sys.argv[2])
     if not git("rev-parse", "--verify", "--quiet", f"{base}^{{commit}}"):
         sys.exit(f"{base!r} is not a commit; name one, as in `make changed BASE=HEAD`")
-    durations = json.loads(text_of("tests/durations.json"))["all"]
+    durations = {
+        test: max([value[0] for key, value in row.items() if key != "passed"], default=0)
+        for test, row in json.loads(text_of("tests/durations.json")).items()
+    }
     omitted = []
     rows = [(rank, durations.get(test, UNKNOWN_DURATION_S), test) for test, rank in ranked(base).items()]
     for rank, seconds, test in sorted(rows):

@@ -37,7 +37,6 @@ def test_a_pool_with_an_initializer_runs_on_other_pythons(house):
         compare(house, "job.py 1000")
 
 
-@pytest.mark.soak
 class TestEverydayPrograms:
     @pytest.fixture(scope="class")
     @classmethod

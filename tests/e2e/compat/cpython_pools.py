@@ -18,7 +18,9 @@ def cases(suite):
         globals().update(found)
         return [kind for name, kind in found.items() if name.startswith("WithProcessesTestPool")]
     parts = ("as_completed", "deadlock", "init", "process_pool", "shutdown", "wait")
-    modules = [importlib.import_module(f"test.test_concurrent_futures.test_{part}") for part in parts]
+    modules = [importlib.import_module("test.test_concurrent_futures")]
+    if hasattr(modules[0], "__path__"):  # early releases of 3.11 have one module
+        modules = [importlib.import_module(f"test.test_concurrent_futures.test_{part}") for part in parts]
     found = {name: kind for module in modules for name, kind in vars(module).items()}
     forked = [name for name in found if name.startswith("ProcessPoolFork") and "Forkserver" not in name]
     return [found[name] for name in forked if issubclass(found[name], unittest.TestCase)]

@@ -21,7 +21,10 @@ FILES = {
     "tests/e2e/test_quotes.py": 'assert "bread is not ready" in output\n',
     "tests/e2e/test_unrelated.py": "import swarm\n",
     "tests/durations.json": json.dumps(
-        {"all": {"tests/e2e/test_cold_ovens.py": 100, "tests/simulation/test_far.py": 5000}}
+        {
+            "tests/e2e/test_cold_ovens.py": {"e2e": [100, 9]},
+            "tests/simulation/test_far.py": {"cores": [5000, 9]},
+        }
     ),
 }
 

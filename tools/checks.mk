@@ -1,0 +1,163 @@
+# Parts of the test suite, long checks and measurements; part of the Makefile. `make more` lists them.
+
+BOARDS ?= arm64 armhf armel
+PYTHONS ?= python3.11 python3.12 python3.13 python3.14 python3.15
+TARGETS ?= pure $(foreach suite,bookworm trixie,$(addprefix $(suite)-,arm64 armhf amd64))
+GUESTS ?= minimal-amd64 minimal-arm64 debian mirror $(addprefix userland-,$(filter-out pure,$(TARGETS)))
+SEEDS ?= 50
+SOAK_SEEDS ?= 20000
+RUNS ?= 30
+CHAOS_SECONDS ?= 600
+CHAOS_SEED ?=
+FUZZ_SECONDS ?= 600
+
+# Real meshes mostly wait and simulations only compute, so they share two cores well. The longest lanes come first.
+test-slow: $(VENV)/.dev $(VENV)/.swarm $(PURE)/.dev $(PURE)/.docs $(PURE)/.swarm  ## tests on the compiled build, with namespaces (as root) and parity
+	@$(BIN)/python tools/side_by_side.py --at-most=$(LANES) \
+		$(foreach target,$(BESIDE),$(target) "$(MAKE) -k $(target)") \
+		cores-1 "$(MAKE) cores PART=1/3" \
+		$(foreach part,1 2 3,netns-$(part) "$(MAKE) netns PART=$(part)/3") \
+		$(foreach part,1 2 3 4,e2e-$(part) "$(MAKE) e2e PART=$(part)/10") \
+		cores-2 "$(MAKE) cores PART=2/3" \
+		$(foreach part,5 6 7 8 9 10,e2e-$(part) "$(MAKE) e2e PART=$(part)/10") \
+		sockets "$(MAKE) -k sockets parity" \
+		cores-3 "$(MAKE) cores PART=3/3"
+
+static: lint types contracts docs  ## every check that runs no test
+
+# pytest exits with 5 when a part has no test.
+changed-part:  ## one PART of the tests of `changed`
+	$(call run_tests,0,$(PURE_BIN),tests --only $(ROOT)/$(WORK)/changed.txt -m "not (bench or soak)") || [[ $$? == 5 ]]
+
+durations:  ## after .ci/run: record each test file's time, and which adapters and tools have passed
+	$(PYTHON) tests/lanes.py $(WORK)/run
+
+check: test-all  ## the same as test-all
+
+# Checks of the text -------------------------------------------------------------------------------------
+
+lint: $(VENV)/.dev  ## format check and ruff
+	$(BIN)/ruff format --check $(LINTED)
+	$(BIN)/ruff check $(LINTED)
+
+types: $(VENV)/.dev  ## mypy, strict
+	$(BIN)/mypy
+
+contracts: $(VENV)/.dev  ## who may import whom
+	PYTHONPATH=$(ROOT) $(BIN)/lint-imports --config tools/import_contracts.toml --no-cache
+
+tidy: $(VENV)/.dev $(VENV)/.swarm  ## sizes, names, docstrings, documents
+	$(call run_tests,,$(BIN),tests/test_tidy.py tests/test_repository.py)
+
+# Tests --------------------------------------------------------------------------------------------------
+
+unit: $(VENV)/.dev $(VENV)/.swarm  ## unit and property tests on the compiled build
+	$(call run_tests,1,$(BIN),tests -m "not (bench or soak or netns or integration or e2e or simulation)")
+
+cores: $(VENV)/.dev $(VENV)/.swarm  ## what needs no real network, on the compiled build
+	$(call run_tests,1,$(BIN),tests --ignore tests/e2e --ignore tests/integration --ignore tests/netns \
+		--ignore tests/test_tidy.py -m "not (bench or soak or netns or integration or e2e)")
+
+sockets: $(VENV)/.dev $(VENV)/.swarm  ## real sockets, files and child processes, on the compiled build
+	$(call run_tests,1,$(BIN),tests $(WITHOUT_CORES) -m "integration and not (netns or e2e or bench or soak)")
+
+netns: $(VENV)/.dev $(VENV)/.swarm  ## whole nodes on real networks of namespaces (as root), on the compiled build
+	$(call run_tests,1,$(BIN),tests $(WITHOUT_CORES) -m "netns and not (household or bench or soak)")
+
+household: $(PURE)/.dev $(PURE)/.swarm  ## a laptop drives boards with other Pythons and no packages (as root, with micromamba)
+	env -u PYTHONPATH $(PURE_BIN)/python -P tests/netns/household_cache.py
+	$(call run_tests,0,$(PURE_BIN),tests/netns -m "household and not (bench or soak)" --junitxml report.xml)
+	@if grep -q '<skipped' $(RUN)/report.xml; then echo "tests of the household were skipped" >&2; exit 1; fi
+
+windows: $(PURE)/.dev $(PURE)/.swarm  ## the household's programs from Python for Windows (as root; installs Wine if it is missing)
+	env -u PYTHONPATH $(PURE_BIN)/python -m tests.netns.wine
+	$(call run_tests,0,$(PURE_BIN),tests/netns/from_windows.py)
+
+e2e: $(VENV)/.dev $(VENV)/.swarm  ## whole nodes on the loopback, crashes and restarts, on the compiled build
+	$(call run_tests,1,$(BIN),tests $(WITHOUT_CORES) -m "e2e and not (netns or bench or soak)")
+
+pure: $(PURE)/.dev $(PURE)/.swarm  ## one PART of `test`
+	$(call run_tests,0,$(PURE_BIN),tests -m "smoke or not (bench or soak or netns or e2e or simulation or slow)")
+
+pure-all: $(PURE)/.dev $(PURE)/.swarm  ## all that needs no real network, whole meshes in the simulator too, on the pure build
+	$(call run_tests,0,$(PURE_BIN),tests -m "smoke or not (bench or soak or netns or integration or e2e)")
+
+lowest: $(LOWEST)/.dev $(PURE)/.swarm  ## everyday use with the lowest versions that pyproject.toml allows
+	@$(LOWEST)/bin/python $(PIP) install --no-index --no-deps --force-reinstall $(WHEELS)/pure/swarm_mesh-*.whl
+	$(call run_tests,0,$(abspath $(LOWEST))/bin,tests/e2e/test_quickstart.py tests/e2e/test_dependencies.py)
+
+parity: $(VENV)/.swarm $(PURE)/.swarm  ## equal traces of the simulator from both builds, under two hash seeds
+	@$(BIN)/python tools/parity.py $(BIN)/python $(PURE_BIN)/python
+
+sim: $(VENV)/.swarm  ## SEEDS random faulty runs of whole meshes in the simulator
+	env -u PYTHONPATH $(BIN)/python -P -m sims.soak --seeds $(SEEDS)
+
+planted: $(VENV)/.swarm  ## plant known bugs in copies of the sources and see which checker finds each
+	env -u PYTHONPATH $(BIN)/python -P -m sims.planted --record sims/planted/seeds.toml
+
+model: $(VENV)/.swarm  ## search all states of the model of elections and keeping, hold the simulator against it
+	env -u PYTHONPATH $(BIN)/python -P -m sims.model
+
+endure: $(VENV)/.dev $(VENV)/.swarm  ## tests that take minutes each, and one of two hours (as root)
+	$(call run_tests,1,$(BIN),tests -m soak)
+
+chaos: $(VENV)/.dev $(VENV)/.swarm  ## CHAOS_SECONDS of faults on seven real nodes, told by CHAOS_SEED (as root)
+	@rm -rf $(RUN) && mkdir -p $(RUN) && cp -R tests examples $(RUN)
+	cd $(RUN) && env PYTHONPATH=$(abspath $(RUN)) $(BIN)/python -P -m tests.chaos \
+		--seconds $(CHAOS_SECONDS) --seed "$(CHAOS_SEED)" --out $(abspath $(WORK))/chaos $(ARGS)
+
+calibrate: $(VENV)/.dev $(VENV)/.swarm  ## RUNS of one scenario in namespaces beside simulated ones (as root)
+	@rm -rf $(RUN) && mkdir -p $(RUN) $(WORK)/calibration && cp -R tests examples $(RUN)
+	cd $(RUN) && env PYTHONPATH=$(abspath $(RUN)) $(BIN)/python -P -m tests.netns.calibration \
+		--repetitions $(RUNS) --out $(abspath $(WORK))/calibration
+
+# Environments are made when missing, from the package indices of Python and Debian; BOARDS= leaves out the userlands.
+versions: $(VENV)/.dev $(VENV)/.swarm $(PURE)/.swarm  ## one mesh of PYTHONS and of emulated BOARDS (as root)
+	@$(BIN)/python tools/versions.py --work $(WORK)/versions --wheels $(WHEELS)/pure \
+		$(addprefix --board=,$(BOARDS)) $(PYTHONS) -- $(MAKE) mixed
+
+mixed: $(VENV)/.dev $(VENV)/.swarm  ## the tests of `make versions` alone, in its environments
+	$(call run_tests,,$(BIN),tests/netns/test_versions.py)
+
+guests: export SWARM_GUESTS := $(ROOT)/$(WORK)/guests
+guests: export SWARM_WHEELS := $(ROOT)/dist
+guests: $(PURE)/.dev $(PURE)/.swarm  ## emulated GUESTS join by an image, a card or a pasted line; after `make wheels` (as root)
+	$(PURE_BIN)/python -m tests.netns.guests $(SWARM_GUESTS) $(GUESTS)
+	$(call run_tests,0,$(PURE_BIN),tests/netns/test_guests.py -s)
+
+test-phone: $(PURE)/.dev $(PURE)/.swarm  ## a pure node without what phones and boards lack, one thing at a time and all (as root)
+	$(call run_tests,0,$(PURE_BIN),tests/netns/test_phone.py)
+
+bench: $(VENV)/.bench $(VENV)/.swarm  ## benchmarks, such as tasks beside the process pool, Ray and dask
+	$(call run_tests,1,$(BIN),tests -m bench -s)
+
+$(VENV)/.failover: $(VENV)/.dev
+	@$(BIN)/python tools/requirements.py failover > $(VENV)/requirements.txt
+	@$(BIN)/python $(PIP) install --no-compile -r $(VENV)/requirements.txt \
+		|| echo "what cannot be installed here is said to be missing in the table"
+	@touch $@
+
+failover: $(VENV)/.failover $(VENV)/.swarm  ## kill leaders RUNS times, and what dask and Ray do then (as root)
+	@rm -rf $(RUN) && mkdir -p $(RUN) $(WORK) && cp -R tests examples $(RUN)
+	cd $(RUN) && env PYTHONPATH=$(abspath $(RUN)) $(BIN)/python -P -m tests.bench.failover \
+		--rounds $(RUNS) --out $(abspath $(WORK))/failover.json $(ARGS)
+
+# Goes on where it was interrupted, as long as the sources are the same. ARGS goes to the part with real nodes.
+MEASURED := $(ROOT)/$(WORK)/membership
+membership: $(VENV)/.dev $(VENV)/.swarm  ## membership beside Serf in namespaces (as root, an hour) and in the simulator
+	@rm -rf $(RUN) && mkdir -p $(RUN) $(MEASURED) && cp -R tests examples $(RUN)
+	cd $(RUN) && env PYTHONPATH=$(abspath $(RUN)) $(BIN)/python -P -m tests.bench.membership \
+		--out $(MEASURED)/real.json $(ARGS)
+	env -u PYTHONPATH $(BIN)/python -P -m sims.lab.swim.membership --out $(MEASURED)/simulated.json
+	cd $(RUN) && env PYTHONPATH=$(abspath $(RUN)) $(BIN)/python -P -m tests.bench.membership.report \
+		--real $(MEASURED)/real.json --simulated $(MEASURED)/simulated.json --plots $(MEASURED)/plots
+
+soak: $(VENV)/.swarm  ## SOAK_SEEDS random trials; goes on where it stopped, keeps shrunk cases that fail
+	@mkdir -p $(WORK)/soak
+	env -u PYTHONPATH $(BIN)/python -P -m sims.soak --seeds $(SOAK_SEEDS) \
+		--state $(WORK)/soak/state.json --keep $(WORK)/soak/failed
+
+fuzz: $(PURE)/.dev $(PURE)/.swarm  ## every decoder, FUZZ_SECONDS in all; keeps inputs that are finds
+	@rm -rf $(RUN) && mkdir -p $(RUN) $(WORK)/fuzz && cp -R tests $(RUN)
+	cd $(RUN) && env PYTHONPATH=$(abspath $(RUN)) $(PURE_BIN)/python -P -W error -m tests.fuzz \
+		--seconds $(FUZZ_SECONDS) --keep $(abspath $(WORK))/fuzz/finds $(ARGS)
