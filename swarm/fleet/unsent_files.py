@@ -51,7 +51,7 @@ class UnsentFiles:
                 self.absent.setdefault(parent, {})[last] = entry
 
     def answer(self, request: opens.Request) -> int | None:
-        """Return the result of a call, or None if it may go on; see `Listener.answer`.
+        """Return the result of a call, or None if it may go on; see `Tracer`.
 
         Raises:
             FileUnavailable: it needs content that was not sent.
@@ -66,7 +66,8 @@ class UnsentFiles:
         if entry is None:
             return -errno.ENOTEMPTY if request.action == opens.REMOVE and self._inside(name) else None
         if request.action == opens.LOOK:
-            return request.look_at(self._stand_in(name, entry))
+            request.redirect(self._stand_in(name, entry))
+            return None
         if request.action in _ERRORS:
             return -_ERRORS[request.action]
         flags, (parent, _, last) = request.flags, name.rpartition("/")

@@ -2,16 +2,14 @@
 
 from __future__ import annotations
 
-import array
 import contextlib
 import errno
 import os
-import select
 import signal
 import socket
 import tempfile
 import threading
-from collections.abc import Callable, Container, Mapping
+from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path
 from typing import TypeVar, final
@@ -22,28 +20,31 @@ from swarm.trees.walk import listed
 from swarm.workspace import opens
 from swarm.workspace.errors import FileUnavailable
 from swarm.workspace.manifest import manifest_untrusted
+from swarm.workspace.tracer import Tracer
+from swarm.workspace.tracer_process import fork_server, receive, send
 
 T = TypeVar("T")
 
 
 @final
 class WatchedRun:
-    """One run of a command. Only the command has the filter, so a thread of this process can answer it.
+    """One run of a command. A child of this process traces it, and sends what the user is to hear.
 
     Args:
         folder: the lasting folder.
         manifest: the file with that of the snapshot.
         mark: a file whose existence says that the command starts a setuid program.
-        spared: the children of this process that are not the command's.
+        spared: the children of this process that are not the command's; the tracer is added while it runs.
         warn: takes a line for the user.
     """
 
     def __init__(
-        self, folder: Path, manifest: Path, mark: Path, spared: Container[int], warn: Callable[[str], object]
+        self, folder: Path, manifest: Path, mark: Path, spared: list[int], warn: Callable[[str], object]
     ) -> None:
         self._folder, self._manifest, self._mark = folder, manifest, mark
-        self._spared, self._warn = spared, warn
+        self._spared, self._tell = spared, warn
         self._failure, self._must_repeat, self._has_warned = "", False, False
+        self._to_parent: socket.socket | None = None
 
     def run(self, command: Callable[[Callable[[], None] | None], T], variables: Mapping[str, str]) -> T:
         """Call `command` with the ``preexec_fn`` for a process with some variables, and return its result.
@@ -51,41 +52,68 @@ class WatchedRun:
         Raises:
             FileUnavailable: it was killed.
         """
-        is_off = variables.get(opens.WATCH_VARIABLE) == "0"
         with tempfile.TemporaryDirectory() as scratch:
             entries = manifest_untrusted(self._manifest.read_bytes()).entries
             unsent = UnsentFiles(self._folder, entries, Path(scratch), self._warn)
             del entries
-            if unsent.absent and not (is_off or self._mark.exists()):
-                own, theirs = socket.socketpair()
-                thread = threading.Thread(target=self._serve, args=(own, unsent), daemon=True)
-                thread.start()
-                try:
-                    result = command(partial(_install, theirs))
-                finally:
-                    theirs.close()
-                    thread.join()
-                    own.close()
+            if unsent.absent and not self._obstacle(variables):
+                result = self._run_traced(command, unsent)
                 if self._failure:
                     raise FileUnavailable(self._failure)
-                if not self._must_repeat:
+                if not self._mark.exists():
                     return result
-        self._do_without(unsent, f"{opens.WATCH_VARIABLE} is 0" if is_off else "it starts a setuid program")
+        self._do_without(unsent, self._obstacle(variables))
         return command(None)
 
-    def _serve(self, line: socket.socket, unsent: UnsentFiles) -> None:
-        reason, descriptors, _, _ = socket.recv_fds(line, 1024, 1)
-        if not descriptors:
-            self._do_without(unsent, reason.decode())
-            return
+    def _obstacle(self, variables: Mapping[str, str]) -> str:
+        if variables.get(opens.WATCH_VARIABLE) == "0":
+            return f"{opens.WATCH_VARIABLE} is 0"
         try:
-            listener, ready = opens.Listener(descriptors[0], opens.read_memory), select.poll()
-            ready.register(listener.descriptor, select.POLLIN)
-            ready.register(line, select.POLLIN)
-            while ready.poll() == [(listener.descriptor, select.POLLIN)]:
-                listener.answer(partial(self._judge, unsent))
-        finally:
-            os.close(descriptors[0])
+            opens.check_support()
+        except OSError as error:
+            return str(error.strerror)
+        return "it starts a setuid program or a debugger" if self._mark.exists() else ""
+
+    def _run_traced(self, command: Callable[[Callable[[], None]], T], unsent: UnsentFiles) -> T:
+        (to_tracer, to_command), (events, to_parent) = socket.socketpair(), socket.socketpair()
+        tracer = fork_server(partial(self._serve, unsent), to_command, to_parent)
+        self._spared.append(tracer)
+        thread = threading.Thread(target=self._relay, args=(events,), daemon=True)
+        thread.start()
+        with to_tracer, events:
+            try:
+                return command(partial(_install, to_tracer, tracer))
+            finally:
+                to_tracer.shutdown(socket.SHUT_WR)
+                thread.join()
+                os.waitpid(tracer, 0)
+                self._spared.remove(tracer)
+
+    def _relay(self, events: socket.socket) -> None:
+        with contextlib.suppress(EOFError):
+            while True:
+                if isinstance(event := receive(events), str):
+                    self._tell(event)
+                else:
+                    self._failure = str(event)
+
+    def _serve(self, unsent: UnsentFiles, to_command: socket.socket, to_parent: socket.socket) -> None:
+        self._to_parent, refusal = to_parent, None
+        self._spared.append(os.getpid())
+        pid = receive(to_command)
+        try:
+            Tracer(partial(self._judge, unsent)).attach(pid)
+        except OSError as error:
+            refusal = error
+        send(to_command, refusal)
+        while True:
+            self._do_without(unsent, receive(to_command))
+
+    def _warn(self, text: str) -> None:
+        if self._to_parent is None:
+            self._tell(text)
+        else:
+            send(self._to_parent, text)
 
     def _do_without(self, unsent: UnsentFiles, reason: str) -> None:
         if reason and unsent.absent and not self._has_warned:
@@ -103,10 +131,10 @@ class WatchedRun:
             self._do_without(unsent, "a process hides its memory")
             return None
         try:
-            if request.action == opens.RUN and opens.needs_privileges(request.path):
+            if obstacle := request.obstacle():
                 self._mark.touch()
                 self._must_repeat = True
-                self._warn(f"starting again, as {request.given} is setuid")
+                self._warn(f"starting again, as {obstacle}")
             elif not (self._failure or self._must_repeat):
                 return unsent.answer(request)
         except FileUnavailable as error:
@@ -118,19 +146,21 @@ class WatchedRun:
                 f"uses {request.given or '.'!r}, which was not sent in full and cannot be shown "
                 f"({error.strerror}); add --with for the files that are named as not sent"
             )
-        for root in [pid for pid in children_of(os.getpid()) if pid not in self._spared]:
+        if self._failure and self._to_parent is not None:
+            send(self._to_parent, FileUnavailable(self._failure))
+        for root in [pid for pid in children_of(os.getppid()) if pid not in self._spared]:
             for pid in process_tree(root):
                 with contextlib.suppress(OSError):
                     os.kill(pid, signal.SIGKILL)
         return -errno.EIO
 
 
-def _install(line: socket.socket) -> None:
+def _install(line: socket.socket, tracer: int) -> None:
+    opens.allow_tracer(tracer)
+    send(line, os.getpid())
     try:
-        listener = opens.install_filter(os.getppid(), opens.ALL_ACTIONS)
+        if refusal := receive(line):
+            raise refusal
+        opens.install_filter(opens.ALL_ACTIONS)
     except OSError as error:
-        line.sendall(str(error.strerror).encode())
-    else:
-        # `socket.send_fds` imports a module, and nobody would answer that open yet.
-        line.sendmsg([b"."], [(socket.SOL_SOCKET, socket.SCM_RIGHTS, array.array("i", [listener]))])
-        os.close(listener)
+        send(line, str(error.strerror))

@@ -12,12 +12,12 @@ from typing import final
 from swarm.core.errors import SwarmError
 from swarm.workspace.errors import FileUnavailable
 from swarm.workspace.manifest import WITHHELD, Header
-from swarm.workspace.opens import LOOK, OPEN, REMOVE, RUN, Request, needs_privileges
+from swarm.workspace.opens import LOOK, NETWORK, OPEN, READ_LINK, REMOVE, RUN, USE, Request
 from swarm.workspace.tree import Tree
 
 
 class NeedsPrivileges(SwarmError):
-    """A task starts a setuid program, which cannot work under the filter; the message is its path."""
+    """A task starts a setuid program or a debugger, which cannot be traced; the message says which."""
 
 
 @final
@@ -39,7 +39,7 @@ class Gate:
         self._roots = tuple([f"{root}/" for root in header.roots.splitlines()])
 
     def answer(self, request: Request | None) -> int | None:
-        """Make the file of a call ready; see `Listener.answer`.
+        """Make the file of a call ready; see `Tracer`.
 
         Raises:
             FileUnavailable, NeedsPrivileges, OSError: the task must not go on.
@@ -47,6 +47,10 @@ class Gate:
         if request is None:
             if not self._tree.is_locked:
                 self._tree.lock()
+        elif obstacle := request.obstacle():
+            raise NeedsPrivileges(obstacle)
+        elif request.action == NETWORK:
+            return None
         elif (given := f"{os.path.normpath(request.given)}/").startswith(self._roots):
             return self._redirect(request, given)
         else:
@@ -84,18 +88,20 @@ class Gate:
         if os.path.lexists(request.path) or not is_there:
             self._prepare(request)
             return None
-        if request.action in (LOOK, OPEN) and not request.flags & (os.O_ACCMODE | os.O_CREAT):
+        is_write = request.action == OPEN and request.flags & (os.O_ACCMODE | os.O_CREAT)
+        if request.action not in (RUN, REMOVE) and not is_write:
             request.path = path
             self._prepare(request)
             with contextlib.suppress(OSError):
-                return request.look_at(path) if request.action == LOOK else request.open_at(path)
+                request.redirect(path)
+                return None
         raise FileUnavailable(
             f"the task uses {given[:-1]!r}, a path of the client; write it as {name or '.'!r}"
         )
 
     def _prepare(self, request: Request) -> None:
         tree, action, path, flags = self._tree, request.action, request.path, request.flags
-        if action == LOOK:
+        if action in (LOOK, READ_LINK, USE):
             if (tree.sealed or self._header.folds_names) and not os.path.lexists(path):
                 self._check_absent(request)
             return
@@ -113,8 +119,6 @@ class Gate:
             return
         if stat.S_ISDIR(status.st_mode) and not status.st_mode & 0o700:
             self._check_absent(request)
-        elif action == RUN and needs_privileges(path):
-            raise NeedsPrivileges(request.given)
         elif status.st_ino in tree.placeholders:
             with contextlib.suppress(FileNotFoundError):  # the caller has died
                 self._prepare_placeholder(request, status)

@@ -1,6 +1,6 @@
-"""A seccomp filter that stops each open of a task until a watcher in another process has answered.
+"""A seccomp filter that stops a task at each use of a path, until `swarm.workspace.tracer` has answered.
 
-It needs Linux 5.5, and no privileges. Source: seccomp_unotify(2); for the numbers of system calls
+It needs Linux 5.3, and no privileges. Source: seccomp(2); for the numbers of system calls
 `arch/*/syscall*.tbl` and `include/uapi/asm-generic/unistd.h`.
 """
 
@@ -9,13 +9,15 @@ from __future__ import annotations
 import contextlib
 import ctypes
 import errno
-import fcntl
+import functools
 import os
 import re
+import socket
 import stat
 import struct
 import sys
-from collections.abc import Callable, Container, Sequence
+import weakref
+from collections.abc import Container
 from typing import Any, Final, NamedTuple, final
 
 WATCH_VARIABLE: Final = "SWARM_WATCH_OPENS"
@@ -29,8 +31,11 @@ LIST: Final = 4
 READ_LINK: Final = 5
 ATTRIBUTES: Final = 6
 USE: Final = 7
-TREE_ACTIONS: Final = (OPEN, RUN, REMOVE, LOOK)
-ALL_ACTIONS: Final = range(8)
+TRACE: Final = 8
+"""The task wants to be a tracer itself, as debuggers and leak checkers do. A thread can have only one."""
+NETWORK: Final = 9
+TREE_ACTIONS: Final = (OPEN, RUN, REMOVE, LOOK, READ_LINK, USE, TRACE, NETWORK)
+ALL_ACTIONS: Final = range(9)
 """Where files have no placeholders, every use of a name has to be seen."""
 
 
@@ -43,16 +48,15 @@ class _Call(NamedTuple):
     flags: int = -1
     fixed_flags: int = 0
     at_flags: int = -1
-    status: int = -1
     renames: bool = False
+    name: str = ""
 
 
-_OPENAT2: Final = 437
 _NUMBERS: Final[Any] = (  # on x86_64, x86, arm, and both aarch64 and riscv64
     (_Call(OPEN, -1, 0, 1), 2, 5, 5, None),  # open
     (_Call(OPEN, 0, 1, 2), 257, 295, 322, 56),  # openat
-    (_Call(OPEN, 0, 1, 2), *[_OPENAT2] * 4),
-    (_Call(OPEN, -1, 0, -1, os.O_WRONLY | os.O_TRUNC), 85, 8, 8, None),  # creat
+    (_Call(OPEN, 0, 1, 2, name="openat2"), *[437] * 4),
+    (_Call(OPEN, -1, 0, -1, os.O_WRONLY | os.O_CREAT | os.O_TRUNC), 85, 8, 8, None),  # creat
     (_Call(OPEN, -1, 0, -1, os.O_RDWR), 76, 92, 92, 45),  # truncate
     (_Call(OPEN, -1, 0, -1, os.O_RDWR), None, 193, 193, None),  # truncate64
     (_Call(RUN, -1, 0), 59, 11, 11, 221),  # execve
@@ -63,12 +67,12 @@ _NUMBERS: Final[Any] = (  # on x86_64, x86, arm, and both aarch64 and riscv64
     (_Call(REMOVE, -1, 1, renames=True), 82, 38, 38, None),  # rename, which removes its target
     (_Call(REMOVE, 2, 3, renames=True), 264, 302, 329, 38),  # renameat
     (_Call(REMOVE, 2, 3, renames=True), 316, 353, 382, 276),  # renameat2
-    (_Call(LOOK, -1, 0, status=1), 4, 106, 106, None),  # stat
-    (_Call(LOOK, -1, 0, -1, os.O_NOFOLLOW, status=1), 6, 107, 107, None),  # lstat
-    (_Call(LOOK, -1, 0, status=1), None, 195, 195, None),  # stat64
-    (_Call(LOOK, -1, 0, -1, os.O_NOFOLLOW, status=1), None, 196, 196, None),  # lstat64
-    (_Call(LOOK, 0, 1, at_flags=3, status=2), 262, 300, 327, 79),  # fstatat
-    (_Call(LOOK, 0, 1, at_flags=2, status=4), 332, 383, 397, 291),  # statx
+    (_Call(LOOK, -1, 0), 4, 106, 106, None),  # stat
+    (_Call(LOOK, -1, 0, -1, os.O_NOFOLLOW), 6, 107, 107, None),  # lstat
+    (_Call(LOOK, -1, 0), None, 195, 195, None),  # stat64
+    (_Call(LOOK, -1, 0, -1, os.O_NOFOLLOW), None, 196, 196, None),  # lstat64
+    (_Call(LOOK, 0, 1, at_flags=3), 262, 300, 327, 79),  # fstatat
+    (_Call(LOOK, 0, 1, at_flags=2), 332, 383, 397, 291),  # statx
     (_Call(LOOK, -1, 0), 21, 33, 33, None),  # access
     (_Call(LOOK, 0, 1), 269, 307, 334, 48),  # faccessat
     (_Call(LOOK, 0, 1, at_flags=3), *[439] * 4),  # faccessat2
@@ -86,6 +90,11 @@ _NUMBERS: Final[Any] = (  # on x86_64, x86, arm, and both aarch64 and riscv64
     (_Call(USE, 0, 1), 265, 303, 330, 37),  # linkat
     (_Call(USE, -1, 0), 90, 15, 15, None),  # chmod
     (_Call(USE, 0, 1), 268, 306, 333, 53),  # fchmodat
+    (_Call(TRACE, -1, -1), 101, 26, 26, 117),  # ptrace
+    (_Call(TRACE, -1, -1, name="clone"), 56, 120, 120, 220),
+    (_Call(NETWORK, -1, -1, name="socket"), 41, 359, 281, 198),
+    (_Call(NETWORK, -1, -1, name="connect"), 42, 362, 283, 203),
+    (_Call(NETWORK, -1, -1, name="socketcall"), None, 102, None, None),
 )
 _COLUMNS: Final = {0xC000003E: 0, 0x40000003: 1, 0x40000028: 2, 0xC00000B7: 3, 0xC00000F3: 3}
 _CALLS: Final[dict[int, dict[int, _Call]]] = {
@@ -104,64 +113,82 @@ _SECCOMP: Final = {
 _IO_URING_SETUP: Final = 425
 _X32: Final = 0x40000000
 _LOAD, _IS_EQUAL, _IS_AT_LEAST, _HAS_BITS, _RETURN = 0x20, 0x15, 0x35, 0x45, 0x06
-_ALLOW, _NOTIFY, _UNKNOWN = 0x7FFF0000, 0x7FC00000, 0x00050000 | errno.ENOSYS
-_SPEC_ALLOW, _NEW_LISTENER, _WAIT_KILLABLE = 4, 8, 32
-_RECEIVE, _SEND, _IS_VALID, _ADD_FD, _SET_FLAGS = 0xC0502100, 0xC0182101, 0x80082102, 0x40182103, 0x40082104
+_ALLOW, _STOP, _UNKNOWN = 0x7FFF0000, 0x7FF00000, 0x00050000 | errno.ENOSYS
+_SPEC_ALLOW, _CLONE_UNTRACED, _SYS_CONNECT = 4, 0x800000, 3
 _PR_CAPBSET_DROP, _PR_SET_NO_NEW_PRIVS, _PR_GET_NO_NEW_PRIVS, _PR_SET_PTRACER = 24, 38, 39, 0x59616D61
 _AT_FDCWD, _AT_NOFOLLOW, _AT_EMPTY_PATH = -100, 0x100, 0x1000
 _IS_64_BITS: Final = 0x80000000
-_NOTICE: Final = struct.Struct("=QIIiIQ6Q")
+_PAGE_BYTES: Final = 4096
+_RED_ZONE: Final = 128
+_PATH_BYTES_MAX: Final = 256
+"""Of a path that is put below the caller's stack pointer. A goroutine has little more room there."""
 _OWN: Final = re.compile(r"/(?:proc/(?:thread-)?self|dev(?=/fd/))(/.*)", re.DOTALL)
 
 
-def install_filter(watcher: int, actions: Container[int] = TREE_ACTIONS) -> int:
-    """Have the opens of this thread, and of all that it starts, reported; return the listener's descriptor.
+def call_of(machine: int, number: int) -> _Call | None:
+    """Return what a system call does, None if the filter does not stop it."""
+    return _CALLS[machine].get(number)
+
+
+def check_support() -> None:
+    """Raise OSError if this thread is known not to be traceable; `strerror` says why."""
+    if os.environ.get(WATCH_VARIABLE) == "0":
+        raise OSError(errno.EPERM, f"{WATCH_VARIABLE} is 0")
+    if os.uname().sysname != "Linux" or _release() < [5, 3] or not _seccomp_number():
+        raise OSError(errno.ENOSYS, "that needs Linux 5.3 or later")
+    with open("/proc/thread-self/status", "rb") as status:
+        if b"\nTracerPid:\t0\n" not in status.read():
+            raise OSError(errno.EBUSY, "another program traces the node")
+
+
+def allow_tracer(pid: int) -> None:
+    """Let a process trace this one, also under Yama."""
+    _prctl(_PR_SET_PTRACER, pid)
+
+
+def install_filter(actions: Container[int] = TREE_ACTIONS, is_strict: bool = True) -> None:
+    """Stop this thread, which must have a tracer, and all that it starts at some kinds of system calls.
 
     Args:
-        watcher: the process that is to read the paths from this one's memory.
-        actions: the kinds of system calls to report.
+        actions: those kinds.
+        is_strict: refuse io_uring, which opens files unseen.
 
     Raises:
         OSError: this node cannot; `strerror` says why.
     """
-    system = os.uname()
-    number = _SECCOMP.get(system.machine[:3], (0, 0))[sys.maxsize > 2**32]
-    release = [int(part) for part in re.findall(r"\d+", system.release)[:2]]
-    if os.environ.get(WATCH_VARIABLE) == "0":
-        raise OSError(errno.EPERM, f"{WATCH_VARIABLE} is 0")
-    if system.sysname != "Linux" or release < [5, 5] or not number:
-        raise OSError(errno.ENOSYS, "that needs Linux 5.5 or later")
-    code = filter_code(actions)
+    code = filter_code(actions, is_strict)
     text = ctypes.create_string_buffer(code, len(code))
     program = struct.pack("HP", len(code) // 8, ctypes.addressof(text))
-    _prctl(_PR_SET_PTRACER, watcher)
     _prctl(_PR_SET_NO_NEW_PRIVS, 1)
-    flags = _NEW_LISTENER | _SPEC_ALLOW | _WAIT_KILLABLE * (release >= [5, 19])
-    listener: int = ctypes.CDLL(None, use_errno=True).syscall(number, 1, flags, program)
-    if listener < 0:
+    if ctypes.CDLL(None, use_errno=True).syscall(_seccomp_number(), 1, _SPEC_ALLOW, program) < 0:
         raise OSError(ctypes.get_errno(), f"seccomp is refused: {os.strerror(ctypes.get_errno())}")
-    return listener
 
 
-def filter_code(actions: Container[int]) -> bytes:
-    """Return the filter as the kernel takes it. It refuses io_uring, which opens files unseen."""
+def filter_code(actions: Container[int], is_strict: bool = True) -> bytes:
+    """Return the filter as the kernel takes it."""
     rows = [(_LOAD, 0, 0, 4)]
     for machine, known in _CALLS.items():
         calls = {number: call for number, call in known.items() if call.action in actions}
         count, rules = len(calls), [(_LOAD, 0, 0, 0)]
         for number, call in calls.items():
-            if call.at_flags >= 0:  # C libraries use it for `fstat` too, which has no path
-                rules += [(_IS_EQUAL, 0, 4, number), (_LOAD, 0, 0, 16 + 8 * call.at_flags)]
-                rules += [
-                    (_HAS_BITS, 0, 1, _AT_EMPTY_PATH),
-                    (_RETURN, 0, 0, _ALLOW),
-                    (_RETURN, 0, 0, _NOTIFY),
-                ]
-        rules += [(_IS_AT_LEAST, count + 3, 0, _X32), (_IS_EQUAL, count + 2, 0, _IO_URING_SETUP)]
+            if exemption := _exemption(call):
+                rules += [(_IS_EQUAL, 0, 4, number), (_LOAD, 0, 0, 16 + 8 * max(call.at_flags, 0)), exemption]
+                rules += [(_RETURN, 0, 0, _ALLOW), (_RETURN, 0, 0, _STOP)]
+        if is_strict:
+            rules += [(_IS_AT_LEAST, count + 3, 0, _X32), (_IS_EQUAL, count + 2, 0, _IO_URING_SETUP)]
         rules += [(_IS_EQUAL, count - at, 0, number) for at, number in enumerate(calls)]
-        rules += [(_RETURN, 0, 0, verdict) for verdict in (_ALLOW, _NOTIFY, _UNKNOWN)]
+        rules += [(_RETURN, 0, 0, verdict) for verdict in (_ALLOW, _STOP, _UNKNOWN)]
         rows += [(_IS_EQUAL, 0, len(rules), machine), *rules]
     return b"".join([struct.pack("<HBBI", *row) for row in [*rows, (_RETURN, 0, 0, _UNKNOWN)]])
+
+
+def _exemption(call: _Call) -> tuple[int, int, int, int] | None:
+    """Return a test of a call's flags or first argument, which skips one row if the call is to stop."""
+    if call.at_flags >= 0:  # C libraries use it for `fstat` too, which has no path
+        return (_HAS_BITS, 0, 1, _AT_EMPTY_PATH)
+    if call.name == "clone":
+        return (_HAS_BITS, 1, 0, _CLONE_UNTRACED)
+    return (_IS_AT_LEAST, 0, 1, _SYS_CONNECT + 1) if call.name == "socketcall" else None
 
 
 def may_gain_privileges() -> bool:
@@ -171,7 +198,7 @@ def may_gain_privileges() -> bool:
 
 def needs_privileges(program: str) -> bool:
     """Return whether a program would get rights, by its mode or capabilities, that the filter denies it."""
-    with contextlib.suppress(OSError):
+    with contextlib.suppress(OSError, AttributeError):  # Termux builds Python without extended attributes
         is_setuid = os.stat(program).st_mode & (stat.S_ISUID | stat.S_ISGID)
         return bool(is_setuid or os.getxattr(program, "security.capability")) and may_gain_privileges()
     return False
@@ -190,13 +217,56 @@ def obey_modes() -> bool:
     return bool(library.capset(header, sets) == 0)
 
 
-def read_memory(pid: int, address: int) -> bytes:
-    """Return enough of a process's memory for a path; raises OSError."""
-    descriptor = os.open(f"/proc/{pid}/mem", os.O_RDONLY)
-    try:
-        return os.pread(descriptor, 4096, address & (2**56 - 1))  # arm64 keeps a tag in the top byte
-    finally:
-        os.close(descriptor)
+@final
+class _Memory:
+    """Copies from and to traced processes, for one thread. Its methods raise OSError."""
+
+    def __init__(self) -> None:
+        self._library, self._buffer = (
+            ctypes.PyDLL(None, use_errno=True),
+            ctypes.create_string_buffer(_PAGE_BYTES),
+        )
+        self._own = (ctypes.c_size_t * 2)(ctypes.addressof(self._buffer), _PAGE_BYTES)
+        self._other = (ctypes.c_size_t * 2)()
+        self._vectors = (self._own, ctypes.c_ulong(1), self._other, ctypes.c_ulong(1), ctypes.c_ulong(0))
+
+    def read(self, pid: int, address: int, size: int) -> bytes:
+        """Return at most a page."""
+        self._copy(pid, address, size, False)
+        return ctypes.string_at(self._buffer, size)
+
+    def text(self, pid: int, address: int) -> bytes:
+        """Return a C string, of which the kernel takes no more than a page."""
+        self._copy(pid, address, size := _PAGE_BYTES - address % _PAGE_BYTES, False)  # the next may not exist
+        if len(start := self._buffer.value) < size:
+            return start
+        self._copy(pid, address + size, _PAGE_BYTES, False)
+        return start[:size] + self._buffer.value
+
+    def write(self, pid: int, address: int, data: bytes) -> None:
+        """Write any number of bytes."""
+        for at in range(0, len(data), _PAGE_BYTES):
+            self._buffer.raw = piece = data[at : at + _PAGE_BYTES]
+            self._copy(pid, address + at, len(piece), True)
+
+    def _copy(self, pid: int, address: int, size: int, is_write: bool) -> None:
+        address &= 2**56 - 1  # arm64 keeps a tag in the top byte
+        if address <= 2 * sys.maxsize:
+            self._other[0], self._other[1] = address, size
+            copy = self._library.process_vm_writev if is_write else self._library.process_vm_readv
+            if (count := copy(pid, *self._vectors)) == size:
+                return
+            if (code := ctypes.get_errno() if count < 0 else errno.EFAULT) in (errno.EFAULT, errno.ESRCH):
+                raise OSError(code, os.strerror(code))
+        # Some kernels and containers lack those calls, and a Python of 32 bits cannot pass every address.
+        with open(f"/proc/{pid}/mem", "r+b" if is_write else "rb", buffering=0) as file:
+            file.seek(address)
+            view = memoryview(self._buffer)[:size]
+            if (file.write(view) if is_write else file.readinto(view)) != size:
+                raise OSError(errno.EFAULT, os.strerror(errno.EFAULT))
+
+
+_memory: Final = functools.cache(_Memory)
 
 
 @final
@@ -207,20 +277,31 @@ class Request:
         action: `OPEN`, `RUN` and so on.
         given: its path as the task wrote it.
         path: the same file for the watcher.
-        source: likewise, the file that is renamed to it; else "".
+        given_source, source: likewise, the file that is renamed to it; else "".
         flags: as for `os.open`.
         pid, arguments: of the calling thread.
+        changed: the arguments that it is to get instead, by position.
     """
 
-    def __init__(self, listener: int, notice: Sequence[int], read: Callable[[int, int], bytes]) -> None:
-        self._serial, self.pid, _, self._number, self._machine, _, *self.arguments = notice
-        call = self._call = _CALLS[self._machine][self._number]
-        self._listener, self._read, self.action = listener, read, call.action
+    given_source = source = ""
+    changed: dict[int, int] | None = None
+
+    def __init__(self, pid: int, machine: int, stack: int, call: _Call, arguments: list[int]) -> None:
+        if not machine & _IS_64_BITS:
+            arguments = [one & 0xFFFFFFFF for one in arguments]
+        self.pid, self.arguments, self.action, self._call, self._stack = (
+            pid,
+            arguments,
+            call.action,
+            call,
+            stack,
+        )
         self.given, self.path = self._path(call.folder, call.path)
-        self.source = self._path(call.folder - 2, call.path // 2)[1] if call.renames else ""
-        self.flags = call.fixed_flags if call.flags < 0 else self.arguments[call.flags]
-        if self._number == _OPENAT2:
-            self.flags = int.from_bytes(read(self.pid, self.flags)[:8], "little")
+        if call.renames:
+            self.given_source, self.source = self._path(call.folder - 2, call.path // 2)
+        self.flags = call.fixed_flags if call.flags < 0 else arguments[call.flags]
+        if call.name == "openat2":
+            self.flags = int.from_bytes(_memory().read(pid, self.flags, 8), "little")
 
     @property
     def follows_links(self) -> bool:
@@ -230,45 +311,42 @@ class Request:
             self.flags & os.O_NOFOLLOW or at_flags & _AT_NOFOLLOW or self.action in (REMOVE, READ_LINK)
         )
 
-    def look_at(self, path: str) -> int:
-        """Perform a `LOOK` on another absolute path, and return its result."""
-        if bool(self._machine & _IS_64_BITS) != (sys.maxsize > 2**32):
-            raise OSError(errno.ENOSYS, "the program and the node's Python differ in their word size")
-        call, status = self._call, ctypes.create_string_buffer(b"\xff" * 512, 512)
-        arguments: list[object] = list(map(ctypes.c_long, self.arguments))
-        arguments[call.path] = os.fsencode(path)
-        if call.status >= 0:
-            arguments[call.status] = status
-        if ctypes.CDLL(None, use_errno=True).syscall(self._number, *arguments) < 0:
-            return -ctypes.get_errno()
-        if call.status >= 0:  # the structure's size depends on the machine, and is a multiple of 8
-            self.write(self.arguments[call.status], status.raw[: (len(status.raw.rstrip(b"\xff")) + 7) & ~7])
-        return 0
+    def obstacle(self) -> str:
+        """Return why the caller cannot go on while it is traced, "" if it can."""
+        if self.action == RUN and needs_privileges(self.path):
+            return f"{self.given} is setuid"
+        return "a program uses ptrace" if self.action == TRACE else ""
 
-    def open_at(self, path: str) -> int:
-        """Perform an `OPEN` on another absolute path, and return its result; it needs Linux 5.9."""
-        try:
-            descriptor = os.open(path, ctypes.c_int(self.flags).value)
-        except OSError as error:
-            return -(error.errno or errno.EIO)
-        try:
-            order = struct.pack("=Q4I", self._serial, 0, descriptor, 0, self.flags & os.O_CLOEXEC)
-            return int(fcntl.ioctl(self._listener, _ADD_FD, bytearray(order)))
-        finally:
-            os.close(descriptor)
+    def reaches_network(self) -> bool:
+        """Return whether a `NETWORK` call connects by IP, or makes a socket that can send unconnected."""
+        name, (first, second) = self._call.name, self.arguments[:2]
+        if name == "socketcall":
+            name = {1: "socket", _SYS_CONNECT: "connect"}.get(first, "")
+            first, second = struct.unpack("<II", _memory().read(self.pid, second, 8))
+        if name == "connect":
+            first = int.from_bytes(_memory().read(self.pid, second, 2), "little")
+        elif not name or second & 0xF == socket.SOCK_STREAM:
+            return False
+        return first not in (socket.AF_UNSPEC, socket.AF_UNIX, socket.AF_NETLINK)
+
+    def redirect(self, path: str) -> None:
+        """Let a call other than `RUN` use another absolute path when it goes on."""
+        short = path
+        if len(os.fsencode(path)) > _PATH_BYTES_MAX:
+            folder = os.open(os.path.dirname(path), os.O_PATH)
+            weakref.finalize(self, os.close, folder)
+            short = f"/proc/{os.getpid()}/fd/{folder}/{os.path.basename(path)}"
+        data = os.fsencode(short) + b"\0"
+        self.write(address := self._stack - _RED_ZONE - len(data), data)
+        self.path, self.changed = path, {self._call.path: address}
 
     def write(self, address: int, data: bytes) -> None:
-        """Write into the caller's memory; FileNotFoundError if it does not wait any more."""
-        own, one = ctypes.create_string_buffer(data), ctypes.c_ulong(1)
-        places = [struct.pack("PN", at, len(data)) for at in (ctypes.addressof(own), address % 2**56)]
-        copy = ctypes.CDLL(None, use_errno=True).process_vm_writev
-        fcntl.ioctl(self._listener, _IS_VALID, struct.pack("=Q", self._serial))
-        if copy(self.pid, places[0], one, places[1], one, ctypes.c_ulong(0)) != len(data):
-            raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+        """Write into the caller's memory."""
+        _memory().write(self.pid, address, data)
 
     def _path(self, folder_at: int, path_at: int) -> tuple[str, str]:
-        memory = b"" if path_at < 0 else self._read(self.pid, self.arguments[path_at])
-        if (given := os.fsdecode(memory.partition(b"\0")[0])).startswith("/"):
+        given = "" if path_at < 0 else os.fsdecode(_memory().text(self.pid, self.arguments[path_at]))
+        if given.startswith("/"):
             rest = own[1] if (own := _OWN.match(given)) else f"/root{given}"
         else:
             folder = _AT_FDCWD if folder_at < 0 else ctypes.c_int(self.arguments[folder_at]).value
@@ -276,56 +354,12 @@ class Request:
         return given, f"/proc/{self.pid}{rest}"
 
 
-@final
-class Listener:
-    """The watcher's end of a filter. Once it is closed, all opens of the task fail.
-
-    Args:
-        descriptor: from :func:`install_filter`.
-        read: does what :func:`read_memory` does.
-    """
-
-    def __init__(self, descriptor: int, read: Callable[[int, int], bytes]) -> None:
-        self.descriptor: Final = descriptor
-        self._read = read
-        with contextlib.suppress(OSError):  # Linux 6.6 can switch to the watcher and back on one core
-            fcntl.ioctl(descriptor, _SET_FLAGS, 1)
-
-    def answer(self, judge: Callable[[Request | None], int | None]) -> None:
-        """Answer a call.
-
-        Args:
-            judge: gets it, or None if it is unreadable. Returns its result, which is minus the errno for a
-                failure, or None to let it go on.
-        """
-        try:
-            notice = _NOTICE.unpack(fcntl.ioctl(self.descriptor, _RECEIVE, bytes(_NOTICE.size)))
-        except (FileNotFoundError, InterruptedError):  # a signal has ended the call
-            return
-        serial, pid, _, number, machine = notice[:5]
-        try:
-            request = Request(self.descriptor, notice, self._read)
-        except OSError as failure:
-            is_void = failure.errno in (errno.EIO, errno.ESRCH)  # a bad pointer, or the caller has died
-            if _CALLS[machine][number].action == LOOK:  # it reads no content, and may lack a path
-                result = None
-            else:
-                result = -errno.EFAULT if is_void or not _exists(pid) else judge(None)
-        else:
-            result = judge(request)
-        reply = (0, 0, 1) if result is None else (max(result, 0), min(result, 0), 0)
-        try:  # noqa: SIM105 - quicker
-            fcntl.ioctl(self.descriptor, _SEND, struct.pack("=QqiI", serial, *reply))
-        except FileNotFoundError:
-            pass
+def _release() -> list[int]:
+    return [int(part) for part in re.findall(r"\d+", os.uname().release)[:2]]
 
 
-def _exists(pid: int) -> bool:
-    try:
-        os.getpgid(pid)
-    except OSError as error:
-        return error.errno != errno.ESRCH
-    return True
+def _seccomp_number() -> int:
+    return _SECCOMP.get(os.uname().machine[:3], (0, 0))[sys.maxsize > 2**32]
 
 
 def _prctl(option: int, value: int) -> int:

@@ -16,10 +16,13 @@ One executor can be held besides, when its task has had the part of a core that 
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import os
 import signal
+import sys
 import time
 from collections.abc import Callable, Iterable
+from pathlib import Path
 from typing import Final
 
 from swarm.exec.isolation.usage import process_tree
@@ -29,6 +32,14 @@ DEBT_MAX_S: Final = 2.0
 SURPLUS_MAX_S: Final = 0.2
 """Seconds of running too much, and too little, that are made up for at most."""
 _ROUNDS_MAX: Final = 50
+_TGKILL: Final = {
+    "x86": (270, 234),
+    "i68": (270, 234),
+    "arm": (268, 131),
+    "aar": (268, 131),
+    "ris": (131, 131),
+}
+"""Its number for a Python of 32 and of 64 bits, by the start of the machine's name; musl has no function."""
 
 
 class Freezer:
@@ -143,6 +154,7 @@ def signal_trees(
     for pid in groups:
         with contextlib.suppress(OSError):
             os.killpg(pid, number)
+            _stop_traced_threads(pid, number)
     for _ in range(_ROUNDS_MAX):
         found = [pid for pid in descendants_of(root or os.getpid()) if pid not in reached]
         if not found:
@@ -151,6 +163,16 @@ def signal_trees(
             reached.add(pid)
             with contextlib.suppress(OSError):
                 os.kill(pid, number)
+                _stop_traced_threads(pid, number)
+
+
+def _stop_traced_threads(pid: int, number: signal.Signals) -> None:
+    """Stop each thread: a traced one stops the others only through its tracer, which is stopped too."""
+    if number == signal.SIGSTOP and (calls := _TGKILL.get(os.uname().machine[:3])):
+        if b"\nTracerPid:\t0\n" not in Path(f"/proc/{pid}/status").read_bytes():
+            call = ctypes.CDLL(None).syscall
+            for thread in Path(f"/proc/{pid}/task").iterdir():
+                call(calls[sys.maxsize > 2**32], pid, int(thread.name), int(number))
 
 
 def descendants_of(pid: int) -> list[int]:

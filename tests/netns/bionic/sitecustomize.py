@@ -14,8 +14,27 @@ from importlib.abc import MetaPathFinder
 from types import ModuleType
 
 LACKS = os.environ.get("LACKS", "").split(",")
-NOT_IN_TERMUX = ("copy_file_range", "getloadavg", "link", "memfd_create", "posix_spawn", "posix_spawnp")
-"""Functions of `os` that the Python of Termux is built without (its build.sh, and Android's API level 24)."""
+CONFIGURED_OUT = {
+    "ac_cv_header_sys_xattr_h": ("getxattr", "listxattr", "removexattr", "setxattr"),
+    "ac_cv_func_linkat": ("link",),
+    "ac_cv_func_getloadavg": ("getloadavg",),
+    "ac_cv_func_copy_file_range": ("copy_file_range",),
+    "ac_cv_func_preadv2": ("RWF_NOWAIT", "RWF_HIPRI"),
+    "ac_cv_func_pwritev2": ("RWF_DSYNC", "RWF_SYNC", "RWF_APPEND"),
+}
+"""What `os` loses by each setting that is "no" in packages/python/build.sh of termux-packages (3.13.12).
+
+faccessat and fexecve are imitated below. Python has substitutes for the others: wcsftime, ftime, getlogin_r,
+sem_clockwait and close_range.
+"""
+NOT_IN_API_24 = ("memfd_create", "posix_spawn", "posix_spawnp")
+NOT_IN_TERMUX = (*NOT_IN_API_24, *[name for names in CONFIGURED_OUT.values() for name in names])
+
+
+def access_without_faccessat(path, mode, *, dir_fd=None, effective_ids=False, follow_symlinks=True):
+    if dir_fd is not None or effective_ids or not follow_symlinks:
+        raise NotImplementedError("access: option unavailable on this platform")
+    return sys.modules["posix"].access(path, mode)
 
 
 class NotInstalled(MetaPathFinder):
@@ -49,6 +68,8 @@ if "linux" in LACKS:
     build = f"_sysconfigdata_{sys.abiflags}_{sys.platform}_{sys.implementation._multiarch}"
     os.environ["_PYTHON_SYSCONFIGDATA_NAME"] = build  # sysconfig would look for Android's
     sys.platform = "android"
+    os.access = access_without_faccessat
+    os.supports_fd.discard(os.execve)
     for name in NOT_IN_TERMUX:
         if hasattr(os, name):
             delattr(os, name)

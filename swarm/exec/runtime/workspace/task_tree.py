@@ -33,7 +33,8 @@ from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, missing_object, node_failure, sendable
 from swarm.exec.runtime.this_task import RunningTask, was_asked
 from swarm.exec.runtime.workspace import locked_opens
-from swarm.exec.runtime.workspace.watcher import Watcher, receive, send
+from swarm.exec.runtime.workspace.open_files import open_to_write
+from swarm.exec.runtime.workspace.watcher import Watcher
 from swarm.trees.originals import Original
 from swarm.trees.walk import listed
 from swarm.wire.facts import Failure, digest_of
@@ -45,6 +46,7 @@ from swarm.workspace.gate import NeedsPrivileges
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import Header
 from swarm.workspace.paths import TREE_PREFIX, Relocation
+from swarm.workspace.tracer_process import receive, send
 
 T = TypeVar("T")
 
@@ -88,13 +90,15 @@ class TaskTree:
         self._unfiltered: ThreadPoolExecutor | None = None
         self._events = FolderEvents()
         (self._calls, calls), (self._side, side) = socket.socketpair(), socket.socketpair()
+        self._alarm, alarm = socket.socketpair()
         self.watcher: Final = os.fork()
         if not self.watcher:
-            self._become_watcher(calls, side)
+            self._become_watcher(calls, side, alarm)
         calls.close()
         side.close()
+        alarm.close()
         self._news = select.poll()
-        self._news.register(self._calls, select.POLLIN)
+        self._news.register(self._alarm, select.POLLIN)
         if self._events.is_complete:
             self._news.register(self._events.descriptor, select.POLLIN)
         threading.Thread(target=self._assist, name="swarm-workspace", daemon=True).start()
@@ -141,20 +145,18 @@ class TaskTree:
         if not self.header.is_watched:
             return
         if (self._store.parent / ENVIRONMENTS / f"{RunningTask(frames[0]).job}.{_SETUID}.{USED}").exists():
-            self._lock("the task starts a setuid program")
+            self._lock("the task starts a setuid program or a debugger")
             return
-        if sys.platform == "linux" and opens.may_gain_privileges():
+        try:
+            opens.check_support()
             self._unfiltered = ThreadPoolExecutor(1)
             self._unfiltered.submit(int).result()  # a thread inherits the filter only when it starts
-        try:
-            listener = opens.install_filter(self.watcher)
+            opens.allow_tracer(self.watcher)
+            self._call("trace", threading.get_native_id())
+            opens.install_filter(is_strict=self.header.is_watched)
         except OSError as error:
+            self._unfiltered = None
             self._lock(str(error.strerror))
-            return
-        send(self._calls, ("listen",))
-        socket.send_fds(self._calls, [b"."], [listener])
-        os.close(listener)
-        receive(self._calls)
 
     # Functions
 
@@ -226,10 +228,10 @@ class TaskTree:
             return (
                 self._unfiltered.submit(run).result() if self._unfiltered and self._why_unwatched else run()
             )
-        except NeedsPrivileges as program:
-            say(2, os.fsencode(f"swarm: starting again with the files sent ahead, as {program} is setuid\n"))
+        except NeedsPrivileges as obstacle:
+            say(2, os.fsencode(f"swarm: starting again with the files sent ahead, as {obstacle}\n"))
             self._call("reset", False)
-            self._lock("the task starts a setuid program")
+            self._lock("the task starts a setuid program or a debugger")
             return self.run_program(run, scratch, say)
         except AttemptFailed:
             if not self.header.is_in_place:
@@ -247,7 +249,8 @@ class TaskTree:
         self, target: Path, warn: Callable[[str], object], goes_on: bool = False
     ) -> dict[str, Original]:
         """Move what the task wrote into a folder, and return the versions that it had."""
-        originals, warnings = self._call("gather", target, goes_on)
+        open_files = open_to_write() if self.header.is_in_place else {}
+        originals, warnings = self._call("gather", target, goes_on, open_files)
         for line in warnings:
             warn(line)
         return dict(originals)
@@ -267,6 +270,8 @@ class TaskTree:
             inodes = list(map(int, log.read_bytes().split()))
             log.unlink()
             name = self._call("placeholder_among", inodes) or name
+        with contextlib.suppress(BlockingIOError):
+            self._alarm.recv(4096, socket.MSG_DONTWAIT)
         self._call("check")
         if name:
             self._call("refuse", name, f"this node cannot fetch it on demand: {self._why_unwatched}")
@@ -315,8 +320,7 @@ class TaskTree:
         try:
             with self._returning:
                 send(self._calls, call)
-                while (reply := receive(self._calls)) is None:
-                    pass
+                reply = receive(self._calls)
         except BaseException:  # the watcher is gone, or its reply would be taken for that of the next call
             os._exit(1)
         value, error = reply
@@ -333,7 +337,7 @@ class TaskTree:
     def _restart_unwatched(self) -> NoReturn:
         """End this executor, whose filter cannot be removed. The task's next one here does without."""
         mark_used(self._store, RunningTask(frames[0]).job, _SETUID)
-        os.write(2, f"swarm: a setuid program needs {opens.WATCH_VARIABLE}=0; starting again\n".encode())
+        os.write(2, f"swarm: setuid and ptrace need {opens.WATCH_VARIABLE}=0; starting again\n".encode())
         os._exit(1)
 
     def _assist(self) -> None:
@@ -344,11 +348,6 @@ class TaskTree:
                         progress_reporting.progress(0.0, waiting)
                     case Warning() as warning:
                         _warn(str(warning))
-                    case (pid, address):
-                        try:
-                            send(self._side, opens.read_memory(pid, address))
-                        except OSError as error:
-                            send(self._side, error)
                     case NeedsPrivileges() if frames[0][2] == KIND_PYTHON:
                         self._restart_unwatched()
                     case failure if frames[0][2] == KIND_PYTHON:  # an actor or a service may never end
@@ -357,15 +356,14 @@ class TaskTree:
                         pass
         os._exit(1)
 
-    def _become_watcher(self, calls: socket.socket, side: socket.socket) -> NoReturn:
+    def _become_watcher(self, calls: socket.socket, side: socket.socket, alarm: socket.socket) -> NoReturn:
         try:
             self._calls.close()
             self._side.close()
-            for number in (signal.SIGINT, signal.SIGTERM):  # from a task that stops all its children
-                signal.signal(number, signal.SIG_IGN)
+            signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())  # a task may signal its group
             priority.die_with_parent()
             priority.set_process_name("swarm-files")
-            Watcher(self.folder, self._events, self._store, calls, side).serve()
+            Watcher(self.folder, self._events, self._store, calls, side, alarm).serve()
         except (EOFError, ConnectionError):
             pass
         except BaseException:

@@ -2,7 +2,7 @@
 
 It is a process, since a C library may open a file while it holds the interpreter's lock. The executor calls
 its public methods through one socket. Through another, it tells a thread of the executor what a task waits
-for, and has that read the memory of the executor's children, which Yama shows only to their ancestors.
+for.
 """
 
 from __future__ import annotations
@@ -12,15 +12,12 @@ import errno
 import importlib
 import io
 import os
-import pickle
-import select
 import signal
 import socket
-import struct
 import time
 from functools import partial
 from pathlib import Path
-from typing import IO, Any, Final, final
+from typing import IO, Final, final
 
 from swarm.core.errors import SwarmError
 from swarm.exec.ipc.cached_files import cache_if_pack, mark_used
@@ -32,6 +29,7 @@ from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.usage import process_tree
 from swarm.exec.runtime import client_requests
 from swarm.exec.runtime.data.task_data import TaskInput
+from swarm.exec.runtime.workspace.open_files import OpenFiles, held_among
 from swarm.serialization.folders.directories import pack_directory
 from swarm.trees.originals import CLAIMED, Original, pack_originals
 from swarm.wire.codec import pack
@@ -41,36 +39,16 @@ from swarm.workspace.errors import ClientGone, ClientRefused, FileUnavailable
 from swarm.workspace.gate import Gate
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import WITHHELD, Header, Manifest, manifest_untrusted
-from swarm.workspace.opens import Listener, Request, read_memory
+from swarm.workspace.opens import Request
 from swarm.workspace.packs import LOG, manifest_in
 from swarm.workspace.source import VERSION, WRITES
+from swarm.workspace.tracer import Tracer
+from swarm.workspace.tracer_process import receive, send
 from swarm.workspace.tree import Tree
 from swarm.workspace.writes import Writes
 
-_LENGTH: Final = struct.Struct("<I")
 _PIECE_BYTES: Final = 2 * 1024 * 1024
 _LOGS_MAX: Final = 64
-_READ_TIMEOUT_S: Final = 5.0
-
-
-def send(line: socket.socket, value: object) -> None:
-    """Send a value to the other process."""
-    data = pickle.dumps(value)
-    line.sendall(_LENGTH.pack(len(data)) + data)
-
-
-def receive(line: socket.socket) -> Any:
-    """Return the next value from the other process; EOFError if that has ended."""
-
-    def exactly(size: int) -> bytearray:
-        data = bytearray()
-        while len(data) < size:
-            if not (piece := line.recv(size - len(data))):
-                raise EOFError
-            data += piece
-        return data
-
-    return pickle.loads(exactly(_LENGTH.unpack(exactly(_LENGTH.size))[0]))
 
 
 @final
@@ -80,35 +58,40 @@ class Watcher:
     Args:
         root, events: of the tree.
         store: of the node.
-        calls, side: the two sockets. On the first, it also sends None unasked when a task must fail.
+        calls, side: the two sockets.
+        alarm: gets a byte when :meth:`check` has something to tell.
     """
 
     def __init__(
-        self, root: Path, events: FolderEvents, store: Path, calls: socket.socket, side: socket.socket
+        self,
+        root: Path,
+        events: FolderEvents,
+        store: Path,
+        calls: socket.socket,
+        side: socket.socket,
+        alarm: socket.socket,
     ) -> None:
         self._tree, self._store, self._calls, self._side = Tree(root, events), store, calls, side
         self._manifest, self._digest = Manifest(Header(), {}, {}), b""
         self._gate = Gate(self._tree, Header())
         self._content: ContentCache | None = None
-        self._listener: Listener | None = None
+        self._tracer = Tracer(self._judge)
         self._failure: Exception | None = None
-        self._events, self._unread_count = events, 0
+        self._events, self._alarm = events, alarm
         self._warned, self._started = "", time.time()
-        self._ready = select.poll()
-        self._ready.register(calls, select.POLLIN)
 
     def serve(self) -> None:
         """Work until the executor ends; raises EOFError then."""
         while True:
-            for descriptor, _ in self._ready.poll():
-                if self._listener is not None and descriptor == self._listener.descriptor:
-                    self._listener.answer(self._judge)
-                    continue
-                method, *arguments = receive(self._calls)
-                try:
-                    send(self._calls, (getattr(self, method)(*arguments), None))
-                except (SwarmError, OSError) as error:
-                    send(self._calls, (None, error))
+            # The lock is free during transfers, since the executor may need the tracer to get on with them.
+            method, *arguments = receive(self._calls)
+            reply: tuple[object, Exception | None]
+            try:
+                with self._tracer.lock:
+                    reply = (getattr(self, method)(*arguments), None)
+            except (SwarmError, OSError) as error:
+                reply = (None, error)
+            send(self._calls, reply)
 
     def load(self, job: str, ticket: bytes, manifest: TaskInput) -> tuple[Header, list[object]]:
         """Read a manifest; return its header, and the digests and sizes of the cached packs to fetch."""
@@ -161,11 +144,9 @@ class Watcher:
         except ClientRefused as error:
             raise FileUnavailable(f"the task needs the files that earlier calls wrote, but {error}") from None
 
-    def listen(self) -> None:
-        """Take the descriptor of the executor's filter, which follows the call."""
-        (descriptor,) = socket.recv_fds(self._calls, 1, 1)[1]
-        self._listener = Listener(descriptor, self._read_memory)
-        self._ready.register(descriptor, select.POLLIN)
+    def trace(self, thread: int) -> None:
+        """Trace a thread of the executor, which then installs the filter."""
+        self._tracer.attach(thread)
 
     def lock(self) -> list[str]:
         """Prepare the tree for tasks whose opens are not seen; return the names that they cannot read."""
@@ -205,11 +186,13 @@ class Watcher:
         self._gate.claims.clear()
         return min(files, default="")
 
-    def gather(self, target: Path, goes_on: bool) -> tuple[dict[str, Original], list[str]]:
+    def gather(
+        self, target: Path, goes_on: bool, open_files: OpenFiles
+    ) -> tuple[dict[str, Original], list[str]]:
         """Move what the task wrote to a folder, and restore the tree unless it `goes_on`; see `Writes`."""
         tree, is_in_place = self._tree, self._manifest.header.is_in_place
         changes, was_held = tree.take_changes(), tree.held
-        held = self._open_to_write() if is_in_place and (changes or was_held) else {}
+        held = held_among(tree.root, [*changes, *was_held], open_files)
         tree.held = {*held} & {*changes, *was_held}
         appends = {**self._gate.appends, **held}
         kept, tree.held = tree.held, tree.held.union(changes if goes_on else ())
@@ -239,23 +222,13 @@ class Watcher:
         finally:
             packed.unlink(missing_ok=True)
 
-    def _open_to_write(self) -> dict[str, bool]:
-        """Return the files that the executor has open for writing, as a log is, and whether it appends."""
-        found: dict[str, bool] = {}
-        for link in Path(f"/proc/{os.getppid()}/fd").glob("*"):
-            with contextlib.suppress(OSError, ValueError):
-                name = link.readlink().relative_to(self._tree.root).as_posix()
-                flags = int((link.parent.with_name("fdinfo") / link.name).read_text().split()[3], 8)
-                found.update({name: bool(flags & os.O_APPEND)} if flags & os.O_ACCMODE else {})
-        return found
-
     def _judge(self, request: Request | None) -> int | None:
         try:
             return self._gate.answer(request)
         except (SwarmError, OSError) as error:
             if self._failure is None:
                 self._failure = error
-                send(self._calls, None)
+                self._alarm.send(b".")
             send(self._side, error)
             for pid in process_tree(os.getppid())[1:]:
                 with contextlib.suppress(OSError):
@@ -270,29 +243,17 @@ class Watcher:
                 text = f"{name!r} has paths in {root}, which do not exist on this node; make them relative"
                 send(self._side, Warning(text))
 
-    def _read_memory(self, pid: int, address: int) -> bytes:
-        with contextlib.suppress(PermissionError):
-            return read_memory(pid, address)
-        send(self._side, (pid, address))
-        self._unread_count += 1
-        while select.select([self._side], [], [], _READ_TIMEOUT_S * (self._unread_count < 3))[0]:
-            data = receive(self._side)
-            self._unread_count -= 1
-            if not self._unread_count:
-                if isinstance(data, OSError):
-                    raise data
-                return bytes(data)
-        raise TimeoutError  # the task holds the interpreter's lock while it waits for its child
-
     def _ask(self, topic: str, payload: bytes, name: str) -> bytes:
         if client_requests.ticket[0] and (reason := why_none(self._store.parent / ENVIRONMENTS)):
             raise PermissionError(f"the owner of this node forbids transfers now ({name}): {reason}")
-        answer = client_requests.ask_client(topic, payload, name, partial(send, self._side))
+        ask = partial(client_requests.ask_client, topic, payload, name, partial(send, self._side))
+        answer = self._tracer.run_blocking(ask)
         keep_to_rates(self._store.parent / ENVIRONMENTS, len(payload), len(answer))
         return answer
 
     def _ask_peer(self, *place: object) -> bytes:
-        records: bytes = importlib.import_module("swarm.client.processes.peer_chunks").ask_peer(*place)
+        ask = importlib.import_module("swarm.client.processes.peer_chunks").ask_peer
+        records: bytes = self._tracer.run_blocking(partial(ask, *place))
         keep_to_rates(self._store.parent / ENVIRONMENTS, 0, len(records))
         return records
 

@@ -1,0 +1,45 @@
+"""The files that an executor keeps open for writing from one task to the next, as it does a log."""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import os
+import stat
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Final, TypeAlias
+
+OpenFiles: TypeAlias = dict[tuple[int, int], bool]
+"""Whether each is open only to append, by device and inode."""
+
+_PROBED_MAX: Final = 65536
+
+
+def open_to_write() -> OpenFiles:
+    """Return those of this process."""
+    found: OpenFiles = {}
+    for descriptor in _descriptors():
+        with contextlib.suppress(OSError):
+            flags = fcntl.fcntl(descriptor, fcntl.F_GETFL)
+            if flags & os.O_ACCMODE and stat.S_ISREG((status := os.fstat(descriptor)).st_mode):
+                key = (status.st_dev, status.st_ino)
+                found[key] = bool(flags & os.O_APPEND) and found.get(key, True)
+    return found
+
+
+def held_among(root: str, names: Iterable[str], files: OpenFiles) -> dict[str, bool]:
+    """Return which of some names below a folder are open, and whether only to append."""
+    held: dict[str, bool] = {}
+    for name in names if files else ():
+        with contextlib.suppress(OSError, KeyError):
+            status = Path(root, name).lstat()
+            held[name] = files[status.st_dev, status.st_ino]
+    return held
+
+
+def _descriptors() -> Iterable[int]:
+    for folder in ("/proc/self/fd", "/dev/fd"):
+        with contextlib.suppress(OSError):
+            return list(map(int, os.listdir(folder)))  # noqa: PTH208 - quicker
+    return range(min(os.sysconf("SC_OPEN_MAX"), _PROBED_MAX))
