@@ -32,7 +32,4 @@ def why_pure() -> str:
 
 
 def loads_pickles_of_0_2(_refusal: str, _variables: object) -> None:
-    """Do nothing: pickles call this marker where it exists (`swarm.serialization.release_check`).
-
-    A release whose pickles name something new adds a marker of its own, and keeps the earlier ones.
-    """
+    """Do nothing: the pickles of releases 0.2.0 to 0.5.0 begin by calling this."""

@@ -11,7 +11,6 @@ from swarm.trees.privacy import is_home
 from swarm.trees.returned import save_files, written_files
 from swarm.trees.selection import Selection, mentions_of
 from swarm.trees.walk import walk
-from swarm.wire.levels import LEVEL_0_5
 from swarm.workspace.project import Workspace
 
 if TYPE_CHECKING:
@@ -32,9 +31,9 @@ __all__ = [
 ]
 
 
-def can_use_workspace(mesh: Mesh) -> bool:
-    """Return whether tasks can see the current folder: it is no home, and no node is older than 0.5.0."""
-    return mesh.engine.session.mesh_level >= LEVEL_0_5 and not is_home(Path.cwd())
+def can_use_workspace(mesh: Mesh) -> bool:  # noqa: ARG001 - the argument is released
+    """Return whether tasks can see the current folder, as they can unless it is a home folder."""
+    return not is_home(Path.cwd())
 
 
 def with_version(workspace: Workspace, version: Any = None) -> AbstractContextManager[None]:

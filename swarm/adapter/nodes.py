@@ -3,5 +3,6 @@
 from __future__ import annotations
 
 from swarm.client.node_rows import feature_level, why_unavailable
+from swarm.wire.levels import WORKSPACE_LEVEL
 
-__all__ = ["feature_level", "why_unavailable"]
+__all__ = ["WORKSPACE_LEVEL", "feature_level", "why_unavailable"]

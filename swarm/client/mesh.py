@@ -78,7 +78,6 @@ from swarm.exec.runtime.this_task import is_in_task, this_task
 from swarm.home.gaps import warn_of_gaps
 from swarm.serialization.sent_modules import SentModules
 from swarm.serialization.serialize import leave_out_folder
-from swarm.wire.levels import LEVEL_0_3
 
 if TYPE_CHECKING:
     from swarm.client.management.handle import JobHandle
@@ -824,11 +823,9 @@ class Mesh:
             raise job.error
 
     def sent_modules(self, environment: bytes) -> SentModules | None:
-        """Return the modules that tasks import from an environment; none while a node is too old for that."""
+        """Return the modules that tasks import from an environment."""
         environment = self.following.with_modules(environment)
-        return (
-            modules_of(environment) if environment and self.engine.session.mesh_level >= LEVEL_0_3 else None
-        )
+        return modules_of(environment) if environment else None
 
     @property
     def files(self) -> SessionFiles:
@@ -850,7 +847,7 @@ class Mesh:
         from swarm.client.management.node_caches import NodeCaches
 
         nodes = Nodes(self._transport.reach.credentials, self.engine.addresses())
-        return NodeCaches(nodes, self.engine.session.mesh_level)
+        return NodeCaches(nodes)
 
     def allow_groups(self, job: ClientJob) -> None:
         """Let a job use groups, slices and packs unasked, while the whole mesh knows them."""

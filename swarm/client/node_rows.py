@@ -40,7 +40,11 @@ def feature_level(node: Mapping[str, Any]) -> int:
 
 def why_too_old(node: Mapping[str, Any], level: int) -> str:
     """Return that a node lacks a feature level, "" when it has it."""
-    return "the node runs an older release of swarm; upgrade it" if feature_level(node) < level else ""
+    return (
+        "the node runs an older release of swarm; upgrade it with `swarm upgrade`"
+        if feature_level(node) < level
+        else ""
+    )
 
 
 def why_rejects(mesh: Mesh, node: Mapping[str, Any]) -> str:

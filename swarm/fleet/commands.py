@@ -30,7 +30,7 @@ from swarm.folders import LastingFolder
 from swarm.home.own_node import node_home
 from swarm.trees.changes import SELECTION_VARIABLE
 from swarm.trees.walk import listed
-from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4, LEVEL_TAG
+from swarm.wire.levels import LEVEL_0_3, LEVEL_TAG, PACKAGES_LEVEL
 from swarm.wire.processes import LIVING
 from swarm.workspace.errors import FileUnavailable
 
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 
 NEW_ENOUGH: Final = f"{LEVEL_TAG}{LEVEL_0_3}"
 """The tag that keeps a process off nodes that lack this package."""
-TAKES_FILES: Final = f"{LEVEL_TAG}{LEVEL_0_4}"
+TAKES_FILES: Final = f"{LEVEL_TAG}{PACKAGES_LEVEL}"
 SETTLE_S: Final = 2.0
 """A command that has run for so long has started well."""
 NOT_RUNNABLE: Final = (126, 127)

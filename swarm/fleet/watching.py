@@ -7,10 +7,8 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from swarm.client.errors import Refused
 from swarm.core.errors import ConfigError
-from swarm.core.ids import short
 from swarm.fleet.commands import STOPPED, living
 from swarm.wire.executor_frames import GRACE_S
-from swarm.wire.levels import LEVEL_0_4, level_of
 from swarm.wire.processes import COPIES_SUFFIX, FIND, LIVING, RUNNING
 
 if TYPE_CHECKING:
@@ -55,13 +53,13 @@ def status_of(mesh: Mesh, row: Row, nodes: dict[str, Row]) -> str:
 def first_reports(mesh: Mesh, row: Row, awaited: tuple[str, ...]) -> tuple[str, dict[str, str]]:
     """Wait until a new process has reported one of some events; return its node, and its reports by event.
 
-    They are missing if it has to wait, takes longer than `START_S`, or is on a node of 0.3.0.
+    They are missing if it has to wait, or takes longer than `START_S`.
     """
     give_up = time.monotonic() + START_S
     while True:
         now, told = mesh.call(FIND, {"pid": row["pid"]}), dict(_reports(mesh, row["pid"]))
         has_place = now["state"] in LIVING and now["has_room"] and not now["reason"]
-        is_coming = _tells(mesh, now) if now["state"] == RUNNING else has_place
+        is_coming = now["state"] == RUNNING or has_place
         if told.keys() & awaited or not is_coming or time.monotonic() > give_up:
             return str(now.get("node") or row["node"]), told
         time.sleep(POLL_S)
@@ -102,17 +100,10 @@ def _ending(mesh: Mesh, pid: str, give_up: float) -> str | None:
 def _has_begun(mesh: Mesh, pid: str) -> bool:
     """Return whether a process runs, and will report its stop."""
     now = mesh.call(FIND, {"pid": pid})
-    if now["state"] != RUNNING or not _tells(mesh, now):
+    if now["state"] != RUNNING:
         return False
     task = _task(mesh, pid)
     return bool(task.get("notes") or task.get("doing"))
-
-
-def _tells(mesh: Mesh, found: Row) -> bool:
-    """Return whether the node of a running process is new enough for :func:`swarm.fleet.commands.report`."""
-    return any(
-        [node["id"] == short(found["node_id"]) and level_of(node) >= LEVEL_0_4 for node in mesh.nodes()]
-    )
 
 
 def _task(mesh: Mesh, pid: str) -> Row:

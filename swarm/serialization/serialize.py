@@ -32,7 +32,6 @@ from swarm.serialization.labels import Labelled
 from swarm.serialization.modules.local_modules import LOCAL_MODULES
 from swarm.serialization.modules.needed_modules import with_needs
 from swarm.serialization.pickle_errors import explain, explain_call
-from swarm.serialization.release_check import with_release_check
 from swarm.wire.messages import (
     ENCODING_BUFFERS,
     ENCODING_DIRECTORY,
@@ -148,7 +147,7 @@ def dump_plain_call(args: tuple[object, ...], kwargs: dict[str, object]) -> byte
         return data
     if b"swarm.fs." in data:  # handles of the mesh's files say where the call should run, on the long way
         return None
-    return with_release_check(data) if _is_universal(data) else None
+    return data if _is_universal(data) else None
 
 
 def dump_call(
@@ -176,7 +175,7 @@ def dump_call(
     except Exception:  # pickling runs the user's code; by value may work where by name did not
         data = b""
     if data and _is_universal(data):
-        return with_release_check(data), ""
+        return data, ""
     try:
         return _dump_by_value(call, input_of, None, parts)
     except SwarmError:
@@ -314,7 +313,7 @@ def _dump(value: object, what: str, buffers: Buffers | None = None) -> tuple[byt
     try:
         data = _dump_plain(value, buffers.take if buffers else _refuse_read_only)
         if _is_universal(data) and not (buffers is not None and buffers.has_read_only):
-            return with_release_check(data), ""
+            return data, ""
     except SwarmError:
         raise
     except Exception:  # pickling runs the user's code; by value may work where by name did not
@@ -336,7 +335,7 @@ def _dump_by_value(
     file = io.BytesIO()
     pickler = _by_value_pickler(file, input_of, buffers, parts)
     pickler.dump(value)
-    return with_release_check(with_needs(file.getvalue(), pickler.needs)), pickler.python
+    return with_needs(file.getvalue(), pickler.needs), pickler.python
 
 
 def _dump_plain(

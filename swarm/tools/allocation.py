@@ -31,7 +31,6 @@ from swarm.trees.ignore_files import IgnoreRules
 from swarm.trees.privacy import is_home
 from swarm.trees.walk import listed
 from swarm.trees.writer import TreeWriter, unless_sent
-from swarm.wire.levels import LEVEL_0_5
 from swarm.workspace.capture import Capture, Rules
 from swarm.workspace.project import Workspace
 
@@ -184,13 +183,12 @@ def allocate(
     """Reserve cores on some nodes and send them the current folder; arguments and errors as for `reserve`."""
     by_id, root = {site.node["id"]: site for site in sites}, Path.cwd()
     folders = subfolders(root)
-    has_workspace = mesh.engine.session.mesh_level >= LEVEL_0_5
-    workspace = _workspace_of(root, has_workspace, say)
+    workspace = _workspace_of(root, say)
     sent = workspace.selection.versions()
     environment: dict[str, Any] = {
         "env_vars": {COMMAND_VARIABLE: json.dumps(words[:100]), DELETIONS_VARIABLE: "1" * reports_deletions}
     }
-    environment |= workspace.environment() if has_workspace else {"working_dir": workspace.selection}
+    environment |= workspace.environment()
     chosen: dict[str, Any] = {"function": agent, "environment": environment, "on_wait": say}
     held = reserve(bundles, strategy=strategy, nodes=by_id, mesh=mesh, **chosen)
     members = []
@@ -208,7 +206,7 @@ def allocate(
         in_thread(held.release).join(STOP_S)  # the leader may be the node that was lost
 
 
-def _workspace_of(root: Path, keeps_links: bool, say: Callable[[str], object]) -> Workspace:
+def _workspace_of(root: Path, say: Callable[[str], object]) -> Workspace:
     """Return the workspace of a folder, and name the files that other commands would leave out."""
     rules = IgnoreRules(root, ["/.*"] * is_home(root))
     workspace = Workspace(root, whole=True, ignore=rules, relocate=False)
@@ -219,7 +217,7 @@ def _workspace_of(root: Path, keeps_links: bool, say: Callable[[str], object]) -
             continue
         if os.path.isfile(path) and os.access(path, os.R_OK):  # noqa: PTH113 - a Path may raise
             selection.files[name] = path
-        elif entry.is_file or entry.state or (path.is_symlink() and (entry.is_folder or not keeps_links)):
+        elif entry.is_file or entry.state or (path.is_symlink() and entry.is_folder):
             left_out[name] = f"{name} ({'link' if path.is_symlink() else 'not readable'})"
     if left_out:  # changed files return whole, so a program must not append to a placeholder of these
         workspace.leave_out(left_out)

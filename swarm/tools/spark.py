@@ -77,11 +77,8 @@ def spark_submit(
 
 
 def _run_program(allocation: Allocation, words: list[str], cores: int, say: Callable[[str], object]) -> int:
-    log, tables = f"swarm-spark-{secrets.token_hex(8)}.log", None
-    if all(member.site.facts.get("logs_commits") for member in allocation.members):
-        tables = Tables(allocation, log, say)
-    else:
-        say("a node runs an older release, which cannot tell whether the tables that Spark writes are whole")
+    log = f"swarm-spark-{secrets.token_hex(8)}.log"
+    tables = Tables(allocation, log, say)
     if len(allocation.members) > 1:
         say(
             "files that Spark reads or writes must be on storage that all of these nodes see at the same path"
@@ -91,11 +88,10 @@ def _run_program(allocation: Allocation, words: list[str], cores: int, say: Call
         with contextlib.suppress(NodeLost):
             allocation.stop()
         with contextlib.suppress(NodeLost):  # fetching says so
-            if tables and (reason := tables.withdraw_incomplete()):
+            if reason := tables.withdraw_incomplete():
                 report(reason)
         allocation.fetch()
-        if tables:
-            tables.remove_replaced()
+        tables.remove_replaced()
 
     try:
         code = allocation.run(_start(allocation, words, cores, log), Input())
@@ -147,7 +143,7 @@ def _probe() -> tuple[str, dict[str, Any]]:
     python = f"{sys.version_info.major}.{sys.version_info.minor}"
     return f"Spark {version} with Python {python}", {
         "home": str(Path(spec.origin).parent),
-        "logs_commits": True,
+        "logs_commits": True,  # clients up to 0.5.0 ask
     }
 
 

@@ -11,7 +11,7 @@ from swarm.client.node_rows import named_apart
 from swarm.core.errors import SwarmError
 from swarm.net.interfaces import choose_usable, list_interfaces
 from swarm.reservations import host_of
-from swarm.wire.levels import LEVEL_0_3
+from swarm.wire.levels import WORKSPACE_LEVEL
 
 NAMES_MAX: Final = 5
 
@@ -49,7 +49,14 @@ def survey(
     ``probe(*args)`` runs on each node, and returns its kind and facts or raises `Unfit`.
     """
     outcomes = call_on_each(
-        mesh, nodes, "survey", _look_around, [host_of(row) for row in nodes], probe, args, level=LEVEL_0_3
+        mesh,
+        nodes,
+        "survey",
+        _look_around,
+        [host_of(row) for row in nodes],
+        probe,
+        args,
+        level=WORKSPACE_LEVEL,
     )
     kinds: dict[str, list[Site]] = {}
     unfit = {}

@@ -2,7 +2,7 @@
 
 Every node gossips its level. A task names the lowest level that can run it (`TaskOptions.level`), and a
 message or a stored format is used only towards nodes whose level knows it. A release that adds one of these
-raises `LEVEL`.
+raises `LEVEL`. There are no fallbacks: a node that lacks a feature gets no work that needs it.
 """
 
 from __future__ import annotations
@@ -14,8 +14,13 @@ LEVEL_0_2: Final = 2
 LEVEL_0_3: Final = 3
 LEVEL_0_4: Final = 4
 LEVEL_0_5: Final = 5
-LEVEL: Final = LEVEL_0_5
+LEVEL_0_6: Final = 6
+LEVEL: Final = LEVEL_0_6
 """The level of this build."""
+PACKAGES_LEVEL: Final = LEVEL_0_5
+"""What work needs that takes along packages, modules or an archive of files, or may ask for a package."""
+WORKSPACE_LEVEL: Final = LEVEL_0_6
+"""What work needs that runs in a workspace; never less than `PACKAGES_LEVEL`."""
 
 LEVEL_FACT: Final = "level"
 LEVEL_TAG: Final = "swarm.level="
@@ -37,4 +42,4 @@ def why_too_old(level: int, needed: int) -> str:
     """Return why a node of one level cannot do what needs another, "" if it can."""
     if level >= needed:
         return ""
-    return f"it runs swarm 0.{level}, and the task needs 0.{needed} or later; upgrade it"
+    return f"it runs swarm 0.{level}, and the task needs 0.{needed} or later; upgrade it with `swarm upgrade`"

@@ -69,7 +69,7 @@ class Workspace:
         scan_bytes: how much of what :meth:`scan` finds is sent ahead.
 
     Attributes:
-        selection: what the work names. Nodes before 0.5.0 get only this.
+        selection: what the work names.
         translated: the absolute paths into the folder that the work names.
         returned: names that tasks have written, which are no secrets of this computer.
         is_for_one_task: whether its job is one script or command.

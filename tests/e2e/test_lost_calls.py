@@ -8,19 +8,17 @@ import json
 import pytest
 
 from tests.mesh_processes import Host, agreed_leader, finished, free_port, wait_for
-from tests.release.recorded import environment_of
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("release", ["", "0.3.0"], ids=["this release leads", "0.3.0 leads"])
-def test_a_lost_node_fails_its_command_and_does_not_repeat_it(tmp_path, release):
+def test_a_lost_node_fails_its_command_and_does_not_repeat_it(tmp_path):
     with contextlib.closing(Host()) as host:
         nodes, words = [], ["--new"]
-        for name in ("leader", "lost") if release else ("leader", "lost", "restarted"):
+        for name in ("leader", "lost", "restarted"):
             node = host.node(
                 name, *f"--no-multicast --listen 127.0.0.1 --port {free_port()} --cores 1".split()
             )
-            node.begin(*words, environment=environment_of(release, tmp_path) if release and not nodes else {})
+            node.begin(*words)
             words = [node.wait_ready().get("invitation") or words[0]]
             nodes.append(node)
             assert wait_for(lambda: agreed_leader(nodes).replace("None", "")) == "leader"

@@ -26,7 +26,6 @@ from swarm.exec.isolation import namespaces, sandbox
 from swarm.serialization.folders.directories import read_comment, unpack_directory
 from swarm.trees.originals import read_originals
 from swarm.trees.results import ResultWriter
-from swarm.wire.levels import LEVEL_0_4
 from swarm.workspace import project
 from swarm.workspace.project import Workspace
 from swarm.workspace.source import CHUNKS
@@ -314,19 +313,6 @@ def test_a_working_dir_beyond_the_limit_arrives_on_demand(laptop, monkeypatch):
     write({".small": "1", "large": "2" * 9})
     with swarm.connect(environment={"working_dir": "."}) as mesh:
         assert mesh.submit(swarm.program(["cat", ".small", "large"])).result() == b"1" + b"2" * 9
-
-
-def test_a_mesh_with_an_older_node_gets_what_the_scan_finds(laptop, monkeypatch, tmp_path):
-    monkeypatch.setattr("swarm.client.jobs.job.ClientJob.lowest_level", lambda _job: LEVEL_0_4)
-    write({"named": "1", "other": "2"})
-    workspace = Workspace()
-    workspace.scan(["cat", "named"])
-    with swarm.connect(environment=workspace.environment()) as mesh:
-        assert mesh.submit(os.listdir).result() == ["named"]
-    (tmp_path / "private").touch()
-    Path("outside").symlink_to(tmp_path)
-    with swarm.connect(environment={"working_dir": "."}) as mesh:
-        assert sorted(mesh.submit(os.listdir).result()) == ["named", "other"]
 
 
 def test_the_pool_of_a_submitted_script_works_in_the_scripts_folder(laptop):

@@ -52,7 +52,7 @@ def host():
 
 
 @pytest.mark.parametrize("leader", ["old", "new"])
-def test_lent_calls_go_on_when_their_client_is_attached_to_an_older_node(host, tmp_path, leader):
+def test_lent_calls_wait_for_the_upgrade_of_an_older_node_and_say_so(host, tmp_path, leader):
     new, old = [
         host.node(name, *f"--no-multicast --listen 127.0.0.1 --port {free_port()} --cores 1".split())
         for name in ("new", "old")
@@ -80,4 +80,7 @@ def test_lent_calls_go_on_when_their_client_is_attached_to_an_older_node(host, t
         os.kill(pid, signal.SIGCONT)
     wait_for(lambda: agreed_leader([new, old]) == leader, 60)
     gate.touch()
+    assert any("large calls" in line for line in map(os.fsdecode, client.stderr))
+    old.kill()
+    old.join()
     assert finished_json(client, 90) == {"lent": True, "answers": True, "unchanged": True}

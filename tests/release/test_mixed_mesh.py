@@ -1,16 +1,18 @@
-"""Nodes and clients of 0.1.0 and of this build in one mesh: a task runs, or says what to upgrade."""
+"""Old clients work with nodes of this build, and old nodes get no work that they would run wrongly."""
 
-import os
+import contextlib
+import json
+from pathlib import Path
 
 import pytest
 
-from tests.mesh_processes import Host, agreed_leader, finished_json, finished_well, free_port, wait_for
-from tests.release.recorded import environment_of
+from tests.mesh_processes import Host, agreed_leader, finished, finished_json, free_port, wait_for
+from tests.release.recorded import COMMITS, environment_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.slow]
 
-CLIENT = """
-import dataclasses, json, operator, sys, swarm, swarm.builtins
+CALLS = """
+import dataclasses, json, os, swarm, swarm.builtins
 
 @dataclasses.dataclass
 class Point:
@@ -19,79 +21,119 @@ class Point:
 def on(node, *call):
     return mesh.submit_task(swarm.task(*call, tags=[f"node={node}"]))
 
-def outcome(future):
-    try:
-        return future.result(timeout=120)
-    except Exception as error:
-        return str(error)
-
-found = {"version": swarm.__version__}
+values = [os.urandom(size) for size in (70_000, 80_000, 90_000, 3_000_000, 9_000_000)]
 with swarm.connect() as mesh:
-    for node, other in (("old", "new"), ("new", "old")):
-        large = on(other, operator.mul, b"ab", 500_000)
-        futures = {
-            "installed": on(node, operator.add, 1, 2),
-            "builtin": on(node, swarm.builtins.sleep, 0, 3),
-            "transfer": on(node, len, large),
-        }
-        # A new leader would let these wait for the old node's upgrade.
-        where = "new" if sys.argv[1:] == ["routed"] else node
-        futures["lambda"] = on(where, lambda: 3)
-        futures["argument"] = on(where, getattr, Point(3), "x")
-        futures["result"] = on(where, Point, 3)
-        found[node] = {name: outcome(future) for name, future in futures.items()}
-    if sys.argv[1:] == ["routed"]:
-        found["anywhere"] = sorted(set(swarm.gather(mesh.map(lambda _: swarm.this_task().node, range(20)))))
-print(json.dumps(found, default=lambda point: point.x))
+    for first, second in ("ab", "ba"):
+        moved = [on(second, bytes.swapcase, on(first, bytes.swapcase, one)) for one in values]
+        assert mesh.gather(moved, 120) == values
+        calls = [(swarm.builtins.sleep, 0, 3), (lambda: 3,), (getattr, Point(3), "x")]
+        assert mesh.gather([on(first, *call) for call in calls], 120) == [3] * 3
+print(json.dumps(swarm.__file__))
+"""
+
+WORKSPACE = """
+import json, pathlib, sys, swarm
+
+def copy(number):
+    pathlib.Path(f"{number}.out").write_text(pathlib.Path(chr(120)).read_text())
+    return swarm.this_task().node
+
+with swarm.connect(workspace=True) as mesh:
+    nodes = mesh.gather([mesh.submit(copy, n, tags=sys.argv[1:]) for n in range(8)], 120)
+print(json.dumps(sorted(set(nodes))))
+"""
+
+POOL = """
+import multiprocessing, pathlib
+
+def copy(number):
+    pathlib.Path(f"{number}.out").write_text(pathlib.Path(chr(120)).read_text())
+
+if __name__ == "__main__":
+    with multiprocessing.Pool() as pool:
+        pool.map(copy, range(8))
 """
 
 
+@contextlib.contextmanager
+def mesh_of(folder, **releases):
+    """Start nodes of some releases, "" for this build. The first one leads."""
+    with contextlib.closing(Host()) as host:
+        word = "--new"
+        for name, release in releases.items():
+            options = f"--no-multicast --listen 127.0.0.1 --port {free_port()} --cores 1"
+            node = host.node(name, *options.split())
+            node.begin(word, environment=variables_of(release, folder / name))
+            word = node.wait_ready().get("invitation")
+            wait_for(lambda: agreed_leader(host.nodes) == host.nodes[0].name, 60)
+        yield host
+
+
+def variables_of(release, folder):
+    folder.mkdir()
+    (folder / "sitecustomize.py").write_text("import os\ndel os.link\n")  # as between two machines
+    return environment_of(release, folder) if release else {"PYTHONPATH": str(folder)}
+
+
+def python(host, node, *words, **variables):
+    """Start a client of one node in the folder `project`."""
+    variables["SWARM_HOME"] = str(node.home.root)
+    command = ["sh", "-c", 'cd "$0" && exec "$@"', str(Path.cwd()), host.python, *words]
+    return host.spawn(*command, environment=variables)
+
+
+def check_copies(process):
+    """Wait for a program that makes eight copies, and return its output and errors."""
+    code, output, errors = finished(process, 180)
+    assert code == 0, errors
+    for number in range(8):
+        assert Path(f"{number}.out").read_text() == "content"
+        Path(f"{number}.out").unlink()
+    return output, errors
+
+
+@pytest.fixture(autouse=True)
+def project(tmp_path, monkeypatch):
+    (tmp_path / "project").mkdir()
+    monkeypatch.chdir(tmp_path / "project")
+    for name, text in {"x": "content", "calls.py": CALLS, "copies.py": WORKSPACE, "pool.py": POOL}.items():
+        Path(name).write_text(text)
+
+
 @pytest.fixture(scope="module")
-def environments(tmp_path_factory):
-    """Return the variables under which a process is of 0.1.0, and of this build."""
-    return {"old": environment_of("0.1.0", tmp_path_factory.mktemp("release")), "new": {}}
+def current(tmp_path_factory):
+    with mesh_of(tmp_path_factory.mktemp("nodes"), a="", b="") as host:
+        yield host
 
 
-@pytest.fixture
-def host():
-    made = Host()
-    yield made
-    made.close()
+@pytest.mark.parametrize("release", COMMITS)
+def test_an_old_client_runs_calls_and_moves_objects(current, tmp_path, release):
+    client = python(current, current.nodes[1], "calls.py", **variables_of(release, tmp_path / "client"))
+    assert finished_json(client, 180).startswith(str(tmp_path))
 
 
-@pytest.mark.parametrize("order", [("old", "new"), ("new", "old")], ids=["old leads", "new leads"])
-def test_tasks_run_or_say_what_to_upgrade(environments, host, order):
-    nodes, words = {}, ["--new"]
-    for name in order:
-        options = f"--no-multicast --listen 127.0.0.1 --port {free_port()} --cores 1"
-        node = nodes[name] = host.node(name, *options.split())
-        node.begin(*words, environment=environments[name])
-        words = [node.wait_ready().get("invitation")]
-        assert wait_for(lambda: agreed_leader(list(nodes.values())).replace("None", "")) == order[0]
-    assert nodes["old"].ask("status")["version"] == "0.1.0" != nodes["new"].ask("status")["version"]
+def test_a_client_of_0_5_has_its_workspace(current, tmp_path):
+    variables = variables_of("0.5.0", tmp_path / "client")
+    for words in (
+        ["copies.py"],
+        ["-m", "swarm", "python", "pool.py"],
+        ["-m", "swarm", "map", "--workspace", "--range", "0-7", "--", "sh", "-c", "cp [x] {}.out"],
+    ):
+        check_copies(python(current, current.nodes[1], *words, **variables))
 
-    script = host.folder / "client.py"
-    script.write_text(CLIENT)
-    advice = f"upgrade swarm 0.1.0 on host {os.uname().nodename}"
-    expected = {"installed": 3, "builtin": 3, "transfer": 1_000_000, "lambda": 3, "argument": 3, "result": 3}
-    # Each client is attached to the node of the other release.
-    for client, attached in (("old", "new"), ("new", "old")):
-        environment = {**environments[client], "SWARM_HOME": str(nodes[attached].home.root)}
-        words = ["routed"] if client == order[0] == "new" else []
-        found = finished_json(host.spawn(host.python, str(script), *words, environment=environment))
-        assert (found["version"] == "0.1.0") == (client == "old")
-        if client == "old":  # which cannot load an instance that the new node pickled
-            assert found["old"] == expected
-            assert advice in found["new"]["result"]
-            assert {**found["new"], "result": 3} == expected
-        elif words:
-            assert (found["new"], found["old"], found["anywhere"]) == (expected, expected, ["new"])
-            command = ("map", "--home", environment["SWARM_HOME"], "--range", "1-6", "--", "echo")
-            assert finished_well(host.swarm(*command)).split() == list("123456")
-        else:
-            assert found["new"] == expected
-            for name in ("lambda", "argument", "result"):
-                assert advice in found["old"][name]
-                assert "failed on old" in found["old"][name]
-                found["old"][name] = 3
-            assert found["old"] == expected
+
+@pytest.mark.parametrize(
+    "releases",
+    [{"a": "0.4.0", "b": ""}, {"b": "", "a": "0.4.0"}, {"a": "0.5.0", "b": ""}],
+    ids=["0.4.0 leads", "0.4.0 follows", "0.5.0 leads"],
+)
+def test_an_old_node_is_left_out_by_name_and_still_moves_objects(tmp_path, releases):
+    with mesh_of(tmp_path, **releases) as host:
+        for node in host.nodes:
+            output, errors = check_copies(python(host, node, "copies.py"))
+            assert json.loads(output) == ["b"]
+            (line,) = errors.splitlines()
+            assert " a " in line
+            assert "`swarm upgrade`" in line
+        wanted = str(int(releases["a"] == "0.5.0"))
+        finished_json(python(host, host.nodes[1], "calls.py", SWARM_SEND_PACKAGES=wanted), 180)

@@ -1,4 +1,4 @@
-"""A mesh is upgraded from the last release node by node, during the jobs of an old and a new client."""
+"""A mesh is upgraded node by node, during the jobs of an old and a new client."""
 
 import json
 
@@ -59,8 +59,8 @@ def host():
 
 @pytest.mark.parametrize(
     ("release", "leader_first"),
-    [(RELEASES[-1].name, True), (RELEASES[-1].name, False), (RELEASES[-2].name, False)],
-    ids=["leader first", "leader last", "skipping a release"],
+    [("0.4.0", True), (RELEASES[-1].name, False)],
+    ids=["0.4.0, leader first", "the last release, leader last"],
 )
 def test_a_mesh_is_upgraded_during_jobs(host, tmp_path, release, leader_first):
     old = environment_of(release, tmp_path)
@@ -76,8 +76,8 @@ def test_a_mesh_is_upgraded_during_jobs(host, tmp_path, release, leader_first):
 
     script, stop = host.folder / "client.py", host.folder / "stop"
     script.write_text(CLIENT)
-    clients = {}
-    for version, environment, node in ((release, old, nodes[0]), (__version__, {}, nodes[1])):
+    clients, new = {}, {"SWARM_SEND_PACKAGES": "0"}  # else its work would wait for the first upgrade
+    for version, environment, node in ((release, old, nodes[0]), (__version__, new, nodes[1])):
         report = host.folder / version
         report.touch()
         variables = {**environment, "SWARM_HOME": str(node.home.root)}

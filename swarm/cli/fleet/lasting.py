@@ -117,9 +117,8 @@ def _add_files(
     """Add the files of a command to its options, unless they would replace those of another that runs."""
     from swarm.client.specs.sendable import readable
     from swarm.fleet import schedules, services
-    from swarm.fleet.commands import TAKES_FILES, living
+    from swarm.fleet.commands import living
     from swarm.fleet.sent_files import MANIFEST, OWNER_VARIABLE, PROJECT_VARIABLE, digest_at
-    from swarm.wire.levels import LEVEL_0_5
     from swarm.workspace.project import Workspace
 
     follow_settings(opened, command.argv, given)
@@ -128,7 +127,7 @@ def _add_files(
         workspace.add(path)
     workspace.scan(command.argv, given["env"])
     named = list(workspace.selection.files)
-    selection = workspace.snapshot(MANIFEST if opened.engine.session.mesh_level >= LEVEL_0_5 else "")
+    selection = workspace.snapshot(MANIFEST)
     click.get_current_context().meta["workspace"] = workspace  # that file goes with it
     if selection.files:
         here = readable(str(Path.cwd()))
@@ -144,10 +143,9 @@ def _add_files(
                         f"{row['name']!r} uses another {path.partition('/')[2]!r} in your lasting folder; "
                         f"rename the file, or end {row['name']!r} first"
                     )
-        tags = [*options.get("tags", ()), TAKES_FILES]
         meta = {"files": digests, "folder": here, "snapshot": time.strftime("%Y-%m-%d %H:%M")}
         variables = {OWNER_VARIABLE: f"{namespace}/{name}", PROJECT_VARIABLE: here}
-        options.update(environment=selection.environment({"env_vars": variables}), meta=meta, tags=tags)
+        options.update(environment=selection.environment({"env_vars": variables}), meta=meta)
     for line in workspace.report():
         complain(line)
 

@@ -20,8 +20,6 @@ if TYPE_CHECKING:
 
 FAILURES_SHOWN_MAX: Final = 20
 NAMES_SHOWN_MAX: Final = 10
-_OLD_NODE: Final = "is neither a file nor its stdout"
-"""How a node of 0.1.0 refuses a task that returns the files it creates."""
 
 
 def show_detached(opened: Mesh, job: ClientJob, as_json: bool) -> None:
@@ -109,13 +107,10 @@ def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, hint: str) 
     groups, listing = list(by_error.values()), f"`swarm job {short(job.job)}` lists them"
     for row, *others in groups[:FAILURES_SHOWN_MAX]:
         where = f" on {row['node']}" if row["node"] else ""
-        cause = row["error"]
-        if _OLD_NODE in cause:
-            cause = f"node {row['node']} runs swarm 0.1.0, which cannot return created files; upgrade it"
-        line = printable(f"task {row['name']!r} failed{where}: {cause}")
+        line = printable(f"task {row['name']!r} failed{where}: {row['error']}")
         error = job.failures.get(row["task"]) if row is rows[0] and job.builder.run_count else None
         is_process = getattr(error, "exit_code", None) is not None or getattr(error, "signal", None)
-        is_told = error is None or cause != row["error"] or (is_process and shows_output)
+        is_told = error is None or (is_process and shows_output)
         line += printable("".join(str(error).partition("\n")[0].partition(PYTHONS_DIFFER)[1:]))
         complain(line if is_told else str(error))
         if others:

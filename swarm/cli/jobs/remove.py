@@ -7,7 +7,6 @@ from pathlib import Path
 import click
 
 from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json
-from swarm.client.errors import Refused
 from swarm.client.management.control import remove_jobs
 
 
@@ -22,15 +21,10 @@ def rm_command(identities: tuple[str, ...], home: Path | None, mesh: str, as_jso
     first. Exits with 1 if a job could not be removed.
     """
     with connect(home, mesh, "swarm rm") as opened:
-        removed = remove_jobs(opened, identities, _show_refusal)
+        removed = remove_jobs(opened, identities, lambda error: complain(str(error)))
     if as_json:
         print_json({"removed": removed})
     else:
         for job in removed:
             click.echo(f"job {job} is removed")
     return 0 if len(removed) == len(identities) else 1
-
-
-def _show_refusal(error: Refused) -> None:
-    is_old = str(error).startswith("unknown ")
-    complain("`swarm rm` needs swarm 0.2 on all nodes; upgrade them" if is_old else str(error))

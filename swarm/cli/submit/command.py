@@ -160,7 +160,7 @@ def _script(
         if not given["is_module"]:
             job.meta["script"] = readable(str(Path(words[0]).absolute()))  # for `swarm retry` to compare
         asked = make_options(**{"cpus": 0, **options})
-        return {name: job.builder.add_script(name, payload, asked, _as_input(piped, job))}
+        return {name: job.builder.add_script(name, payload, asked, _as_input(piped))}
 
     hint = ""
     if re.search(r"^(from|import) pyspark\b", str(payload["source"]), re.MULTILINE):
@@ -190,17 +190,10 @@ def _inherited_input(words: tuple[str, ...], payload: dict[str, Any], is_module:
     return piped
 
 
-def _as_input(piped: bytes | None, job: ClientJob) -> Data | None:
+def _as_input(piped: bytes | None) -> Data | None:
     from swarm.client.specs.parts import Data
-    from swarm.wire.levels import LEVEL_0_5
     from swarm.wire.messages import ENCODING_RAW
 
-    if (
-        piped
-        and max([node.get("level", 0) for node in job.builder.list_nodes()], default=LEVEL_0_5) < LEVEL_0_5
-    ):
-        complain("the script gets no standard input on nodes before 0.5.0; upgrade them, or use --command")
-        return None
     return Data(piped, ENCODING_RAW, "stdin") if piped else None
 
 

@@ -109,12 +109,7 @@ class MapTasks:
     def _fill(self, job: ClientJob) -> Kept:
         from swarm.client.packages.status import status
         from swarm.client.progress import is_wanted
-        from swarm.wire.levels import LEVEL_0_5
 
-        if self._workspace and job.lowest_level() < LEVEL_0_5:
-            raise click.UsageError(
-                "--workspace needs swarm 0.5.0 on all nodes; run `swarm upgrade`, or leave it out"
-            )
         added = job.table.bare
 
         def progress() -> str:

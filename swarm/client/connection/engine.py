@@ -24,7 +24,6 @@ import trio
 from swarm.client.connection.backlog import Backlog
 from swarm.client.connection.cancels import Cancels
 from swarm.client.connection.checkpoints import CODE_FAILED, LOOK_S, Checkpoints
-from swarm.client.connection.couriers import Couriers
 from swarm.client.connection.doorbell import Doorbell
 from swarm.client.connection.large_results import LargeResults
 from swarm.client.connection.loans import SPREAD_BYTES, Loans, is_own_address
@@ -34,6 +33,7 @@ from swarm.client.connection.uploads import put_upload, send_with_uploads
 from swarm.client.connection.wake_lock import WakeLock
 from swarm.client.errors import Refused
 from swarm.client.jobs.job import ClientJob
+from swarm.client.jobs.notices.old_nodes import OldNodes
 from swarm.client.specs.parts import PART_TASKS_MAX, UNBOUNDED, Part, Upload
 from swarm.core.durability import Durability
 from swarm.core.errors import (
@@ -120,7 +120,7 @@ class Engine:
             session, transport, self.call, lambda: self._address, self._is_going_on
         )
         self._loans: Final = Loans(session, self.objects, self.call)
-        self._couriers: Final = Couriers(session, transport.dial)
+        self._old_nodes: Final = OldNodes(session)
         self._cancels: dict[JobId, Cancels] = {}
         self._checkpoints: Final = Checkpoints(
             session, self.results, self.call, self._put, self._wait_for_news
@@ -581,7 +581,7 @@ class Engine:
             if self._is_mute():
                 nursery.cancel_scope.cancel()
                 return
-            self._couriers.look(nursery)
+            self._old_nodes.check()
             self._wake_lock.update(any(map(self._needs_client, self._jobs.values())), trio.current_time())
             self.session.retry_watches()
             for cancels in self._cancels.values():
@@ -660,6 +660,7 @@ class Engine:
             if is_held and job.builder.pending_count() < PART_TASKS_MAX:
                 continue
             while (part := self._take_part(job)) is not None:
+                self._old_nodes.check(job.builder.level)
                 self.session.submit(job.job, part)
                 if job.job in self._unwatched:
                     self.session.watch(job.job, self._unwatched.pop(job.job), job)

@@ -196,10 +196,6 @@ class Loans:
         return file
 
     async def _lacking(self, job: JobId) -> list[int]:
-        session = self._session
-        if 0 < session.leader_level < LEVEL_0_4:  # it has joined since, and cannot tell
-            nodes = {peer.node for peer in session.peers}
-            return [task for task, upload in session.lent().get(job, {}).items() if upload.node not in nodes]
         lost = [list(row) for row in self._lost.pop(job, {}).items()]
         try:
             answer = await self._ask(LEND, {"job": job, "lost": lost} if lost else {"job": job})

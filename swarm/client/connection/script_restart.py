@@ -45,13 +45,8 @@ def ask_patiently(mesh: Caller, op: str, args: Mapping[str, object]) -> Any:
 
 
 def submitted_before(mesh: Caller, question: Mapping[str, object]) -> object:
-    """Return what earlier lives of a script submitted; a mesh of an older version knows nothing of it."""
-    try:
-        return ask_patiently(mesh, "submitted", question)
-    except Refused as error:
-        if error.code != CODE_USAGE:
-            raise
-        return []
+    """Return what earlier lives of a script submitted."""
+    return ask_patiently(mesh, "submitted", question)
 
 
 def start_again(mesh: Caller, job: ClientJob, parent: str) -> None:

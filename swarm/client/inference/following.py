@@ -30,7 +30,6 @@ from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.net.security.keys import Credentials
 from swarm.packages.catalog import CATALOG_VARIABLE, NAMED_VARIABLE, NODE_MODULES_VARIABLE, TOPICS
 from swarm.serialization.modules.needed_modules import needs_in
-from swarm.wire.levels import LEVEL_0_4, LEVEL_0_5
 from swarm.workspace.errors import ClientGone
 
 if TYPE_CHECKING:
@@ -95,7 +94,7 @@ class Following:
 
     def for_call(self, environment: bytes, function: Data, payload: bytes, inputs: Iterable[object]) -> bytes:
         """Return the environment of a call, given what it is made of."""
-        if not self.infers or self._session.mesh_level < LEVEL_0_4:
+        if not self.infers:
             return self.for_program(environment)
         needs, is_apart = self._needs_of(function), True
         if environment or self.command_needs:
@@ -116,7 +115,7 @@ class Following:
 
     def for_script(self, environment: bytes, payload: Mapping[str, Any], path: Path | None) -> bytes:
         """Return the environment of a script that was read from a path."""
-        if not self.infers or self._session.mesh_level < LEVEL_0_4:
+        if not self.infers:
             return self.for_program(environment)
         return self._loaded().for_script(environment, payload, path, self._needs_beside(environment))
 
@@ -132,8 +131,7 @@ class Following:
             found = with_inherited_packages(environment, self._entered, self)
             self._handlers().update({one: functools.partial(_forward, self._entered, one) for one in TOPICS})
         elif needs or (environment and described(environment).requirements and not self._is_on_node):
-            is_known = self._session.mesh_level >= LEVEL_0_4
-            return self._loaded().for_task(environment, needs, True) if is_known else environment
+            return self._loaded().for_task(environment, needs, True)
         self._plain[environment] = found
         return found
 
@@ -152,7 +150,7 @@ class Following:
         if self.infers and (began_s := time.monotonic()) > self._fresh_until_s:
             self._stamp, session = self._installation.stamp(), self._session
             is_same = all([peer.packages == self._installation.fingerprint for peer in session.peers])
-            self._offered = "" if is_same or session.mesh_level < LEVEL_0_5 else self._stamp
+            self._offered = "" if is_same else self._stamp
             # The program may be filling a large folder on its path with results.
             self._fresh_until_s = began_s + min(max(_FRESH_S, 20 * (time.monotonic() - began_s)), 1.0)
         return self._offered
@@ -194,7 +192,7 @@ class Following:
 
     def _state(self) -> tuple[str, bool]:
         self.offered()
-        return self._stamp, self.may_leave or self._session.mesh_level < LEVEL_0_5
+        return self._stamp, self.may_leave
 
     def _needs_beside(self, environment: bytes) -> set[str]:
         return _needs_of_files(environment) | self.command_needs

@@ -25,7 +25,7 @@ from swarm.core.ids import JobId, short
 from swarm.wire.checkpoint import Checkpoint, Scope
 from swarm.wire.facts import completion_untrusted, outputs_untrusted
 from swarm.wire.job_part import GROUP_TAG
-from swarm.wire.levels import LEVEL, LEVEL_TAG
+from swarm.wire.levels import LEVEL_TAG
 from swarm.wire.live import TEXT_STREAM_MAX
 from swarm.wire.messages import sending_reason
 
@@ -399,11 +399,6 @@ class ClientJob(FutureSource):
         """Return its short id and the ticket by which its tasks reach this client; empty if they cannot."""
         desk = None if self.builder.is_detached else getattr(self._owner, "desk", None)
         return ("", b"") if desk is None else (short(self.job), desk.ticket())
-
-    def lowest_level(self) -> int:
-        """Return the lowest feature level in the mesh; that of this build where there is no mesh."""
-        engine = getattr(self._owner, "engine", None)
-        return LEVEL if engine is None else int(engine.session.mesh_level)
 
     def session_files(self) -> SessionFiles:
         """Return what serves its workspaces."""

@@ -1,4 +1,4 @@
-"""What the nodes cache of jobs' files (`swarm.daemon.storage.job_files`). Older meshes are not asked."""
+"""What the nodes cache of jobs' files (`swarm.daemon.storage.job_files`)."""
 
 from __future__ import annotations
 
@@ -10,15 +10,14 @@ from swarm.client.inference.nodes import Nodes
 from swarm.core.ids import NODE_ID_SIZE, parse_short
 from swarm.exec.ipc.wheels import wheel_name
 from swarm.net.transfer.object_client import ObjectClient
-from swarm.wire.levels import LEVEL_0_5
 
 
 @final
 class NodeCaches:
     """Asks all present nodes; its methods raise SwarmError if none can be reached."""
 
-    def __init__(self, nodes: Nodes, mesh_level: int) -> None:
-        self._nodes, self._mesh_level = nodes, mesh_level
+    def __init__(self, nodes: Nodes) -> None:
+        self._nodes = nodes
 
     def held(self) -> set[str]:
         """Return the names of the cached objects that tasks can still get when this computer sleeps."""
@@ -47,4 +46,4 @@ class NodeCaches:
         return {task: self._nodes._run(functools.partial(fetch, *one)) for task, one in last.items()}
 
     def _ask(self, question: str) -> list[dict[str, Any]]:
-        return self._nodes._rows(f"all.files.{question}", 15.0) if self._mesh_level >= LEVEL_0_5 else []
+        return self._nodes._rows(f"all.files.{question}", 15.0)

@@ -1,23 +1,18 @@
-"""The wheels of requirements as one archive, for meshes with a release before 0.4."""
+"""Where the client keeps wheels, and what a node needs to download those that the client cannot."""
 
 from __future__ import annotations
 
 import contextlib
 import os
 import tempfile
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
 from swarm.client.packages.requirements import SIZE_MAX, Requirements
 from swarm.core.errors import ConfigError
 from swarm.home.directory import default_home
-from swarm.packages.pip import PipFailed
-from swarm.packages.resolver import download_wheels
-from swarm.packages.sources import INDEX_VARIABLES
-from swarm.packages.wheel_cache import trim_cache
 from swarm.serialization.folders.archives import packed_files
-from swarm.wire.facts import digest_of
 
 
 def cache_folder(spare: Path) -> Path:
@@ -33,22 +28,6 @@ def platforms_of(nodes: Iterable[Mapping[str, Any]]) -> list[str]:
     """Return the platforms of the nodes that run tasks; lost nodes count, since they may come back."""
     facts = [[row.get(key) for key in ("python", "platform", "arch")] for row in nodes if row.get("slots")]
     return sorted({"-".join(map(str, told)) for told in facts if all(told)})
-
-
-def downloaded(requirements: Requirements, platforms: Sequence[str]) -> Path | None:
-    """Return the archive of the wheels for some platforms, None if this computer cannot get them."""
-    about = [requirements.lines, platforms, [os.environ.get(name) for name in INDEX_VARIABLES]]
-    try:
-        cache = default_home() / "wheels"
-        whole = cache / f"{digest_of(repr(about).encode()).hex()}.zip"
-        partial = whole.with_suffix(".partial")  # some platform lacks wheels, so pip is asked again
-        if not whole.exists():
-            with contextlib.suppress(PipFailed):
-                data, is_whole = _download(requirements, platforms)
-                _store(whole if is_whole else partial, data)
-        return whole if whole.exists() else partial if partial.exists() else None
-    except (OSError, ConfigError):  # no home, or no room in it
-        return None
 
 
 def local_archive(requirements: Requirements) -> bytes:
@@ -70,30 +49,8 @@ def local_archive(requirements: Requirements) -> bytes:
         raise ConfigError(f"cannot read the wheels of the requirements: {error}") from None
 
 
-def _download(requirements: Requirements, platforms: Sequence[str]) -> tuple[bytes, bool]:
-    with tempfile.TemporaryDirectory(prefix="swarm-pip-") as scratch:
-        given, wheels = Path(scratch, "given"), Path(scratch, "wheels")
-        given.mkdir()
-        wheels.mkdir()
-        named = written(requirements, given)
-        links = list(dict.fromkeys([path.parent for path in requirements.links]))
-        is_whole = download_wheels(requirements.lines, platforms, given, links, wheels)
-        return packed_files({path.name: path for path in [*wheels.iterdir(), *named]}.items()), is_whole
-
-
 def written(requirements: Requirements, folder: Path) -> list[Path]:
     """Write the files of requirements into a folder, and return them."""
     for name, data in requirements.files.items():
         (folder / name).write_bytes(data)
     return [folder / name for name in requirements.files]
-
-
-def _store(path: Path, data: bytes) -> None:
-    """Write an archive into the cache, after removing the oldest ones if it is too large."""
-    path.parent.parent.mkdir(0o700, parents=True, exist_ok=True)
-    path.parent.mkdir(exist_ok=True)
-    trim_cache(path.parent, {path})
-    if not path.exists() or path.read_bytes() != data:  # another process may be sending it
-        draft = path.with_suffix(f".{os.urandom(4).hex()}")
-        draft.write_bytes(data)
-        draft.replace(path)

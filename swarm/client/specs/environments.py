@@ -59,15 +59,13 @@ from swarm.packages import catalog
 from swarm.serialization.folders.archives import packed_files
 from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL, needs_in
 from swarm.serialization.serialize import dump_plain_call
-from swarm.trees.changes import SELECTION_VARIABLE
 from swarm.trees.ignore_files import IGNORE_FILE, IgnoreRules, files_to_send
 from swarm.trees.selection import Selection
 from swarm.trees.walk import listed
 from swarm.wire.facts import digest_of
 from swarm.wire.job_part import TaskOptions
-from swarm.wire.levels import LEVEL_0_5
 from swarm.wire.messages import ENCODING_PICKLE, ENCODING_RAW, KIND_PYTHON
-from swarm.workspace.manifest import AHEAD, OUTSIDE, Entry, Manifest, manifest_untrusted
+from swarm.workspace.manifest import AHEAD, Entry, Manifest, manifest_untrusted
 from swarm.workspace.packs import manifest_in
 from swarm.workspace.project import Workspace
 
@@ -493,26 +491,6 @@ def _packed_tree(root: Path, prefix: str, what: str, files_of: Callable[[Path], 
 # Inputs
 
 
-def _for_older_nodes(environment: bytes, workspace: Workspace, holder: object) -> bytes:
-    """Return an environment with an archive in place of its workspace, as releases before 0.5 take it."""
-    description, archives = described(environment)._replace(workspace=b"", asks_client=False), []
-    if workspace.is_live:
-        raise ConfigError("workspace=True needs swarm 0.5.0 on all nodes; run `swarm upgrade`")
-    if workspace.is_whole:
-        names = [name for name, one in workspace.entries().items() if one.state != OUTSIDE]
-        files = filter(Path.is_file, map(workspace.root.joinpath, names))
-        archives = [_packed_tree(workspace.root, "", "working_dir", lambda _root: files)]
-    elif workspace.selection.files:
-        archives, description.variables[SELECTION_VARIABLE] = [_packed_selection(workspace.selection)], "1"
-    for line in set(workspace.selection.report()) - set(workspace.selection.report(with_large=False)):
-        say(f"swarm: {line}\n")
-    if workspace.translated:
-        say(f"swarm: not sending {listed(workspace.translated)} (nodes before 0.5.0 need a relative path)\n")
-    description = description._replace(working_dir=b"".join([one.key[:-1] for one in archives]))
-    _archives[_held(description.packed(), holder)] = [*archives, *_archives[environment]]
-    return description.packed() if any(description) else b""
-
-
 def _version_of(workspace: Workspace) -> dict[str, Entry]:
     pinned = _pinned.get()
     return pinned[1] if pinned and pinned[0] is workspace else workspace.refresh()
@@ -522,7 +500,6 @@ class JobHost(Protocol):
     """What the environments of a job need of it and of its session."""
 
     def ticket(self) -> tuple[str, bytes]: ...
-    def lowest_level(self) -> int: ...
     def session_files(self) -> SessionFiles: ...
     def is_lasting(self) -> bool: ...
 
@@ -556,15 +533,13 @@ class JobEnvironments:
         self._append_data = append_data
         self._append = append
         self._inputs: dict[bytes, list[int]] = {}
-        self._wheels: dict[bytes, Data | tuple[list[str], Data | None] | None] = {}
+        self._wheels: dict[bytes, tuple[list[str], Data | None] | None] = {}
 
     def placed(self, environment: bytes) -> bytes:
-        """Return an environment as the mesh gets it; ConfigError if its nodes are too old for it."""
+        """Return an environment as the mesh gets it."""
         if environment not in self._placed:
             workspace, found = workspace_of(environment), environment
-            if workspace is not None and self._host.lowest_level() < LEVEL_0_5:
-                found = _for_older_nodes(environment, workspace, self)
-            elif (description := described(environment)).asks_client:
+            if (description := described(environment)).asks_client:
                 attachment = self._attachment(workspace)
                 found = attachment.packed_with(environment)
                 if workspace is not None:
@@ -624,7 +599,7 @@ class JobEnvironments:
         return Manifest(workspace.header, self._latest[workspace][0], self._packs[workspace][1])
 
     def prepare(self, environment: bytes, list_nodes: Callable[[], list[dict[str, Any]]]) -> None:
-        """Download the wheels of an environment without a lock if this computer can; else a node will.
+        """Gather what a node needs to download the wheels of an environment without a lock.
 
         It comes before :meth:`inputs_of`, and outside the builder's lock, since it asks the mesh.
 
@@ -637,21 +612,15 @@ class JobEnvironments:
         if len(_archives[environment]) == description.archive_count():
             self._wheels[environment] = None
             return
-        from swarm.client.packages.downloads import downloaded, local_archive, platforms_of  # seldom needed
+        from swarm.client.packages.downloads import local_archive, platforms_of  # seldom needed
 
         found = _requirements_read[tuple(description.requirements)]
         try:
             platforms = platforms_of(list_nodes())
         except (SwarmError, TimeoutError):  # the event loop of `swarm.aio` cannot wait for an answer
             platforms = []
-        # A node downloads only in a task of its own, which obeys the owner's policy.
-        is_on_node = NODE_VARIABLE in os.environ
-        archive = downloaded(found, platforms) if platforms and not is_on_node else None
-        if archive is not None:
-            self._wheels[environment] = Data(SourceFile.at(archive), ENCODING_RAW, "wheels")
-        else:
-            local = Data(local_archive(found), ENCODING_RAW, "wheels") if found.files or found.links else None
-            self._wheels[environment] = (platforms, local)
+        local = Data(local_archive(found), ENCODING_RAW, "wheels") if found.files or found.links else None
+        self._wheels[environment] = (platforms, local)
 
     def inputs_of(self, environment: bytes, manifest: Data | None = None) -> list[int]:
         """Return the inputs that a task in this environment has besides its own, as (task, output), flat."""
@@ -682,9 +651,7 @@ class JobEnvironments:
         for archive in _archives[environment]:
             inputs += (self._append_data(archive, self._is_kept), 0)
         wheels = self._wheels[environment]
-        if isinstance(wheels, Data):
-            inputs += (self._append_data(wheels, self._is_kept), 0)
-        elif wheels is not None:
+        if wheels is not None:
             inputs += (self._append(self._collector(described(environment).requirements, *wheels)), 0)
         for data in self._files_of(environment):
             inputs += (self._append_data(data, self._is_kept), 0)

@@ -15,7 +15,7 @@ from swarm.core.variants import BETWEEN, VARIANTS_TAG
 from swarm.exec.ipc.variables import SLOT_MARK
 from swarm.serialization.serialize import Reference
 from swarm.wire.job_part import TaskOptions
-from swarm.wire.levels import LEVEL_0_2, LEVEL_0_3
+from swarm.wire.levels import LEVEL_0_3
 from swarm.wire.messages import ENCODING_RAW, KIND_FOREIGN, KIND_PROGRAM
 
 Position = Callable[[Reference], int]
@@ -99,8 +99,6 @@ def options_of(program: Program) -> TaskOptions:
     architecture, name or id.
     """
     options, first = program.options, program.argv[0]
-    if program.executor is None and CREATED in program.outputs.values():
-        options = at_level(options, LEVEL_0_2)
     if any([isinstance(word, str) and SLOT_MARK in word for word in program.argv]):
         options = at_level(options, LEVEL_0_3)
     if program.variants:

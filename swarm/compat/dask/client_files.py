@@ -27,7 +27,7 @@ import swarm
 from swarm.compat.dask import shared_files
 from swarm.compat.dask.graphs import Graph
 from swarm.errors import SerializationError, SwarmError
-from swarm.localfiles import SharedPath, can_share, share
+from swarm.localfiles import SharedPath, share
 
 _WRITERS: Final = ("write_partition", "write_metadata")
 """Methods of dask's engines for Parquet and ORC, which take a folder beside a file system."""
@@ -59,7 +59,7 @@ class ClientFiles:
     def __init__(self, mesh: swarm.Mesh, graph: Graph) -> None:
         self._mesh, self.graph = mesh, graph
         is_wanted = dask.config.get("swarm.local-files", True) and not mesh.is_embedded
-        self._reducers = _REDUCERS if is_wanted and can_share(mesh) else {}
+        self._reducers = _REDUCERS if is_wanted else {}
         self._share: SharedPath | None = None
         self._included: dict[tuple[str, str], SharedPath] = {}
 

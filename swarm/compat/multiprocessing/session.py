@@ -98,16 +98,19 @@ class Session:
         self._nodes: list[dict[str, Any]] = []
         self._nodes_due_s = 0.0
         self._seconds: defaultdict[str, float] = defaultdict(float)
+        self._old: list[str] = []
         self._began_s = self._ended_s = time.monotonic()
         atexit.register(self._close)
         # SIGTERM gets no handler: if another thread receives it, a main thread that waits never runs that.
 
     def nodes(self) -> list[dict[str, Any]]:
         """Return the nodes that take tasks, the fastest first."""
-        from swarm.adapter.nodes import why_unavailable
+        from swarm.adapter.nodes import WORKSPACE_LEVEL, feature_level, why_unavailable
 
         if time.monotonic() >= self._nodes_due_s:
             rows = [node for node in self.mesh.nodes() if not why_unavailable(node)]
+            self._old = [node["name"] for node in rows if feature_level(node) < WORKSPACE_LEVEL]
+            rows = [node for node in rows if feature_level(node) >= WORKSPACE_LEVEL]
             self._nodes = sorted(rows, key=lambda node: -(node["speed"] or 0))
             self._nodes_due_s = time.monotonic() + _NODES_AGE_S
         return self._nodes
@@ -119,13 +122,11 @@ class Session:
     def workspace(self) -> Workspace:
         """Return the workspace for a pool that starts now; raises NeedsClient and ConfigError."""
         from swarm.adapter.files import Workspace, is_home
-        from swarm.adapter.nodes import feature_level
         from swarm.adapter.workers import own_modules
 
         if not self.nodes():
-            raise NeedsClient("no node takes tasks; see `swarm nodes`")
-        if min(map(feature_level, self.nodes())) < 5:
-            raise NeedsClient("some nodes are older than 0.5.0; run `swarm upgrade`")
+            too_old = f"swarm is too old on {', '.join(self._old)}; run `swarm upgrade`"
+            raise NeedsClient(too_old if self._old else "no node takes tasks; see `swarm nodes`")
         root, first = Path.cwd(), Path(options.root or Path.cwd())
         root = first if root.is_relative_to(first) and not is_home(first) else root
         if is_home(root):

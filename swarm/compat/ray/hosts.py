@@ -76,10 +76,8 @@ def _wait_for_room(context: session.Context) -> None:
     assert context.group is not None, "it runs in a group"
     claim = context.group[0].claim_of(context)
     answer = claim.ask("acquire", claim.demand, claim.bundles, cluster.own_node_id())
-    error = answer.exception()
-    if error is None or not isinstance(error.__cause__, AttributeError):  # a group on 0.2.0 has no ledger
-        os.environ.update(answer.result()[1])
-        claim.tell("bind", {"job": this_task().job})
+    os.environ.update(answer.result()[1])
+    claim.tell("bind", {"job": this_task().job})
 
 
 async def _call_async(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import secrets
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final, final
@@ -13,7 +12,7 @@ from swarm.compat.ray.bundles import Claim, Place
 from swarm.compat.ray.exceptions import TaskPlacementGroupRemoved, TaskUnschedulableError, unsupported
 from swarm.compat.ray.options import NODE_PREFIX, demand_of, reservation_of
 from swarm.compat.ray.placement_groups import PlacementGroup
-from swarm.errors import ActorDied, TaskFailed
+from swarm.errors import ActorDied
 
 
 @dataclass
@@ -113,10 +112,6 @@ class Request:
             return self.answer.result()
         except ActorDied:
             raise TaskPlacementGroupRemoved(f"the placement group {group.id} was removed") from None
-        except TaskFailed as error:
-            if not isinstance(error.__cause__, AttributeError):
-                raise
-            return group.place_of(secrets.choice(self.claim.bundles))  # on a node of 0.2.0 it has no ledger
 
     def _label_tags(self) -> list[str]:
         labels = dict(self._options.get("label_selector", {}))

@@ -11,8 +11,7 @@ from pathlib import Path
 from typing import Any, Final
 
 import swarm
-from swarm.adapter.nodes import feature_level
-from swarm.compat.storm.master import LEVEL_NEEDED, Master
+from swarm.compat.storm.master import Master
 from swarm.compat.storm.project import Project
 from swarm.compat.storm.topology import MESSAGE_TIMEOUT, NAMESPACE, TASK_MASK, Topology, TopologyError
 from swarm.errors import ActorDied, ConfigError, NameTaken, TaskFailed, UnknownActor
@@ -207,9 +206,7 @@ def submit(
                 f"a topology {topology.name!r} is running; replace it with --force, or choose another --name"
             ) from None
         except ActorDied as error:
-            has_old = any([feature_level(node) < LEVEL_NEEDED for node in mesh.nodes()])
-            cure = "; upgrade swarm on all nodes" if has_old else ""
-            raise TopologyError(f"topology {topology.name!r} cannot start: {error}{cure}") from None
+            raise TopologyError(f"topology {topology.name!r} cannot start: {error}") from None
 
 
 def _check_size(task_count: int) -> None:

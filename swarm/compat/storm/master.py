@@ -16,14 +16,12 @@ import traceback
 from collections import Counter, deque
 from typing import Any, Final
 
-from swarm.adapter.nodes import feature_level, why_unavailable
+from swarm.adapter.nodes import WORKSPACE_LEVEL, feature_level, why_unavailable
 from swarm.compat.storm.topology import WORKERS, Counts, Plan, Report, Topology, numbered
 from swarm.compat.storm.worker import run_worker
 from swarm.errors import ChannelError, NoCapacity, Refused, UnknownActor
 from swarm.processes import LIVING_STATES, Receiver, Sender, own_mesh, own_pid, restart_count
 
-LEVEL_NEEDED: Final = 3
-"""The feature level from which on nodes have this package."""
 LOOK_S: Final = 0.1
 SWEEP_S: Final = 10.0
 SILENT_S: Final = 30.0
@@ -240,7 +238,9 @@ class Master:
 
 def _is_usable(node: dict[str, Any]) -> bool:
     is_working = node["state"] == "alive" and not why_unavailable(node)
-    return is_working and feature_level(node) >= LEVEL_NEEDED and not str(node["platform"]).startswith("win")
+    return (
+        is_working and feature_level(node) >= WORKSPACE_LEVEL and not str(node["platform"]).startswith("win")
+    )
 
 
 def _total(counts: list[Counts]) -> Counts:

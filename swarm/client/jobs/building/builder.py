@@ -64,8 +64,7 @@ from swarm.client.specs.tasks import (
 from swarm.core.durability import Durability
 from swarm.core.errors import GraphError, SwarmError
 from swarm.core.ids import INDEX_MAX
-from swarm.exec.ipc.environment import described, is_locked
-from swarm.serialization.release_check import has_release_check
+from swarm.exec.ipc.environment import described
 from swarm.serialization.sent_modules import SENT, SentModules, sending
 from swarm.serialization.serialize import Reference, dump_plain_call, dump_value
 from swarm.serialization.source.python_needs import stricter_python
@@ -73,7 +72,7 @@ from swarm.wire.checkpoint import Scope
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import LENT, TASKS_MAX, JobPart, Read, TaskOptions, TaskSpec, digest_of_task
 from swarm.wire.lent_calls import without_payloads
-from swarm.wire.levels import LEVEL_0_2, LEVEL_0_3, LEVEL_0_4, LEVEL_0_5
+from swarm.wire.levels import LEVEL_0_3, LEVEL_0_5, PACKAGES_LEVEL, WORKSPACE_LEVEL
 from swarm.wire.messages import INLINE_SIZE_MAX, KIND_DATA, KIND_GROUP, KIND_PYTHON, KIND_SCRIPT
 from swarm.wire.orders import REFERRED_BYTES_MIN
 from swarm.wire.ranges import MARK
@@ -90,7 +89,6 @@ PENDING_COUNT_MAX: Final = 100_000
 """Who adds to a session while more than this waits to be sent, waits too."""
 _FULL_LOOK_S: Final = 0.02
 _FUNCTIONS_MIN: Final = 4
-_SHARES: Final = b"swarm.localfiles."
 _GLOBAL: Final = 0x93
 """The opcode with which a pickle names something of a module."""
 _FRESH_S: Final = 0.01
@@ -111,6 +109,7 @@ class JobBuilder:
     Attributes:
         parts_taken: how many parts exist so far.
         run_count: how many tasks were added that are not mere data.
+        level: the highest feature level that a task of those parts needs.
         nodes: in the job of a graph, the task of each node added so far.
         environment: of tasks that name none; see `TaskOptions`.
         brings_foreign: whether futures of other jobs may be arguments: they are waited for, and become data.
@@ -144,7 +143,7 @@ class JobBuilder:
         wake: Callable[[], None],
     ) -> None:
         self.parts_taken, self.part_tasks = 0, PART_TASKS_MAX
-        self.run_count = 0
+        self.run_count = self.level = 0
         self.nodes: Final[dict[Hashable, int]] = {}
         self.environment, self.brings_foreign = b"", False
         self.signer: JobSigner | None = None
@@ -189,7 +188,7 @@ class JobBuilder:
         self._evicted: list[int] = []
         self._releases: Final[deque[tuple[int, list[int]]]] = deque()  # each due when so many tasks are taken
         self._output_names: dict[int, tuple[str, ...]] = {}
-        self._last_completed: tuple[TaskOptions | None, bool, TaskOptions] = (None, False, make_options())
+        self._last_completed: tuple[TaskOptions | None, TaskOptions] = (None, make_options())
         self._last_inside: tuple[TaskOptions, TaskOptions] | None = None
         self._end: SwarmError | None = None
         self._found: list[bytes] | None = None
@@ -239,7 +238,9 @@ class JobBuilder:
             if task.kind not in _UNRUN and not task.options.pin:
                 if task.options not in known:
                     environment = self.following.naming_catalog(task.options.environment)
-                    known[task.options] = at_level(changed(task.options, environment=environment), LEVEL_0_5)
+                    known[task.options] = at_level(
+                        changed(task.options, environment=environment), PACKAGES_LEVEL
+                    )
                 task.options, self._has_catalog = known[task.options], True
                 if self.signer is not None:
                     self.signer.sign(index, task)
@@ -652,6 +653,7 @@ class JobBuilder:
                 task.options = at_level(task.options, LEVEL_0_5)  # all: the leader keeps equal ones in order
             # Under the lock: no task that is added later can use a future that is gone by now.
             specs = [task.spec(self._is_kept(task, index, end)) for index, task in enumerate(taken, first)]
+        self.level = max(self.level, *[spec.options.level for spec in specs])
         meta = self._meta if number == 0 else {}
         durability = self.durability_of(uploads) if uploads else Durability.REPLICATED
         for upload in uploads:
@@ -723,25 +725,19 @@ class JobBuilder:
         adopted: Future[Any] | None = None,
         is_repeated: bool = False,
     ) -> Future[Any]:
-        is_new = function is not None and (
-            has_release_check(function.data) or has_release_check(payload) or payload.startswith(MARK)
-        )
         offered = self._offered if is_repeated else self._inspect(options, function, payload, inputs)
         if self.settings is not None and (variables := self.settings.current()) is not self._variables:
-            self._variables, self._last_completed = variables, (None, False, options)
-        given, was_new, completed = self._last_completed
-        if options is not given or is_new is not was_new or offered != self._offered:
+            self._variables, self._last_completed = variables, (None, options)
+        given, completed = self._last_completed
+        if options is not given or offered != self._offered:
             completed, self._offered = options, offered  # the caches below hash all options
             if self.environment and not options.environment:
                 completed = changed(completed, environment=self.environment)
             completed = self._with_settings(completed)
             completed = self._with_catalog(completed)
-            completed = at_level(completed, LEVEL_0_2) if is_new else completed
             completed = self._placed(completed)
-            self._last_completed = (options, is_new, completed)
+            self._last_completed = (options, completed)
         options = completed
-        if is_new and function is not None and (_SHARES in payload or _SHARES in function.data):
-            options = at_level(options, LEVEL_0_3)
         manifest, fixed = None, self._fixed_inputs.get(options.environment)
         if fixed is None:
             self._job_environments().prepare(options.environment, self.list_nodes)
@@ -965,6 +961,10 @@ def _at_level_of_environment(options: TaskOptions) -> TaskOptions:
     if not options.environment:
         return options
     description = described(options.environment)
-    if description.asks_client:
-        return at_level(options, LEVEL_0_5)
-    return at_level(options, LEVEL_0_4) if is_locked(description.requirements) else options
+    if description.workspace:
+        return at_level(options, WORKSPACE_LEVEL)
+    return (
+        at_level(options, PACKAGES_LEVEL)
+        if description.asks_client or description.archive_count()
+        else options
+    )

@@ -31,7 +31,6 @@ from swarm.core.errors import DecodeError, SwarmError
 from swarm.wire.codec import pack
 from swarm.wire.facts import Failure, Output
 from swarm.wire.job_part import TaskOptions
-from swarm.wire.levels import LEVEL_0_2, level_of
 from swarm.wire.messages import ERROR_CANCELLED
 from swarm.wire.ranges import (
     RANGE,
@@ -462,10 +461,8 @@ class ArrayTask:
 
 
 def slots_for_ranges(nodes: object) -> int:
-    """Return the slots in the mesh's answer to "nodes", at least 1; 0 if a node is too old for ranges."""
+    """Return the slots in the mesh's answer to "nodes", at least 1; 0 if it is no list."""
     if not isinstance(nodes, list):
         return 0
     there = [node for node in nodes if node["state"] in ("alive", "suspect")]
-    if not all([level_of(node) >= LEVEL_0_2 for node in there]):
-        return 0
     return max(1, round(sum([node["slots"] or 0 for node in there])))

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-import zipfile
 from pathlib import Path
 
 import pytest
 
-from swarm.client.packages.downloads import downloaded, platforms_of
+from swarm.client.packages.downloads import platforms_of
 from swarm.client.packages.requirements import read_requirements
 from swarm.core.errors import ConfigError
+from swarm.packages.resolver import download_wheels
 from tests.wheels import make_wheel
 
 WHEEL = "house-1.0-py3-none-any.whl"
@@ -76,10 +76,10 @@ def test_wheels_and_dependencies_are_those_of_the_nodes_platform(tmp_path):
     nodes = [{"python": "3.99", "platform": "linux", "arch": arch, "slots": slots}
              for arch, slots in (("armv7l", 4), ("armv7l", 1), ("x86_64", 0))]  # fmt: skip
     requirements = read_requirements(["--no-index", "-f index", "-f 'my wheels'", "fast"])
-    with zipfile.ZipFile(downloaded(requirements, platforms_of(nodes))) as archive:
-        assert archive.namelist() == ["fast-1.0-cp399-cp399-manylinux_2_28_armv7l.whl", WHEEL]
-    index.rename(tmp_path / "gone")
-    assert downloaded(requirements, platforms_of(nodes)), "it is cached"
+    (wheels := tmp_path / "downloaded").mkdir()
+    links = sorted({path.parent for path in requirements.links})
+    assert download_wheels(requirements.lines, platforms_of(nodes), wheels, links, wheels)
+    assert {one.name for one in wheels.iterdir()} == {"fast-1.0-cp399-cp399-manylinux_2_28_armv7l.whl", WHEEL}
 
 
 def test_includes_may_be_nested_up_to_a_limit(tmp_path):

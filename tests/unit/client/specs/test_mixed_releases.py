@@ -1,35 +1,33 @@
-"""Work that release 0.1.0 cannot run is marked by the client, and fits no such node."""
+"""Work that an older release cannot run is marked by the client, and fits no such node."""
 
 import pytest
 
 import swarm
 from swarm.client.jobs.job import ClientJob
+from swarm.client.specs.environments import packed_environment
 from swarm.client.specs.options import at_level
 from swarm.scheduler.workers import Worker
 from swarm.wire.job_part import TaskOptions
-from swarm.wire.levels import LEVEL, LEVEL_0_1, LEVEL_0_2, LEVEL_0_3
+from swarm.wire.levels import LEVEL, LEVEL_0_1, LEVEL_0_2, LEVEL_0_3, PACKAGES_LEVEL, WORKSPACE_LEVEL
 from tests.unit.client.client_harness import FakeOwner, take
 
 
 @pytest.mark.parametrize(
-    ("build", "fits"),
+    ("environment", "level"),
     [
-        (lambda: swarm.task(abs, -1), True),
-        (lambda: swarm.program(["cc"], outputs=["a.out"]), True),
-        (lambda: swarm.task(lambda: 1), False),
-        (lambda: swarm.task(callable, lambda: 1), False),
-        (lambda: swarm.program(["cc"], outputs={"files": "."}), False),
-        (lambda: swarm.program(["cc"], outputs={"files": "."}, quorum=2, tags=["os=linux"]), False),
+        ({"env_vars": {"A": "1"}}, LEVEL_0_1),
+        ({"py_modules": ["helper.py"]}, PACKAGES_LEVEL),
+        ({"requirements": ["six"]}, PACKAGES_LEVEL),
+        ({"working_dir": "."}, WORKSPACE_LEVEL),
     ],
 )
-def test_only_what_it_can_run_fits_an_old_node(build, fits):
+def test_the_level_of_work_follows_from_its_environment(environment, level, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "helper.py").touch()
     job = ClientJob(b"j" * 10, {}, FakeOwner())
-    future = job.builder.add_task(build())
-    options = take(job).tasks[future.task].options
-    facts = {"cores": 1.0, "platform": "linux", "python": options.python}
-    assert Worker(b"", {**facts, "version": "0.2.0"}).why_unfit(options) == ""
-    worker = Worker(b"", facts)
-    assert ("upgrade it" not in worker.why_unfit(options)) == fits
+    job.builder.environment = packed_environment(environment)
+    future = job.builder.add_task(swarm.task(abs, -1))
+    assert take(job).tasks[future.task].options.level == job.builder.level == level
 
 
 @pytest.mark.parametrize("level", [LEVEL_0_1, LEVEL_0_2, LEVEL_0_3, LEVEL + 1])

@@ -45,11 +45,12 @@ def names_in(archive: bytes, folder: Path) -> list[str]:
     return sorted([path.relative_to(folder).as_posix() for path in folder.rglob("*") if path.is_file()])
 
 
-def for_older_nodes(environment):
-    """Return the archives that a mesh of 0.4.0 gets; they have the files of the manifest."""
+def archives_on_node(environment):
+    """Return the archives of an environment that a script on a node names."""
     forget_environments()
-    packed = packed_environment(environment)
-    packed = environments._for_older_nodes(packed, environments.workspace_of(packed), sys)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv(environments.NODE_VARIABLE, "node")
+        packed = packed_environment(environment)
     assert described(packed).working_dir == environments._archives[packed][0].key[:-1]
     return environments._archives[packed]
 
@@ -70,7 +71,7 @@ def test_a_working_directory_leaves_out_what_nobody_needs(tmp_path: Path) -> Non
     files = ["a.py", "pkg/b.py", ".git/config", "pkg/__pycache__/b.pyc", "env/pyvenv.cfg", "env/lib/x.py"]
     root = make(tmp_path / "work", dict.fromkeys([*files, "big/data.csv", "pkg/c.csv", "pkg/big/d"], "x"))
     (root / ".swarmignore").write_text("# data\n*.csv\n/big\npkg/bi*/\n")
-    (archive,) = for_older_nodes({"working_dir": str(root)})
+    (archive,) = archives_on_node({"working_dir": str(root)})
     assert names_in(archive.data, tmp_path / "out") == [".swarmignore", "a.py", "pkg/b.py"]
 
 
@@ -101,14 +102,14 @@ def test_ignore_files_mean_what_they_mean_to_git(tmp_path: Path, top: str, inner
     subprocess.run(["git", "init", "-q"], cwd=root, check=True)
     listing = ["git", "ls-files", "--others", "--exclude-per-directory=.swarmignore"]
     expected = subprocess.check_output(listing, cwd=root, text=True).split()
-    (archive,) = for_older_nodes({"working_dir": str(root)})
+    (archive,) = archives_on_node({"working_dir": str(root)})
     assert names_in(archive.data, tmp_path / "out") == sorted(expected)
 
 
 def test_excludes_and_further_ignore_files_hold_for_modules_too(tmp_path: Path) -> None:
     root = make(tmp_path / "work", {"a.py": "", "key": "", "a.log": "", ".gitignore": "key\n!a.log"})
     more = {"excludes": ["*.log", ".gitignore"], "ignore_files": [".gitignore"]}
-    archives = for_older_nodes({"working_dir": str(root), "py_modules": [str(root)], **more})
+    archives = archives_on_node({"working_dir": str(root), "py_modules": [str(root)], **more})
     sent = [names_in(one.data, tmp_path / str(i)) for i, one in enumerate(archives)]
     assert sent == [["a.py"], ["work/a.py"]]
     for wrong in ("*.log", [3], ["a\\"]):
@@ -119,9 +120,9 @@ def test_excludes_and_further_ignore_files_hold_for_modules_too(tmp_path: Path) 
 def test_a_name_that_is_not_utf8_can_be_left_out(tmp_path: Path) -> None:
     root = make(tmp_path / "work", {"a.py": "", "caf\udce9.txt": ""})
     with pytest.raises(ConfigError, match=r"udce9.txt' is not UTF-8 .*; rename it, or .* in \.swarmignore"):
-        for_older_nodes({"working_dir": str(root)})
+        archives_on_node({"working_dir": str(root)})
     (root / ".swarmignore").write_text("caf*.txt\n")
-    (archive,) = for_older_nodes({"working_dir": str(root)})
+    (archive,) = archives_on_node({"working_dir": str(root)})
     assert names_in(archive.data, tmp_path / "out") == [".swarmignore", "a.py"]
 
 
@@ -165,7 +166,7 @@ def test_a_folder_that_is_too_large_names_its_largest_file(
     monkeypatch.setattr(environments, "SIZE_MAX", 10)
     root = make(tmp_path / "work", {"a": "1" * 6, "b": "1" * 5})
     with pytest.raises(ConfigError, match=r"'a' alone has.*\.swarmignore"):
-        for_older_nodes({"working_dir": str(root)})
+        archives_on_node({"working_dir": str(root)})
 
 
 def test_paths_of_a_workflow_begin_at_its_file() -> None:
