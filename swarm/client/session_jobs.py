@@ -9,7 +9,7 @@ from typing import Any, Final, final
 import trio
 
 from swarm.client.connection.engine import Engine
-from swarm.client.connection.script_restart import submitted_before
+from swarm.client.connection.script_restart import ask_patiently
 from swarm.client.connection.session_loop import SessionLoop
 from swarm.client.errors import Diverged
 from swarm.client.jobs.closing import CANCEL_TIMEOUT_S, cancel_job, close_job, goes_on, keep_results
@@ -107,7 +107,7 @@ class SessionJobs:
             return job
         if self._rerun is None:
             self._rerun = Rerun(self.script)
-            self._rerun.take_answer(submitted_before(self._mesh, self._rerun.question()))
+            self._rerun.take_answer(ask_patiently(self._mesh, "submitted", self._rerun.question()))
         rerun = self._rerun
         if before is not None:
             rerun.older.append(before)

@@ -12,7 +12,13 @@ import pytest
 
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[2]))
 RELEASES = sorted(path.parent for path in Path(__file__).parent.glob("*/interface.json"))
-COMMITS = {"0.1.0": "1df7a69", "0.2.0": "f2be37a7", "0.3.0": "874efbb5", "0.4.0": "f3a62b30"}
+COMMITS = {
+    "0.1.0": "1df7a69",
+    "0.2.0": "f2be37a7",
+    "0.3.0": "874efbb5",
+    "0.4.0": "f3a62b30",
+    "0.5.0": "99bd51c5",
+}
 recorder = SimpleNamespace(**runpy.run_path(str(ROOT / "tools" / "record_release.py")))
 
 

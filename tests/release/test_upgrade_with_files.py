@@ -44,6 +44,11 @@ def test_a_mesh_is_upgraded_during_writes(tmp_path):
             node.begin(invitation, environment=old)
             invitation = node.wait_ready().get("invitation") or invitation
         leader = wait_for(lambda: agreed_leader(host.nodes).replace("None", ""))
+        with (
+            swarm.connect(home=node.home.root) as mesh,
+            pytest.raises(swarm.SwarmError, match="swarm upgrade"),
+        ):
+            mesh.submit(pytest.approx, 1)
         script, stop = host.folder / "client.py", host.folder / "stop"
         script.write_text(CLIENT)
         clients = {}

@@ -5,20 +5,15 @@ from __future__ import annotations
 import re
 import warnings
 
-from swarm.client.errors import Refused
 from swarm.client.management.queries import Ask
 from swarm.core.errors import SwarmError
-from swarm.home.api_client import CallRefused
 from swarm.wire.processes import COMMAND_NAMESPACES, LIST, LIVING
 
 
 def living_jobs(ask: Ask, name: str) -> dict[str, str]:
     """Return the processes that run the command of that name, if there is one."""
-    try:
-        with warnings.catch_warnings(action="ignore"):  # if no job has that id either, that answer warns
-            rows = [row for row in ask(LIST, {}) if row["state"] in LIVING]
-    except (Refused, CallRefused):  # a leader of 0.1.0
-        return {}
+    with warnings.catch_warnings(action="ignore"):  # if no job has that id either, that answer warns
+        rows = [row for row in ask(LIST, {}) if row["state"] in LIVING]
     own = {row["pid"]: row for row in rows if row["name"] == name and row["namespace"] in COMMAND_NAMESPACES}
     found = {pid: row["node"] or "" for pid, row in own.items() if not row["meta"].get("each")}
     found |= {row["pid"]: row["meta"]["node"] for row in rows if own and _owner_of(row) in own}

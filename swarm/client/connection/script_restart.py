@@ -10,7 +10,6 @@ from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.reruns import graph_job_id, next_graph_number
 
-CODE_USAGE: Final = 2
 PATIENCE_S: Final = 60.0
 """How long a script waits for a leader: the one that was may have died with the node that ran the script."""
 LIVES_MAX: Final = 100
@@ -42,11 +41,6 @@ def ask_patiently(mesh: Caller, op: str, args: Mapping[str, object]) -> Any:
         except Refused as error:
             if error.code != CODE_NO_MESH or time.monotonic() > give_up_at:
                 raise
-
-
-def submitted_before(mesh: Caller, question: Mapping[str, object]) -> object:
-    """Return what earlier lives of a script submitted."""
-    return ask_patiently(mesh, "submitted", question)
 
 
 def start_again(mesh: Caller, job: ClientJob, parent: str) -> None:

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.compat.ray import cluster, session
 from swarm.compat.ray.bundles import Bundle, Claim, Ledger, Place, fits
-from swarm.compat.ray.exceptions import RayActorError, TaskPlacementGroupRemoved, unsupported
+from swarm.compat.ray.exceptions import unsupported
 from swarm.compat.ray.object_ref import ObjectRef
 from swarm.compat.ray.objects import wait
 from swarm.compat.ray.options import NODE_PREFIX, reservation_of
@@ -99,16 +99,6 @@ class PlacementGroup:
         """Return the claim of a task or actor that runs in this group."""
         assert context.group is not None, "it runs in one"
         return Claim(self._actor, context.group[2], dict(context.resources or {}), context.group[3])
-
-    def place_of(self, index: int) -> Place:
-        """Return where a bundle is, waiting until the group is ready."""
-        if self._places is None:
-            try:
-                self._places = self.ready().value()._places
-            except RayActorError:
-                raise TaskPlacementGroupRemoved(f"the placement group {self.id} was removed") from None
-        assert self._places is not None, "a group that is ready has its places"
-        return self._places[index]
 
     def __reduce__(self) -> Any:
         return PlacementGroup, (self._actor, self.bundle_specs, self._places)

@@ -60,6 +60,10 @@ _COUNTERS: Final = (
 )
 
 
+class NotFound(ConnectionLost):
+    """A node answers that it has no such thing."""
+
+
 class FetchFailed(TransportError):
     """No source gave the object; nothing of it is kept.
 
@@ -380,7 +384,8 @@ class ObjectClient:
         async with self.request((node, addresses), method, target, [], wait_s=wait_s) as http:
             body = await http.receive_short(size_max + 1)
         if http.status != 200:
-            raise ConnectionLost(f"the node answers: {message_in_untrusted(body)}")
+            kind = NotFound if http.status == 404 else ConnectionLost
+            raise kind(f"the node answers: {message_in_untrusted(body)}")
         if len(body) > size_max:
             raise RemoteProtocolError(f"an answer of more than {size_max} bytes")
         try:

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from swarm.client.connection.script_restart import ask_patiently, start_again, submitted_before
+from swarm.client.connection.script_restart import ask_patiently, start_again
 from swarm.client.errors import Diverged, Refused
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.reruns import Rerun, graph_job_id, script_job
@@ -182,10 +182,6 @@ def test_while_there_is_no_leader_a_script_asks_again() -> None:
     assert ask_patiently(mesh, "submitted", {}) == ["here"]
     with pytest.raises(Refused, match="no such"):
         ask_patiently(FakeMesh(Refused("no such job", 1)), "job", {})
-
-
-def test_a_mesh_of_an_older_version_has_nothing_to_find() -> None:
-    assert submitted_before(FakeMesh(Refused("unknown operation 'submitted'", 2)), {}) == []
 
 
 def graph_job(word: str) -> ClientJob:
