@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
+import posixpath
+
 from swarm.exec.runtime.calls.child_processes import enter_call
-from swarm.exec.runtime.client_requests import ask_client, call_watcher
+from swarm.exec.runtime.client_requests import ask_client, call_watcher, is_traced
 from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.python_path import path_with_own_python
 from swarm.exec.runtime.this_task import is_last
 from swarm.serialization.program_image import Image, ImageWriter, Name, Pickled, dump_named, own_modules
+from swarm.workspace.observations import Observations, unobserved
 
 __all__ = [
     "Image",
     "ImageWriter",
     "Name",
+    "Observations",
     "Pickled",
     "ask_client",
     "discard_writes",
@@ -24,7 +28,10 @@ __all__ = [
     "paths_for_task",
     "retire_executor",
     "take_misses",
+    "take_observations",
 ]
+
+_had_ip_socket = [False]
 
 
 def enter_image(image: Image) -> None:
@@ -48,7 +55,26 @@ def take_misses(skipped: tuple[str, ...]) -> tuple[list[str], str]:
 
     Paths that begin with one of `skipped` are left out. So are all on a node that cannot watch its tasks.
     """
-    return call_watcher[0]("take_misses", skipped) if call_watcher else ([], "")
+    if not call_watcher:
+        return [], ""
+    seen, root, node_home = call_watcher[0]("take_observations", skipped)
+    names = [name for name in seen.missed | seen.created if name[0] in "/." or "/." in name]
+    return sorted([posixpath.join(root, name) for name in names]), node_home
+
+
+def take_observations() -> Observations:
+    """Return what this executor has observed since the last call; call it before and after the work.
+
+    The first call in a job begins the record, and ends the warnings about missed files. Reads of the node's
+    installation are left out. Without a workspace, or on a node that cannot trace, it is not `is_complete`.
+    """
+    if not is_traced[0]:
+        return unobserved()
+    from swarm.exec.runtime.workspace.open_files import has_ip_socket  # it needs POSIX
+
+    seen: Observations = call_watcher[0]("take_observations", None)[0]
+    had_socket, _had_ip_socket[0] = _had_ip_socket[0], has_ip_socket()
+    return seen._replace(uses_network=seen.uses_network or had_socket or _had_ip_socket[0])
 
 
 def paths_for_task(pickled: bytes) -> bytes:

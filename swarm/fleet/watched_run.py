@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
-import signal
 import socket
 import tempfile
 import threading
@@ -14,7 +13,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar, final
 
-from swarm.exec.isolation.usage import children_of, process_tree
+from swarm.exec.isolation.killing import kill_descendants
 from swarm.fleet.unsent_files import UnsentFiles
 from swarm.trees.walk import listed
 from swarm.workspace import opens
@@ -148,10 +147,7 @@ class WatchedRun:
             )
         if self._failure and self._to_parent is not None:
             send(self._to_parent, FileUnavailable(self._failure))
-        for root in [pid for pid in children_of(os.getppid()) if pid not in self._spared]:
-            for pid in process_tree(root):
-                with contextlib.suppress(OSError):
-                    os.kill(pid, signal.SIGKILL)
+        kill_descendants(os.getppid(), self._spared)
         return -errno.EIO
 
 

@@ -13,5 +13,9 @@ class ClientRefused(SwarmError):
     """The client has answered a request with an error."""
 
 
+class NeedsPrivileges(SwarmError):
+    """A task starts a setuid program or a debugger, which cannot be traced; the message says which."""
+
+
 class FileUnavailable(SwarmError):
     """A task needs a file that cannot reach its node; the message has its name and the fix."""

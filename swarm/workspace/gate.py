@@ -9,15 +9,10 @@ import stat
 import unicodedata
 from typing import final
 
-from swarm.core.errors import SwarmError
-from swarm.workspace.errors import FileUnavailable
+from swarm.workspace.errors import FileUnavailable, NeedsPrivileges
 from swarm.workspace.manifest import WITHHELD, Header
-from swarm.workspace.opens import LOOK, NETWORK, OPEN, READ_LINK, REMOVE, RUN, USE, Request
+from swarm.workspace.opens import LIST, LOOK, NETWORK, OPEN, READ_LINK, REMOVE, RUN, USE, Request
 from swarm.workspace.tree import Tree
-
-
-class NeedsPrivileges(SwarmError):
-    """A task starts a setuid program or a debugger, which cannot be traced; the message says which."""
 
 
 @final
@@ -31,8 +26,6 @@ class Gate:
 
     def __init__(self, tree: Tree, header: Header) -> None:
         self.appends: dict[str, bool] = {}
-        self._misses: set[str] = set()
-        self._unnoted: tuple[str, ...] = ("",)
         self._tree, self._header = tree, header
         self.claims: set[str] = set()
         self._stored: dict[str, str] | None = None
@@ -49,34 +42,13 @@ class Gate:
                 self._tree.lock()
         elif obstacle := request.obstacle():
             raise NeedsPrivileges(obstacle)
-        elif request.action == NETWORK:
+        elif request.action in (LIST, NETWORK):
             return None
         elif (given := f"{os.path.normpath(request.given)}/").startswith(self._roots):
             return self._redirect(request, given)
         else:
-            if not given.startswith(self._unnoted):
-                self._note_miss(request, given)
             self._prepare(request)
         return None
-
-    def take_misses(self, skipped: tuple[str, ...]) -> list[str]:
-        """Return the hidden or outside paths that were not found, and note further ones unless `skipped`."""
-        misses, self._misses, self._unnoted = self._misses, set(), skipped
-        return sorted(misses)
-
-    def _note_miss(self, request: Request, given: str) -> None:
-        name = given.removeprefix(f"{self._tree.root}/")
-        if (
-            request.given
-            and (name.startswith(("/", ".")) or "/." in name)
-            and not os.path.lexists(request.path)
-        ):
-            with contextlib.suppress(OSError):
-                path = os.path.realpath(request.path)
-                name = path.removeprefix(f"{self._tree.root}/")
-                if name == path or "/." in f"/{name}":
-                    lacks_folder = request.flags & os.O_CREAT and not os.path.lexists(os.path.dirname(path))
-                    self._misses.add(os.path.dirname(path) if lacks_folder else path)
 
     def _redirect(self, request: Request, given: str) -> int | None:
         """Answer a call with a path of the client, such as one from a data file, from the tree."""

@@ -34,7 +34,7 @@ USE: Final = 7
 TRACE: Final = 8
 """The task wants to be a tracer itself, as debuggers and leak checkers do. A thread can have only one."""
 NETWORK: Final = 9
-TREE_ACTIONS: Final = (OPEN, RUN, REMOVE, LOOK, READ_LINK, USE, TRACE, NETWORK)
+TREE_ACTIONS: Final = (OPEN, RUN, REMOVE, LOOK, LIST, READ_LINK, USE, TRACE, NETWORK)
 ALL_ACTIONS: Final = range(9)
 """Where files have no placeholders, every use of a name has to be seen."""
 

@@ -94,7 +94,8 @@ def launch(work: Work, given: dict[str, Any]) -> int:
             priority=given["priority"],
             more={"in_order": True} if work.is_map else None,
         )
-        job.meta["origins"] = list(_origins(work, given))
+        job.news.origins = _origins(work, given)
+        job.meta["origins"] = list(job.news.origins)
         job.builder.is_detached = bool(given["word"]) or not given["is_attached"]
         job.is_awaited = not job.builder.is_detached
         job.builder.is_named, opened.following.may_leave = bool(given["word"]), job.builder.is_detached

@@ -6,13 +6,14 @@ before somebody asks for them are kept for a while, so that ``submit(…).stream
 
 from __future__ import annotations
 
+import time
 from collections import deque
 from collections.abc import Callable
 from typing import Final
 
 from swarm.client.console.stderr import say
 from swarm.exec.ipc.file_identity import unless_visible
-from swarm.exec.ipc.missed_files import MISSED, warning_if_here
+from swarm.exec.ipc.missed_files import MISSED, warnings_if_here
 from swarm.wire.live import (
     STREAM_ITEMS,
     STREAM_NOTES,
@@ -24,7 +25,7 @@ from swarm.wire.live import (
 
 EARLY_BYTES_MAX: Final = 4 * 1024 * 1024
 MISSED_SHOWN_MAX: Final = 10
-"""Folders of this computer about which a job warns that its tasks lack them."""
+"""Paths of this computer about which a job warns that its tasks lack them."""
 
 OnItem = Callable[[tuple[bytes, int]], object]
 """Takes (bytes, encoding) of the next item of a generator."""
@@ -55,6 +56,7 @@ class TaskNews:
     Attributes:
         progress: the fraction done and what it does, by task.
         newest: the task that told its progress last, with what it told; task -1 before.
+        origins: the folders of this computer that the job's files come from.
     """
 
     def __init__(self) -> None:
@@ -65,6 +67,8 @@ class TaskNews:
         self._early_bytes = 0
         self._warned: set[bytes] = set()
         self._missed: set[str] = set()
+        self.origins: tuple[str, ...] = ()
+        self._began = time.time()
 
     def take(self, task: int, attempt: int, stream: int, data: bytes) -> None:
         """Take a row that is no text.
@@ -80,15 +84,20 @@ class TaskNews:
             for feed in self._feeds.get(task, ()):
                 feed.take(attempt, data)
         elif stream == STREAM_NOTES and data.startswith(MISSED.encode()):
-            folder, text = warning_if_here(data.decode("utf-8", "replace"))
-            if text and folder not in self._missed and len(self._missed) < MISSED_SHOWN_MAX:
-                self._missed.add(folder)
-                say(text)
+            self._warn_of_misses(data.decode("utf-8", "replace"))
         elif stream == STREAM_NOTES and data.startswith(WARNING.encode()):
             subject = data.partition(b";")[0]
             # Each executor warns once.
             if subject not in self._warned and (text := unless_visible(data.decode("utf-8", "replace"))):
                 self._warned.add(subject)
+                say(text)
+
+    def _warn_of_misses(self, note: str) -> None:
+        for subject, text in warnings_if_here(note, self.origins, self._began):
+            if len(self._missed) >= MISSED_SHOWN_MAX:
+                return
+            if subject not in self._missed:
+                self._missed.add(subject)
                 say(text)
 
     def open(self, feed: ItemFeed) -> None:

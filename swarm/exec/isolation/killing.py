@@ -44,6 +44,11 @@ def kill_children(spared: Container[int]) -> int:
     return len(doomed)
 
 
+def kill_descendants(parent: int, spared: Container[int]) -> None:
+    """Kill all that descends from a process, but `spared` children and what is below them; reap nothing."""
+    _kill_trees(lambda: [pid for pid in children_of(parent) if pid not in spared])
+
+
 def kill_marked(mark: str) -> int:
     """Kill all that was started with `mark`, as ``NAME=VALUE``, in its environment, and what is below it.
 

@@ -16,6 +16,8 @@ return_files: Final[list[Callable[[], None]]] = []
 """In a workspace: gives the client what an actor has written so far."""
 call_watcher: Final[list[Callable[..., Any]]] = []
 """In a workspace: calls a method of its `Watcher` by name."""
+is_traced: Final = [False]
+"""Whether that sees the system calls of functions."""
 
 
 def ask_client(

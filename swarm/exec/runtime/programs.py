@@ -35,6 +35,7 @@ import sys
 import tempfile
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import ExitStack, suppress
+from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import IO, TYPE_CHECKING, Any, Final
 
@@ -66,6 +67,7 @@ from swarm.wire.messages import ENCODING_RAW, ERROR_TASK
 from swarm.workspace.paths import is_filled
 
 if TYPE_CHECKING:
+    from swarm.exec.runtime.workspace.program_tracer import ProgramTracer
     from swarm.exec.runtime.workspace.task_tree import TaskTree
 
 TAIL_SIZE_MAX: Final = 4096
@@ -87,6 +89,7 @@ HOME_VARIABLE: Final = "SWARM_HOME"
 _script_variables: Final[dict[str, str]] = {}
 _beside: Final[list[Path]] = []
 _tree: Final[list[TaskTree]] = []
+_tracer: Final[list[ProgramTracer]] = []
 
 Stream = Callable[[int, bytes], None]
 """Takes what a program printed: 1 (stdout) or 2 (stderr), and the bytes."""
@@ -147,7 +150,8 @@ def run_program(
                 slot = stack.enter_context(held_slot(writer.store.parent / ENVIRONMENTS))
                 argv = [word.replace(SLOT_MARK, str(slot)) for word in argv]
             stack.enter_context(watching(saved))
-            run = _Run(label, argv, folder, environment, order.is_shell, stdin, stdout, stream)
+            tracer = None if created is None or _tree else _tracer_for(order, writer.store.parent)
+            run = _Run(label, argv, folder, environment, order.is_shell, stdin, stdout, stream, tracer)
             run.finish(settle, _PIECE_SIZE if created is None else FAILED_STDOUT_SIZE_MAX)
         written = files.written()
         if written:
@@ -160,6 +164,21 @@ def run_program(
         files.close()
         if stdout is not None:
             stdout.unlink(missing_ok=True)
+
+
+def _tracer_for(order: _ProgramOrder, node_home: Path) -> ProgramTracer | None:
+    from swarm.exec.runtime.workspace.program_tracer import ProgramTracer  # most executors need none
+    from swarm.workspace.opens import WATCH_VARIABLE
+
+    if order.environment.get(WATCH_VARIABLE) == "0":
+        return None
+    _tracer[:] = _tracer or [ProgramTracer(node_home)]
+    return _tracer[0]
+
+
+def helper_pids() -> list[int]:
+    """Return the children of this executor that watch its tasks."""
+    return [*[tree.watcher for tree in _tree], *[tracer.pid for tracer in _tracer]]
 
 
 def _restored_file(order: _ProgramOrder, folder: Path) -> Path | None:
@@ -434,8 +453,9 @@ class _Run:
         stdin: Path | None,
         stdout: Path | None,
         stream: Stream,
+        tracer: ProgramTracer | None = None,
     ) -> None:
-        self._label = label
+        self._label, self._tracer = label, tracer
         self._command = (["sh", "-c", *argv] if is_shell else argv, folder, environment)
         self._stream = stream
         self._tail = {1: b"", 2: b""}
@@ -453,7 +473,8 @@ class _Run:
             if stdout is not None:
                 target = files.enter_context(stdout.open("wb"))
             try:
-                self._process = subprocess.Popen(
+                spawn = partial(
+                    subprocess.Popen,
                     argv,
                     cwd=folder,
                     env=environment,
@@ -462,6 +483,7 @@ class _Run:
                     stdout=target,
                     stderr=subprocess.PIPE,
                 )
+                self._process = spawn() if tracer is None else tracer.start(spawn, folder, self._siblings)
             except (OSError, ValueError) as error:
                 if is_shortage(error):
                     raise
@@ -488,6 +510,8 @@ class _Run:
         for pipe in (process.stdout, process.stderr):
             if pipe is not None:
                 pipe.close()
+        if self._tracer is not None:
+            self._tracer.finish()
         self._check_files()
         if self._stdout and self._tail[2]:  # streamed output would be shown again with each attempt
             name, said = missing_command(*self._command), self._tail[2].decode(errors="replace")

@@ -44,7 +44,7 @@ from swarm.exec.runtime.external_executors import OwnExecutors
 from swarm.exec.runtime.failures import AttemptFailed, failure_of
 from swarm.exec.runtime.functions import PythonRunner
 from swarm.exec.runtime.preload import note_preloaded
-from swarm.exec.runtime.programs import Settle, run_program, run_script
+from swarm.exec.runtime.programs import Settle, helper_pids, run_program, run_script
 from swarm.exec.runtime.progress_reporting import Teller
 from swarm.exec.runtime.ranges import run_items
 from swarm.exec.runtime.this_task import enter_task, is_last
@@ -72,6 +72,7 @@ from swarm.wire.messages import (
     KIND_SCRIPT,
 )
 from swarm.wire.ranges import MARK
+from swarm.workspace.errors import NeedsPrivileges
 
 RESULT_DELAY_S: Final = 0.003
 """How long results gather while tiny tasks follow each other."""
@@ -258,8 +259,7 @@ class Runner:
 
     def _tell_left(self) -> None:
         """Tell the node of processes and files of ended tasks: it ends this executor, and they go with it."""
-        tree = self._environment.tree
-        kept = [*self._own.pids(), *([] if tree is None else [tree.watcher])]
+        kept = [*self._own.pids(), *helper_pids()]
         left = [pid for pid in children_of(os.getpid()) if pid not in kept and not is_ending(pid)]
         if left or self._leftovers.temporary_bytes():
             self._outbox.put(pack_executor_frame([LEFT, len(left)]))
@@ -426,8 +426,13 @@ class Runner:
 
         try:
             return [one.to_wire() for one in (tree.run_program(run, folder, self._say) if tree else run())]
+        except NeedsPrivileges as obstacle:
+            self._say(
+                2, os.fsencode(f"swarm: starting again without a check for missed files, as {obstacle}\n")
+            )
         finally:
             remove_folder(folder)
+        return self._outputs_of_other(frame, inputs, settle)
 
     def _say(self, stream: int, data: bytes) -> None:
         self._outbox.say(stream, data)

@@ -1,10 +1,12 @@
-"""The files that an executor keeps open for writing from one task to the next, as it does a log."""
+"""What an executor keeps open from one task to the next, such as a log or a connection."""
 
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import fcntl
 import os
+import socket
 import stat
 from collections.abc import Iterable
 from pathlib import Path
@@ -36,6 +38,17 @@ def held_among(root: str, names: Iterable[str], files: OpenFiles) -> dict[str, b
             status = Path(root, name).lstat()
             held[name] = files[status.st_dev, status.st_ino]
     return held
+
+
+def has_ip_socket() -> bool:
+    """Return whether this process has one open, which a task can use without any watched call; Linux only."""
+    family, size = ctypes.c_int(), ctypes.c_uint(4)
+    ask = ctypes.CDLL(None).getsockopt  # a socket object might make the descriptor non-blocking
+    return any(
+        not ask(one, socket.SOL_SOCKET, socket.SO_DOMAIN, ctypes.byref(family), ctypes.byref(size))
+        and family.value in (socket.AF_INET, socket.AF_INET6)
+        for one in _descriptors()
+    )
 
 
 def _descriptors() -> Iterable[int]:

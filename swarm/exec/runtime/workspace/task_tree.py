@@ -27,7 +27,7 @@ from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.runtime import progress_reporting
 from swarm.exec.runtime.checkpointing import frames
-from swarm.exec.runtime.client_requests import call_watcher, return_files, ticket
+from swarm.exec.runtime.client_requests import call_watcher, is_traced, return_files, ticket
 from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, missing_object, node_failure, sendable
@@ -41,8 +41,7 @@ from swarm.wire.facts import Failure, digest_of
 from swarm.wire.live import WARNING
 from swarm.wire.messages import ENCODING_RAW, ERROR_TASK, KIND_PYTHON
 from swarm.workspace import opens
-from swarm.workspace.errors import ClientGone, ClientRefused
-from swarm.workspace.gate import NeedsPrivileges
+from swarm.workspace.errors import ClientGone, ClientRefused, NeedsPrivileges
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import Header
 from swarm.workspace.paths import TREE_PREFIX, Relocation
@@ -142,8 +141,8 @@ class TaskTree:
 
     def watch(self) -> None:
         """Have the opens of all tasks from now on seen, if that is needed and possible."""
-        if not self.header.is_watched:
-            return
+        if self.header.is_whole and not self.header.is_watched and frames[0][2] == KIND_PYTHON:
+            return  # the functions of a `working_dir` that has arrived whole run at full speed
         if (self._store.parent / ENVIRONMENTS / f"{RunningTask(frames[0]).job}.{_SETUID}.{USED}").exists():
             self._lock("the task starts a setuid program or a debugger")
             return
@@ -154,6 +153,7 @@ class TaskTree:
             opens.allow_tracer(self.watcher)
             self._call("trace", threading.get_native_id())
             opens.install_filter(is_strict=self.header.is_watched)
+            is_traced[0] = True
         except OSError as error:
             self._unfiltered = None
             self._lock(str(error.strerror))
@@ -243,7 +243,7 @@ class TaskTree:
 
     def adopt(self) -> None:
         """Let what was put into the tree count as given to the task."""
-        self._call("reset", True)
+        self._call("adopt")
 
     def gather(
         self, target: Path, warn: Callable[[str], object], goes_on: bool = False
@@ -272,7 +272,8 @@ class TaskTree:
             name = self._call("placeholder_among", inodes) or name
         with contextlib.suppress(BlockingIOError):
             self._alarm.recv(4096, socket.MSG_DONTWAIT)
-        self._call("check")
+        if misses := self._call("check"):
+            progress_reporting.note(misses)
         if name:
             self._call("refuse", name, f"this node cannot fetch it on demand: {self._why_unwatched}")
 

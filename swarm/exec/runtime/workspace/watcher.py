@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import glob
 import importlib
 import io
 import os
-import signal
 import socket
 import time
 from functools import partial
@@ -22,11 +22,12 @@ from typing import IO, Final, final
 from swarm.core.errors import SwarmError
 from swarm.exec.ipc.cached_files import cache_if_pack, mark_used
 from swarm.exec.ipc.downloads import keep_to_rates, why_none
+from swarm.exec.ipc.missed_files import PLACEHOLDER, MissNotes
 from swarm.exec.ipc.store_quota import check_room
 from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.ipc.wheels import wheel_file
+from swarm.exec.isolation.killing import kill_descendants
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
-from swarm.exec.isolation.usage import process_tree
 from swarm.exec.runtime import client_requests
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.workspace.open_files import OpenFiles, held_among
@@ -39,6 +40,8 @@ from swarm.workspace.errors import ClientGone, ClientRefused, FileUnavailable
 from swarm.workspace.gate import Gate
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import WITHHELD, Header, Manifest, manifest_untrusted
+from swarm.workspace.observations import Observations
+from swarm.workspace.observer import Observer, installation
 from swarm.workspace.opens import Request
 from swarm.workspace.packs import LOG, manifest_in
 from swarm.workspace.source import VERSION, WRITES
@@ -78,6 +81,10 @@ class Watcher:
         self._tracer = Tracer(self._judge)
         self._failure: Exception | None = None
         self._events, self._alarm = events, alarm
+        self._node_home, self._job, self._notes = str(store.parent.resolve()), "", MissNotes()
+        own = (root.with_name("environment"), root.with_name("returned"), store, store.parent / ENVIRONMENTS)
+        self._skipped = (*installation(), *[f"{one}/" for one in own])
+        self._observer = Observer(self._tree.root, self._skipped)
         self._warned, self._started = "", time.time()
 
     def serve(self) -> None:
@@ -97,7 +104,8 @@ class Watcher:
         """Read a manifest; return its header, and the digests and sizes of the cached packs to fetch."""
         if ticket != client_requests.ticket[0] or not ticket:
             self._warned = ""
-        client_requests.ticket[0] = ticket
+        client_requests.ticket[0], self._job = ticket, job
+        self.forget_observations()
         if manifest.digest != self._digest:
             with manifest.open() as file:
                 self._manifest, self._digest = manifest_untrusted(manifest_in(file)), manifest.digest
@@ -164,15 +172,38 @@ class Watcher:
         """Return the name of the first placeholder that has one of some inodes, else ""."""
         return next(filter(None, map(self._tree.placeholders.get, inodes)), "")
 
-    def take_misses(self, skipped: tuple[str, ...]) -> tuple[list[str], str]:
-        """Return what `Gate.take_misses` does, and the node's home."""
-        return self._gate.take_misses(skipped), str(self._store.parent.resolve())
+    def take_observations(self, skipped: tuple[str, ...] | None) -> tuple[Observations, str, str]:
+        """Return the record so far, the tree's root and the node's home, and begin a full record."""
+        last = self._observer
+        self._observer = Observer(self._tree.root, self._skipped if skipped is None else skipped, True)
+        seen = last.observations(self._tree.entries)
+        is_complete = seen.is_complete and last.is_full and not self._tree.is_locked
+        return seen._replace(is_complete=is_complete), self._tree.root, self._node_home
 
-    def check(self) -> None:
-        """Raise why the task in progress must fail, once."""
+    def forget_observations(self) -> None:
+        """Begin a record of misses."""
+        self._observer = Observer(self._tree.root, self._skipped)
+
+    def check(self) -> str:
+        """Raise why the task in progress must fail, once; else return the note about its misses, or ""."""
         failure, self._failure = self._failure, None
         if failure is not None:
             raise failure
+        if self._observer.is_full:  # whoever has asked for that judges the misses
+            return ""
+        header, patterns = self._manifest.header, list(self._observer.lacking(self._node_home, True))
+        self.forget_observations()
+        for root in header.roots.splitlines()[:1]:
+            patterns = [
+                one if one.startswith(("/", "~/")) else f"{glob.escape(root)}/{one}" for one in patterns
+            ]
+        cure = f"to send {PLACEHOLDER}, {header.cure}" if header.is_whole else header.cure
+        return self._notes.note(self._job, patterns, cure.replace("{!r}", "'{}'").replace("{}", PLACEHOLDER))
+
+    def adopt(self) -> None:
+        """Let what the executor has put into the tree, and has looked for, not count as a program's doing."""
+        self.reset(True)
+        self.forget_observations()
 
     def reset(self, keeps_changes: bool, may_return: bool = True) -> str:
         """Undo or adopt all changes; return the name of a visible file among them, "" if there is none."""
@@ -224,16 +255,23 @@ class Watcher:
 
     def _judge(self, request: Request | None) -> int | None:
         try:
-            return self._gate.answer(request)
+            result = self._gate.answer(request)
         except (SwarmError, OSError) as error:
             if self._failure is None:
                 self._failure = error
-                self._alarm.send(b".")
+                self._raise_alarm()
             send(self._side, error)
-            for pid in process_tree(os.getppid())[1:]:
-                with contextlib.suppress(OSError):
-                    os.kill(pid, 0 if pid == os.getpid() else signal.SIGKILL)
+            kill_descendants(os.getppid(), [os.getpid()])
             return -errno.EIO
+        observer, had_news = self._observer, self._observer.has_news
+        observer.note(request)
+        if observer.has_news and not (had_news or observer.is_full):
+            self._raise_alarm()
+        return result
+
+    def _raise_alarm(self) -> None:
+        with contextlib.suppress(BlockingIOError):
+            self._alarm.send(b".", socket.MSG_DONTWAIT)
 
     def _warn_of_paths(self) -> None:
         """Name a file with paths of the client, where nothing is watched."""

@@ -1,0 +1,82 @@
+"""What a task has observed on its node, and whether that is still true of the client's disk."""
+
+from __future__ import annotations
+
+import os
+import stat
+from pathlib import Path
+from typing import NamedTuple
+
+from swarm.workspace.manifest import Entry
+
+
+class Observations(NamedTuple):
+    """The paths that a task and its children have used. It can be pickled, as part of a result.
+
+    A path in the workspace is relative to its root, which is ".". Any other is absolute, as on the node.
+
+    Attributes:
+        read: files that were opened for their content, run or renamed.
+        listed: folders, with the names that the workspace gave them; none for a folder outside.
+        tested: what was found by ``stat``, ``access`` and the like.
+        missed: what was looked for and not found.
+        written: what the task tried to create, change or remove.
+        created: those of them that it tried to create where nothing was.
+        versions: what the workspace gave at each path of the first four kinds; see :func:`version_of`.
+        uses_network: whether it tried to connect by IP, had such a connection, or made a datagram socket.
+        is_complete: False if the node could not see everything, so that no absence here proves anything.
+    """
+
+    read: frozenset[str]
+    listed: dict[str, frozenset[str]]
+    tested: frozenset[str]
+    missed: frozenset[str]
+    written: frozenset[str]
+    created: frozenset[str]
+    versions: dict[str, tuple[int, ...]]
+    uses_network: bool
+    is_complete: bool
+
+    def conflicts(self, root: Path) -> list[str]:
+        """On the client: return the paths at which the task would now observe something else.
+
+        Call it before the task's writes are saved. It costs one ``stat`` for each path and one listing for
+        each listed folder, however large the workspace at `root` is. Outside it, only misses are checked.
+        """
+        found = {name for name, version in self.versions.items() if _version_at(root / name) != version}
+        for name, given in self.listed.items():
+            if name in self.versions and not _lists_as(root / name, given):
+                found.add(name)
+        return sorted(found.union(filter(os.path.exists, self.missed - self.versions.keys())))
+
+
+def unobserved() -> Observations:
+    """Return the report about a task that was not watched."""
+    nothing = frozenset[str]()
+    return Observations(nothing, {}, nothing, nothing, nothing, nothing, {}, False, False)
+
+
+def version_of(entry: Entry | None) -> tuple[int, ...]:
+    """Return what tells versions apart. A folder has one version, since its names are compared if listed."""
+    if entry is None:
+        return ()
+    return (stat.S_IFDIR,) if entry.is_folder else entry[:4]
+
+
+def _version_at(path: Path) -> tuple[int, ...]:
+    from swarm.workspace.capture import entry_of  # nodes do not need it
+
+    try:
+        return version_of(entry_of(str(path), path.stat()))
+    except (OSError, ValueError):
+        return ()
+
+
+def _lists_as(folder: Path, given: frozenset[str]) -> bool:
+    from swarm.trees.ignore_files import is_cache  # nodes do not need it
+
+    try:
+        names = set(os.listdir(folder))
+    except OSError:  # then its version tells
+        return not given
+    return given <= names and all([is_cache(folder / name) for name in names - given])

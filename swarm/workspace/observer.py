@@ -1,0 +1,177 @@
+"""Records what the system calls of traced tasks observe."""
+
+from __future__ import annotations
+
+import contextlib
+import glob
+import os
+import sys
+from collections.abc import Iterator, Mapping
+from typing import Final, final
+
+from swarm.workspace.manifest import ENTRIES_MAX, Entry
+from swarm.workspace.observations import Observations, version_of
+from swarm.workspace.opens import LIST, NETWORK, OPEN, REMOVE, RUN, Request
+
+_READ, _LISTED, _TESTED, _MISSED, _WRITTEN, _CREATED, _BY_RELATIVE_PATH = (1 << bit for bit in range(7))
+_VIRTUAL: Final = ("/dev/", "/proc/", "/sys/")
+_INSTALLED: Final = ("/bin/", "/etc/", "/lib/", "/lib64/", "/run/", "/sbin/", "/usr/", "/var/run/")
+_CHANGES: Final = os.O_ACCMODE | os.O_CREAT | os.O_TRUNC
+_LISTED_NAMES_MAX: Final = 200
+
+
+@final
+class Observer:
+    """One record, from its creation until it is read.
+
+    Args:
+        root: the task's folder, without links.
+        skipped: beginnings of outside paths at which only writes count; by default the node's installation.
+        is_full: record everything, and not only what :meth:`lacking` needs.
+
+    Attributes:
+        has_news: whether :meth:`lacking` is worth calling.
+    """
+
+    def __init__(self, root: str, skipped: tuple[str, ...] | None = None, is_full: bool = False) -> None:
+        self.is_full, self.has_news = is_full, False
+        self._root = f"{root}/"
+        self._skipped = _VIRTUAL + (installation() if skipped is None else skipped)
+        self._uses: dict[str, int] = {}
+        self._uses_network, self._is_complete = False, True
+
+    def note(self, request: Request | None) -> None:
+        """Record a call that is about to go on; None stands for one that is unreadable."""
+        try:
+            if request is None or len(self._uses) > ENTRIES_MAX:
+                self._is_complete, self.has_news = False, True
+            elif request.action == NETWORK:
+                self._uses_network |= request.reaches_network()
+            elif request.action == LIST:
+                self._add(os.readlink(request.path[:-1]), _LISTED)
+            elif request.given:
+                self._note_path(request)
+        except OSError:  # the caller has died, or has passed a bad descriptor
+            return
+
+    def _note_path(self, request: Request) -> None:
+        action, flags, path = request.action, request.flags, request.path
+        given = path if request.changed else request.given
+        use = _WRITTEN if flags & _CHANGES or action == REMOVE else 0
+        if not use and self._is_skipped(given):
+            return
+        if request.source:
+            is_there = os.path.lexists(request.source)
+            self._add(
+                _absolute(request.given_source, request.source), _READ | _WRITTEN if is_there else _MISSED
+            )
+        if not os.access(path, os.F_OK):
+            creates = flags & os.O_CREAT or request.source
+            use = use | _CREATED if creates else _MISSED | _WRITTEN * (action == REMOVE)
+            if creates and not os.access(os.path.dirname(path.rstrip("/")), os.F_OK):
+                self._add(os.path.dirname(_absolute(given, path)), _MISSED)
+        elif flags & os.O_DIRECTORY:
+            use = _TESTED | _BY_RELATIVE_PATH * (given[0] != "/")
+        elif not self.is_full:
+            return
+        elif action not in (OPEN, RUN) or flags & (os.O_PATH | os.O_EXCL):
+            use |= 0 if request.source else _TESTED
+        elif not flags & os.O_TRUNC and flags & (os.O_ACCMODE | os.O_APPEND) != os.O_WRONLY | os.O_APPEND:
+            use |= _READ
+        self._add(_absolute(given, path), use)
+
+    def _is_skipped(self, path: str) -> bool:
+        return path.startswith(self._skipped) and not f"{path}/".startswith(self._root) and "/../" not in path
+
+    def _add(self, path: str, use: int) -> None:
+        if self._is_skipped(f"{path}/"):
+            use &= 0 if path.startswith(_VIRTUAL) else _WRITTEN
+        if use and "/__pycache__" not in path:
+            name = f"{path}/".removeprefix(self._root)[:-1] or "."
+            self._uses[name] = self._uses.get(name, 0) | use
+            self.has_news |= bool(use & _MISSED or (use & _LISTED and name == path))
+
+    def observations(self, entries: Mapping[str, Entry]) -> Observations:
+        """Return a full record, given the version of the workspace that the task had."""
+
+        def having(uses: int) -> frozenset[str]:
+            return frozenset([name for name, use in self._uses.items() if use & uses])
+
+        targets = {
+            name: f"{os.path.realpath(self._root + name)}/".removeprefix(self._root)
+            for name in having(_READ | _LISTED | _TESTED | _MISSED)
+            if name[0] != "/"
+        }
+        top = Entry(os.stat(self._root).st_mode)
+        versions = {name: version_of(entries.get(at[:-1]) if at else top) for name, at in targets.items()}
+        gone: dict[str, list[str]] = {}
+        for name in having(_WRITTEN):
+            gone.setdefault(os.path.dirname(name) or ".", []).append(os.path.basename(name))
+        listed = dict.fromkeys(having(_LISTED), frozenset[str]())
+        for name in listed.keys() & targets.keys():
+            names = [*_names_in(self._root + name), *gone.get(name, ())]
+            listed[name] = frozenset([one for one in names if targets[name] + one in entries])
+        read, tested, missed, written, created = map(having, (_READ, _TESTED, _MISSED, _WRITTEN, _CREATED))
+        return Observations(
+            read, listed, tested, missed, written, created, versions, self._uses_network, self._is_complete
+        )
+
+    def lacking(self, node_home: str, has_all_names: bool) -> Iterator[str]:
+        """Yield patterns for what the task did without, as `swarm.exec.ipc.missed_files` takes them.
+
+        Args:
+            node_home: the folder of the node.
+            has_all_names: whether the task's folder lists all that the client's does.
+        """
+        for name, use in self._uses.items():
+            path, is_inside = os.path.join(self._root, name), name[0] != "/"
+            if use & _WRITTEN or not use & (_MISSED | _LISTED):
+                continue
+            if use & _MISSED:
+                end = None if os.path.lexists(path) else ""
+            elif not is_inside:  # a folder with content keeps its meaning on the node
+                end = None if _names_in(path) else "/*"
+            else:
+                end = None if has_all_names else self._listing(name, use)
+            for place in () if end is None else [name] if is_inside else self._on_client(path, node_home):
+                yield f"{glob.escape(place)}{end}"
+
+    def _listing(self, name: str, use: int) -> str | None:
+        names = _names_in(self._root + name)
+        # Python lists the folders that it imports from, by absolute paths. A missing module is an error.
+        is_import = not use & _BY_RELATIVE_PATH and (
+            name == "." or any([one.endswith(".py") for one in names])
+        )
+        return None if is_import or len(names) > _LISTED_NAMES_MAX else "/*\0" + "\0".join(names)
+
+    def _on_client(self, path: str, node_home: str) -> list[str]:
+        """Return what a path outside the task's folder may mean on the client."""
+        anchor, home, places = path, os.path.expanduser("~/"), list[str]()
+        while not os.path.lexists(anchor):
+            anchor = os.path.dirname(anchor)
+        if not path.startswith(f"{node_home}/"):
+            places = [path, f"~/{path.removeprefix(home)}"] if path.startswith(home) else [path]
+        elif self._root.startswith(f"{anchor}/"):
+            places = [os.path.relpath(path, self._root)]
+        # Programs, settings and the sources for a traceback are searched in many places.
+        is_search = path.endswith(".py") or os.path.dirname(path) in os.get_exec_path()
+        return [one for one in places if not is_search and "/." not in one.replace("/..", "")]
+
+
+def installation() -> tuple[str, ...]:
+    """Return the beginnings of the paths of this node's system and Python."""
+    return (*_INSTALLED, f"{sys.prefix}/", f"{sys.base_prefix}/")
+
+
+def _absolute(given: str, path: str) -> str:
+    """Return the absolute path of a call. Links stay in it, since they may lead elsewhere on the client."""
+    if ".." in given or given.startswith(_VIRTUAL):
+        return os.path.realpath(path)
+    whole = given if given[0] == "/" else f"{os.readlink(path[: -len(given) - 1])}/{given}"
+    return os.path.normpath(whole)
+
+
+def _names_in(folder: str) -> list[str]:
+    with contextlib.suppress(OSError):
+        return os.listdir(folder)
+    return []

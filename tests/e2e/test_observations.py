@@ -1,0 +1,108 @@
+"""Nodes report what tasks observe, and clients name the files that tasks have missed."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+import swarm
+from swarm.adapter.workers import take_observations
+from tests.e2e.test_laptop_apart import write
+from tests.e2e.test_workspace import apart, laptop  # noqa: F401 - fixtures
+
+pytestmark = pytest.mark.slow
+# ruff: noqa: F811 - fixtures
+
+
+def flags_in(errors):
+    return [word for one in re.findall(r"warning: .* add (--[^,;\n]*)", errors) for word in shlex.split(one)]
+
+
+@pytest.mark.parametrize(
+    ("item", "line", "missed"),
+    [
+        ("a.txt", "cat 'my [1].ini'", "my [1].ini"),
+        ("a.txt", "[ -f .env ] && echo found", ".env"),
+        ("a.txt", "[ -d .git ] && cat .git/HEAD", ".git"),
+        ("a.txt", "cat more/*", "more"),
+        ("runs/a.txt", 'cat "$(dirname $1)/gain"', "runs/gain"),
+        ("runs/a.txt", 'cat "$(dirname $1)"/g*', None),
+    ],
+)
+def test_a_plain_map_names_a_missed_file_with_flags_that_send_it(laptop, item, line, missed):
+    names = ["a.txt", "runs/a.txt", "runs/gain", "my [1].ini", ".env", ".git/HEAD", "more/1"]
+    write(dict.fromkeys(names, "found\n") | {"job.sh": f"{line}; cat nowhere; true"})
+    out, err = laptop.run("map", item, "--", "sh", "job.sh", "{}")
+    assert (out, flags_in(err)[:2]) == ("", ["--with", missed] if missed else ["--workspace"])
+    out, err = laptop.run("map", *flags_in(err), item, "--", "sh", "job.sh", "{}")
+    assert (out, flags_in(err)) == ("found\n", [])
+
+
+def test_outputs_and_the_searches_of_tools_are_no_misses(laptop):
+    line = f"gzip -k $1; [ -f out ] || echo > out; rm -f old; mkdir -p d/e; {sys.executable} -c 'import json'"
+    write(dict.fromkeys(["a", "a.gz", "out", "old", "d/e/f", "unused.py"], "1") | {"job.sh": line})
+    assert "warning" not in laptop.run("map", "a", "--", "sh", "job.sh", "{}")[1]
+
+
+@pytest.mark.parametrize("options", [[], ["--workspace"]])
+def test_a_program_that_uses_ptrace_starts_again_untraced(laptop, options):
+    code = "import ctypes; print(ctypes.CDLL(None).ptrace(0, 0, 0, 0))"
+    assert laptop.run("map", *options, "--range", "1-3", "--", sys.executable, "-c", code)[0] == "0\n" * 3
+
+
+def test_a_script_and_a_call_name_what_they_miss_beside_the_project(laptop, monkeypatch, capfd):
+    write({"photos/1.jpg": "", "code/job.py": "import os; os.path.exists(os.pardir + '/PHOTOS'.lower())"})
+    monkeypatch.chdir("code")
+    done = subprocess.run(
+        [sys.executable, "-m", "swarm", "submit", "job.py"], capture_output=True, check=True
+    )
+    assert flags_in(done.stderr.decode()) == ["--with", photos := f"{laptop.project}/photos"]
+    with swarm.connect(workspace=True) as mesh:
+        assert mesh.submit(os.system, f"test -d {photos}").result()
+    assert f"workspace=[{photos!r}]" in capfd.readouterr().err
+
+
+def observed(mesh, code):
+    def run():
+        take_observations()
+        exec(code, {"os": os, "socket": socket})
+        return take_observations()
+
+    return mesh.submit(run).result()
+
+
+def test_the_client_finds_the_observations_that_no_longer_hold(laptop, monkeypatch):
+    write(dict.fromkeys(["read", "tested", "d/a", "log", "target", *[f"rest/{n}" for n in range(300)]], "1"))
+    Path("link").symlink_to("target")
+    line = "cat read link; test -f tested; echo >> log; cd d; ls; test -f ../absent"
+    with swarm.connect(workspace=True) as mesh:
+        seen = observed(mesh, f"os.system({line!r})")
+    assert ({"read", "link"} <= seen.read, "tested" in seen.tested, "absent" in seen.missed) == (True,) * 3
+    assert (seen.listed, seen.written, seen.is_complete) == ({"d": {"a"}}, {"log"}, True)
+    write({"rest/1": "other", "new": "", "d/a": "other", "d/__pycache__/x": ""})
+    assert seen.conflicts(laptop.project) == []
+    write(dict.fromkeys(["read", "absent", "d/b", "target"], "other"))
+    Path("tested").unlink()
+    touched = []
+    with monkeypatch.context() as patch:
+        for real in (os.stat, os.lstat, os.listdir, os.scandir):
+            patch.setattr(
+                os, real.__name__, lambda at, real=real, **more: touched.append(at) or real(at, **more)
+            )
+        assert seen.conflicts(laptop.project) == ["absent", "d", "link", "read", "tested"]
+    assert 5 <= len(touched) < 100
+
+
+def test_the_network_is_reported_and_an_unwatched_task_vouches_for_nothing(laptop):
+    with socket.create_server(("127.0.0.1", 0)) as server, swarm.connect(workspace=True) as mesh:
+        assert not observed(mesh, "socket.socket().close()").uses_network
+        assert observed(mesh, f"socket.create_connection({server.getsockname()}).close()").uses_network
+    with swarm.connect(workspace=True, environment={"env_vars": {"SWARM_WATCH_OPENS": "0"}}) as mesh:
+        assert not observed(mesh, "").is_complete
