@@ -100,8 +100,10 @@ class WatchedRun:
         self._to_parent, refusal = to_parent, None
         self._spared.append(os.getpid())
         pid = receive(to_command)
+        tracer = Tracer(partial(self._judge, unsent))
+        tracer.pass_libraries(str(self._folder), str(self._folder.resolve()))
         try:
-            Tracer(partial(self._judge, unsent)).attach(pid)
+            tracer.attach(pid)
         except OSError as error:
             refusal = error
         send(to_command, refusal)

@@ -11,12 +11,11 @@ from typing import Final, final
 
 from swarm.workspace.manifest import ENTRIES_MAX, Entry
 from swarm.workspace.observations import Observations, version_of
-from swarm.workspace.opens import LIST, NETWORK, OPEN, REMOVE, RUN, Request
+from swarm.workspace.opens import CHANGING_FLAGS, LIST, NETWORK, OPEN, REMOVE, RUN, Request
 
 _READ, _LISTED, _TESTED, _MISSED, _WRITTEN, _CREATED, _BY_RELATIVE_PATH = (1 << bit for bit in range(7))
 _VIRTUAL: Final = ("/dev/", "/proc/", "/sys/")
 _INSTALLED: Final = ("/bin/", "/etc/", "/lib/", "/lib64/", "/run/", "/sbin/", "/usr/", "/var/run/")
-_CHANGES: Final = os.O_ACCMODE | os.O_CREAT | os.O_TRUNC
 _LISTED_NAMES_MAX: Final = 200
 
 
@@ -57,7 +56,7 @@ class Observer:
     def _note_path(self, request: Request) -> None:
         action, flags, path = request.action, request.flags, request.path
         given = path if request.changed else request.given
-        use = _WRITTEN if flags & _CHANGES or action == REMOVE else 0
+        use = _WRITTEN if flags & CHANGING_FLAGS or action == REMOVE else 0
         if not use and self._is_skipped(given):
             return
         if request.source:

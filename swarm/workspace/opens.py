@@ -34,6 +34,7 @@ USE: Final = 7
 TRACE: Final = 8
 """The task wants to be a tracer itself, as debuggers and leak checkers do. A thread can have only one."""
 NETWORK: Final = 9
+CHANGING_FLAGS: Final = os.O_ACCMODE | os.O_CREAT | os.O_TRUNC
 TREE_ACTIONS: Final = (OPEN, RUN, REMOVE, LOOK, LIST, READ_LINK, USE, TRACE, NETWORK)
 ALL_ACTIONS: Final = range(9)
 """Where files have no placeholders, every use of a name has to be seen."""
@@ -269,6 +270,19 @@ class _Memory:
 _memory: Final = functools.cache(_Memory)
 
 
+def given_path(pid: int, machine: int, call: _Call, arguments: list[int]) -> bytes:
+    """Return the path of a call as the task wrote it; OSError where its memory is out of reach."""
+    mask = -1 if machine & _IS_64_BITS else 0xFFFFFFFF
+    return b"" if call.path < 0 else _memory().text(pid, arguments[call.path] & mask)
+
+
+def only_reads(call: _Call, arguments: list[int]) -> bool:
+    """Return whether its registers show that a call changes and starts nothing."""
+    if call.flags >= 0 and not call.name:
+        return not arguments[call.flags] & CHANGING_FLAGS
+    return call.action in (LOOK, READ_LINK)
+
+
 @final
 class Request:
     """A system call that waits. It raises OSError where the memory of the caller is out of reach.
@@ -286,19 +300,17 @@ class Request:
     given_source = source = ""
     changed: dict[int, int] | None = None
 
-    def __init__(self, pid: int, machine: int, stack: int, call: _Call, arguments: list[int]) -> None:
+    def __init__(
+        self, pid: int, machine: int, stack: int, call: _Call, arguments: list[int], given: bytes
+    ) -> None:
         if not machine & _IS_64_BITS:
             arguments = [one & 0xFFFFFFFF for one in arguments]
-        self.pid, self.arguments, self.action, self._call, self._stack = (
-            pid,
-            arguments,
-            call.action,
-            call,
-            stack,
-        )
-        self.given, self.path = self._path(call.folder, call.path)
+        self.pid, self.arguments, self.action = pid, arguments, call.action
+        self._call, self._stack = call, stack
+        self.given, self.path = self._path(call.folder, given)
         if call.renames:
-            self.given_source, self.source = self._path(call.folder - 2, call.path // 2)
+            source = _memory().text(pid, arguments[call.path // 2])
+            self.given_source, self.source = self._path(call.folder - 2, source)
         self.flags = call.fixed_flags if call.flags < 0 else arguments[call.flags]
         if call.name == "openat2":
             self.flags = int.from_bytes(_memory().read(pid, self.flags, 8), "little")
@@ -344,8 +356,8 @@ class Request:
         """Write into the caller's memory."""
         _memory().write(self.pid, address, data)
 
-    def _path(self, folder_at: int, path_at: int) -> tuple[str, str]:
-        given = "" if path_at < 0 else os.fsdecode(_memory().text(self.pid, self.arguments[path_at]))
+    def _path(self, folder_at: int, text: bytes) -> tuple[str, str]:
+        given = os.fsdecode(text)
         if given.startswith("/"):
             rest = own[1] if (own := _OWN.match(given)) else f"/root{given}"
         else:

@@ -19,7 +19,7 @@ from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import Final, NamedTuple, TypeVar, final
 
-from swarm.workspace.opens import LOOK, NETWORK, Request, call_of
+from swarm.workspace.opens import LOOK, NETWORK, Request, call_of, given_path, only_reads
 
 T = TypeVar("T")
 
@@ -81,6 +81,7 @@ class Tracer:
         self._info = ctypes.create_string_buffer(_INFO.size)
         self._stopped: deque[int] = deque()
         self._altered: dict[int, _Altered] = {}
+        self._libraries: tuple[bytes, ...] = ()
         self._helper = ThreadPoolExecutor(1)
 
     def attach(self, thread: int) -> None:
@@ -89,6 +90,19 @@ class Tracer:
         threading.Thread(target=self._run, args=(thread, attached), name="swarm-tracer", daemon=True).start()
         if code := attached.result():
             raise OSError(code, f"ptrace is refused: {os.strerror(code)}")
+
+    def pass_libraries(self, *roots: str) -> None:
+        """Let reads of libraries, which are most calls, go on unjudged, except around some folders."""
+        places = {
+            "/etc/",
+            "/lib/",
+            "/usr/lib/",
+            "/usr/share/",
+            f"{sys.prefix}/lib/",
+            f"{sys.base_prefix}/lib/",
+        }
+        apart = [one for one in places if not any([f"{root}/".startswith(one) for root in roots])]
+        self._libraries = tuple(map(os.fsencode, apart))
 
     def run_blocking(self, work: Callable[[], T]) -> T:
         """Return the result of a long wait, during which other threads get signals, start and end."""
@@ -151,7 +165,10 @@ class Tracer:
         if (call := call_of(machine, number)) is None:  # stopped by a filter of the task's own
             return None, -errno.ENOSYS
         try:
-            request = Request(pid, machine, stack, call, arguments)
+            given = given_path(pid, machine, call, arguments)
+            if given.startswith(self._libraries) and only_reads(call, arguments) and b".." not in given:
+                return None, None
+            request = Request(pid, machine, stack, call, arguments, given)
         except OSError as error:
             # The kernel refuses a bad pointer too, and a LOOK reads no content.
             if error.errno in (errno.EFAULT, errno.EIO, errno.ESRCH) or call.action in (LOOK, NETWORK):

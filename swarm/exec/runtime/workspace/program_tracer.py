@@ -99,6 +99,7 @@ class _Server:
         with contextlib.suppress(OSError):
             tracer.attach(receive(line))
             is_attached = True
+        tracer.pass_libraries(self._home)
         send(line, is_attached)
         while is_attached:
             job, folder, self._siblings = receive(line)

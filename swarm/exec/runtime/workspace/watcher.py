@@ -110,6 +110,7 @@ class Watcher:
             with manifest.open() as file:
                 self._manifest, self._digest = manifest_untrusted(manifest_in(file)), manifest.digest
         self._gate = Gate(self._tree, self._manifest.header)
+        self._tracer.pass_libraries(self._tree.root, *self._manifest.header.roots.splitlines())
         lacking: list[object] = []
         for digest, size in self._manifest.cached.items():
             mark_used(self._store, job, digest.hex())
