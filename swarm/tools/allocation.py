@@ -215,7 +215,7 @@ def _workspace_of(root: Path, say: Callable[[str], object]) -> Workspace:
         path = root / name
         if any([folder.as_posix() in left_out for folder in Path(name).parents]):
             continue
-        if os.path.isfile(path) and os.access(path, os.R_OK):  # noqa: PTH113 - a Path may raise
+        if not entry.state and os.path.isfile(path) and os.access(path, os.R_OK):  # noqa: PTH113
             selection.files[name] = path
         elif entry.is_file or entry.state or (path.is_symlink() and entry.is_folder):
             left_out[name] = f"{name} ({'link' if path.is_symlink() else 'not readable'})"

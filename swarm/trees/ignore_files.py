@@ -7,18 +7,20 @@ import os
 import re
 from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
 from swarm.core.errors import ConfigError
 from swarm.formats.text import read_text
 from swarm.thread_warnings import suppress_warnings
-from swarm.trees.privacy import composed, is_home
+from swarm.trees.privacy import composed, is_home, is_key, leads_to_private
+from swarm.trees.repository import Repository, pattern_lines
 from swarm.trees.walk import Entry, listed, walk
 
 if TYPE_CHECKING:
     from pathspec import GitIgnoreSpec
 
 IGNORE_FILE: Final = ".swarmignore"
+IGNORE_FILES: Final = (IGNORE_FILE, ".gitignore")
 _NEVER: Final = (
     ".git",
     ".hg",
@@ -52,6 +54,27 @@ _Rules = list[tuple[Path, _Patterns]]
 """The patterns of one source, each with the folder that they are relative to, the innermost first."""
 
 
+class _InGit(NamedTuple):
+    """What git knows of one folder.
+
+    Attributes:
+        prefix: its path in the repository, with a slash at the end.
+        patterns: each with the folder's path from where they are written, the strongest first.
+        is_excluded: whether they name it or a folder around it, so that all untracked names are ignored.
+    """
+
+    repository: Repository
+    prefix: str
+    patterns: list[tuple[str, _Patterns]]
+    is_excluded: bool
+
+    def excludes(self, name: str, is_folder: bool) -> bool:
+        return self.is_excluded or _is_ignored([self.patterns], self.repository.folded(name), is_folder)
+
+    def ignores(self, name: str, is_folder: bool) -> bool:
+        return self.excludes(name, is_folder) and not self.repository.tracks(self.prefix + name)
+
+
 @final
 class IgnoreRules:
     """The patterns that hold below a folder.
@@ -83,14 +106,36 @@ class IgnoreRules:
         self._outermost[""] = [(root, _parse(excludes, "excludes"))] if excludes else []
         self._by_folder: dict[Path, dict[str, _Rules]] = {}
         self._matchers: dict[Path, Callable[[str, bool], bool] | None] = {}
+        self._asks_git = False
+        self._in_git: dict[Path, _InGit | None] = {}
 
     @classmethod
     def of_project(cls, root: Path) -> IgnoreRules:
-        """Return the rules of git's ignore files and swarm's, up to the root of the folder's repository."""
+        """Return swarm's rules and git's, from the root of the folder's repository on.
+
+        Outside a repository, ``.gitignore`` files count all the same.
+        """
         rules = cls(root, names=[".gitignore"])
         tops = [folder for folder in (root, *root.parents) if os.path.lexists(folder / ".git")]
         rules.top = tops[0] if tops and not is_home(tops[0]) else root
+        rules._asks_git = True
         return rules
+
+    def reload(self) -> None:
+        """Read the ignore files again when they are next needed."""
+        self._by_folder, self._matchers, self._in_git = {}, {}, {}
+
+    def is_hidden(self, path: Path) -> bool:
+        """Return whether a dot in a path keeps its content here: it does unless git tracks the path."""
+        if path.name in IGNORE_FILES or "/." not in f"/{path.relative_to(self._root).as_posix()}":
+            return False
+        git = self._git_in(path.parent)
+        return path.name == ".env" or git is None or not git.repository.tracks(git.prefix + path.name)
+
+    def is_excluded(self, folder: Path) -> bool:
+        """Return whether git ignores everything in a folder that it does not track."""
+        git = self._git_in(folder)
+        return git is not None and git.is_excluded
 
     def covers(self, name: str) -> bool:
         """Return whether a file, given by its relative path, or a folder around it is ignored."""
@@ -108,7 +153,13 @@ class IgnoreRules:
                 for rules in self._sources(folder).values()
                 if rules
             ]
-            self._matchers[folder] = functools.partial(_is_ignored, sources) if sources else None
+            git, own = self._git_in(folder), functools.partial(_is_ignored, sources)
+            if git is None or not git.patterns:
+                self._matchers[folder] = own if sources else None
+            else:
+                self._matchers[folder] = (
+                    (lambda *one: own(*one) or git.ignores(*one)) if sources else git.ignores
+                )
         return self._matchers[folder]
 
     def is_ignored(self, path: Path, is_folder: bool) -> bool:
@@ -120,11 +171,41 @@ class IgnoreRules:
         if folder not in self._by_folder:
             sources = dict(self._outermost if folder == self.top else self._sources(folder.parent))
             for name, rules in sources.items():
-                if (file := folder / name).is_file():
-                    lines = read_text(file, errors="replace").splitlines()
-                    sources[name] = [(folder, _parse(lines, str(file))), *rules]
+                if name == ".gitignore" and self._git_in(folder):
+                    continue
+                if os.path.isfile(file := folder / name):  # noqa: PTH113 - a Path may raise
+                    sources[name] = [(folder, _parse(_lines_of(file), str(file))), *rules]
             self._by_folder[folder] = sources
         return self._by_folder[folder]
+
+    def _git_in(self, folder: Path) -> _InGit | None:
+        if self._asks_git and folder not in self._in_git:
+            own, git = folder / ".gitignore", None
+            files = [] if os.path.islink(own) else [own]  # noqa: PTH114 - a Path may raise
+            if os.path.lexists(folder / ".git"):
+                git = _InGit(Repository(folder), "", [], False)
+                files += git.repository.exclude_files()
+            elif folder != self.top and (outer := self._git_in(folder.parent)):
+                step = outer.repository.folded(f"{folder.name}/")
+                # Who starts work in an ignored folder means its files.
+                is_excluded = outer.excludes(folder.name, True) and not self._root.is_relative_to(folder)
+                patterns = [(prefix + step, one) for prefix, one in outer.patterns]
+                git = _InGit(outer.repository, outer.prefix + step, patterns, is_excluded)
+            if git is not None:
+                lines = [line for file in reversed(files) for line in pattern_lines(file)]
+                if lines := [git.repository.folded(line) for line in lines if line and line[0] != "#"]:
+                    git.patterns.insert(0, ("", _parse(lines, ".gitignore")))
+            self._in_git[folder] = git
+        return self._in_git.get(folder)
+
+
+def _lines_of(file: Path) -> list[str]:
+    try:
+        return read_text(file, errors="replace").splitlines()
+    except ConfigError:
+        if file.name != ".gitignore":
+            raise
+        return pattern_lines(file)
 
 
 def is_cache(folder: Path) -> bool:
@@ -147,11 +228,21 @@ def files_to_send(
         ConfigError: as `IgnoreRules`.
         OSError: a folder cannot be read.
     """
-    rules, left_out = IgnoreRules(root, excludes, names), []
+    rules = IgnoreRules(root, excludes, names)
+    left_out, linked = [], []
 
     def skip(entry: Entry) -> bool:
         if rules.is_ignored(entry.path, entry.is_folder) or (not entry.is_file and is_cache(entry.path)):
             return True
+        if (
+            entry.is_file
+            and entry.path.is_symlink()
+            and not entry.path.resolve().is_relative_to(root.resolve())
+        ):
+            if leads_to_private(entry.path):
+                left_out.append(f"{entry.name} (link to a private file)")
+                return True
+            linked.append(entry.name)
         if entry.is_file or (entry.is_readable and any(entry.path.iterdir())):
             return False
         kind = "link" if entry.is_link else "empty folder" if entry.is_readable else "not readable"
@@ -161,6 +252,23 @@ def files_to_send(
     yield from (entry.path for entry in walk(root, os.path.isfile, skip) if entry.is_file)
     if left_out:
         say(f"{root} is sent without {listed(left_out)}; if tasks need one, make it a folder with a file")
+    if linked:
+        say(f"also sending {listed(linked)} (a link out of {root}); {IGNORE_FILE} leaves files out")
+
+
+def files_unasked(root: Path, say: Callable[[str], object]) -> list[Path]:
+    """Return the files of a package that the work imports; raises as :func:`files_to_send`.
+
+    Hidden files, keys and what its own ignore files name stay here. `say` is told of the keys, and of the
+    files that are sent although they lie elsewhere or the repository ignores them, as it does built files.
+    """
+    found = {one.relative_to(root).as_posix(): one for one in files_to_send(root, [".*"], [".gitignore"])}
+    rules, data = IgnoreRules.of_project(root), [name for name in found if not name.endswith(".py")]
+    if keys := [name for name in data if is_key(str(found[name]))]:
+        say(f"not sending {listed(keys)} (private); to send it, name {root} in py_modules (--py-module)")
+    if names := [one for one in data if one not in keys and (rules.covers(one) or found[one].is_symlink())]:
+        say(f"also sending {listed(names)} (ignored or a link); {root / IGNORE_FILE} leaves files out")
+    return [path for name, path in found.items() if name not in keys]
 
 
 def _parse(lines: Sequence[str], where: str) -> _Patterns:

@@ -26,6 +26,14 @@ def is_key(path: str) -> bool:
     return False
 
 
+def leads_to_private(link: Path) -> bool:
+    """Return whether a link to a file leads to a key, to something hidden, or to what others may not read."""
+    real, around = Path(os.path.realpath(link)), Path(os.path.realpath(link.parent))
+    steps = [step for step in (real, *real.parents) if not around.is_relative_to(step)]
+    is_closed = not real.stat().st_mode & OTHERS_READ and any(map(has_public_entry, (around, real.parent)))
+    return is_closed or any([step.name.startswith(".") for step in steps]) or is_key(str(real))
+
+
 def composed(name: str) -> str:
     """Return a name as it is typed; a Mac may list its accents apart."""
     return unicodedata.normalize("NFC", name)

@@ -161,6 +161,10 @@ class Selection:
         self.named.update(map(composed, [name, *_parents(name)] * is_named))
         return not any(self._is_left_out(step, name) for step in [*reversed(_parents(name)), name])
 
+    def reasons_to_keep(self, name: str) -> set[str]:
+        """Return all reasons why a path would not leave this computer unasked, such as "hidden"."""
+        return {self._why_withheld(self._root / step) for step in (name, *_parents(name))} - {""}
+
     def report(self, with_large: bool = True) -> list[str]:
         """Return a line about what is sent unasked, and one for each reason why something is not."""
         size = f"{self._size / 1e6:.1f} MB" if self._size >= 10**6 else f"{max(self._size / 1e3, 0.1):.1f} kB"
@@ -276,7 +280,8 @@ class Selection:
         return bool(reason)
 
     def _why_withheld(self, path: Path) -> str:
-        if path.name.startswith("."):
+        is_hidden = f"{os.sep}." in str(path) and self._rules.is_hidden(path)
+        if is_hidden and (not os.path.isfile(path) or path.stat().st_size):  # noqa: PTH113 - a Path may raise
             return "hidden"
         if not os.access(path, os.R_OK) or not Entry("", path, path.stat()).is_readable:
             return "not a readable file"

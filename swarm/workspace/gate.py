@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import functools
 import os
 import stat
 import unicodedata
@@ -12,6 +13,7 @@ from typing import final
 from swarm.workspace.errors import FileUnavailable, NeedsPrivileges
 from swarm.workspace.manifest import WITHHELD, Header
 from swarm.workspace.opens import LIST, LOOK, NETWORK, OPEN, READ_LINK, REMOVE, RUN, USE, Request
+from swarm.workspace.spellings import Spellings
 from swarm.workspace.tree import Tree
 
 
@@ -53,7 +55,7 @@ class Gate:
     def _redirect(self, request: Request, given: str) -> int | None:
         """Answer a call with a path of the client, such as one from a data file, from the tree."""
         name = given.removeprefix(next(filter(given.startswith, self._roots)))[:-1]
-        path = f"{self._tree.root}/{name}"
+        path = f"{self._tree.root}/{self._spellings.stored(name) if self._header.folds_case else name}"
         is_there = os.path.lexists(path) or (
             request.flags & os.O_CREAT and not os.path.lexists(os.path.dirname(request.path))
         )
@@ -71,7 +73,28 @@ class Gate:
             f"the task uses {given[:-1]!r}, a path of the client; write it as {name or '.'!r}"
         )
 
+    @functools.cached_property
+    def _spellings(self) -> Spellings:
+        return Spellings(self._tree.root, self._tree.entries)
+
+    def _match_case(self, request: Request) -> None:
+        """Send a call to the file that the client's disk would find under another letter case."""
+        name = "" if os.path.lexists(request.path) else self._name_of(request.path)
+        if not name or (stored := self._spellings.stored(name)) == name:
+            return
+        # A rename that only changes the case would silently do nothing.
+        is_renaming = request.action == REMOVE and os.path.basename(name) != os.path.basename(stored)
+        if request.action != RUN and not is_renaming:
+            with contextlib.suppress(OSError):
+                request.redirect(f"{self._tree.root}/{stored}")
+                return
+        raise FileUnavailable(
+            f"the task uses {name!r}, and letter case matters on this node; write {stored!r}"
+        )
+
     def _prepare(self, request: Request) -> None:
+        if self._header.folds_case:
+            self._match_case(request)
         tree, action, path, flags = self._tree, request.action, request.path, request.flags
         if action in (LOOK, READ_LINK, USE):
             if (tree.sealed or self._header.folds_names) and not os.path.lexists(path):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import operator
 import os
 import stat
 import zlib
@@ -24,11 +25,13 @@ IGNORED: Final = 2
 OUTSIDE: Final = 3
 PRIVATE: Final = 4
 UNREADABLE: Final = 5
+HIDDEN: Final = 6
 WITHHELD: Final = {
     IGNORED: "ignored",
     OUTSIDE: "a link out of the folder",
     PRIVATE: "private",
     UNREADABLE: "not readable",
+    HIDDEN: "hidden",
 }
 """Why content stays on the client, by state."""
 
@@ -42,6 +45,7 @@ class Entry(NamedTuple):
         state: how its content travels. Nothing is known of the inside of a folder that is withheld.
         data: the target of a link; the recipe of a file that has been read (`swarm.workspace.packs`).
         inode: equal for the hard links to one file; 0 if it has a single name.
+        rank: orders the names of a folder as the client lists them; 0 if it does not.
     """
 
     mode: int
@@ -51,6 +55,7 @@ class Entry(NamedTuple):
     state: int = ON_DEMAND
     data: bytes = b""
     inode: int = 0
+    rank: float = 0
 
     @property
     def is_file(self) -> bool:
@@ -76,6 +81,7 @@ class Header(NamedTuple):
         is_importable: whether child Pythons import from it.
         folds_names: whether the client's disk finds a name in either Unicode form.
         is_live: whether a call also sees what the calls that it depends on have written.
+        folds_case: whether the client's disk finds a name in any letter case.
     """
 
     roots: str = ""
@@ -87,6 +93,7 @@ class Header(NamedTuple):
     is_importable: bool = False
     folds_names: bool = False
     is_live: bool = False
+    folds_case: bool = False
 
 
 class Manifest(NamedTuple):
@@ -95,22 +102,35 @@ class Manifest(NamedTuple):
     Attributes:
         entries: by relative path, each folder before its content.
         cached: sizes, by digest, of the packs of earlier jobs that have content which is sent ahead.
+        base: the entries of the job's first version. If given, only what differs from them is packed.
     """
 
     header: Header
     entries: dict[str, Entry]
     cached: dict[bytes, int]
+    base: dict[str, Entry] | None = None
 
     def packed(self) -> bytes:
         """Return its bytes. Columns compress better than rows, and differences better than times."""
-        columns: list[Any] = list(zip(*self.entries.values(), strict=True)) or [()] * len(Entry._fields)
+        entries, base = self.entries, self.base
+        # Nodes of 0.5.0 read the manifests of services, and take no longer header or further column.
+        more: dict[str, object] = {"folds_case": self.header.folds_case}
+        if base is not None:
+            differs = map(operator.is_not, map(base.get, entries), entries.values())
+            entries = {name: entries[name] for name in itertools.compress(entries, differs)}
+            has_all = len(self.entries) == len(base) + sum([name not in base for name in entries])
+            more["removed"] = [] if has_all else sorted(base.keys() - self.entries.keys())
+        columns: list[Any] = list(zip(*entries.values(), strict=True)) or [()] * len(Entry._fields)
         columns[2] = [after - before for before, after in itertools.pairwise((0, *columns[2]))]
-        fields = [self.header, self.cached, list(self.entries), columns]
+        more["ranks"] = columns.pop()
+        fields = [self.header[:-1], self.cached, list(entries), columns, more]
         return zlib.compress(msgpack.packb(fields, unicode_errors="surrogatepass"), 3)
 
 
-def manifest_untrusted(data: bytes) -> Manifest:
+def manifest_untrusted(data: bytes, base: dict[str, Entry] | None = None) -> Manifest:
     """Return the manifest at the start of some bytes. None of its names leads out of the folder.
+
+    `base` has the entries of the job's first version, which a later one may refer to.
 
     Raises:
         DecodeError: it is malformed.
@@ -119,9 +139,13 @@ def manifest_untrusted(data: bytes) -> Manifest:
         plain = zlib.decompressobj().decompress(data, _PLAIN_BYTES_MAX)
         fields: Any = msgpack.unpackb(plain, unicode_errors="surrogatepass")
         header, cached, names, columns = fields[:4]
+        more = fields[4] if len(fields) > 4 else {}
+        header.append(more.get("folds_case", False))
         columns[2] = list(itertools.accumulate(columns[2]))
-        for column, example in zip(columns, Entry(0), strict=True):
+        for column, example in zip(columns, Entry(0)[:-1], strict=True):
             _require({*map(type, column)} <= {type(example)})
+        columns.append(more.get("ranks", [0] * len(names)))
+        _require({*map(type, columns[-1])} <= {int, float})
         _require(list(map(type, header)) == list(map(type, Header())))
         _require(
             all(
@@ -130,6 +154,12 @@ def manifest_untrusted(data: bytes) -> Manifest:
         )
         entries = dict(zip(names, map(Entry._make, zip(*columns, strict=True)), strict=True))
         _require(b"\0" not in os.fsencode("".join(names)))
+        if "removed" in more:
+            if base is None:
+                raise ValueError("it refers to an earlier version")
+            entries = base | entries
+            for name in more["removed"]:
+                del entries[name]
         folders = {""}
         for name, entry in entries.items():
             parent, _, last = name.rpartition("/")

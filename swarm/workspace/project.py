@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import functools
 import glob
-import heapq
 import os
 import shlex
 import stat
@@ -17,16 +16,20 @@ from pathlib import Path, PurePosixPath
 from typing import Any, Final, final
 
 from swarm.core.errors import ConfigError
-from swarm.trees.ignore_files import IgnoreRules, is_cache
-from swarm.trees.privacy import composed, is_home, is_key
+from swarm.trees.ignore_files import IGNORE_FILES, IgnoreRules
+from swarm.trees.privacy import OTHERS_READ, composed, is_home, is_key
 from swarm.trees.selection import Selection, mentions_of
 from swarm.trees.walk import listed
 from swarm.wire.facts import digest_of
-from swarm.workspace.capture import Capture, Rules, entry_of
+from swarm.workspace.capture import Capture, Rules, entry_of, is_unlisted
+from swarm.workspace.folder_orders import ORDERS
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import (
     AHEAD,
+    ENTRIES_MAX,
+    HIDDEN,
     ON_DEMAND,
+    OUTSIDE,
     PRIVATE,
     UNASKED_BYTES_MAX,
     UNREADABLE,
@@ -37,7 +40,7 @@ from swarm.workspace.manifest import (
     smallest_first,
 )
 from swarm.workspace.packs import chunks_in
-from swarm.workspace.paths import is_filled
+from swarm.workspace.paths import TREE_PREFIX, is_filled
 from swarm.workspace.source import ContentSource
 
 AHEAD_BYTES_MAX: Final = 256 * 1024 * 1024
@@ -105,8 +108,10 @@ class Workspace:
         self._wanted: list[str] = []
         self._left_out: set[str] = set()
         self._made: set[str] = set()
-        self._has_returns = False
-        self._hidden: list[str] = []
+        self._touched: set[str] = set()  # by results, since the last version
+        self._capturing: Capture | None = None
+        self._unwatched: set[str] = set()  # added names of whose changes inotify may not tell
+        self._recent: list[str] = []
         self._inputs: set[str] = set()
         self._entries: dict[str, Entry] | None = None
         self._events = FolderEvents() if live else None
@@ -205,14 +210,8 @@ class Workspace:
         """Return the lines to show before the work starts; ConfigError if the folder has too many entries."""
         (ahead, rest), lines = self.listing(), self.selection.report(with_large=self._is_partial)
         if self.is_whole:
-            secret = [*self._hidden, *filter(IgnoreRules.of_project(self.root).covers, ahead)]
-            if names := [name for name in dict.fromkeys(secret) if name in self.entries()]:
-                lines.append(
-                    f"also sending {listed(names)} (hidden or ignored); .swarmignore leaves files out"
-                )
-        elif hidden := sorted(
-            {*self._hidden} - self._inputs - self.entries().keys() - self.selection.withheld.keys()
-        ):
+            lines += self._report_whole([*ahead, *rest])
+        elif hidden := self._hidden_names():
             lines.append(f"not sending {listed(hidden)} (hidden); {self._cure(hidden[0])}")
         made = sorted(self._made - self.entries().keys() - self._inputs)
         made = [name for name in made if not os.path.isabs(name) and os.path.lexists(self.root / name)]
@@ -224,6 +223,44 @@ class Workspace:
             why = "detached work cannot fetch files, and fails if it opens one"
             lines.append(f"not sending {listed(rest)} ({why}); {self._cure(rest[0])}")
         return lines
+
+    def _report_whole(self, sent: list[str]) -> list[str]:
+        rules, entries = IgnoreRules.of_project(self.root), self.entries()
+        hidden = [one for one in sent if "/." in f"/{one}" and not one.endswith(".DS_Store")]
+        secret = [
+            *[_hidden_top(one) for one in hidden if rules.is_hidden(self.root / one)],
+            *filter(rules.covers, sent),
+        ]
+        has_public = any([entries[name].mode & OTHERS_READ for name in sent])
+        private = [
+            name
+            for name in sent
+            if (has_public and not entries[name].mode & OTHERS_READ)
+            or (entries[name].size <= _SMALL_BYTES and is_key(self._path_of(name)))
+        ]
+        private = [name for name in private if "/." not in f"/{name}" and not rules.covers(name)]
+        linked = sorted(entries.keys() & (self._capturing.linked if self._capturing else set()))
+        lines = [
+            f"also sending {listed([*dict.fromkeys(names)])} ({why}); .swarmignore leaves files out"
+            for names, why in (
+                (secret, "hidden or ignored"),
+                (private, "private"),
+                (linked, WITHHELD[OUTSIDE]),
+            )
+            if names
+        ]
+        outside = [name for name, one in entries.items() if one.state == OUTSIDE and one.is_file]
+        if kept := [name for name in outside if os.path.islink(self.root / name)]:
+            lines.append(f"not sending {listed(kept)} ({WITHHELD[OUTSIDE]}); {self._cure(kept[0])}")
+        return lines
+
+    def _hidden_names(self) -> list[str]:
+        """Return the hidden files and folders whose content stays here, unless another line names them."""
+        names = [name for name, one in self.entries().items() if one.state == HIDDEN]
+        told = self.selection.withheld
+        return sorted(
+            {_hidden_top(one) for one in names if one not in told and not self._is_input(one)} - told.keys()
+        )
 
     def _cure(self, name: str) -> str:
         return self.header.cure.replace("{}", shlex.quote(name)).replace("{!r}", repr(name))
@@ -241,7 +278,7 @@ class Workspace:
         entries, roots = self.entries(), self._roots()
         is_complete = all([one.state == AHEAD or not (one.size or one.state) for one in entries.values()])
         cure = f"to send it, add {self._flag}" + " {}" * ("{" not in self._flag)
-        folds_names = sys.platform == "darwin"
+        folds_names, folds_case = sys.platform == "darwin", _folds_case(self.root, entries)
         has_local_paths = any([self.source.has_text(root) for root in roots]) or (
             folds_names and any([composed(name) != name for name in entries])
         )
@@ -249,12 +286,13 @@ class Workspace:
             "\n".join(sorted(roots)),
             str(self.root.stat().st_ino),
             "put a copy into the working directory, and submit again" if self.is_whole else cure,
-            self.is_in_place or self.is_live or has_local_paths or not is_complete,
+            self.is_in_place or self.is_live or has_local_paths or folds_case or not is_complete,
             self.is_in_place,
             self.is_whole,
             self.is_whole or self.is_live or any([name.endswith(".py") for name in self.selection.files]),
             folds_names,
             self.is_live,
+            folds_case,
         )
 
     def _roots(self) -> set[str]:
@@ -281,7 +319,7 @@ class Workspace:
             if self._entries is None:
                 entries = self._capture()
                 self._choose_ahead(entries)
-                self._entries = self._with_recent(entries)
+                self._entries = self._with_recent(entries, entries)
             return self._entries
 
     def refresh(self) -> dict[str, Entry]:
@@ -294,26 +332,67 @@ class Workspace:
             if touched is None:
                 is_due = self._events.is_complete or began_s >= self._scan_due_s
             else:
-                is_due = bool(touched) and any(
-                    ["/." not in f"/{one}" or one in self._added for one in touched]
-                )
-            if not (is_due or self._has_returns):
+                is_due = bool(touched)
+            if not (is_due or self._touched):
                 if touched is None:
                     if not self._skipped_at:
                         threading.Thread(target=self._check_after_burst, name="swarm files").start()
                     self._skipped_at = time.time()
                 return before
-            self._has_returns = False
-            entries = self._capture()
-            if self._skipped_at:
-                self._report_missed(before, entries)
-            for name, entry in entries.items():
-                if name in before and before[name][:4] == entry[:4] and name not in (touched or ()):
-                    entries[name] = before[name] if before[name].data else entry
-            self._entries = before if self._with_recent(entries) == before else entries
+            returned, self._touched = self._touched, {""}  # after an error, the next call tries again
+            entries = None if touched is None else self._updated(before, touched, returned)
+            self._entries = self._rescanned(before, touched) if entries is None else entries
+            self._touched.clear()
             start_s = max(self._scan_due_s, began_s - _SCAN_BURST_S / _SCAN_SHARE)
             self._scan_due_s = start_s + (time.monotonic() - began_s) / _SCAN_SHARE
             return self._entries
+
+    def _updated(
+        self, before: dict[str, Entry], touched: set[str], returned: set[str]
+    ) -> dict[str, Entry] | None:
+        """Return the next version by looking only at some names, None if that is not enough."""
+        # Writes to a mapped file cause no event.
+        names = {
+            *touched,
+            *filter(None, returned),
+            *[one for one in self._recent if self._has_changed(one, before)],
+        }
+        capture, self._capturing = self._capturing, None  # an error leaves it half updated
+        changes, self._capturing = capture.changes(before, names) if capture else None, capture
+        if changes is None:
+            return None
+        added = self._added.keys() & {*changes, *names}
+        added.update([name for name in self._unwatched if self._has_changed(name, before)])
+        if not (changes or added):
+            return before
+        entries = before.copy()
+        for name in sorted(changes):
+            if (entry := changes[name]) is None:
+                entries.pop(name, None)
+            else:
+                entries[name] = entry
+        if not self._amend(entries, changes, sorted(added)) or len(entries) > ENTRIES_MAX:
+            return None
+        changed = {*changes, *added}
+        _reuse(before, entries, changed & entries.keys(), touched)
+        self._with_recent(entries, {*self._recent, *changed} & entries.keys())
+        return before if all([before.get(name) == entries.get(name) for name in changed]) else entries
+
+    def _has_changed(self, name: str, entries: dict[str, Entry]) -> bool:
+        with contextlib.suppress(OSError):
+            path = self._path_of(name)
+            return entry_of(path, os.stat(path))[:4] != entries.get(name, Entry(0))[:4]
+        return name in entries
+
+    def _rescanned(self, before: dict[str, Entry], touched: set[str] | None) -> dict[str, Entry]:
+        files = [name for name in before if name.endswith(IGNORE_FILES) and self._has_changed(name, before)]
+        if files or any([name.endswith(IGNORE_FILES) for name in touched or ()]):
+            self.ignore.reload()
+        entries = self._capture()
+        if self._skipped_at:
+            self._report_missed(before, entries)
+        _reuse(before, entries, entries, touched or ())
+        return before if self._with_recent(entries, entries) == before else entries
 
     def _check_after_burst(self) -> None:
         seen = -1.0
@@ -382,29 +461,45 @@ class Workspace:
         with self._lock:
             for name in names:
                 self.returned.add(name)
+                self._touched.add(name)
                 if self.is_live and not (path := self.root / name).is_symlink():
                     # A capture leaves these out, but later calls must find them.
-                    if "/." in f"/{name}" or name.rpartition("/")[0] in self._added or is_cache(path):
+                    if name.rpartition("/")[0] in self._added or is_unlisted(self.root, name):
                         self._added.setdefault(name, path)
-            self._has_returns = True
+            self._touched.add("")  # also appends and deletions make a new version due
 
     # Capturing
 
     def _capture(self) -> dict[str, Entry]:
         accented = [PurePosixPath(name) for name in self.selection.files if not name.isascii()]
         spelled = {str(step) for path in accented for step in (path, *path.parents)}
-        rules = Rules(self.ignore, self.is_whole, self.selection.named, self._left_out, spelled)
-        capture = Capture(str(self.root), rules, self._events.watch if self._events else None)
-        entries, self._hidden = {} if self._is_partial else capture.entries(), capture.hidden
+        trees = [one for one in (self.root, *self.root.parents) if one.name.startswith(TREE_PREFIX)]
+        is_on_node = any([os.path.isdir(one.parent / ORDERS) for one in trees])
+        rules = Rules(self.ignore, self.is_whole, self.selection.named, self._left_out, spelled, is_on_node)
+        entries, self._capturing = {}, None
         if self._is_partial:
             self._added.update(self.selection.files)
-        for name in self.returned & entries.keys():
-            entries[name] = (
-                entries[name]._replace(state=ON_DEMAND) if entries[name].is_file else entries[name]
-            )
-        for name, path in self._added.items():
-            with contextlib.suppress(OSError):
-                entry = entry_of(str(path), path.stat())
+        else:
+            capture = Capture(str(self.root), rules, self._events.watch if self._events else None)
+            entries, self._capturing = capture.entries(), capture
+        self._amend(entries, entries, self._added)
+        return entries
+
+    def _amend(self, entries: dict[str, Entry], fresh: Iterable[str], added: Iterable[str]) -> bool:
+        """Apply what was added or returned; return False if an added file is gone but still listed."""
+        for name in self.returned.intersection(fresh) if self.returned else ():
+            if name in entries and entries[name].is_file:
+                entries[name] = entries[name]._replace(state=ON_DEMAND)
+        is_exact = True
+        for name in added:
+            path, seen = self._added[name], entries.get(name, Entry(0))
+            try:
+                entry = entry_of(str(path), path.stat(), rank=seen.rank)
+            except OSError:
+                is_exact &= name not in entries
+            else:
+                if self.is_live and (seen[:4] != entry[:4] or path.is_symlink()):
+                    self._unwatched.add(name)
                 for folder in map(str, reversed(PurePosixPath(name).parents[:-1])):
                     if folder not in entries or not entries[folder].is_folder or entries[folder].state:
                         entries[folder] = Entry(stat.S_IFDIR | 0o755, mtime_ns=entry.mtime_ns)
@@ -415,7 +510,7 @@ class Workspace:
             if name in entries and entries[name].is_folder:
                 raise ConfigError(f"a link and {self.root / name} would both be called {name!r}")
             entries[name] = link
-        return entries
+        return is_exact
 
     def _choose_ahead(self, entries: dict[str, Entry]) -> None:
         sizes = {name: one.size for name, one in entries.items() if one.size and one.state == ON_DEMAND}
@@ -430,10 +525,17 @@ class Workspace:
                 entries[name] = self._kept(name, entries[name]._replace(state=AHEAD))
                 total += sizes.pop(name)
 
-    def _with_recent(self, entries: dict[str, Entry]) -> dict[str, Entry]:
+    def _with_recent(self, entries: dict[str, Entry], names: Iterable[str]) -> dict[str, Entry]:
+        """Copy the newest small files among some names, and remember them with the newest large ones."""
         if self.is_live:
-            small = [key for key, one in entries.items() if 0 < one.size <= _SMALL_BYTES and not one.state]
-            for name in heapq.nlargest(_RECENT_COUNT, small, key=lambda name: entries[name].mtime_ns):
+            small: list[tuple[int, str]] = []
+            large: list[tuple[int, str]] = []
+            for name in names:
+                if (one := entries[name]).size and not one.state:
+                    (small if one.size <= _SMALL_BYTES else large).append((one.mtime_ns, name))
+            small, large = [sorted(some)[-_RECENT_COUNT:] for some in (small, large)]
+            self._recent = [name for _, name in (*small, *large)]
+            for _, name in small:
                 if not entries[name].data and is_filled(
                     Path(self._path_of(name))
                 ):  # this may be a task's tree
@@ -469,3 +571,35 @@ class Workspace:
     def _is_project(self) -> bool:
         marks = [self.root / "pyproject.toml", self.root / ".swarmignore", self.ignore.top / ".git"]
         return any(map(os.path.lexists, marks))
+
+
+def _reuse(
+    before: dict[str, Entry], entries: dict[str, Entry], names: Iterable[str], touched: Collection[str]
+) -> None:
+    """Let unchanged names keep their entries: those may have recipes, and a manifest leaves them out."""
+    for name in names:
+        old, new = before.get(name), entries[name]
+        if old is None:
+            continue
+        if old == new:
+            entries[name] = old
+        elif old[:4] == new[:4] and old.data and new.is_file and not new.state and name not in touched:
+            entries[name] = old if old.rank == new.rank else old._replace(rank=new.rank)
+
+
+def _hidden_top(name: str) -> str:
+    """Return a path up to its first hidden part."""
+    return name[: f"{name}/".index("/", f"/{name}".index("/."))]
+
+
+def _folds_case(root: Path, entries: dict[str, Entry]) -> bool:
+    """Return whether the disk finds the names of a folder in another letter case."""
+    for name in entries:
+        other = "".join([letter.swapcase() if letter.isascii() else letter for letter in name])
+        if other != name and os.path.lexists(root / name):
+            with contextlib.suppress(OSError):
+                return other not in entries and os.path.samestat(
+                    os.lstat(root / name), os.lstat(root / other)
+                )
+            break
+    return False

@@ -18,6 +18,7 @@ from swarm.core.ids import DIGEST_SIZE
 from swarm.trees.originals import Original, digest_and_size
 from swarm.workspace.cache import ContentCache
 from swarm.workspace.errors import FileUnavailable
+from swarm.workspace.folder_orders import FolderOrders
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import AHEAD, ON_DEMAND, UNASKED_BYTES_MAX, WITHHELD, Entry, smallest_first
 
@@ -61,16 +62,21 @@ class Tree:
         self._adopted: dict[str, Original | None] = {}
         self._unfinished: set[str] = set()
         self._pins: dict[int, int] = {}
+        self._orders, self._reordered = FolderOrders(self.root), set[str]()
         events.watch(self.root, "")
 
     def update(self, entries: dict[str, Entry], content: ContentCache) -> None:
         """Change to another version."""
         before, self.entries, self.content = self.entries, entries, content
         names = {name for name, entry in entries.items() if before.get(name) != entry}
+        self._reordered |= names
+        names = {name for name in names if name not in before or before[name][:-1] != entries[name][:-1]}
         self._unfinished |= self._with_twins(names | (before.keys() - entries.keys()))
         self.twins = _twins_in(entries)
         self._rebuild(set(self._unfinished))
         self._unfinished.clear()
+        self._orders.update(entries, self._reordered)
+        self._reordered.clear()
         if self.is_locked:
             self.lock()
 
@@ -297,6 +303,7 @@ class Tree:
         if entry.is_folder:
             os.makedirs(path, exist_ok=True)
             self._events.watch(path, name)
+            self._orders.write(name)
             os.chmod(path, 0 if entry.state in WITHHELD else entry.mode & 0o777 | 0o700)
             self.sealed.update([name] * (entry.state in WITHHELD))
         elif not entry.is_file:

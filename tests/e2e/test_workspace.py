@@ -14,6 +14,7 @@ import shutil
 import sqlite3
 import subprocess
 import sys
+import tempfile
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -313,6 +314,70 @@ def test_a_working_dir_beyond_the_limit_arrives_on_demand(laptop, monkeypatch):
     write({".small": "1", "large": "2" * 9})
     with swarm.connect(environment={"working_dir": "."}) as mesh:
         assert mesh.submit(swarm.program(["cat", ".small", "large"])).result() == b"1" + b"2" * 9
+
+
+def test_hidden_files_are_listed_and_fail_by_name(laptop):
+    write({".done/1": "", ".env": "secret", ".DS_Store": "x", ".gitignore": "*.log"})
+    with swarm.connect(workspace=True) as mesh:
+        assert sorted(mesh.submit(os.listdir).result()) == [".done", ".env", ".gitignore"]
+        assert mesh.submit(Path(".done/1").read_text).result() == ""
+        with pytest.raises(TaskFailed, match=r"'\.env'.*hidden"):
+            mesh.submit(Path(".env").read_text).result()
+
+
+LISTINGS = """
+import glob, os, pathlib
+with os.scandir(b"d") as entries:
+    print([one.name for one in entries], os.listdir(), list(os.walk(".")), [one[:3] for one in os.fwalk("d")])
+print(glob.glob("*/*"), list(pathlib.Path().rglob("*")), list(pathlib.Path("d").iterdir()))
+"""
+
+
+def test_python_lists_folders_in_the_clients_order(laptop, monkeypatch):
+    def listings(*_):
+        text = io.StringIO()
+        exec(LISTINGS, {"print": lambda *values: print(*values, file=text)})
+        return text.getvalue(), subprocess.check_output([sys.executable, "-c", LISTINGS], text=True)
+
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as folder:  # another file system than the node's
+        monkeypatch.chdir(folder)
+        write({f"d/{name}": "x" for name in "qwertzuiop"} | {"job.py": LISTINGS})
+        script = subprocess.check_output([sys.executable, "job.py"], text=True)
+        assert script.splitlines()[1] in laptop.run("submit", "job.py")[0]
+        with swarm.connect(workspace=True) as mesh:
+            assert mesh.submit(listings).result() == listings()
+            write({"d/new": "", "d/e.tmp": "", "more/2": "", "more/3": "", "more/1": ""})
+            Path("d/e.tmp").replace("d/e")
+            Path("d/w").unlink()
+            assert mesh.submit(listings).result() == listings()
+            written = mesh.submit(Path("d/by-task").write_text, "x")
+            assert mesh.submit(listings, written).result() == listings()
+
+
+def test_a_name_in_another_case_is_found_if_the_clients_disk_finds_it(laptop, monkeypatch):
+    write({"Photos/IMG.JPG": "pixels"})
+    with swarm.connect(workspace=True) as mesh:
+        assert not mesh.submit(os.path.exists, "photos/img.jpg").result()
+    monkeypatch.setattr(project, "_folds_case", lambda *_: True)
+    script = "cat photos/img.jpg; [ -e photos/none ] || echo new > PHOTOS/Out; cd photos; cat OUT"
+    with swarm.connect(workspace=True) as mesh:
+        assert mesh.submit(subprocess.check_output, ["sh", "-c", script]).result() == b"pixelsnew\n"
+        assert Path("Photos/Out").read_text() == "new\n"
+        with pytest.raises(TaskFailed, match=r"Photos/IMG\.JPG"):
+            mesh.submit(os.rename, "Photos/IMG.JPG", "Photos/img.jpg").result()
+
+
+def test_a_cell_sends_no_private_file_and_names_an_ignored_one(laptop):
+    files = {".env": "SECRET", ".ssh/id": "SECRET", "closed": "SECRET", "data/a": "ignored", "b": "plain"}
+    write({**files, "t.csv": "".join(f"{name},1\n" for name in files), ".gitignore": "data"})
+    Path("closed").chmod(0o600)
+    words = ("--lines", "t.csv", "--csv", "--", "sh", "-c", "cat {1} 2>/dev/null; echo")
+    output, errors = laptop.run("map", *words)[:2]
+    assert output.split() == ["ignored", "plain"]
+    assert all(name in errors for name in (".env", ".ssh/id", "closed", "data/a", "--files"))
+    assert laptop.run("map", "--files", *words)[0].split() == [*files.values()]
+    write({"lines": "closed\n"})
+    assert "closed (private)" in laptop.run("map", "--lines", "lines", "--", "wc", "{}")[1]
 
 
 def test_the_pool_of_a_submitted_script_works_in_the_scripts_folder(laptop):

@@ -24,6 +24,7 @@ from swarm.cli.submit.map_items import (
     common_folder,
     file_items,
     range_items,
+    table_rows,
 )
 from swarm.cli.submit.map_tables import check_count, read_lines, read_table
 from swarm.cli.submit.map_tasks import MapTasks
@@ -244,7 +245,7 @@ def _listed_rows(
         cells, names = read_table(
             lines or sys.stdin.buffer, given["colsep"], given["is_csv"], given["header"]
         )
-        rows = [tuple([cell_item(cell, given["are_files"]) for cell in row]) for row in cells]
+        rows = table_rows(cells, given["are_files"], given["shared"])
     elif given["are_files"]:
         rows = _file_rows(read_lines(lines or sys.stdin.buffer), given, has_lists)
     else:

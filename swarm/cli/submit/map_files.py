@@ -33,6 +33,7 @@ class NamedFiles:
 
     Attributes:
         constants: the paths among them that all tasks have, and do not append to.
+        private: those that look private, and are sent because a value spells them.
     """
 
     def __init__(
@@ -50,6 +51,7 @@ class NamedFiles:
         ]
         self._appended = {one for one, is_appended in found if is_appended}
         self.constants: Final = {Item(one).place for one in self._patterns if one not in self._appended}
+        self.private: Final[list[str]] = []
         self._outputs: set[str] = set()
         self._key = word and ascii((word, self._here, template.words))
         self._log = SaveLog(Home(default_home()).saved)
@@ -61,7 +63,7 @@ class NamedFiles:
         texts = [(one, text) for one in self._patterns for text in expand(one, row, number)]
         for line in [text for one in self._lines for text in expand(one, row, number)]:
             texts += [(text, text) for text, _ in _words_in(line)]
-        own = {item.place for item in row if item.origin}
+        own = {item.place for item in row if item.origin or item.is_withheld}
         for pattern, text in texts:
             if (place := posixpath.normpath(text)) in own or not is_below(text):
                 continue
@@ -101,7 +103,14 @@ class NamedFiles:
         if not is_there or (self._key and self._log.has(self._key, str(path))):
             return False
         name = path.relative_to(self._here).as_posix() if self._here in path.parents else ""
-        return not name or (name not in self._selection.files and self._selection.may_send(name, True))
+        if not name or name in self._selection.files:
+            return not name
+        if self._selection.may_send(name, name in self.constants):
+            return True
+        if is_sent := self._selection.may_send(name, True):
+            self._selection.withheld.pop(name, None)
+            self.private.append(name)
+        return is_sent
 
 
 def _words_in(word: str) -> list[tuple[str, bool]]:

@@ -35,11 +35,13 @@ class Item(NamedTuple):
         text: replaces a placeholder; of a file, its path in the task's folder.
         origin: the folder of this computer that this path starts from, None for a number or line.
         given: the path that it was given by, if that has been shortened.
+        is_withheld: it spells a file that stays on this computer.
     """
 
     text: str
     origin: Path | None = None
     given: str = ""
+    is_withheld: bool = False
 
     @property
     def place(self) -> str:
@@ -147,6 +149,51 @@ def cell_item(text: str, are_files: bool | None) -> Item:
     """
     may_be_file = is_below(text) if are_files is None else are_files
     return kept_item(text) if may_be_file and os.path.exists(text) else Item(text)  # noqa: PTH110
+
+
+def table_rows(cells: Iterable[Sequence[str]], are_files: bool | None, shared: Iterable[Path]) -> list[Row]:
+    """Return the rows of a table, given `are_files` as for :func:`cell_item`, and the paths of ``--with``.
+
+    A cell may spell a file by chance. So hidden and private files stay here unless the user has asked for
+    them, and one line names the other files that no scan would send.
+    """
+    from swarm.trees.privacy import is_key, leads_to_private
+    from swarm.trees.selection import Selection
+    from swarm.trees.walk import listed, walk
+
+    selection, asked = Selection(), [absolute(Path(one)) for one in shared]
+    kept: dict[str, None] = {}
+    sent: dict[str, None] = {}
+
+    @functools.lru_cache(CACHED_MAX)
+    def item_of(cell: str) -> Item:
+        item = cell_item(cell, are_files)
+        if are_files or not item.origin or any(map(item.file.is_relative_to, asked)):
+            return item
+        path, reasons = item.file, selection.reasons_to_keep(item.place)
+        is_secret = (
+            reasons
+            and path.is_file()
+            and (leads_to_private(path) if path.is_symlink() else is_key(str(path)))
+        )
+        if is_secret or reasons & {"hidden", "private"}:
+            kept[item.place] = None
+            return Item(cell, is_withheld=True)
+        if reasons:
+            sent[item.place] = None
+        elif path.is_dir():
+            inside = [f"{item.place}/{one.name}" for one in walk(path, is_strict=False)]
+            sent.update(dict.fromkeys(filter(selection.reasons_to_keep, inside)))
+        return item
+
+    rows = [tuple(map(item_of, row)) for row in cells]
+    if kept:
+        complain(f"not sending {listed([*kept])} (hidden or private); to send what cells name, add --files")
+    if sent:
+        complain(
+            f"also sending {listed([*sent])} (hidden, ignored or private); --no-files takes cells as text"
+        )
+    return rows
 
 
 def range_items(text: str) -> list[Item]:

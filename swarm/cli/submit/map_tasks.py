@@ -109,6 +109,7 @@ class MapTasks:
     def _fill(self, job: ClientJob) -> Kept:
         from swarm.client.packages.status import status
         from swarm.client.progress import is_wanted
+        from swarm.trees.walk import listed
 
         added = job.table.bare
 
@@ -125,6 +126,8 @@ class MapTasks:
             del self._selection.withheld[name]
         for line in self._selection.report():
             complain(line)
+        if self._files.private:
+            complain(f"also sending {listed(self._files.private)} (private); --no-files takes values as text")
         return {}
 
     def _program(self, name: str, row: Row, number: int) -> Program:

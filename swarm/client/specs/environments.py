@@ -59,7 +59,7 @@ from swarm.packages import catalog
 from swarm.serialization.folders.archives import packed_files
 from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL, needs_in
 from swarm.serialization.serialize import dump_plain_call
-from swarm.trees.ignore_files import IGNORE_FILE, IgnoreRules, files_to_send
+from swarm.trees.ignore_files import IGNORE_FILE, IgnoreRules, files_to_send, files_unasked
 from swarm.trees.selection import Selection
 from swarm.trees.walk import listed
 from swarm.wire.facts import digest_of
@@ -176,11 +176,11 @@ def with_inherited_packages(environment: bytes, entered: str, holder: object) ->
 
 
 def packed_unasked(module: Path) -> Data:
-    """Return the archive of a module without hidden and ignored files; ConfigError if it is too large."""
-    files_of = functools.partial(files_to_send, excludes=[".*"], names=[".gitignore"])
-    if module.is_dir() and sum([path.stat().st_size for path in files_of(module)]) > _UNASKED_SIZE_MAX:
+    """Return the archive of a module without files that may be private; ConfigError if it is too large."""
+    files = files_unasked(module.resolve(), lambda line: say(f"swarm: {line}\n")) if module.is_dir() else []
+    if sum([path.stat().st_size for path in files]) > _UNASKED_SIZE_MAX:
         raise ConfigError(f"{module} has more than 100 MB; name it in py_modules (--py-module) to send it")
-    return _packed_module(module, files_of)
+    return _packed_module(module, lambda _root: iter(files))
 
 
 def requirements_of(lines: list[str]) -> Requirements | None:
@@ -227,12 +227,10 @@ def module_digests(environment: bytes) -> dict[str, bytes]:
     if isinstance(found, Workspace):
         entries = found.entries()
     else:
-        with (
-            io.BytesIO(found[-1].data)
-            if found[-1].file is None
-            else Path(found[-1].file.path).open("rb") as file
-        ):
-            entries = manifest_untrusted(manifest_in(file)).entries
+        entries = {}
+        for one in found:
+            with io.BytesIO(one.data) if one.file is None else Path(one.file.path).open("rb") as file:
+                entries = manifest_untrusted(manifest_in(file), entries).entries
     return {
         name: one.data[:DIGEST_SIZE] or digest_of(b"")
         for name, one in entries.items()
@@ -527,7 +525,7 @@ class JobEnvironments:
         self._host = host
         self.workspaces: Final[dict[bytes, Workspace]] = {}
         self._placed: dict[bytes, bytes] = {}
-        self._packs: dict[Workspace, tuple[Data, dict[bytes, int]]] = {}
+        self._packs: dict[Workspace, tuple[Data, dict[bytes, int], dict[str, Entry]]] = {}
         self._latest: dict[Workspace, tuple[dict[str, Entry], Data | None]] = {}
         self._is_kept = is_kept
         self._append_data = append_data
@@ -573,7 +571,7 @@ class JobEnvironments:
                 )
             files, cached = self._host.session_files().pack_of(workspace, entries, is_lasting)
             is_for_many = self._is_kept or workspace.is_in_place or workspace.is_whole
-            made = (for_many_tasks(files) if is_for_many else files, cached)
+            made = (for_many_tasks(files) if is_for_many else files, cached, entries)
             if self._packs.setdefault(workspace, made) is made:  # else another thread was first
                 self._latest[workspace] = (entries, None)
         return self._packs[workspace][0]
@@ -587,7 +585,7 @@ class JobEnvironments:
             return None
         entries, latest = _version_of(workspace), self._latest.get(workspace)
         if latest is None or latest[0] is not entries:
-            packed = Manifest(workspace.header, entries, self._packs[workspace][1]).packed()
+            packed = Manifest(workspace.header, entries, *self._packs[workspace][1:]).packed()
             latest = self._latest[workspace] = (
                 entries,
                 for_many_tasks(Data(packed, ENCODING_RAW, "manifest")),
@@ -596,7 +594,7 @@ class JobEnvironments:
 
     def latest(self, workspace: Workspace) -> Manifest:
         """Return the version that :meth:`manifest_for` has seen last."""
-        return Manifest(workspace.header, self._latest[workspace][0], self._packs[workspace][1])
+        return Manifest(workspace.header, self._latest[workspace][0], *self._packs[workspace][1:])
 
     def prepare(self, environment: bytes, list_nodes: Callable[[], list[dict[str, Any]]]) -> None:
         """Gather what a node needs to download the wheels of an environment without a lock.

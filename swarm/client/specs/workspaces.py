@@ -232,11 +232,15 @@ class SessionFiles:
 
 def _overlaid(lower: dict[str, Entry], upper: dict[str, Entry], names: set[str]) -> dict[str, Entry]:
     """Return one version with some names as another has them."""
-    found: dict[str, Entry] = {}
-    for name in sorted({*lower, *names}):
-        entry, parent = (upper if name in names else lower).get(name), name.rpartition("/")[0]
-        if entry is not None and (not parent or (parent in found and found[parent].is_folder)):
-            found[name] = entry
+    found = lower.copy()
+    for name in sorted(names):
+        old, new, parent = found.get(name), upper.get(name), name.rpartition("/")[0]
+        if old is not None and old.is_folder and not (new and new.is_folder):
+            found = {key: one for key, one in found.items() if not key.startswith(f"{name}/")}
+        if new is not None and (not parent or (parent in found and found[parent].is_folder)):
+            found[name] = new
+        else:
+            found.pop(name, None)
     return found
 
 

@@ -153,6 +153,7 @@ class ExecutorEnvironment:
         unload_shadowed([tree.folder] * tree.header.is_importable)
         serialize.take_as_installed(tree.folder)
         programs.work_in(tree)
+        tree.order_listings()
         tree.watch()
 
     def _keep_for_scripts(self, packed: bytes, archives: list[TaskInput]) -> None:

@@ -49,7 +49,7 @@ def test_private_files_have_names_and_leave_only_when_they_are_named():
     Path("alias").symlink_to(".env")
     workspace = Workspace(detached=True)
     workspace.scan(["sh", "-c", "cat *.json */*"])
-    assert set(workspace.entries()) == {*kept, "a.json", "data", "out", "out/b", "alias"}
+    assert set(workspace.entries()) == {*kept, "a.json", "data", "out", "out/b", "alias", ".env"}
     assert served(workspace) == {"a.json"}
     assert "--with .env" in "".join(workspace.report())
     for name in (".env", "../other/b"):
@@ -85,7 +85,10 @@ def test_too_many_entries_are_refused_until_their_folder_is_ignored(monkeypatch)
     with pytest.raises(ConfigError, match=r"\.swarmignore"):
         Workspace().entries()
     write({".swarmignore": "many"})
-    assert {name: one.state for name, one in Workspace().entries().items()} == {"many": IGNORED}
+    assert {name: one.state for name, one in Workspace().entries().items()} == {
+        ".swarmignore": 0,
+        "many": IGNORED,
+    }
 
 
 def test_a_version_that_a_result_replaces_is_still_served():

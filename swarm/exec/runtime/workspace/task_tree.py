@@ -32,7 +32,7 @@ from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, missing_object, node_failure, sendable
 from swarm.exec.runtime.this_task import RunningTask, was_asked
-from swarm.exec.runtime.workspace import locked_opens
+from swarm.exec.runtime.workspace import listing_order, locked_opens
 from swarm.exec.runtime.workspace.open_files import open_to_write
 from swarm.exec.runtime.workspace.watcher import Watcher
 from swarm.trees.originals import Original
@@ -42,6 +42,7 @@ from swarm.wire.live import WARNING
 from swarm.wire.messages import ENCODING_RAW, ERROR_TASK, KIND_PYTHON
 from swarm.workspace import opens
 from swarm.workspace.errors import ClientGone, ClientRefused, NeedsPrivileges
+from swarm.workspace.folder_orders import ORDERS
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import Header
 from swarm.workspace.paths import TREE_PREFIX, Relocation
@@ -123,13 +124,13 @@ class TaskTree:
 
     def _build(self, ahead: TaskInput, manifest: TaskInput, is_nested: bool) -> None:
         job = frames[0][8].partition(".")[0]
-        if (job, manifest.digest) == self._version:
+        if (job, ahead.digest + manifest.digest) == self._version:
             return
         for given in (ahead, manifest):
             if given.data is None and given.path is not None and not given.path.exists():
                 raise AttemptFailed(missing_object(given.path))
         self._version = None
-        self.header, lacking = self._call("load", job, ticket[0], manifest)
+        self.header, lacking = self._call("load", job, ticket[0], ahead, manifest)
         for one in lacking:
             self._fetch([one])  # what no peer has comes from the client
         self._events.is_complete = self._call("build", job, ahead)
@@ -137,7 +138,17 @@ class TaskTree:
         self._relocate(is_nested)
         if self._why_unwatched:
             self._lock(self._why_unwatched)
-        self._version = (job, manifest.digest)
+        self._version = (job, ahead.digest + manifest.digest)
+
+    def order_listings(self) -> None:
+        """Have this Python and those that it starts list folders in the client's order."""
+        orders = self.folder.parent / ORDERS
+        orders.mkdir(parents=True, exist_ok=True)
+        with contextlib.suppress(FileExistsError):
+            (orders.parent / "sitecustomize.py").symlink_to(listing_order.__file__)
+        places = [str(orders.parent), os.environ.get("PYTHONPATH")]
+        os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, places))
+        listing_order.install(str(orders))
 
     def watch(self) -> None:
         """Have the opens of all tasks from now on seen, if that is needed and possible."""

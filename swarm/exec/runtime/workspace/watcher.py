@@ -76,6 +76,7 @@ class Watcher:
     ) -> None:
         self._tree, self._store, self._calls, self._side = Tree(root, events), store, calls, side
         self._manifest, self._digest = Manifest(Header(), {}, {}), b""
+        self._first = (self._manifest, self._digest)  # of the job, to which later versions refer
         self._gate = Gate(self._tree, Header())
         self._content: ContentCache | None = None
         self._tracer = Tracer(self._judge)
@@ -100,15 +101,23 @@ class Watcher:
                 reply = (None, error)
             send(self._calls, reply)
 
-    def load(self, job: str, ticket: bytes, manifest: TaskInput) -> tuple[Header, list[object]]:
+    def load(
+        self, job: str, ticket: bytes, first: TaskInput, manifest: TaskInput
+    ) -> tuple[Header, list[object]]:
         """Read a manifest; return its header, and the digests and sizes of the cached packs to fetch."""
         if ticket != client_requests.ticket[0] or not ticket:
             self._warned = ""
         client_requests.ticket[0], self._job = ticket, job
         self.forget_observations()
-        if manifest.digest != self._digest:
+        if first.digest != self._first[1]:
+            with first.open() as file:
+                self._first, self._digest = (manifest_untrusted(manifest_in(file)), first.digest), b""
+        if manifest.digest == first.digest:
+            self._manifest, self._digest = self._first
+        elif manifest.digest != self._digest:
             with manifest.open() as file:
-                self._manifest, self._digest = manifest_untrusted(manifest_in(file)), manifest.digest
+                self._manifest = manifest_untrusted(manifest_in(file), self._first[0].entries)
+            self._digest = manifest.digest
         self._gate = Gate(self._tree, self._manifest.header)
         self._tracer.pass_libraries(self._tree.root, *self._manifest.header.roots.splitlines())
         lacking: list[object] = []

@@ -1,0 +1,89 @@
+"""Makes Python list the folders of a workspace in the client's order, which no file system lets us choose.
+
+`swarm.workspace.folder_orders` writes the orders. A link to this file is the ``sitecustomize`` of every child
+Python, so it uses only what Python has loaded at its start.
+"""
+
+# ruff: noqa: PTH116, PTH120, PTH123 - pathlib would slow the start of each Python
+from __future__ import annotations
+
+import os
+import sys
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
+
+class _Entries:
+    """What `os.scandir` returns."""
+
+    def __init__(self, entries: list[Any]) -> None:
+        self._entries = iter(entries)
+
+    def __iter__(self) -> _Entries:
+        return self
+
+    def __next__(self) -> Any:
+        return next(self._entries)
+
+    def __enter__(self) -> _Entries:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        self._entries = iter([])
+
+
+class _Ordered:
+    """Stands for `os.listdir` or `os.scandir`. Like those, it does not become a method inside a class."""
+
+    def __init__(self, function: Any, orders: str) -> None:
+        self.__wrapped__, self._orders = function, orders
+        self.__name__ = self.__qualname__ = str(function.__name__)
+        self.__module__, self.__doc__ = function.__module__, function.__doc__
+
+    def __reduce__(self) -> str:
+        return self.__name__
+
+    def __call__(self, path: Any = None) -> Any:
+        found = self.__wrapped__(path)
+        try:
+            status = os.stat("." if path is None else path)
+            with open(f"{self._orders}/{status.st_dev}-{status.st_ino}", "rb", buffering=0) as file:
+                ranks = {name: at for at, name in enumerate(os.fsdecode(file.read()).split("/"))}
+        except OSError:  # no folder of the client
+            return found
+        last = len(ranks)
+        if isinstance(found, list):
+            return sorted(found, key=lambda name: ranks.get(os.fsdecode(name), last))
+        return _Entries(sorted(found, key=lambda entry: ranks.get(os.fsdecode(entry.name), last)))
+
+
+def install(orders: str) -> None:
+    """Follow the orders in a folder from now on."""
+    # Python 3.13 copies `os.scandir` into a class when it imports `glob`.
+    classes = [one for one in getattr(sys.modules.get("glob"), "__dict__", {}).values() if type(one) is type]
+    for name in ("listdir", "scandir"):
+        function = getattr(os, name)
+        ordered = _Ordered(function, orders)
+        if function in os.supports_fd:
+            os.supports_fd.add(ordered)
+        for holder in (os, sys.modules[os.name], *classes):
+            if getattr(holder, name, None) is function:
+                setattr(holder, name, ordered)
+
+
+if __name__ == "sitecustomize":
+    _folder, _own = os.path.dirname(__file__), sys.modules.pop(__name__)
+    install(f"{_folder}/orders")
+    sys.path[:] = [place for place in sys.path if place != _folder]
+    try:
+        __import__(__name__)  # the one that this hides
+    except ModuleNotFoundError as error:
+        if error.name != __name__:
+            raise
+    finally:
+        sys.modules.setdefault(__name__, _own)

@@ -1,0 +1,48 @@
+"""The order in which the client lists each folder, as files that a task's Pythons read.
+
+A file is named by the device and inode of the node's folder, so any path or descriptor finds it. It holds the
+names, separated by slashes.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Final, final
+
+from swarm.workspace.manifest import Entry
+
+ORDERS: Final = "environment/listing/orders"
+"""Where those files are, beside the tree."""
+
+
+@final
+class FolderOrders:
+    """Keeps the files for the tree at `root`; its methods raise OSError."""
+
+    def __init__(self, root: str) -> None:
+        self._root, self._place = root, Path(root).parent / ORDERS
+        self._orders: dict[str, bytes] = {}
+        self._written: dict[str, bytes] = {}
+
+    def update(self, entries: dict[str, Entry], changed: Iterable[str]) -> None:
+        """Follow another version, once the tree has it, given the names whose entries differ."""
+        ranks: dict[str, dict[str, float]] = {name.rpartition("/")[0]: {} for name in changed}
+        for name, entry in entries.items() if ranks else ():
+            folder, _, last = name.rpartition("/")
+            if folder in ranks and entry.rank:
+                ranks[folder][last] = entry.rank
+        for folder, names in ranks.items():
+            self._orders[folder] = os.fsencode("/".join(sorted(names, key=names.__getitem__)))
+            self.write(folder)
+
+    def write(self, folder: str) -> None:
+        """Write the order of a folder, unless the file for its present inode has it."""
+        if b"/" in (order := self._orders.get(folder, b"")):
+            status = os.stat(f"{self._root}/{folder}")
+            if self._written.get(key := f"{status.st_dev}-{status.st_ino}") != order:
+                if not self._written:
+                    self._place.mkdir(parents=True, exist_ok=True)
+                (self._place / key).write_bytes(order)
+                self._written[key] = order
