@@ -104,6 +104,7 @@ def generated(rng):
     Path("log.gz").write_bytes(gzip.compress(b"line\n" * 7))
     Path("link").symlink_to("data/1.txt")
     os.link("data/2.txt", "twin")
+    Path(".gitignore").write_text("*.secret\n")
     is_python, lines = rng.random() < 0.5, []
     for step in rng.choices(STEPS, k=6):
         names = {
@@ -131,12 +132,10 @@ def test_a_program_gives_the_output_and_files_of_a_local_run_or_names_a_file(lap
             command = generated(rng)
             subprocess.run(["cp", "-a", ".", local], check=True)
             expected = subprocess.run(command, cwd=local, capture_output=True, check=True).stdout
-            Path(".gitignore").write_text("*.secret\n")
             workspace = Workspace(detached=rng.random() < 0.15, in_place=rng.random() < 0.3)
             workspace.send_ahead(rng.sample(NAMES, 3))
             environment = workspace.environment({"env_vars": {"SWARM_WATCH_OPENS": watches}})
             future = mesh.submit(swarm.program(command, outputs={"files": CREATED}, environment=environment))
-            Path(".gitignore").unlink()
             if error := future.exception():
                 missing = ["kept.secret", *workspace.listing()[1] * workspace.is_detached]
                 assert any(f"needs {name!r}" in str(error) for name in missing), (seed, command, str(error))
@@ -179,7 +178,7 @@ with swarm.connect() as mesh:
         return subprocess.run(command, capture_output=True, text=True, check=False).stdout
 
     out, err = laptop.run("submit", "job.py", "--", str(laptop.project))
-    assert out == f"['data', 'job.py', 'unread'] 40 {laptop.project}\n40\n"
+    assert out == f"['.env', 'data', 'job.py', 'unread'] 40 {laptop.project}\n40\n"
     assert ".env" in err
     assert "data/a" in on_node()
     assert "unread" not in on_node()
