@@ -12,6 +12,9 @@ from swarm.trees.walk import Entry, walk
 SELECTION_VARIABLE: Final = "SWARM_SELECTED_FILES"
 """Set in an environment whose `working_dir` is a selection: nodes undo what each task changes in it."""
 
+STAGING_PREFIX: Final = ".swarm-staged-"
+"""Begins the names of the folders of `swarm.trees.staging`, which belong to no project."""
+
 _SKEW_S: Final = 5.0
 
 Version: TypeAlias = tuple[int, int, int]

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import mmap
 import os
-import shutil
 import stat
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -13,17 +13,17 @@ from typing import Final, final
 from swarm.trees.changes import has_changed_since, version_at
 from swarm.trees.originals import APPENDED, CLAIMED, DELETED, Original
 from swarm.trees.save_log import SaveLog
-from swarm.trees.walk import Entry, walk
+from swarm.trees.staging import Staged, naming
+from swarm.trees.walk import Entry
 from swarm.trees.writer import EDITED, NOT_SENT, TreeWriter
 
 _LINE_BYTES_MAX: Final = 4096
+_IN_MEMORY_BYTES_MAX: Final = 32 * 1024 * 1024
 
 
 @final
 class ResultWriter:
     """Applies the changes of tasks to a folder. What would destroy a file is saved beside it.
-
-    Its methods take relative paths with slashes, and raise OSError.
 
     Args:
         root: stands for the folder of each task.
@@ -31,6 +31,7 @@ class ResultWriter:
         log: the file of a `SaveLog`, if the same results may be saved again by another process.
         keep_after: files that have changed after this `time.time` are neither replaced nor deleted.
         before_change: is called with an existing file that may be about to change.
+        sources: what the files come from, in the plural.
     """
 
     def __init__(
@@ -40,61 +41,77 @@ class ResultWriter:
         log: Path | None = None,
         keep_after: float = float("inf"),
         before_change: Callable[[Path], object] = lambda _path: None,
+        sources: str = "tasks",
     ) -> None:
         self._before_change = before_change
         self._linked: set[tuple[int, int, int]] = set()
         self._root, self._say, self._log, self._keep_after = root, say, SaveLog(log), keep_after
-        self._writer = TreeWriter(root, lambda _path: NOT_SENT, say)
+        self._writer = TreeWriter(root, lambda _path: NOT_SENT, say, sources)
         self._extended: dict[str, object] = {}
         self._repeating: set[Path] = set()
 
-    def merge(self, folder: Path, label: str, key: str, originals: Mapping[str, Original]) -> None:
-        """Apply all changes of a task, given a folder with the files that it wrote; see :meth:`put`."""
-        entries = list(walk(folder))
-        self.clear_way(entries, originals)
-        for entry in entries:
-            if entry.is_folder:
-                self.folder(entry.name)
-            else:
-                self.put(entry.path, entry.name, label, key, originals.get(entry.name))
-        self.delete(originals, entries)
-
-    def clear_way(self, entries: Sequence[Entry], originals: Mapping[str, Original]) -> None:
-        """Delete the files that a task has turned into folders, and the reverse."""
-        turned = {
-            one.name for one in entries if one.name in originals and originals[one.name].change == DELETED
-        }
-        if turned:
-            prefixes = tuple([f"{name}/" for name in turned])
-            self.delete({name: one for name, one in originals.items() if f"{name}/".startswith(prefixes)}, ())
-
-    def folder(self, name: str) -> None:
-        """Make a folder."""
-        self._writer.folder(name)
-
-    def put(
+    def commit(
         self,
-        path: Path,
-        name: str,
+        staged: Staged,
         label: str,
         key: str,
-        original: Original | None,
         *,
-        is_output: bool = False,
-        is_forced: bool = False,
-    ) -> Path:
-        """Move a task's file or link into the folder, or add what the task appended; return where it is.
+        deletes: bool = True,
+        is_output: Callable[[str], bool] = lambda _name: False,
+        is_forced: Callable[[str], bool] = lambda _name: False,
+    ) -> list[Path]:
+        """Apply the changes of a task, and return where its files are.
+
+        Appends come first, since only they still need space, and deletions last.
 
         Args:
-            path: where it is now.
-            name: its path in the task's folder.
+            staged: the changes.
             label: names the task after a conflict.
             key: identifies the task among those of all jobs.
-            original: the version that the task had, None if it had none.
-            is_output: it also replaces an unchanged file that was saved with this flag.
-            is_forced: it replaces any file but that of another task.
+            deletes: whether to delete what the task has deleted.
+            is_output: whether a name also replaces an unchanged file that was saved as an output.
+            is_forced: whether a name replaces any file but that of another task.
+
+        Raises:
+            OSError: a file cannot be saved, which it names. Every file is whole, either old or new.
+            ValueError: a link leads out of the folder; nothing has changed.
         """
-        target = self._writer.place(name)
+        entries, originals, saved = staged.entries(), staged.originals, list[Path]()
+        deleted = {name: one for name, one in originals.items() if deletes and one.change == DELETED}
+
+        def save(entry: Entry) -> None:
+            name = entry.name
+            try:
+                if entry.is_folder:
+                    self._writer.folder(name)
+                else:
+                    saved.append(self._put(entry, label, key, originals.get(name), is_output(name), is_forced(name)))
+            except OSError as error:
+                raise naming(error, self._root / name) from None
+
+        appended = {
+            name
+            for name, one in originals.items()
+            if one.change == APPENDED and deleted.keys().isdisjoint(map(Path.as_posix, Path(name).parents))
+        }
+        for entry in [one for one in entries if one.name in appended]:
+            save(entry)
+        self._clear_way(entries, deleted)
+        for entry in [one for one in entries if one.name not in appended]:
+            save(entry)
+        self._delete(deleted, entries)
+        return saved
+
+    def _clear_way(self, entries: Sequence[Entry], deleted: Mapping[str, Original]) -> None:
+        """Delete the files that a task has turned into folders, and the reverse."""
+        if prefixes := tuple([f"{one.name}/" for one in entries if one.name in deleted]):
+            self._delete({name: one for name, one in deleted.items() if f"{name}/".startswith(prefixes)}, ())
+
+    def _put(
+        self, entry: Entry, label: str, key: str, original: Original | None, is_output: bool, is_forced: bool
+    ) -> Path:
+        """Move a task's file or link into the folder, or add what the task appended; return where it is."""
+        name, path, target = entry.name, entry.path, self._writer.place(entry.name)
         subject = os.path.realpath(target) if is_output or original else ""
         if target.is_file():
             self._before_change(target)
@@ -104,6 +121,9 @@ class ResultWriter:
             original = None
         if original and original.change == APPENDED:
             appends = f"{subject}\0{original.digest.hex()}"
+            if not (original.size or is_forced or is_output) and _create(path, target):
+                self._log.add(appends, key, is_only=True)
+                return target
             if (appends in self._extended or not is_forced) and self._append(
                 path, target, appends, key, original
             ):
@@ -131,11 +151,10 @@ class ResultWriter:
             self._extended[appends] = version_at(target)
         return saved
 
-    def delete(self, originals: Mapping[str, Original], written: Sequence[Entry]) -> None:
+    def _delete(self, deleted: Mapping[str, Original], written: Sequence[Entry]) -> None:
         """Delete what a task has deleted and not written anew, if it is still as the task found it."""
-        names = {name for name, one in originals.items() if one.change == DELETED}
-        for name in sorted(names - {entry.name for entry in written}, reverse=True):
-            target, original = self._writer.place(name), originals[name]
+        for name in sorted(deleted.keys() - {entry.name for entry in written}, reverse=True):
+            target, original = self._writer.place(name), deleted[name]
             if not os.path.lexists(target) or not target.parent.resolve().is_relative_to(
                 self._root.resolve()
             ):
@@ -187,16 +206,47 @@ class ResultWriter:
                     f"warning: {target} repeats its first line {line[:60]!r}, and tasks do not see each "
                     "other's writes; if that is a header, create the file with it before you submit"
                 )
-            try:
-                with path.open("rb") as source, target.open("ab") as file:
-                    source.seek(original.size)
-                    shutil.copyfileobj(source, file)
-                self._log.add(subject, key, is_only=is_first)
-            except BaseException:  # also Ctrl-C: the part is added again later
-                os.truncate(target, size)
-                raise
+            _append_once(path, original.size, target, lambda: self._log.add(subject, key, is_only=is_first))
         self._extended[subject] = version_at(target)
         return True
+
+
+def _create(path: Path, target: Path) -> bool:
+    """Give a file a name that is free; unlike a rename, this spares a log that another program has begun."""
+    try:
+        os.link(path, target)
+    except (OSError, AttributeError):  # it exists, or the disk has no hard links
+        return False
+    path.unlink()
+    return True
+
+
+def _append_once(path: Path, offset: int, target: Path, record: Callable[[], object]) -> None:
+    """Append a file from an offset on with one write, which other writers cannot split, and record that."""
+    with contextlib.ExitStack() as stack:
+        is_small = path.stat().st_size <= _IN_MEMORY_BYTES_MAX
+        with path.open("rb") as source:
+            content = source.read() if is_small else stack.enter_context(mmap.mmap(source.fileno(), 0, access=mmap.ACCESS_READ))
+        if is_small:
+            path.unlink()  # its space goes to the target
+        part = stack.enter_context(memoryview(content)[offset:])
+        file = stack.enter_context(target.open("ab", buffering=0))
+        before, start, count = file.tell(), 0, 0
+        try:
+            count = file.write(part)
+            start = file.tell() - count
+            while count < len(part):  # beyond 2 GB, or to learn why the write was short
+                count += file.write(part[count:])
+        except OSError:
+            # Half a part is taken back only if no other writer's bytes lie within it or behind it.
+            if count and os.fstat(file.fileno()).st_size == start + count:
+                file.truncate(start)
+            raise
+        except BaseException:  # Ctrl-C takes effect before or after a write
+            if file.tell() != before:
+                record()
+            raise
+        record()
 
 
 def _same_first_line(part: Path, target: Path) -> str:

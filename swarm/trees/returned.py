@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import os
+import stat
 from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Final, TypeAlias
 
-from swarm.trees.changes import Snapshot, Version
+from swarm.core.errors import StorageError
+from swarm.trees.changes import Snapshot, Version, version_at
 from swarm.trees.walk import listed
-from swarm.trees.writer import TreeWriter, unless_sent
 
 RETURNED_BYTES_MAX: Final = 32_000_000
 """Of one task; they pass through its memory."""
@@ -40,16 +41,36 @@ def save_files(
         files: from :func:`written_files`.
         sent: from `Selection.versions`; no other file is replaced.
         say: takes lines about what is saved and what is not.
+
+    Raises:
+        StorageError: a file cannot be saved, or was too large to return. The others are saved first.
     """
-    writer, saved = TreeWriter(Path(), unless_sent(sent), say), set()
+    from swarm.trees.originals import Original
+    from swarm.trees.results import ResultWriter  # it loads SQLite, which tasks do not need
+    from swarm.trees.staging import Staged, why_not_saved
+
+    def is_as_sent(name: str) -> bool:
+        path = Path(name).absolute()
+        return path in sent and not path.is_symlink() and sent[path] == version_at(path)
+
+    writer, saved, failures = ResultWriter(Path(), say), set[str](), list[str]()
     for label, name, mode, data in {row[:2]: row for row in files}.values():
+        if data is None:
+            limit = f"a task returns up to {RETURNED_BYTES_MAX // 10**6} MB of regular files"
+            line = f"{name!r} of {label} is not returned: {limit}; write it as the job's output instead"
+            (failures.append if stat.S_ISREG(mode) else say)(line)
+            continue
         try:
-            if data is None:
-                limit = f"a task returns up to {RETURNED_BYTES_MAX // 10**6} MB of regular files"
-                say(f"{name!r} of {label} is not returned: {limit}; write it as the job's output instead")
-            elif not (path := writer.write(name, mode, [data], label)).is_dir():
-                saved.add(str(path))
+            with Staged(Path()) as staged:
+                staged.add(name, mode, [data])
+                if version := sent.get(Path(name).absolute()):
+                    staged.originals[name] = Original(b"", version[1])
+                saved.update(map(str, writer.commit(staged, label, label, is_forced=is_as_sent)))
+        except ValueError as error:
+            say(f"{error}, so it is not returned from {label}")
         except OSError as error:
-            say(f"cannot save {name!r} of {label}: {error.strerror}")
+            failures.append(why_not_saved(error))
     if saved:
         say(f"tasks wrote {listed(sorted(saved))}")
+    if failures:
+        raise StorageError(failures[0] + f" (and {len(failures) - 1} more)" * (len(failures) > 1))

@@ -7,14 +7,14 @@ import errno
 import filecmp
 import functools
 import os
+import posixpath
 import shutil
 import stat
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterable, Iterator
 from pathlib import Path
 from typing import Final, TypeAlias, final
 
 from swarm.formats.file_names import LocalNames, allowed_name
-from swarm.trees.changes import Version, version_at
 
 CONFLICTS_SHOWN_MAX: Final = 10
 EDITED: Final = "has changed since the job was submitted"
@@ -23,17 +23,6 @@ NOT_SENT: Final = "was not sent to the task, so it is kept"
 Pieces: TypeAlias = Iterable[bytes | memoryview]
 Guard: TypeAlias = Callable[[Path], str]
 """Returns why an existing file must stay, "" if it may be replaced."""
-
-
-def unless_sent(versions: Mapping[Path, Version | None]) -> Guard:
-    """Return the guard that lets only files be replaced which are still as they were sent."""
-
-    def guard(path: Path) -> str:
-        if path.absolute() not in versions:
-            return NOT_SENT
-        return "is a link" if path.is_symlink() else EDITED * (versions[path.absolute()] != version_at(path))
-
-    return guard
 
 
 @final
@@ -108,6 +97,8 @@ class TreeWriter:
         """
         target = wanted = self.place(name)
         guard = guard or self._guard
+        if self._say and path.is_symlink():
+            self._follow_renaming(path, name)
         reason, count = self._why_kept(target, source, guard), 1
         while reason and self._why_kept(target, source, guard):
             if is_equal(path, target):
@@ -120,16 +111,23 @@ class TreeWriter:
                 shutil.copymode(target, path)  # a private input stays private
         try:
             path.replace(target)
-        except OSError:  # a folder of another disk
-            if target.is_dir():
+        except OSError as error:
+            if error.errno != errno.EXDEV:
                 raise
-            shutil.move(path, target)
+            _copy_whole(path, target)
         self._written[target] = source
         self._conflict_count += bool(reason)
         if reason and self._say and self._conflict_count <= CONFLICTS_SHOWN_MAX:
             more = "; later conflicts are not listed" * (self._conflict_count == CONFLICTS_SHOWN_MAX)
             self._say(f"{reason}; the version of {label} is in {target}{more}")
         return target
+
+    def _follow_renaming(self, link: Path, name: str) -> None:
+        """Point a link at the name that its target has on this disk."""
+        goal = posixpath.normpath(posixpath.join(posixpath.dirname(name), link.readlink().as_posix()))
+        if goal.partition("/")[0] not in ("", "..") and (saved := self.place(goal)) != self._root / goal:
+            link.unlink()
+            link.symlink_to(os.path.relpath(saved, self.place(name).parent))
 
     def _why_kept(self, target: Path, source: Hashable, guard: Guard | None) -> str:
         if guard is None or not os.path.lexists(target):
@@ -171,6 +169,18 @@ def drafted(target: Path, mode: int | None, pieces: Pieces) -> Iterator[Path]:
     finally:
         with contextlib.suppress(OSError):
             path.unlink()
+
+
+def _copy_whole(path: Path, target: Path) -> None:
+    """Replace a file by a copy of one on another mount, or leave it as it is."""
+    status, is_link = path.lstat(), path.is_symlink()
+    with drafted(target, status.st_mode if is_link else 0o600, [bytes(path.readlink())] if is_link else []) as copy:
+        if not is_link:
+            shutil.copyfile(path, copy)
+            with contextlib.suppress(OSError):  # FAT has no modes
+                shutil.copystat(path, copy)
+        copy.replace(target)
+    path.unlink()
 
 
 def is_equal(one: Path, other: Path) -> bool:

@@ -8,9 +8,10 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.cli.shared import complain
-from swarm.client.management.result_files import file_name, originals_in, output_path, unpacked, writing_into
+from swarm.client.management.result_files import file_name, output_path, stage_result, writing_into
 from swarm.client.management.results import Result
 from swarm.trees.changes import version_at
+from swarm.trees.staging import Staged
 
 
 @final
@@ -55,34 +56,30 @@ class ResultTree:
         Raises:
             StorageError: the directory cannot be written.
         """
-        near = self._root / min(self._only, default="")  # on the same disk, and surely writable
-        with writing_into(near, "--save"), unpacked(result, output_path(result), near, complain) as found:
-            has_others, originals = False, originals_in(result)
+        filled, others = set[str](), list[str]()
+
+        def is_wanted(name: str, is_folder: bool) -> bool:
+            if not self._only:
+                return True
+            folders = [up.as_posix() for up in Path(name).parents if up.as_posix() in self._only]
+            if not is_folder:
+                filled.add(folders[-1]) if folders else others.append(name)
+            return bool(folders)
+
+        with writing_into(self._root / min(self._only, default=""), "--save"), Staged(self._root) as staged:
+            stage_result(result, output_path(result), staged, is_wanted)
             is_users = self._is_users((".", *result.origins))
-            entries, deletes = list(found), is_users and not self._only
-            self._writer.clear_way(entries, originals if deletes else {})
-            for entry in entries:
-                folders = [up.as_posix() for up in Path(entry.name).parents if up.as_posix() in self._only]
-                if self._only and not folders:
-                    has_others = has_others or not entry.is_folder
-                elif entry.is_folder:
-                    self._writer.folder(entry.name)
-                else:
-                    self.filled.update(folders[-1:])
-                    self._writer.put(
-                        entry.path,
-                        entry.name,
-                        file_name(result.name),
-                        f"{result.job.hex()} {result.task}",
-                        originals.get(entry.name),
-                        is_output=is_users and self._is_output(entry.name),
-                        is_forced=not is_users
-                        or (
-                            not originals and self._was_sent(result.name, entry.name, self._root / entry.name)
-                        ),
-                    )
-            self._writer.delete(originals if deletes else {}, entries)
-            return has_others
+            self._writer.commit(
+                staged,
+                file_name(result.name),
+                f"{result.job.hex()} {result.task}",
+                deletes=is_users and not self._only,
+                is_output=lambda name: is_users and self._is_output(name),
+                is_forced=lambda name: not is_users
+                or (not staged.originals and self._was_sent(result.name, name, self._root / name)),
+            )
+        self.filled.update(filled)
+        return bool(others)
 
 
 def _contains_any(root: Path, folders: tuple[str, ...]) -> bool:

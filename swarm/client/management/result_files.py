@@ -7,16 +7,15 @@ import hashlib
 import io
 import pickle
 import re
-import tempfile
-from collections.abc import Iterator, Mapping
+import stat
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Final, final
 
 from swarm.client.management.queries import Say, warn
 from swarm.client.management.results import CREATED, FILE, STDOUT, Result
-from swarm.formats.file_names import LocalNames, allowed_name
-from swarm.trees.originals import Original, read_originals
-from swarm.trees.walk import Entry, walk
+from swarm.formats.file_names import allowed_name
+from swarm.trees.staging import Staged, naming
 from swarm.trees.writer import TreeWriter
 
 NAME_BYTES_MAX: Final = 200
@@ -94,10 +93,14 @@ class ResultFolder:
                 if result.encoding != ENCODING_DIRECTORY:
                     writer.overwrite(name, [as_plain_pickle(data, result.encoding)])
                     continue
-                with unpacked(result, name, self.root, self._say) as entries:
-                    for entry in entries:
+                with Staged(writer.folder("")) as staged:
+                    stage_result(result, name, staged)
+                    for entry in staged.entries():
                         paths.add(entry.name)
-                        writer.folder(entry.name) if entry.is_folder else writer.put(entry.path, entry.name)
+                        try:
+                            writer.folder(entry.name) if entry.is_folder else writer.put(entry.path, entry.name)
+                        except OSError as error:
+                            raise naming(error, writer.place(entry.name)) from None
 
     def _unique(self, name: str) -> str:
         """Return a name that no earlier task has, also where the file system ignores case."""
@@ -108,32 +111,19 @@ class ResultFolder:
         return name
 
 
-@contextlib.contextmanager
-def unpacked(result: Result, name: str, near: Path, say: Say) -> Iterator[Iterator[Entry]]:
-    """Give the entries of a fetched file or directory under a name, in a scratch folder below `near`."""
-    from swarm.serialization.folders.directories import unpack_directory
+def stage_result(
+    result: Result, name: str, staged: Staged, is_wanted: Callable[[str, bool], bool] = lambda *_: True
+) -> None:
+    """Stage a fetched file or directory under a name; see `stage_directory`."""
+    from swarm.serialization.folders.directories import stage_directory
     from swarm.wire.messages import ENCODING_DIRECTORY
 
-    with tempfile.TemporaryDirectory(prefix=".swarm-", dir=near) as scratch:
-        names = LocalNames(say)
-        place = names.place(Path(scratch), name)
-        if result.encoding == ENCODING_DIRECTORY:
-            unpack_directory(io.BytesIO(result.data or b""), place, names)
-        elif name:
-            place.parent.mkdir(parents=True, exist_ok=True)
-            place.write_bytes(result.data or b"")
-        yield walk(Path(scratch))
-
-
-def originals_in(result: Result) -> dict[str, Original]:
-    """Return the versions that a task had of the files in its fetched result; ValueError if it is damaged."""
-    from swarm.serialization.folders.directories import read_comment
-
-    return (
-        read_originals(read_comment(io.BytesIO(result.data)))
-        if result.role == CREATED and result.data
-        else {}
-    )
+    if result.encoding == ENCODING_DIRECTORY:
+        stage_directory(io.BytesIO(result.data or b""), staged, name, is_wanted)
+        if result.role != CREATED:  # the comment is a user's
+            staged.originals.clear()
+    elif name and is_wanted(name, False):
+        staged.add(name, stat.S_IFREG, [result.data or b""])
 
 
 def output_path(result: Result) -> str:

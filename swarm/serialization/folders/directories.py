@@ -7,11 +7,13 @@ mapping from path to bytes.
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import posixpath
 import shutil
+import stat
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path, PurePosixPath
 from typing import IO, TYPE_CHECKING
 
@@ -20,6 +22,8 @@ from swarm.trees.walk import Entry, walk
 
 if TYPE_CHECKING:
     import tarfile
+
+    from swarm.trees.staging import Staged
 
 
 def pack_directory(folder: Path, target: Path, comment: str = "", since: float | None = None) -> None:
@@ -128,9 +132,40 @@ def unpack_directory(
             raise ValueError(f"the link {place.relative_to(folder).as_posix()!r} leads out of the directory")
 
 
-def read_comment(source: IO[bytes]) -> str:
-    """Return the comment of a packed directory; ValueError if it is none."""
-    return next((member.pax_headers.get("comment", "") for member, _ in _members(source)), "")
+@_damage_as_value_error()
+def stage_directory(
+    source: IO[bytes],
+    staged: Staged,
+    top: str = "",
+    is_wanted: Callable[[str, bool], bool] = lambda _name, _is_folder: True,
+) -> None:
+    """Stage a packed directory under the name `top`, with the originals in its comment.
+
+    Raises:
+        ValueError, OSError: as :func:`unpack_directory`.
+    """
+    from swarm.trees.originals import read_originals  # nodes stage nothing
+
+    if top and is_wanted(top, True):
+        staged.add(top, stat.S_IFDIR)
+    for number, (member, file) in enumerate(_members(source)):
+        if not number:
+            staged.originals = read_originals(member.pax_headers.get("comment", ""))
+        name = posixpath.normpath(posixpath.join(top, member.name))
+        mode = stat.S_IFREG | 0o600 | member.mode & 0o777
+        if name == "." or not is_wanted(name, member.isdir()):
+            continue
+        if member.issym():
+            staged.add(name, stat.S_IFLNK, [os.fsencode(member.linkname)])
+        elif member.islnk():  # a second name of an earlier file, in an archive of the user
+            first = posixpath.normpath(posixpath.join(top, member.linkname))
+            if not (found := [one for one in staged.entries() if one.name == first and one.is_file]):
+                raise ValueError(f"the link {member.name!r} leads out of the directory")
+            staged.add(name, mode, [found[0].path.read_bytes()], member.mtime)
+        elif file is None:
+            staged.add(name, stat.S_IFDIR)
+        else:
+            staged.add(name, mode, iter(functools.partial(file.read, 1 << 20), b""), member.mtime)
 
 
 def open_files(source: IO[bytes]) -> Iterator[tuple[str, IO[bytes]]]:

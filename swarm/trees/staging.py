@@ -1,0 +1,188 @@
+"""Files that have arrived from a task and wait, on the disk of their targets, to be committed or discarded.
+
+Staging takes the space that the files need and changes none of the user's. Committing them
+(`swarm.trees.results`) only renames and appends.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import functools
+import os
+import posixpath
+import shutil
+import socket
+import stat
+import sys
+import weakref
+import zlib
+from collections.abc import Iterable
+from pathlib import Path, PurePosixPath
+from typing import Final, Self, final
+
+from swarm.trees.changes import STAGING_PREFIX
+from swarm.trees.originals import Original
+from swarm.trees.walk import Entry
+
+_LINK_HOPS_MAX: Final = 40
+
+
+@final
+class Staged:
+    """The changes of one task. Whatever is not committed goes with this object, or at the end of a `with`.
+
+    Files have numbers for names in a hidden folder, so that a program's recursive `glob` matches none.
+
+    Args:
+        root: the existing folder to which their names are relative.
+
+    Attributes:
+        originals: the versions that the task had, by name; also of what it deleted.
+    """
+
+    def __init__(self, root: Path) -> None:
+        self.originals: dict[str, Original] = {}
+        self._root, self._count = root, 0
+        self._entries: dict[str, Entry] = {}
+        self._links: dict[str, str] = {}
+        self._by_parent: dict[str, Path] = {}
+        self._by_device: dict[int, Path] = {}
+        self._locks: dict[Path, int] = {}
+        self._remove = weakref.finalize(self, _remove, self._locks, os.getpid())
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_error: object) -> None:
+        self.discard()
+
+    def add(self, name: str, mode: int, pieces: Iterable[bytes | memoryview] = (), mtime: float = 0) -> None:
+        """Stage a file, link or folder, given its ``st_mode``, its content or target, and any `time.time`.
+
+        Raises:
+            OSError: it cannot be written; the error names its target.
+            ValueError: it leads out of the root.
+        """
+        name, self._count = posixpath.normpath(name), self._count + 1
+        self._check_inside(name, name)
+        if stat.S_ISDIR(mode):
+            self._entries[name] = Entry(name, self._root / name, os.stat_result((mode, *[0] * 9)))
+            return
+        try:
+            path = self._folder_for(posixpath.dirname(name)) / str(self._count)
+            if stat.S_ISLNK(mode):
+                goal = os.fsdecode(b"".join(pieces))
+                self._check_inside(name, posixpath.join(posixpath.dirname(name), goal))
+                path.symlink_to(goal)
+                self._links[name] = goal
+            else:
+                _write(path, mode, pieces, mtime)
+            self._entries[name] = Entry(name, path, path.lstat())
+        except OSError as error:
+            raise naming(error, self._root / name) from None
+
+    def entries(self) -> list[Entry]:
+        """Return what is staged: folders before their content, and links last, so none is written through.
+
+        Raises:
+            ValueError: a link leads out of the root by way of another.
+        """
+        for name in self._links:
+            self._check_inside(name, name)
+        return sorted(self._entries.values(), key=lambda one: (one.is_link, one.name.split("/")))
+
+    def discard(self) -> None:
+        """Remove what has not been committed; harmless the second time."""
+        self._remove()
+
+    def _check_inside(self, name: str, path: str) -> None:
+        steps, reached, hops = path.split("/")[::-1], list[str](), 0
+        while steps and hops < _LINK_HOPS_MAX:
+            step = steps.pop()
+            if path.startswith("/") or (step == ".." and not reached):
+                raise ValueError(f"{name!r} leads out of the directory")
+            if step == "..":
+                reached.pop()
+            elif goal := self._links.get("/".join([*reached, step])):
+                steps, hops = steps + goal.split("/")[::-1], hops + 1
+            elif step not in ("", "."):
+                reached.append(step)
+
+    def _folder_for(self, parent: str) -> Path:
+        """Return the staging folder for the files of a folder, which may be a mount or a link to one."""
+        if parent not in self._by_parent:
+            above = [self._root / one for one in PurePosixPath(parent, "_").parents]
+            devices = {one: one.stat().st_dev for one in above if os.path.isdir(one)}  # noqa: PTH112 - never raises
+            if not devices:
+                raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT))
+            nearest, device = next(iter(devices.items()))
+            if device not in self._by_device:
+                # The topmost, since the task may have deleted the others, and programs list them.
+                usable = [one for one in devices if devices[one] == device and os.access(one, os.W_OK)]
+                self._by_device[device] = self._new_folder([nearest, *usable][-1].resolve())
+            self._by_parent[parent] = self._by_device[device]
+        return self._by_parent[parent]
+
+    def _new_folder(self, place: Path) -> Path:
+        prefix = f"{STAGING_PREFIX}{zlib.crc32(os.fsencode(socket.gethostname())):08x}-"
+        _remove_abandoned(place, prefix)
+        (folder := place / f"{prefix}{os.urandom(6).hex()}").mkdir(0o700 if os.name == "posix" else 0o777)
+        self._locks[folder] = _lock(folder)
+        return folder
+
+
+def naming(error: OSError, target: Path) -> OSError:
+    """Return an error that names the user's file, and not a temporary one or none."""
+    return OSError(error.errno, error.strerror, str(target)) if error.errno else error
+
+
+def why_not_saved(error: Exception) -> str:
+    """Return a line with the file and the cause of an error of staging or committing."""
+    if isinstance(error, OSError) and error.filename:
+        return f"cannot save {error.filename!r}: {error.strerror}"
+    return f"cannot save the files: {error}"
+
+
+def _write(path: Path, mode: int, pieces: Iterable[bytes | memoryview], mtime: float) -> None:
+    with path.open("xb") as file:
+        file.writelines(pieces)
+    with contextlib.suppress(OSError):  # FAT and Android's shared storage have no modes
+        if mode & 0o777:
+            path.chmod(mode & 0o777)
+    with contextlib.suppress(OSError, OverflowError):  # a time that this disk cannot store
+        if mtime:
+            os.utime(path, (mtime, mtime))
+
+
+def _lock(folder: Path) -> int:
+    """Return a descriptor that locks a folder while this process lives; -1 if it cannot be locked."""
+    if sys.platform != "win32":
+        import fcntl
+
+        with contextlib.suppress(OSError), contextlib.ExitStack() as stack:
+            stack.callback(os.close, descriptor := os.open(folder, os.O_RDONLY | os.O_DIRECTORY))
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            stack.pop_all()
+            return descriptor
+    return -1
+
+
+@functools.lru_cache(maxsize=64)
+def _remove_abandoned(place: Path, prefix: str) -> None:
+    """Remove, once, what killed programs of this computer have staged."""
+    with contextlib.suppress(OSError):
+        for folder in place.glob(f"{prefix}*"):
+            # The owner of an empty one may be about to lock it.
+            if any(folder.iterdir()) and (descriptor := _lock(folder)) >= 0:
+                _remove({folder: descriptor}, os.getpid())
+
+
+def _remove(locks: dict[Path, int], owner: int) -> None:
+    for folder, descriptor in list(locks.items()) if os.getpid() == owner else ():
+        try:
+            folder.rmdir()
+        except OSError:
+            shutil.rmtree(folder, ignore_errors=True)
+        if descriptor >= 0:
+            os.close(descriptor)
