@@ -89,7 +89,9 @@ class TaskFailed(TaskError):
         exit_code: of the program or script that the task was, None when it did not exit or the task was none.
         signal: name of the signal that killed it, such as "SIGKILL", None when none did.
         failure_code: "node_lost" when the task was pinned to a node, as those of `swarm run` are, and that
-            node was lost, restarted or interrupted it; the task may or may not have run. Otherwise "".
+            node was lost, restarted or interrupted it; the task may or may not have run.
+            "staging_failed" when none of the files that it wrote were saved, as on a full disk, and
+            "commit_failed" when only some may be. Otherwise "".
     """
 
     failure_code: str = ""

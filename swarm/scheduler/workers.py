@@ -65,6 +65,7 @@ class Given:
         since: when it began, as far as is known.
         is_loose: whether it may be taken back for balance.
         is_guessed: whether nothing was known of its duration.
+        is_parked: whether it has left its cores to other jobs, because its client was away.
     """
 
     def __init__(self, options: TaskOptions, run_s: float, since: float, is_loose: bool) -> None:
@@ -72,7 +73,7 @@ class Given:
         self.run_s: Final = run_s
         self.since: Final = since
         self.is_loose = is_loose
-        self.is_guessed = False
+        self.is_guessed = self.is_parked = False
 
 
 @final

@@ -14,6 +14,7 @@ from swarm.formats.text import read_text
 from swarm.thread_warnings import suppress_warnings
 from swarm.trees.privacy import composed, is_home, is_key, leads_to_private
 from swarm.trees.repository import Repository, pattern_lines
+from swarm.trees.changes import STAGING_PREFIX
 from swarm.trees.walk import Entry, listed, walk
 
 if TYPE_CHECKING:
@@ -211,6 +212,8 @@ def _lines_of(file: Path) -> list[str]:
 def is_cache(folder: Path) -> bool:
     """Return whether a folder is a cache, a repository's history, a virtual environment or a node's home."""
     if all(os.path.lexists(folder / name) for name in ("journal.db", "mesh", "scratch")):
+        return True
+    if folder.name.startswith(STAGING_PREFIX):
         return True
     return folder.name in _NEVER or any(map(os.path.lexists, [folder / "pyvenv.cfg", folder / "conda-meta"]))
 

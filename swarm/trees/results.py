@@ -85,7 +85,9 @@ class ResultWriter:
                 if entry.is_folder:
                     self._writer.folder(name)
                 else:
-                    saved.append(self._put(entry, label, key, originals.get(name), is_output(name), is_forced(name)))
+                    saved.append(
+                        self._put(entry, label, key, originals.get(name), is_output(name), is_forced(name))
+                    )
             except OSError as error:
                 raise naming(error, self._root / name) from None
 
@@ -121,12 +123,8 @@ class ResultWriter:
             original = None
         if original and original.change == APPENDED:
             appends = f"{subject}\0{original.digest.hex()}"
-            if not (original.size or is_forced or is_output) and _create(path, target):
-                self._log.add(appends, key, is_only=True)
-                return target
-            if (appends in self._extended or not is_forced) and self._append(
-                path, target, appends, key, original
-            ):
+            may_append = appends in self._extended or not is_forced
+            if may_append and self._append(path, target, appends, key, original, not is_output):
                 return target
 
         def guard(place: Path) -> str:
@@ -186,8 +184,11 @@ class ResultWriter:
             self._linked.add(version)
         return is_edited
 
-    def _append(self, path: Path, target: Path, subject: str, key: str, original: Original) -> bool:
+    def _append(self, path: Path, target: Path, subject: str, key: str, original: Original, may_create: bool) -> bool:
         """Add a task's part to a file that is the original, with or without the parts of other tasks."""
+        if may_create and not original.size and _create(path, target):
+            self._log.add(subject, key, is_only=True)
+            return True
         if not target.is_file() or path.is_symlink() or not os.access(target, os.W_OK):
             return False
         size = target.stat().st_size
@@ -214,6 +215,7 @@ class ResultWriter:
 def _create(path: Path, target: Path) -> bool:
     """Give a file a name that is free; unlike a rename, this spares a log that another program has begun."""
     try:
+        target.parent.mkdir(parents=True, exist_ok=True)
         os.link(path, target)
     except (OSError, AttributeError):  # it exists, or the disk has no hard links
         return False
@@ -226,7 +228,11 @@ def _append_once(path: Path, offset: int, target: Path, record: Callable[[], obj
     with contextlib.ExitStack() as stack:
         is_small = path.stat().st_size <= _IN_MEMORY_BYTES_MAX
         with path.open("rb") as source:
-            content = source.read() if is_small else stack.enter_context(mmap.mmap(source.fileno(), 0, access=mmap.ACCESS_READ))
+            content = (
+                source.read()
+                if is_small
+                else stack.enter_context(mmap.mmap(source.fileno(), 0, access=mmap.ACCESS_READ))
+            )
         if is_small:
             path.unlink()  # its space goes to the target
         part = stack.enter_context(memoryview(content)[offset:])

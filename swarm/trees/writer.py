@@ -174,7 +174,9 @@ def drafted(target: Path, mode: int | None, pieces: Pieces) -> Iterator[Path]:
 def _copy_whole(path: Path, target: Path) -> None:
     """Replace a file by a copy of one on another mount, or leave it as it is."""
     status, is_link = path.lstat(), path.is_symlink()
-    with drafted(target, status.st_mode if is_link else 0o600, [bytes(path.readlink())] if is_link else []) as copy:
+    with drafted(
+        target, status.st_mode if is_link else 0o600, [bytes(path.readlink())] if is_link else []
+    ) as copy:
         if not is_link:
             shutil.copyfile(path, copy)
             with contextlib.suppress(OSError):  # FAT has no modes

@@ -9,7 +9,7 @@ is ``true`` when it is that of the last frame which had one.
 
 From an executor: ``[READY, pid]``, ``[DONE, handle, outputs, duration_s]`` (outputs as in
 `swarm.wire.facts`), ``[FAILED, handle, failure, duration_s]``, ``[OUTPUT, handle, stream, data]``, ``[BESIDE,
-handle, is memory short?]``: the task waits for others of the mesh and gives its cores back
+handle, is memory short?, optional?]``: the task waits for others or its client, and gives its cores back
 (`swarm.exec.worker.blocked_tasks`), ``[LEFT, count]``: it has nothing to do, and its tasks left so many
 processes (0: only files or memory) behind. The node's end of the channel adds ``[RECALLED, handles]``: tasks
 that the executor will not run (`swarm.exec.ipc.permits`), and ``[STOPPED, handle, failure, duration_s]``: the

@@ -404,6 +404,10 @@ INLINE_SIZE_MIN: Final = 2048
 """bytes of an output that does so even when records are short of memory; a stored one costs as much"""
 
 
+SESSION_EXPIRED: Final = "its program was out of reach for too long"
+"""The reason of a job that the leader has cancelled, and no user."""
+
+
 def sending_reason(state: str) -> str:
     """Return the reason in a JOB_UPDATE that says "running" only because more results follow."""
     return f"it has ended ({state}); its results are being sent"

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import final
 
+from swarm.trees.changes import STAGING_PREFIX
 from swarm.trees.originals import APPENDED, DELETED, Original
 from swarm.workspace.tree import LOCKED, Changes, Tree
 
@@ -36,6 +37,8 @@ class Writes:
     def gather(self, changes: Changes) -> None:
         """Gather some changes; FileUnavailable if a renamed placeholder cannot be filled."""
         for name, status in changes.items():
+            if STAGING_PREFIX in name:  # a script was killed while its own calls returned files
+                continue
             path, original = Path(self._tree.root, name), self._tree.original(name)
             if status is None or stat.S_ISDIR(status.st_mode):
                 original = original and original._replace(change=DELETED)

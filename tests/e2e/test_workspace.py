@@ -24,9 +24,9 @@ import swarm
 from swarm.client.specs.program_orders import CREATED
 from swarm.errors import TaskFailed
 from swarm.exec.isolation import namespaces, sandbox
-from swarm.serialization.folders.directories import read_comment, unpack_directory
-from swarm.trees.originals import read_originals
+from swarm.serialization.folders.directories import stage_directory
 from swarm.trees.results import ResultWriter
+from swarm.trees.staging import Staged
 from swarm.workspace import project
 from swarm.workspace.project import Workspace
 from swarm.workspace.source import CHUNKS
@@ -127,7 +127,7 @@ def test_a_program_gives_the_output_and_files_of_a_local_run_or_names_a_file(lap
     seeds, equal = range(int(os.environ.get("SWARM_WORKSPACE_SEEDS", "25"))), 0
     with swarm.connect() as mesh:
         for seed in seeds:
-            rng, local, back = random.Random(seed), tmp_path / f"local{seed}", tmp_path / f"back{seed}"
+            rng, local = random.Random(seed), tmp_path / f"local{seed}"
             empty(laptop.project)
             command = generated(rng)
             subprocess.run(["cp", "-a", ".", local], check=True)
@@ -142,9 +142,9 @@ def test_a_program_gives_the_output_and_files_of_a_local_run_or_names_a_file(lap
                 continue
             assert future.result() == expected, (seed, command)
             if packed := future["files"].fetched()[0]:
-                unpack_directory(io.BytesIO(packed), back)
-                originals = read_originals(read_comment(io.BytesIO(packed)))
-                ResultWriter(laptop.project, print).merge(back, "task", "task", originals)
+                with Staged(laptop.project) as staged:
+                    stage_directory(io.BytesIO(packed), staged)
+                    ResultWriter(laptop.project, print).commit(staged, "task", "task")
             got, wanted = state(laptop.project), state(local)
             assert not [name for name in {*got, *wanted} if got.get(name) != wanted.get(name)], (
                 seed,

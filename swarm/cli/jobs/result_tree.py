@@ -75,8 +75,10 @@ class ResultTree:
                 f"{result.job.hex()} {result.task}",
                 deletes=is_users and not self._only,
                 is_output=lambda name: is_users and self._is_output(name),
-                is_forced=lambda name: not is_users
-                or (not staged.originals and self._was_sent(result.name, name, self._root / name)),
+                is_forced=lambda name: (
+                    not is_users
+                    or (not staged.originals and self._was_sent(result.name, name, self._root / name))
+                ),
             )
         self.filled.update(filled)
         return bool(others)

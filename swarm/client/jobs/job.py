@@ -17,7 +17,7 @@ from swarm.client.jobs.future_table import FutureTable
 from swarm.client.jobs.futures import Future
 from swarm.client.jobs.notices.left_out import LeftOut
 from swarm.client.jobs.notices.unretrieved import UnretrievedErrors
-from swarm.client.jobs.task_errors import error_of
+from swarm.client.jobs.task_errors import error_of, unsaved_error
 from swarm.client.specs.parts import NAMED_PART_TASKS_MAX, Part, Upload
 from swarm.client.specs.signing import SigningKey
 from swarm.core.errors import DecodeError, SwarmError, TaskCancelled
@@ -380,6 +380,8 @@ class ClientJob(FutureSource):
     def end(self, error: SwarmError) -> None:
         """Settle every future that is left with an error; no task can be added any more."""
         self._is_ended = True
+        if self.writes is not None:
+            self.writes[0].on_job_ended(self.writes[1])
         self.builder.end(error)
         self.table.end(error)
 
@@ -427,7 +429,10 @@ class ClientJob(FutureSource):
         task, outputs = row[0], row[5]
         if self.writes is not None:
             (files, job), node = self.writes, self._owner.node_name(row[2])
-            files.on_ended(job, task, row[1], node, isinstance(outputs, list), self.task_name(task))
+            name, is_done = self.task_name(task), isinstance(outputs, list)
+            if cause := files.on_ended(job, task, row[1], node, is_done, name):
+                self._fail_task(task, unsaved_error(cause, name, node, is_done))
+                return
         if isinstance(outputs, list) and isinstance(task, int):
             if self.table.is_wanted(task):
                 has_others = bool(self.builder.output_names(task))
@@ -442,7 +447,9 @@ class ClientJob(FutureSource):
         task, failure = completion.task, completion.failure
         if failure is None:
             raise DecodeError(f"the outputs of task {task} are no array")
-        error = error_of(failure, self.task_name(task), self._owner.node_name(completion.node))
+        self._fail_task(task, error_of(failure, self.task_name(task), self._owner.node_name(completion.node)))
+
+    def _fail_task(self, task: int, error: SwarmError) -> None:
         if len(self.failures) < FAILURES_MAX:
             self.failures.setdefault(task, error)
         if self.meta.get("session") is True and self.meta.get("on_error") != "fail":

@@ -18,6 +18,7 @@ from swarm.client.specs.tasks import Call, Program
 from swarm.core.durability import Durability
 from swarm.core.errors import TaskFailed
 from swarm.core.ids import short
+from swarm.wire.messages import SESSION_EXPIRED
 
 T = TypeVar("T")
 
@@ -51,6 +52,11 @@ class OpenJob:
     def reason(self) -> str:
         """Why the job cannot go on at present, or why it has ended; "" while it runs."""
         return self._job.reason
+
+    @property
+    def has_expired(self) -> bool:
+        """Whether the mesh has cancelled it because this program was out of reach, as during sleep."""
+        return self._job.reason == SESSION_EXPIRED
 
     def submit(self, task: Call | Program) -> Future[Any]:
         """Submit what :func:`swarm.task` or :func:`swarm.program` made; as :meth:`swarm.Mesh.submit`."""

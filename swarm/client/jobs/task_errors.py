@@ -115,6 +115,15 @@ def node_lost_error(reason: str, name: str = "", node: str = "") -> TaskFailed:
     return error
 
 
+def unsaved_error(cause: Exception, name: str, node: str, was_staged: bool) -> TaskFailed:
+    """Return the error of a call that has returned, but whose files this computer cannot save."""
+    from swarm.trees.staging import why_not_saved  # few programs get here
+
+    error = TaskFailed(f"task {name!r} ran on {node}, but this computer {why_not_saved(cause)}", name, node)
+    error.failure_code = "commit_failed" if was_staged else "staging_failed"
+    return with_cause(error, cause)
+
+
 def with_cause(plain: TaskFailed, cause: BaseException) -> TaskFailed:
     """Return an error like `plain` that also has the class, the arguments and the attributes of its cause.
 

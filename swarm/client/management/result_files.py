@@ -98,7 +98,9 @@ class ResultFolder:
                     for entry in staged.entries():
                         paths.add(entry.name)
                         try:
-                            writer.folder(entry.name) if entry.is_folder else writer.put(entry.path, entry.name)
+                            writer.folder(entry.name) if entry.is_folder else writer.put(
+                                entry.path, entry.name
+                            )
                         except OSError as error:
                             raise naming(error, writer.place(entry.name)) from None
 

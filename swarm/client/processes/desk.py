@@ -22,7 +22,7 @@ from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from swarm.channels.endpoint import DELIVERED, Event
+from swarm.channels.endpoint import DELIVERED, Event, Peer
 from swarm.client.processes.mailbox import Site, new_post
 from swarm.client.processes.post import Post
 from swarm.client.processes.requests import own_link, send_reply
@@ -36,6 +36,7 @@ from swarm.workspace.errors import ClientGone, ClientRefused
 _TOKEN_SIZE: Final = 16
 _SIGNATURE_SIZE: Final = 64
 _RETRY_S: Final = 1.0
+_AWAY_S: Final = 5.0
 
 
 @final
@@ -101,8 +102,10 @@ class Desk:
             self._thread.join(3 * _RETRY_S)
 
 
-def ask_desk(ticket: bytes, topic: str, payload: bytes, on_wait: Callable[[], object]) -> bytes:
-    """In a task: return a desk's answer, for as long as that takes; `on_wait` is called every few seconds.
+def ask_desk(ticket: bytes, topic: str, payload: bytes, on_wait: Callable[[bool], object]) -> bytes:
+    """In a task: return a desk's answer, for as long as that takes.
+
+    Every few seconds, `on_wait` is told whether the desk is away, as opposed to busy or behind a slow link.
 
     Raises:
         ClientGone: its session has ended, or its program was killed.
@@ -110,16 +113,22 @@ def ask_desk(ticket: bytes, topic: str, payload: bytes, on_wait: Callable[[], ob
     """
     pid, key = ticket[:JOB_ID_SIZE], ticket[JOB_ID_SIZE + _TOKEN_SIZE :]
     request = ticket[JOB_ID_SIZE : -len(key)] + topic.encode() + b"\0" + payload
+    began_s = time.monotonic()
+
+    def report(peer: Peer | None) -> None:
+        silent_since = peer.silent_since if peer is not None and peer.is_present else began_s
+        on_wait(time.monotonic() - max(silent_since, began_s) >= _AWAY_S)
+
     while True:
         with contextlib.suppress(ConnectFailed):  # the node is restarting
             link = own_link.current()
             sent = link.send(pid, [request])
-            if reply := b"".join(link.wait(sent, on_wait)):
+            if reply := b"".join(link.wait(sent, partial(report, sent.peer))):
                 break
             if sent.peer.fate == EXITED or link.post.rows.get(pid, {}).get("is_gone"):
                 raise ClientGone("the program that submitted the work has ended")
             own_link.renew(link)  # this one does not look for a peer that it has given up
-        on_wait()
+        report(None)
         time.sleep(_RETRY_S)
     signature, body = reply[:_SIGNATURE_SIZE], reply[_SIGNATURE_SIZE:]
     try:

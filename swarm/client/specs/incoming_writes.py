@@ -25,14 +25,22 @@ class IncomingWrites:
         self.staged: Final = Staged(root)
         self.is_complete = False
         self.error: Exception | None = None
-        self._piece, self._received = io.BytesIO(), 0
+        self._piece, self._received, self._first_hash = io.BytesIO(), 0, 0
         self._is_unpacking = self._is_reading = self._has_ended = False
         self._changed = threading.Condition()
+
+    def is_restarted_by(self, first_piece: bytes) -> bool:
+        """Return whether a first piece begins another archive, and is no repeated request."""
+        return self._received > 0 and (len(first_piece), hash(first_piece)) != (
+            self._received,
+            self._first_hash,
+        )
 
     def feed(self, offset: int, size: int, piece: bytes) -> None:
         """Stage the piece at an offset of an archive of `size` bytes, unless it has come before."""
         with self._changed:
             if offset == self._received and not self._has_ended:
+                self._first_hash = 0 if offset else hash(piece)
                 self._piece, self._received = io.BytesIO(piece), offset + len(piece)
                 self._has_ended, self._is_reading = self._received >= size, True
                 if not offset and self._has_ended:
@@ -64,7 +72,7 @@ class IncomingWrites:
             try:
                 stage_directory(cast(IO[bytes], self), self.staged)
                 self.is_complete = True
-            except Exception as error:  # noqa: BLE001 - whatever it is, the task must not succeed
+            except Exception as error:
                 self.error = error.with_traceback(None)
                 self.staged.discard()
             self._is_unpacking, self._has_ended, self._piece = False, True, io.BytesIO()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import shutil
 import threading
 from collections.abc import Callable, Collection
 from pathlib import Path
@@ -12,14 +11,14 @@ from typing import TYPE_CHECKING, Any, Final, final
 from weakref import WeakKeyDictionary
 
 from swarm.client.console.stderr import say
+from swarm.client.specs.incoming_writes import IncomingWrites
 from swarm.client.specs.parts import Data
 from swarm.client.specs.source_files import SourceFile
-from swarm.core.errors import ConfigError, SwarmError
+from swarm.core.errors import ConfigError, StorageError, SwarmError
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.home.directory import default_home
-from swarm.serialization.folders.directories import read_comment, unpack_directory
-from swarm.trees.originals import APPENDED, CLAIMED, read_originals
-from swarm.trees.walk import walk
+from swarm.trees.originals import APPENDED, CLAIMED
+from swarm.trees.staging import why_not_saved
 from swarm.wire.codec import pack, unpack_untrusted
 from swarm.wire.facts import digest_of
 from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX
@@ -70,9 +69,11 @@ class SessionFiles:
         self._packs: WeakKeyDictionary[Workspace, dict[object, Data]] = WeakKeyDictionary()
         self._writers: dict[Workspace, ResultWriter] = {}
         self._awaited: dict[tuple[str, int], tuple[Workspace, object, list[int], Manifest | None]] = {}
-        self._arrived: dict[tuple[str, int], dict[tuple[int, str, bool], Path]] = {}
+        self._arrived: dict[tuple[str, int], dict[tuple[int, str, bool, int], IncomingWrites]] = {}
+        self._unsaved: dict[tuple[str, int], Exception] = {}  # tasks that only the mesh takes for done
+        self._is_open: dict[str, bool] = {}  # by job of this session
         self._written: dict[Workspace, set[str]] = {}
-        self._merged_last: dict[tuple[str, int], Path] = {}
+        self._merged_last: dict[tuple[str, int], tuple[int, str, bool, int]] = {}
         self._merging = threading.Condition()
         self._lock, self._reading = threading.Lock(), threading.Lock()
 
@@ -117,73 +118,119 @@ class SessionFiles:
         Its future is held, or the mesh would not tell how it has ended.
         """
         self._awaited[job, task] = (workspace, future, sources, version)
+        self._is_open.setdefault(job, True)
 
-    def on_ended(self, job: str, task: int, attempt: int, node: str, is_done: bool, label: str) -> None:
-        """Merge the writes of a task's accepted attempt into the folder, and drop those of all others."""
-        awaited, arrived = self._awaited.pop((job, task), None), self._arrived.get((job, task))
-        if not arrived:
-            return
-        # A new leader knows the node of a result, and only the number of the task's last attempt.
-        fitting = [one for one in arrived if one[2] == is_done and (one[0] == attempt or one[1] == node)]
-        try:
-            if fitting and awaited is not None:
-                chosen = max(fitting, key=lambda one: (one[1] == node, one[0] == attempt, one))
-                with self._merging:
-                    self._merge(awaited[0], arrived[chosen], label, f"{job}.{task}")
-        except (OSError, ValueError, SwarmError) as error:
-            say(f"swarm: cannot save the files of task {label!r}: {error}\n")
-        finally:
-            with self._merging:
-                del self._arrived[job, task]
+    def on_ended(
+        self, job: str, task: int, attempt: int, node: str, is_done: bool, label: str
+    ) -> Exception | None:
+        """Commit the writes of a task's accepted attempt, and discard those of all others.
+
+        Returns:
+            Why the files of a call that has returned, or of one that it depends on, are not saved.
+        """
+        with self._merging:
+            awaited, arrived = self._awaited.pop((job, task), None), self._arrived.pop((job, task), {})
+            if awaited is None or not (arrived or self._unsaved):
+                return self._unsaved.get((job, task))
+            # A new leader knows the node of a result, and only the number of the task's last attempt.
+            own = [one for one in arrived if not one[3] and (one[0] == attempt or one[1] == node)]
+            own.sort(key=lambda one: (one[1] == node, one[0] == attempt, one))
+            error = self._unsaved_among(job, awaited[2])
+            try:
+                if not is_done and own and own[-1][2] and arrived[own[-1]].error:
+                    return arrived[own[-1]].error
+                if error is None and (fitting := [one for one in own if one[2] == is_done]):
+                    self._commit(awaited[0], arrived[fitting[-1]], label, f"{job}.{task}")
+            except Exception as raised:
+                error = raised
+                if not is_done:  # the task's own error matters more
+                    say(f"swarm: task {label!r}: {why_not_saved(error)}\n")
+            finally:
+                for incoming in arrived.values():
+                    incoming.discard()
                 self._merging.notify_all()
-            for path in arrived.values():
-                path.unlink(missing_ok=True)
+            if error is not None and is_done:
+                self._unsaved[job, task] = error
+            return error if is_done else None
 
-    def _merge(self, workspace: Workspace, packed: Path, label: str, key: str) -> None:
-        folder = packed.with_suffix(".files")
-        try:
-            with packed.open("rb") as file:
-                originals = read_originals(read_comment(file))
-                file.seek(0)
-                unpack_directory(file, folder)
-            names = [one.name for one in walk(folder)]
-            whole = [
-                one for one in names if one in originals and originals[one].change not in (APPENDED, CLAIMED)
-            ]
-            own = [one for one in names if not os.path.lexists(workspace.root / one)]
-            own += [one for one in whole if originals[one].is_at(workspace.root / one)]
-            if whole or workspace not in self._writers:  # a writer keeps what an earlier task has written
-                from swarm.trees.results import ResultWriter  # it loads SQLite
+    def on_job_ended(self, job: str) -> None:
+        """Discard what the tasks of a job have staged, since no result of theirs will be accepted."""
+        with self._merging:
+            self._is_open[job] = False
+            for key in [key for key in self._arrived if key[0] == job]:
+                for incoming in self._arrived.pop(key).values():
+                    incoming.discard()
+            self._merging.notify_all()
 
-                self._writers[workspace] = ResultWriter(
-                    workspace.root, lambda line: say(f"swarm: {line}\n"), before_change=workspace.preserve
-                )
-            self._writers[workspace].merge(folder, label, key, originals)
-            workspace.note_returned(own)
-            self._written.setdefault(workspace, set()).update(names, originals)
-        finally:
-            shutil.rmtree(folder, ignore_errors=True)
+    def _unsaved_among(self, job: str, tasks: list[int]) -> Exception | None:
+        return next((self._unsaved[job, one] for one in tasks if (job, one) in self._unsaved), None)
+
+    def _commit(self, workspace: Workspace, incoming: IncomingWrites, label: str, key: str) -> None:
+        if not incoming.is_complete:
+            raise incoming.error or ValueError("only a part of them has arrived")
+        staged = incoming.staged
+        names, originals = [one.name for one in staged.entries()], staged.originals
+        whole = [
+            one for one in names if one in originals and originals[one].change not in (APPENDED, CLAIMED)
+        ]
+        own = [one for one in names if not os.path.lexists(workspace.root / one)]
+        own += [one for one in whole if originals[one].is_at(workspace.root / one)]
+        if whole or workspace not in self._writers:  # a writer keeps what an earlier task has written
+            from swarm.trees.results import ResultWriter  # it loads SQLite
+
+            self._writers[workspace] = ResultWriter(
+                workspace.root, lambda line: say(f"swarm: {line}\n"), before_change=workspace.preserve
+            )
+        self._writers[workspace].commit(staged, label, key)
+        workspace.note_returned(own)
+        self._written.setdefault(workspace, set()).update(names, originals)
 
     def _take_writes(self, payload: bytes) -> bytes:
         fields: Any = unpack_untrusted(payload)
         job, task, attempt, node, is_done, call, offset, size, piece = fields
-        if (awaited := self._awaited.get((job, task))) is None:
-            raise ConfigError("the task has ended elsewhere, or another task has submitted it")
-        path = awaited[0].source.folder / digest_of(pack(fields[:6])).hex()
-        with path.open("r+b" if offset else "wb") as file:
-            file.seek(offset)
-            file.write(piece)
-        if offset + len(piece) < size:
-            return b""
+        key, run = (job, task), (attempt, node, is_done, call)
         with self._merging:
-            if call:  # of an actor, which has no other attempt beside it
-                if self._merged_last.get((job, task)) != path:  # a request may come twice
-                    self._merged_last[job, task] = path
-                    self._merge(awaited[0], path, job, path.name)
-                path.unlink(missing_ok=True)
-            elif (job, task) in self._awaited:
-                self._arrived.setdefault((job, task), {})[attempt, node, is_done] = path
+            if (workspace := self._workspace_for(key, run)) is None:
+                return b""
+            arrived = self._arrived.setdefault(key, {})
+            if run in arrived and not offset and arrived[run].is_restarted_by(piece):
+                arrived.pop(run).discard()
+            incoming = arrived[run] = arrived.get(run) or IncomingWrites(workspace.root)
+        incoming.feed(offset, size, piece)
+        try:
+            if incoming.error is not None:
+                raise incoming.error
+            # No completion follows the call of an actor, nor a task that another task has submitted.
+            if offset + len(piece) >= size and (call or job not in self._is_open):
+                with self._merging, incoming.staged:
+                    arrived.pop(run, None)
+                    if not arrived:
+                        self._arrived.pop(key, None)
+                    if self._workspace_for(key, run) is not None:
+                        self._commit(workspace, incoming, job, f"{key}{run}")
+                        self._merged_last[key] = run
+        except (OSError, ValueError) as error:
+            raise StorageError(why_not_saved(error)) from None
         return b""
+
+    def _workspace_for(self, key: tuple[str, int], run: tuple[int, str, bool, int]) -> Workspace | None:
+        """Return where an attempt's files go, None if they are saved already or do not count."""
+        (job, _), (_, _, is_done, call) = key, run
+        if key in self._merged_last and (
+            self._merged_last[key] == run or not (call or self._merged_last[key][3])
+        ):
+            return None
+        if job in self._is_open:
+            if not (self._is_open[job] or call):
+                raise ConfigError("the program that submitted the task no longer waits for it")
+            # One that is not awaited has ended elsewhere, or its result was lost and is made again.
+            return self._awaited[key][0] if key in self._awaited else None
+        by_root = {one.root: one for one in list(self._packs) if one.is_in_place}
+        if len(by_root) != 1:
+            raise ConfigError(
+                "a task submitted it in a session with several workspaces; return the data instead"
+            )
+        return by_root.popitem()[1] if is_done else None
 
     def _version(self, payload: bytes) -> bytes:
         fields: Any = unpack_untrusted(payload)
@@ -195,6 +242,8 @@ class SessionFiles:
         with self._merging:
             # Their files came before their results, of which the node may have heard first.
             self._merging.wait_for(lambda: not any([(job, one) in self._arrived for one in sources]))
+            if error := self._unsaved_among(job, sources):
+                raise StorageError(f"its program {why_not_saved(error)}")
             written = set(self._written.get(workspace, ()))
             if version is None or not written:
                 return b""

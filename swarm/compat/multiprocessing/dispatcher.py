@@ -304,13 +304,8 @@ class Dispatcher:
                 self._supply(chunk, reply.lacked, self._remote)
                 self._start(chunk)
                 return
-        except (swarm.TaskCancelled, CancelledError) as error:  # by `swarm cancel`
-            self._cancellation = error
-            self._finish(chunk, error)
-            return
-        except BaseException as reason:
-            self._go_local(reason)
-            self._start(chunk)
+        except BaseException as error:
+            self._recover(chunk, error, self._remote)
             return
         show(reply.output, self._redirected, chunk.shown)
         chunk.size_bytes += len(reply.data) + sum(map(len, reply.buffers))
@@ -321,6 +316,20 @@ class Dispatcher:
                 f"a result cannot be loaded: {error!r}"
             )
         self._finish(chunk, outcome)
+
+    def _recover(self, chunk: _Chunk, error: BaseException, remote: Remote) -> None:
+        """Run a chunk that the mesh has not completed on this computer, unless that would be wrong."""
+        is_cancelled = isinstance(error, (swarm.TaskCancelled, CancelledError))
+        if is_cancelled and not remote.has_expired():  # by `swarm cancel`
+            self._cancellation = error
+            self._finish(chunk, error)
+        elif isinstance(error, swarm.TaskFailed) and error.failure_code == "commit_failed":
+            self._finish(chunk, error)  # some of its files may be in place
+        else:
+            self._go_local(
+                NeedsClient("it was out of the mesh's reach for too long") if is_cancelled else error
+            )
+            self._start(chunk)
 
     def _supply(self, chunk: _Chunk, packages: list[str], remote: Remote) -> None:
         """Provide what a chunk has lacked, also for those that follow; see `NeedsRerun`."""

@@ -130,6 +130,10 @@ class Remote:
         self.session.count(reply.node, outcome.seconds)
         return outcome
 
+    def has_expired(self) -> bool:
+        """Return whether the mesh has given up the job while this computer was away."""
+        return self._job is not None and self._job.has_expired
+
     def close(self, cancel: bool) -> None:
         """End the job; with `cancel`, its running calls are killed."""
         self.session.mesh.desk.handlers.pop(topic_of(self._number), None)

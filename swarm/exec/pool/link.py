@@ -51,7 +51,7 @@ _FRAME_SIZES: Final = {
     LEFT: 2,
     GRACE: 2,
     DECLINED: 2,
-    BESIDE: 3,
+    BESIDE: 4,
     CHECKPOINT: 4,
     CLAIM: 4,
     DONE: 4,

@@ -6,7 +6,7 @@ import importlib
 from collections.abc import Callable
 from typing import Any, Final
 
-from swarm.exec.runtime.progress_reporting import progress
+from swarm.exec.runtime.progress_reporting import offer_slot, progress
 from swarm.wire.live import WAITS_FOR
 from swarm.workspace.errors import ClientGone
 
@@ -18,11 +18,17 @@ call_watcher: Final[list[Callable[..., Any]]] = []
 """In a workspace: calls a method of its `Watcher` by name."""
 is_traced: Final = [False]
 """Whether that sees the system calls of functions."""
+_AWAY: Final = " (it does not answer)"
 
 
-def ask_client(
-    topic: str, payload: bytes, label: str, tell: Callable[[str], object] = lambda text: progress(0.0, text)
-) -> bytes:
+def tell_waiting(text: str) -> None:
+    """In the executor: show a line of :func:`ask_client`, and give up the slot if the client is away."""
+    progress(0.0, text)
+    if text.endswith(_AWAY):
+        offer_slot()
+
+
+def ask_client(topic: str, payload: bytes, label: str, tell: Callable[[str], object] = tell_waiting) -> bytes:
     """Return the client's answer, waiting while it sleeps; safe in any thread.
 
     Args:
@@ -39,10 +45,10 @@ def ask_client(
         raise ClientGone("the work runs without the program that submitted it")
     has_waited = False
 
-    def on_wait() -> None:
+    def on_wait(is_away: bool) -> None:
         nonlocal has_waited
         has_waited = True
-        tell(WAITS_FOR + label)
+        tell(WAITS_FOR + label + _AWAY * is_away)
 
     # With its first request an executor becomes a client of the mesh, as with a task that connects.
     desk = importlib.import_module("swarm.client.processes.desk")

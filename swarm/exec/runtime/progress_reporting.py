@@ -101,6 +101,12 @@ def step_aside() -> None:
         _teller[0].tell_beside()
 
 
+def offer_slot() -> None:
+    """Do as :func:`step_aside`, except that a task for which the node has no room to wait keeps its slot."""
+    if _teller:
+        _teller[0].tell_beside(is_optional=True)
+
+
 class Teller:
     """Sends what the task in progress tells.
 
@@ -176,17 +182,17 @@ class Teller:
         self._outbox.put(pack_executor_frame([HIBERNATE, self._outbox.handle, *fields]))
         self._outbox.flush()
 
-    def tell_beside(self) -> None:
+    def tell_beside(self, is_optional: bool = False) -> None:
         """Tell once that the task in progress waits for others, at once."""
         handle = self._outbox.handle
         if handle != self._beside and os.getpid() == self._pid:
             # Clients on Windows import this module, and that one needs POSIX.
             from swarm.exec.isolation.usage import available_memory_bytes, container_rest_bytes
 
-            self._beside = handle
+            self._beside = 0 if is_optional else handle
             rests = (available_memory_bytes(), container_rest_bytes())
             is_short = any([0 <= rest < WAITING_REST_BYTES for rest in rests])
-            self._outbox.put(pack_executor_frame([BESIDE, handle, is_short]))
+            self._outbox.put(pack_executor_frame([BESIDE, handle, is_short, is_optional]))
             self._outbox.flush()
 
     def tell_progress(self, fraction: float, text: str) -> None:

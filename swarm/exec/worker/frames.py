@@ -44,7 +44,8 @@ def take_executor_frame(core: ExecCore, executor: int, fields: list[object], now
         core.on_task_failed(executor, handle, failure, body.take_number(), now, stops)
     elif kind == BESIDE:
         refusal = core.beside.take(executor, handle, body.has_more() and body.take_bool())
-        if refusal is not None:
+        is_optional = body.has_more() and body.take_bool()
+        if refusal is not None and not is_optional:
             core.on_task_failed(executor, handle, refusal, 0.0, now, True)
         core.is_dirty = core.may_report = True
     elif kind == CHECKPOINT:

@@ -413,7 +413,7 @@ class Scheduler:
         elif kind == TASKS_BESIDE and self.term.is_collecting:
             self._takeover.on_found(attempts_untrusted(sender, body, True), now)
         elif kind == TASKS_BESIDE:
-            self._takeover.on_found(take_beside(self.jobs, self.dispatcher, sender, body), now)
+            self._takeover.on_found(take_beside(self.jobs, self.dispatcher, self.watches, sender, body), now)
         elif kind == REPORTS_LOST:
             self.on_link_lost(sender, now)
         else:

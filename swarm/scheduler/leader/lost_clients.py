@@ -28,7 +28,7 @@ from swarm.scheduler.leader.subscriptions import Watches
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.recovery.early_reports import Pending
 from swarm.scheduler.term import Part, Term
-from swarm.wire.messages import INTENT_CANCEL
+from swarm.wire.messages import INTENT_CANCEL, SESSION_EXPIRED
 
 _TIMER_ORPHAN: Final = 1
 
@@ -133,6 +133,9 @@ class LostClients(Part):
         """Cancel a session whose client is gone, or let it stand still while that may be at a lost node."""
         if is_sure or not any([node in self._lost for node in self._places.get(job, {})]):
             self.term.effects.append(Notify("session_orphaned", {"job": short(job)}))
+            orphan = self.term.jobs[job]
+            if not is_sure and orphan.is_session and orphan.caller is None:
+                orphan.reason = orphan.reason or SESSION_EXPIRED
             self.term.records.intend(job, INTENT_CANCEL, 0, now)
             return
         if job not in self._stopped:

@@ -70,7 +70,9 @@ def _pause_if_often_back(task: Task, now: float) -> None:
         task.not_before = max(task.not_before, now + pause_s)
 
 
-def take_beside(jobs: dict[JobId, Job], dispatcher: Dispatcher, sender: NodeId, body: Body) -> list[Found]:
+def take_beside(
+    jobs: dict[JobId, Job], dispatcher: Dispatcher, watches: Watches, sender: NodeId, body: Body
+) -> list[Found]:
     """Take that attempts of a node wait for other tasks, and leave their cores to these.
 
     Tasks of their names count as long ones: none is given to a node before it has a free core, so that the
@@ -88,7 +90,14 @@ def take_beside(jobs: dict[JobId, Job], dispatcher: Dispatcher, sender: NodeId, 
         job = jobs.get(found.job)
         if job is None or found.task >= job.task_count:
             unknown.append(found)
-        if worker is not None and worker.set_beside(found.key()):
+        if worker is None or not worker.set_beside(found.key()):
+            continue
+        if watches.is_waiting_for_client(found.job, found.task):  # those in the queue would wait too
+            worker.given[found.key()].is_parked = True
+            dispatcher.retract(
+                sender, [key for key in worker.given if key[0] == found.job and key not in worker.beside]
+            )
+        else:
             name = jobs[found.job].tasks[found.task].spec.name
             dispatcher.estimates.observe(name, BESIDE_S, 1.0)
     return unknown

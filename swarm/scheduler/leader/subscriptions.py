@@ -308,6 +308,10 @@ class Watches:
                 return f"a task {text}"
         return ""
 
+    def is_waiting_for_client(self, job: JobId, task: int) -> bool:
+        """Return whether a task has told last that it waits for its client."""
+        return _progress_of(self.progress(job, task))[1].startswith(WAITS_FOR)
+
     def progress(self, job: JobId, task: int) -> bytes:
         """Return what a task told last about its progress, packed; b"" for nothing."""
         log = self._output.of(job)

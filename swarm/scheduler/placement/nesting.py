@@ -13,6 +13,9 @@ the places is used for depth and not for width. This is the restriction of leapf
 **Lending.** If waiting tasks hold so much memory on every suitable node that a nested task could never start,
 it runs beside them without a reservation. The watchdog stops it first if the node's memory does run out.
 
+A task whose client is away is *parked*: it gives its cores only to other jobs. More tasks of its own would
+wait as well, each in a process of its own.
+
 Nothing here is kept across passes except the refusals, so a new leader needs no more than the inventories.
 """
 
@@ -39,6 +42,7 @@ class Nesting:
         self._jobs: dict[JobId, Job] = {}
         self._names: dict[str, bool] = {}
         self._crowded: dict[NodeId, list[AttemptKey]] = {}
+        self._parked: dict[tuple[NodeId, JobId], float] = {}  # cores
 
     def note_refusal(self, worker: Worker, now: float) -> None:
         """Take that a node had no room for one more waiting task."""
@@ -49,7 +53,12 @@ class Nesting:
         """Find the crowded nodes before a pass."""
         if self._crowded:
             self._crowded, self._names, self._jobs = {}, {}, {}
+        self._parked.clear()
         for worker in workers:
+            for key in worker.beside:
+                given, place = worker.given[key], (worker.node, key[0])
+                if given.is_parked:
+                    self._parked[place] = self._parked.get(place, 0.0) + whole_cores(given.options.cpus)
             if worker.beside and self._is_crowded(worker, now):
                 self._crowded[worker.node] = _waiting(worker)
         if self._crowded:
@@ -60,6 +69,8 @@ class Nesting:
 
     def admitting(self, job: Job, task: Task, workers: list[Worker]) -> list[Worker]:
         """Return the nodes that accept a task; those that are not crowded if one of them has a free slot."""
+        if self._parked:
+            workers = [one for one in workers if self._parked.get((one.node, job.job), -1.0) < one.slots]
         if not self._crowded or task.spec.name not in self._names:
             return workers
         others = [worker for worker in workers if worker.node not in self._crowded]

@@ -27,7 +27,7 @@ from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.jobs.maps.range_sizes import SIZE_MIN, RangeSizes
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.specs.parts import Data
-from swarm.core.errors import DecodeError, SwarmError
+from swarm.core.errors import DecodeError, SwarmError, TaskFailed
 from swarm.wire.codec import pack
 from swarm.wire.facts import Failure, Output
 from swarm.wire.job_part import TaskOptions
@@ -398,6 +398,10 @@ class ArrayTask:
         unsubscribe()
         try:
             packed = one.future[1].outcome()
+            if isinstance(packed, TaskFailed) and packed.failure_code == "commit_failed":
+                for item in one.items:  # one has saved a part of its files, so none may run again
+                    item.is_reported = True
+                    item.settle(packed)
             if not isinstance(packed, Output):
                 raise DecodeError("the range has failed")
             report = range_report_untrusted(packed.data or await self.job.fetch(one.future.index, 1))

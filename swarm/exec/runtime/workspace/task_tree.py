@@ -27,7 +27,7 @@ from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.runtime import progress_reporting
 from swarm.exec.runtime.checkpointing import frames
-from swarm.exec.runtime.client_requests import call_watcher, is_traced, return_files, ticket
+from swarm.exec.runtime.client_requests import call_watcher, is_traced, return_files, tell_waiting, ticket
 from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, missing_object, node_failure, sendable
@@ -36,12 +36,12 @@ from swarm.exec.runtime.workspace import listing_order, locked_opens
 from swarm.exec.runtime.workspace.open_files import open_to_write
 from swarm.exec.runtime.workspace.watcher import Watcher
 from swarm.trees.originals import Original
-from swarm.trees.walk import listed
+from swarm.trees.walk import listed, walk
 from swarm.wire.facts import Failure, digest_of
 from swarm.wire.live import WARNING
 from swarm.wire.messages import ENCODING_RAW, ERROR_TASK, KIND_PYTHON
 from swarm.workspace import opens
-from swarm.workspace.errors import ClientGone, ClientRefused, NeedsPrivileges
+from swarm.workspace.errors import NeedsPrivileges
 from swarm.workspace.folder_orders import ORDERS
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import Header
@@ -51,6 +51,8 @@ from swarm.workspace.tracer_process import receive, send
 T = TypeVar("T")
 
 _DENIED: Final = os.strerror(errno.EACCES).lower()
+_NOT_AWAITED: Final = "the task has ended elsewhere"
+"""How a client of 0.5.0 refuses the files of a task that runs again because its result was lost."""
 _SETUID: Final = "setuid"
 
 
@@ -228,6 +230,13 @@ class TaskTree:
             self._returned.mkdir(exist_ok=True)
             about = [task.job, task.number, task.attempt, task.node, is_done, call]
             self._call("upload", self._returned, originals, about)
+        except AttemptFailed as error:
+            names = [one.name for one in walk(self._returned) if not one.is_folder] or [*originals]
+            text = f"the changes to {listed(names) or 'folders'} are not saved: {error.failure.message}"
+            if not is_done or error.failure.message.startswith(_NOT_AWAITED):
+                _warn(text)
+            else:
+                raise AttemptFailed(Failure(ERROR_TASK, "StorageError", sendable(text), "", b"")) from None
         finally:
             remove_folder(self._returned)
 
@@ -338,11 +347,9 @@ class TaskTree:
         value, error = reply
         if isinstance(error, NeedsPrivileges) and frames[0][2] == KIND_PYTHON:
             self._restart_unwatched()
-        if isinstance(error, ClientGone | ClientRefused):
-            progress_reporting.note(f"{WARNING}files that tasks write are not returned: {error}")
-        elif isinstance(error, SwarmError) and not isinstance(error, NeedsPrivileges):
+        if isinstance(error, SwarmError) and not isinstance(error, NeedsPrivileges):
             raise AttemptFailed(Failure(ERROR_TASK, type(error).__name__, sendable(str(error)), "", b""))
-        elif error is not None:
+        if error is not None:
             raise error
         return value
 
@@ -357,7 +364,7 @@ class TaskTree:
             while True:
                 match receive(self._side):
                     case str(waiting):
-                        progress_reporting.progress(0.0, waiting)
+                        tell_waiting(waiting)
                     case Warning() as warning:
                         _warn(str(warning))
                     case NeedsPrivileges() if frames[0][2] == KIND_PYTHON:
