@@ -20,17 +20,18 @@ from queue import Empty, SimpleQueue
 from typing import Any, Final, NamedTuple, final
 
 from swarm.client.mesh import Mesh
-from swarm.core.errors import SwarmError
+from swarm.core.errors import StorageError, SwarmError
 from swarm.exec.isolation.freezing import descendants_of, signal_trees
 from swarm.reservations import reserve
 from swarm.tools.agents import DATA, END, VALUE, Agent, NodeLost, Stream, agent, in_thread
 from swarm.tools.commands import read_some, show_output
-from swarm.tools.folders import COMMAND_VARIABLE, DELETIONS_VARIABLE, fetch_files, keep_folder, subfolders
+from swarm.tools.folders import COMMAND_VARIABLE, serve_changes, stage_changes, subfolders, why_killed
 from swarm.tools.survey import Site
 from swarm.trees.ignore_files import IgnoreRules
+from swarm.trees.originals import APPENDED, REPLACED
 from swarm.trees.privacy import is_home
+from swarm.trees.staging import Staged, why_not_saved
 from swarm.trees.walk import listed
-from swarm.trees.writer import TreeWriter, unless_sent
 from swarm.workspace.capture import Capture, Rules
 from swarm.workspace.project import Workspace
 
@@ -41,10 +42,15 @@ STOP_S: Final = 1.0
 REACH_S: Final = 5.0
 LAUNCHER_S: Final = 2.0
 """How long the launcher may take to report that one of its daemons has failed."""
+_KEPT_BYTES: Final = 16 * 1024 * 1024
+
+
+class Untraceable(SwarmError):
+    """A command has started a setuid program or a debugger while traced; none of its files are saved."""
 
 
 class Member(NamedTuple):
-    """One node of an allocation; `folder` is the stream to its :func:`keep_folder`."""
+    """One node of an allocation; `folder` is the stream to its :func:`serve_changes`."""
 
     site: Site
     cores: int
@@ -54,11 +60,17 @@ class Member(NamedTuple):
 
 @final
 class Input:
-    """This process's standard input; with `is_kept`, every reader gets it from its start."""
+    """This process's standard input. Every reader gets it from its start, if it is short or `is_kept`."""
 
     def __init__(self, is_kept: bool = False) -> None:
-        self._is_kept, self._lock = is_kept, threading.Lock()
+        self._is_kept, self._lock = True, threading.Lock()
+        self._room = float("inf") if is_kept else _KEPT_BYTES
         self._chunks: list[bytes] = []
+
+    def keep(self) -> bool:
+        """Keep all of it for another reader; return False if that is too late."""
+        self._room = float("inf")
+        return self._is_kept
 
     def send_to(self, stream: Stream) -> None:
         """Copy it into a stream."""
@@ -78,6 +90,8 @@ class Input:
             with self._lock:
                 if number >= len(self._chunks):
                     self._chunks.append(read_some(0))
+                    self._room -= len(self._chunks[-1])
+                    self._is_kept = self._room >= 0
         return self._chunks[number]
 
 
@@ -89,9 +103,9 @@ class Allocation:
         members: the head first.
     """
 
-    def __init__(self, members: list[Member], writer: TreeWriter, say: Callable[[str], object]) -> None:
+    def __init__(self, members: list[Member], say: Callable[[str], object]) -> None:
         self.members: Final = members
-        self._writer, self._say = writer, say
+        self._say = say
         self._events: SimpleQueue[tuple[Stream, str]] = SimpleQueue()
         self._is_stopped = False
         for member in members:
@@ -133,18 +147,49 @@ class Allocation:
             self._is_stopped = True
             _wait_for_all([member.agent.open(_stop_commands) for member in self.members])
 
-    def fetch(self) -> None:
-        """Stop all commands, and bring back the files of the nodes that are left."""
+    def fetch(self, deletes: bool = True) -> None:
+        """Stop all commands, and bring back the files of the nodes that are left.
+
+        What they have deleted is deleted here only if `deletes`, and the files of all nodes have arrived.
+
+        Raises:
+            Untraceable: see there.
+            SwarmError: a node is lost, or a file cannot be saved.
+        """
+        from swarm.trees.results import ResultWriter  # it loads SQLite, which agents do not need
+
         with contextlib.suppress(NodeLost):
             self.stop()
-        errors = []
-        for member in self.members:
-            try:
-                fetch_files(member.folder, member.site.node["name"], self._writer, self._say)
-            except SwarmError as error:
-                errors.append(error)
+        self._check_commands()
+        writer, errors = ResultWriter(Path(), self._say, sources="nodes"), list[SwarmError]()
+        with contextlib.ExitStack() as stack:
+            changes = [(member, stack.enter_context(Staged(Path()))) for member in self.members]
+            for member, staged in changes:
+                try:
+                    stage_changes(member.folder, member.site.node["name"], staged, self._say)
+                except SwarmError as error:
+                    errors.append(error)
+            for member, staged in changes:
+                for name, one in staged.originals.items():
+                    # An untraced node knows only that a file has grown. Each rank may have written it anew.
+                    if one.change == APPENDED and (one.size or one.mtime_ns):
+                        staged.originals[name] = one._replace(change=REPLACED)
+                try:
+                    node = member.site.node
+                    writer.commit(staged, node["name"], str(node["id"]), deletes=deletes and not errors)
+                except (OSError, ValueError) as error:
+                    errors.append(StorageError(why_not_saved(error)))
         if errors:
             raise errors[0]
+
+    def _check_commands(self) -> None:
+        for member in self.members:
+            with contextlib.suppress(NodeLost):  # staging says so
+                lines, obstacle = member.agent.open(why_killed).result()
+                if obstacle:
+                    raise Untraceable(obstacle)
+                for line in lines:
+                    self._say(line)
 
     def check_network(self) -> None:
         """Raise SwarmError unless all nodes can open a TCP connection to the head."""
@@ -178,16 +223,16 @@ def allocate(
     strategy: str,
     say: Callable[[str], object],
     words: Sequence[str],
-    reports_deletions: bool = False,
+    merges_appends: bool = False,
 ) -> Iterator[Allocation]:
-    """Reserve cores on some nodes and send them the current folder; arguments and errors as for `reserve`."""
+    """Reserve cores on some nodes and send them the current folder; arguments and errors as for `reserve`.
+
+    With `merges_appends`, nodes trace the commands to learn which files they only append to.
+    """
     by_id, root = {site.node["id"]: site for site in sites}, Path.cwd()
     folders = subfolders(root)
-    workspace = _workspace_of(root, say)
-    sent = workspace.selection.versions()
-    environment: dict[str, Any] = {
-        "env_vars": {COMMAND_VARIABLE: json.dumps(words[:100]), DELETIONS_VARIABLE: "1" * reports_deletions}
-    }
+    workspace = _workspace_of(root, merges_appends, say)
+    environment: dict[str, Any] = {"env_vars": {COMMAND_VARIABLE: json.dumps(words[:100])}}
     environment |= workspace.environment()
     chosen: dict[str, Any] = {"function": agent, "environment": environment, "on_wait": say}
     held = reserve(bundles, strategy=strategy, nodes=by_id, mesh=mesh, **chosen)
@@ -196,20 +241,20 @@ def allocate(
         for bundle in held.bundles:
             site = by_id[bundle.node_id]
             one = Agent(mesh, site.node, bundle.process.pid, PATIENCE_S)
-            members.append(Member(site, int(bundle.cpus), one, one.open(keep_folder, folders)))
+            members.append(Member(site, int(bundle.cpus), one, one.open(serve_changes, folders)))
         for member in members:
             first_value(member.folder)
-        allocation = Allocation(members, TreeWriter(Path(), unless_sent(sent), say, "nodes"), say)
+        allocation = Allocation(members, say)
         allocation.check_network()
         yield allocation
     finally:
         in_thread(held.release).join(STOP_S)  # the leader may be the node that was lost
 
 
-def _workspace_of(root: Path, say: Callable[[str], object]) -> Workspace:
+def _workspace_of(root: Path, in_place: bool, say: Callable[[str], object]) -> Workspace:
     """Return the workspace of a folder, and name the files that other commands would leave out."""
     rules = IgnoreRules(root, ["/.*"] * is_home(root))
-    workspace = Workspace(root, whole=True, ignore=rules, relocate=False)
+    workspace = Workspace(root, in_place=in_place, whole=True, ignore=rules, relocate=False)
     selection, left_out = workspace.selection, dict[str, str]()
     for name, entry in Capture(str(root), Rules(rules, True, (), ())).entries().items():
         path = root / name

@@ -6,18 +6,18 @@ import contextlib
 import json
 import os
 import pickle
-import stat
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
-from swarm.core.errors import SwarmError
+from swarm.core.errors import StorageError, SwarmError
 from swarm.exec.runtime.calls.outside_writes import OutsideWrites, with_scripts
 from swarm.tools.agents import DATA, END, VALUE, Stream
 from swarm.tools.commands import send_from
 from swarm.trees.changes import Snapshot
-from swarm.trees.walk import listed
-from swarm.trees.writer import TreeWriter
+from swarm.trees.originals import pack_originals, read_originals
+from swarm.trees.staging import Staged, why_not_saved
+from swarm.trees.walk import Entry, listed, walk
 
 FOLDERS_MAX: Final = 1000
 COMMAND_VARIABLE: Final = "SWARM_WATCHED_COMMAND"
@@ -39,14 +39,38 @@ def subfolders(root: Path) -> list[str]:
     return [path.relative_to(root).as_posix() for path in found[1:]]
 
 
-def keep_folder(stream: Stream, folders: list[str]) -> list[str]:
+def serve_changes(stream: Stream, folders: list[str]) -> list[str]:
     """In an agent: make folders, say so, and at the first control send what has changed; return warnings."""
-    for name in folders:
-        Path(name).mkdir(parents=True, exist_ok=True)
+    from swarm.exec.runtime.programs import current_tree  # needs POSIX, and clients import this module
+
+    tree = current_tree()
+    assert tree is not None, "an allocation has a workspace"
+    tree.is_managed, outside = True, _prepare(folders)
+    tree.adopt()
+    stream.send(VALUE)
+    if not stream.controls.get():
+        return []
+    warnings, gathered = outside.collect(), tree.folder.with_name("gathered")
+    gathered.mkdir()
+    stream.send(VALUE, pack_originals(tree.gather(gathered, warnings.append)).encode())
+    _send_entries(stream, walk(gathered))
+    return warnings
+
+
+def why_killed(_stream: Stream) -> tuple[list[str], str]:
+    """In an agent: return the files that the command lacked, and why it cannot be traced, if it cannot."""
+    from swarm.workspace.gate import NeedsPrivileges  # as above
+
+    try:
+        return _failed_fetches(), ""
+    except NeedsPrivileges as obstacle:
+        return [], str(obstacle)
+
+
+def keep_folder(stream: Stream, folders: list[str]) -> list[str]:
+    """Do what :func:`serve_changes` does for clients up to 0.5.0, which call it and take only whole files."""
+    outside = _prepare(folders)
     before = Snapshot(Path.cwd())
-    outside = OutsideWrites(
-        before.root, with_scripts(before.root, json.loads(os.environ.get(COMMAND_VARIABLE, "[]")))
-    )
     stream.send(VALUE)
     if not (control := stream.controls.get()):
         return []
@@ -58,14 +82,27 @@ def keep_folder(stream: Stream, folders: list[str]) -> list[str]:
         if not (entry.is_readable or entry.is_link):
             warnings.append(f"{entry.name!r} is not returned: it is not a readable file")
         elif entry.is_file or control == _ALL_KINDS:
-            stream.send(VALUE, pickle.dumps((entry.name, entry.status.st_mode & ~0o7000)))
-            if entry.is_file:
-                with entry.path.open("rb") as file:
-                    send_from(file.fileno(), stream)
-            elif entry.is_link:
-                stream.send(DATA, os.fsencode(entry.path.readlink()))
-            stream.send(END)
+            _send_entries(stream, [entry])
     return warnings
+
+
+def _prepare(folders: list[str]) -> OutsideWrites:
+    for name in folders:
+        Path(name).mkdir(parents=True, exist_ok=True)
+    return OutsideWrites(
+        Path.cwd(), with_scripts(Path.cwd(), json.loads(os.environ.get(COMMAND_VARIABLE, "[]")))
+    )
+
+
+def _send_entries(stream: Stream, entries: Iterable[Entry]) -> None:
+    for entry in entries:
+        stream.send(VALUE, pickle.dumps((entry.name, entry.status.st_mode & ~0o7000)))
+        if entry.is_file:
+            with entry.path.open("rb") as file:
+                send_from(file.fileno(), stream)
+        elif entry.is_link:
+            stream.send(DATA, os.fsencode(entry.path.readlink()))
+        stream.send(END)
 
 
 def _failed_fetches() -> list[str]:
@@ -81,11 +118,11 @@ def _failed_fetches() -> list[str]:
     return []
 
 
-def fetch_files(stream: Stream, node: str, writer: TreeWriter, say: Callable[[str], object]) -> None:
-    """Store what :func:`keep_folder` sends from a node; each file appears whole.
+def stage_changes(stream: Stream, node: str, staged: Staged, say: Callable[[str], object]) -> None:
+    """Stage what :func:`serve_changes` sends from a node.
 
     Raises:
-        SwarmError: the node is lost, or a file cannot be stored. The other files are stored first.
+        SwarmError: the node is lost, or a file cannot be staged. The other files are staged first.
     """
     stream.control(_ALL_KINDS)
     messages, failure = iter(stream), ""
@@ -98,17 +135,19 @@ def fetch_files(stream: Stream, node: str, writer: TreeWriter, say: Callable[[st
         stream.result()
         raise SwarmError(f"{node} has stopped in the middle of a file")
 
-    for head in (data for kind, data in messages if kind == VALUE):
+    heads = (data for kind, data in messages if kind == VALUE)
+    staged.originals = read_originals(bytes(next(heads, b"")).decode())
+    for head in heads:
         name, mode = pickle.loads(head)
         try:
-            writer.write(name, mode, pieces(), node)
+            staged.add(name, mode, pieces())
+        except ValueError as error:
+            say(f"{error}, so it is not returned from {node}")
         except OSError as error:
-            line = f"cannot store {name} from {node}: {error.strerror}"
-            if failure or stat.S_ISLNK(mode):
-                say(line)
-            else:
-                failure = line
+            if failure:
+                say(why_not_saved(error))
+            failure = failure or why_not_saved(error)
     for warning in stream.result() or ():
         say(warning)
     if failure:
-        raise SwarmError(failure)
+        raise StorageError(failure)

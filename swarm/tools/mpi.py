@@ -25,7 +25,7 @@ from swarm.core.errors import ConfigError, SwarmError
 from swarm.core.machines import architecture
 from swarm.reservations import unreserved
 from swarm.tools.agents import DATA, VALUE, NodeLost, Stream, in_thread
-from swarm.tools.allocation import Allocation, Input, Member, allocate
+from swarm.tools.allocation import Allocation, Input, Member, Untraceable, allocate
 from swarm.tools.commands import run_command
 from swarm.tools.mpi_hosts import deal, find_nodes, merged, pattern
 from swarm.tools.mpi_layout import Layout, lay_out
@@ -107,6 +107,7 @@ def mpirun(
     request.variables = {key: text for key, text in request.variables.items() if not _OF_LAUNCH.match(key)}
     mesh.following.node_modules.add("mpi4py")  # each node's is built for its MPI
     given, retries = Input(is_kept=request.retries > 0), request.retries
+    is_traced = True
     while True:
         free = {node: amounts["cpus"] for node, amounts in unreserved(mesh).items()}
         layout = lay_out(request, programs, named, sites, unfit, free, notes.append)
@@ -114,13 +115,23 @@ def mpirun(
             say(notes.pop(0))
         request.programs[0].ranks = request.programs[0].ranks or layout.ranks
         bundles, words = layout.bundles(sites, request.cores), request.programs[0].words
+        is_traced = is_traced and len(sites) > 1 and layout.ranks > 1
         try:
-            with allocate(
-                mesh, sites, bundles, request.strategy, say, words, reports_deletions=True
-            ) as allocation:
+            with allocate(mesh, sites, bundles, request.strategy, say, words, is_traced) as allocation:
                 runs = _runs_by_node(allocation, request, programs, say)
                 command = partial(_command, allocation, request, layout)
                 return _attempt(allocation, command, runs, given, not retries)
+        except Untraceable as obstacle:
+            if not is_traced:
+                raise SwarmError(
+                    f"{obstacle}, so files cannot arrive on demand; list large ones in .swarmignore"
+                ) from None
+            if not given.keep():
+                raise SwarmError(
+                    f"{obstacle}, so the run must start again; --retries 1 keeps its input for that"
+                ) from None
+            say(f"starting again without merging appends, as {obstacle}")
+            is_traced = False
         except NodeLost as error:
             sites = [site for site in sites if site.node["name"] != error.node]
             if not retries:

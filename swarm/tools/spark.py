@@ -90,8 +90,8 @@ def _run_program(allocation: Allocation, words: list[str], cores: int, say: Call
         with contextlib.suppress(NodeLost):  # fetching says so
             if reason := tables.withdraw_incomplete():
                 report(reason)
-        allocation.fetch()
-        tables.remove_replaced()
+        with tables.removing_replaced():
+            allocation.fetch(deletes=False)  # withdrawing a table must not delete its old parts here
 
     try:
         code = allocation.run(_start(allocation, words, cores, log), Input())

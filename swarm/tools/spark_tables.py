@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.core.errors import SwarmError
-from swarm.tools.agents import Stream
+from swarm.tools.agents import NodeLost, Stream
 from swarm.tools.allocation import Allocation
 from swarm.trees.changes import version_at
 
@@ -78,9 +78,13 @@ class Tables:
                 )
         return reason
 
-    def remove_replaced(self) -> None:
-        """After the files have come back: remove the old parts of the tables that Spark has overwritten."""
-        now = self._head.agent.open(_files_here).result()
+    @contextlib.contextmanager
+    def removing_replaced(self) -> Iterator[None]:
+        """After a block has brought the files back, remove the old parts of tables that Spark overwrote."""
+        now: dict[str, int] = {}
+        with contextlib.suppress(NodeLost):  # the block says so
+            now = self._head.agent.open(_files_here).result()
+        yield
         for mark in [Path(name) for name, written in now.items() if written != self._sent.get(name)]:
             for path in _table_files(mark.parent) if mark.name == "_SUCCESS" else ():
                 if (name := path.as_posix()) in now:

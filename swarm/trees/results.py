@@ -73,11 +73,13 @@ class ResultWriter:
             is_forced: whether a name replaces any file but that of another task.
 
         Raises:
-            OSError: a file cannot be saved, which it names. Every file is whole, either old or new.
+            OSError: a file cannot be saved, which it names. It stays as it was, the others are saved,
+                and deletions are left out.
             ValueError: a link leads out of the folder; nothing has changed.
         """
         entries, originals, saved = staged.entries(), staged.originals, list[Path]()
         deleted = {name: one for name, one in originals.items() if deletes and one.change == DELETED}
+        errors: list[OSError] = []
 
         def save(entry: Entry) -> None:
             name = entry.name
@@ -89,7 +91,7 @@ class ResultWriter:
                         self._put(entry, label, key, originals.get(name), is_output(name), is_forced(name))
                     )
             except OSError as error:
-                raise naming(error, self._root / name) from None
+                errors.append(naming(error, self._root / name))
 
         appended = {
             name
@@ -98,9 +100,11 @@ class ResultWriter:
         }
         for entry in [one for one in entries if one.name in appended]:
             save(entry)
-        self._clear_way(entries, deleted)
+        self._clear_way(entries, {} if errors else deleted)
         for entry in [one for one in entries if one.name not in appended]:
             save(entry)
+        if errors:
+            raise errors[0]
         self._delete(deleted, entries)
         return saved
 
@@ -184,7 +188,9 @@ class ResultWriter:
             self._linked.add(version)
         return is_edited
 
-    def _append(self, path: Path, target: Path, subject: str, key: str, original: Original, may_create: bool) -> bool:
+    def _append(
+        self, path: Path, target: Path, subject: str, key: str, original: Original, may_create: bool
+    ) -> bool:
         """Add a task's part to a file that is the original, with or without the parts of other tasks."""
         if may_create and not original.size and _create(path, target):
             self._log.add(subject, key, is_only=True)

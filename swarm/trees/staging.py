@@ -145,8 +145,12 @@ def why_not_saved(error: Exception) -> str:
 
 
 def _write(path: Path, mode: int, pieces: Iterable[bytes | memoryview], mtime: float) -> None:
-    with path.open("xb") as file:
-        file.writelines(pieces)
+    try:
+        with path.open("xb") as file:
+            file.writelines(pieces)
+    except OSError:
+        path.unlink(missing_ok=True)  # smaller files may still fit
+        raise
     with contextlib.suppress(OSError):  # FAT and Android's shared storage have no modes
         if mode & 0o777:
             path.chmod(mode & 0o777)

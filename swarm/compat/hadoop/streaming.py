@@ -6,7 +6,6 @@ import contextlib
 import functools
 import getpass
 import itertools
-import operator
 import os
 import tempfile
 import time
@@ -15,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, final
 
 import swarm
-from swarm.adapter.files import Selection, Snapshot, Workspace, can_use_workspace, save_files, written_files
+from swarm.adapter.files import Selection, Snapshot, Workspace, written_files
 from swarm.adapter.variables import settings_besides, time_zone, without_secrets
 from swarm.compat.hadoop import shipping
 from swarm.compat.hadoop.aggregate import aggregated
@@ -333,14 +332,12 @@ def run_job(job: Job, mesh: Mesh, log: Log) -> None:
         shipping.collect(
             job, Path(folder), lambda path, target: FileSystem(mesh).get(path, target), selection
         )
-        sent, written = selection.versions(), context.counter([], operator.iadd)
-        uses_folder = job.commands and not shipping.is_mrjob(job)
-        if uses_folder and can_use_workspace(mesh):
+        if job.commands and not shipping.is_mrjob(job):
             shipping.add_to(workspace, Path(folder))
             context.options["environment"], notes = workspace.environment(), workspace.report()
         else:
             context.options["environment"] = shipping.environment(job, Path(folder), selection)
-            tasks.written, notes = written if uses_folder else None, selection.report()
+            notes = selection.report()
         for line in [*notes, *job.remarks()]:
             log(line)
         splits = _splits(job, context, log)
@@ -350,7 +347,6 @@ def run_job(job: Job, mesh: Mesh, log: Log) -> None:
         if tasks.reducers:
             lines = lines.shuffle(tasks.reducers, tasks.route).map_partitions(tasks.reduce, "reduce")
         lines.save(job.properties[OUTPUT], _joined, suffix)
-        save_files([file for _, file in sorted(written.value, key=operator.itemgetter(0))], sent, log)
     log(_counters_text(counter.value))
     scheme, path = parse_path(job.properties[OUTPUT])
     log(f"Output directory: {scheme or 'file'}://{path}")

@@ -15,7 +15,7 @@ import py4j
 import pyspark
 
 import swarm
-from swarm.adapter.files import Selection, Workspace, can_use_workspace, mentions_of, save_files
+from swarm.adapter.files import Workspace, is_home, mentions_of
 from swarm.adapter.serialization import take_as_installed, unpack_archive
 from swarm.compat.spark.errors import ILLEGAL_ARGUMENT, JobFailed, java_errors
 
@@ -98,18 +98,16 @@ class ProgramFiles:
     """The files beside a program: tasks see them as they are at each action, and what they write comes back.
 
     Attributes:
-        has_workspace: if not, tasks get the files that the program mentions, and :meth:`save` takes theirs.
         folder: of the program, relative to the current one; tasks import from it.
     """
 
-    def __init__(self, mesh: swarm.Mesh) -> None:
+    def __init__(self) -> None:
         is_script = getattr(sys.modules["__main__"], "__spec__", None) is None and sys.argv[0].endswith(".py")
         self._mentions = mentions_of(sys.argv if is_script else [])
         program = Path(sys.argv[0])
         self._mentions.read.discard(program.as_posix())
         folder = program.absolute().parent
         self.folder = folder.relative_to(Path.cwd()).as_posix() if Path.cwd() in folder.parents else "."
-        self.has_workspace = can_use_workspace(mesh)
         self._workspaces: dict[tuple[Path, int], Workspace] = {}
         self._sent: dict[Path, Any] = {}
         self._said: set[str] = set()
@@ -117,32 +115,24 @@ class ProgramFiles:
     def environment(self, added: AddedFiles, given: dict[str, Any]) -> dict[str, Any]:
         """Return an environment with the files for the next action."""
         key = (Path.cwd(), len(added.files + added.archives))
-        if key in self._workspaces:
+        if key in self._workspaces and not is_home(Path.cwd()):
             return self._workspaces[key].environment(given)
-        files: Workspace | Selection
-        if self.has_workspace:
-            files = Workspace(
-                in_place=True, live=True, flag="--files", relocate=False, scan_bytes=_AHEAD_BYTES
-            )
-            selection, self._workspaces = files.selection, {key: files}
-        else:
-            files = selection = Selection("--files")
+        limit: dict[str, Any] = {} if is_home(Path.cwd()) else {"scan_bytes": _AHEAD_BYTES}
+        files = Workspace(in_place=True, live=True, flag="--files", relocate=False, **limit)
+        selection = files.selection
         files.add(added.root, "")
         selection.add_mentioned(
             self._mentions, [name for name, path in selection.files.items() if path.is_file()]
         )
-        self._sent = selection.versions()
+        # In a home folder tasks get only the files that the program names, so those are looked for each time.
+        if key in self._workspaces and self._sent == selection.versions():
+            return self._workspaces[key].environment(given)
+        self._workspaces, self._sent = {key: files}, selection.versions()
         for line in files.report():
             if (subject := line.partition(" (")[0]) not in self._said:
                 self._said.add(subject)
                 say(line)
         return files.environment(given)
-
-    def save(self, written: list[Any]) -> None:
-        """Store what tasks have written, and take it out of the list."""
-        taken = written[:]
-        del written[: len(taken)]
-        save_files(taken, self._sent, say)
 
 
 def say(line: str) -> None:

@@ -42,7 +42,7 @@ class TaskSetup:
         cpus: of each task.
         driver_folders: on an embedded mesh, the driver's working folder and that of the added files. As in
             Spark's local mode, tasks use these. Elsewhere they run in a copy of the added files.
-        written: the counter that takes the files which a task writes there, if they are to come back.
+        written: the counter that takes the files which a task writes there; of drivers up to 0.5.0.
         driver_hash: the driver's :func:`sample_hash`, if the program's functions call `hash`.
     """
 

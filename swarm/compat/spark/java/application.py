@@ -85,7 +85,6 @@ class Application(JavaObject):
         self._thread, self._lock, self._is_stopped = _Thread(), threading.Lock(), False
         self._meeting_point: Any = None
         self._updates: Any = None
-        self._written: Any = None
         self._modules: list[str] = []
         with contextlib.ExitStack() as stack:
             self.home = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="swarm-spark-")))
@@ -98,7 +97,7 @@ class Application(JavaObject):
             if conf.values.get("spark.ui.showConsoleProgress", "").lower() == "false":
                 self.datasets.progress = False
             self._jobs, self.files = Jobs(self.datasets), AddedFiles(self.home, self.mesh)
-            self._program = None if self._is_embedded else ProgramFiles(self.mesh)
+            self._program = None if self._is_embedded else ProgramFiles()
             for location in self.listed("spark.files"):
                 self.files.add(location)
             for location in self.listed("spark.archives"):
@@ -166,13 +165,9 @@ class Application(JavaObject):
                     self.datasets.options["environment"] = self._environment()
                     if _accumulatorRegistry and self._updates is None:  # it costs a request for each task
                         self._updates = self.datasets.counter([], operator.iadd)
-                    if self._written is None and self._program and not self._program.has_workspace:
-                        self._written = self.datasets.counter([], operator.iadd)
                 yield
         finally:
             with self._lock:
-                if self._program and self._written:
-                    self._program.save(self._written.value)
                 updates = self._updates.value if self._updates else []
                 taken = updates[:]
                 del updates[: len(taken)]
@@ -194,7 +189,7 @@ class Application(JavaObject):
         properties = dict(self._thread.properties)
         includes = (*([self._program.folder] if self._program else []), *self.includes)
         return worker.TaskSetup(
-            self._updates, properties, includes, self._cpus, folders, self._written, self._driver_hash
+            self._updates, properties, includes, self._cpus, folders, driver_hash=self._driver_hash
         )
 
     def on_nodes(self, command: str) -> str:

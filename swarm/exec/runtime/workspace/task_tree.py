@@ -71,6 +71,7 @@ class TaskTree:
     Attributes:
         folder: where the tree is.
         is_newer: whether the tree has another version than the last task was submitted with.
+        is_managed: whether the function itself gathers what it wrote, and handles `NeedsPrivileges`.
         watcher: the id of that process.
     """
 
@@ -89,6 +90,7 @@ class TaskTree:
         call_watcher[:] = [self._call]
         self._why_unwatched = self._denied = ""
         self._locked: list[str] = []
+        self.is_managed = False
         self._unfiltered: ThreadPoolExecutor | None = None
         self._events = FolderEvents()
         (self._calls, calls), (self._side, side) = socket.socketpair(), socket.socketpair()
@@ -186,7 +188,7 @@ class TaskTree:
         except BaseException:
             self._call("reset", False)
             raise
-        if not self.header.is_in_place:
+        if self.is_managed or not self.header.is_in_place:
             return str(self._call("reset", self.header.is_whole, False))
         originals = self.gather(self._returned, _warn)
         if originals or self._returned.exists():
@@ -345,7 +347,7 @@ class TaskTree:
         except BaseException:  # the watcher is gone, or its reply would be taken for that of the next call
             os._exit(1)
         value, error = reply
-        if isinstance(error, NeedsPrivileges) and frames[0][2] == KIND_PYTHON:
+        if isinstance(error, NeedsPrivileges) and frames[0][2] == KIND_PYTHON and not self.is_managed:
             self._restart_unwatched()
         if isinstance(error, SwarmError) and not isinstance(error, NeedsPrivileges):
             raise AttemptFailed(Failure(ERROR_TASK, type(error).__name__, sendable(str(error)), "", b""))
@@ -367,7 +369,7 @@ class TaskTree:
                         tell_waiting(waiting)
                     case Warning() as warning:
                         _warn(str(warning))
-                    case NeedsPrivileges() if frames[0][2] == KIND_PYTHON:
+                    case NeedsPrivileges() if frames[0][2] == KIND_PYTHON and not self.is_managed:
                         self._restart_unwatched()
                     case failure if frames[0][2] == KIND_PYTHON:  # an actor or a service may never end
                         os.write(2, os.fsencode(f"swarm: {failure}\n"))
