@@ -248,7 +248,8 @@ def _append_once(path: Path, offset: int, target: Path, record: Callable[[], obj
             count = file.write(part)
             start = file.tell() - count
             while count < len(part):  # beyond 2 GB, or to learn why the write was short
-                count += file.write(part[count:])
+                with part[count:] as rest:
+                    count += file.write(rest)
         except OSError:
             # Half a part is taken back only if no other writer's bytes lie within it or behind it.
             if count and os.fstat(file.fileno()).st_size == start + count:

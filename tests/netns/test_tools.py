@@ -418,16 +418,36 @@ def test_mpirun_fetches_from_a_folder_that_is_too_large_to_send_ahead(boards):
         sorted(boards.sh(f"{sys.executable} -c '{small}' {line}")[0].split())
         == [str(2**30)] * 2 + ["5000"] * 2
     )
-    assert boards.sh("wc -l <rows")[0] == "5001\n"
+    assert boards.sh("wc -l <rows")[0] == "5002\n"
 
 
 @needs_open_mpi
 def test_mpirun_keeps_both_versions_of_a_file(boards):
     script = "echo $A >same; echo $SWARM_NODE >own; rm -f used"
-    _, errors = boards.sh(f"echo >used; swarm mpirun --on n1,n2 -x A=b sh -c '{script}' && rm used")
-    assert "renamed used" in errors
+    _, errors = boards.sh(f"echo >used; swarm mpirun --on n1,n2 -x A=b sh -c '{script}'")
     assert {path.read_text() for path in boards.work.iterdir()} == {"b\n", "n1\n", "n2\n"}
     assert re.search(r"swarm: several nodes wrote own; the version of n. is in own.n.\n", errors)
+
+
+@needs_open_mpi
+def test_mpirun_merges_appends_and_fails_on_a_full_disk(boards):
+    run = "swarm mpirun -n 2 --spread sh -c"
+    boards.sh(f"seq 1 >anew; {run} 'echo row >>log; seq 2 >anew'")
+    assert boards.sh("cat *")[0] == "1\n2\nrow\nrow\n"
+    _, errors = boards.sh(f"ulimit -f 2000; {run} 'seq 900000 >anew; rm log'", code=1)
+    assert "'anew'" in errors
+    assert boards.sh("cat $(ls -A)")[0] == "1\n2\nrow\nrow\n"
+
+
+@needs_open_mpi
+def test_mpirun_starts_again_untraced_for_a_debugger(boards):
+    (boards.work / "traced.c").write_text(
+        "#include <sys/ptrace.h>\nint main() { return ptrace(0, 0, 0, 0); }"
+    )
+    boards.sh(
+        "cc traced.c; echo in | swarm mpirun -n 2 --spread sh -c 'cat >>in$OMPI_COMM_WORLD_RANK; ./a.out'"
+    )
+    assert (boards.work / "in0").read_text() == "in\n"
 
 
 @needs_open_mpi

@@ -31,7 +31,7 @@ from swarm.wire.messages import sending_reason
 
 if TYPE_CHECKING:
     from swarm.client.specs.workspaces import SessionFiles
-    from swarm.wire.facts import Completion
+    from swarm.wire.facts import Completion, Output
     from swarm.workspace.manifest import Manifest
     from swarm.workspace.project import Workspace
 
@@ -431,7 +431,10 @@ class ClientJob(FutureSource):
             (files, job), node = self.writes, self._owner.node_name(row[2])
             name, is_done = self.task_name(task), isinstance(outputs, list)
             if cause := files.on_ended(job, task, row[1], node, is_done, name):
-                self._fail_task(task, unsaved_error(cause, name, node, is_done))
+                # The second output of a range says which calls have run, and must not run again.
+                has_report = is_done and any([one.has_range(task) for one in list(self.table.arrays)])
+                report = outputs_untrusted(outputs)[1:] if has_report else []
+                self._fail_task(task, unsaved_error(cause, name, node, is_done), *report)
                 return
         if isinstance(outputs, list) and isinstance(task, int):
             if self.table.is_wanted(task):
@@ -449,11 +452,11 @@ class ClientJob(FutureSource):
             raise DecodeError(f"the outputs of task {task} are no array")
         self._fail_task(task, error_of(failure, self.task_name(task), self._owner.node_name(completion.node)))
 
-    def _fail_task(self, task: int, error: SwarmError) -> None:
+    def _fail_task(self, task: int, error: SwarmError, *others: Output) -> None:
         if len(self.failures) < FAILURES_MAX:
             self.failures.setdefault(task, error)
         if self.meta.get("session") is True and self.meta.get("on_error") != "fail":
             self.unretrieved.add(task, error)
-        self.table.settle(task, [error], bool(self.builder.output_names(task)))
+        self.table.settle(task, [error, *others], bool(self.builder.output_names(task)))
         if not self.table.held_of([task]):
             self.unretrieved.report(task)

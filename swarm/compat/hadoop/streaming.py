@@ -88,7 +88,7 @@ class _Tasks:
     """What the tasks of a job do. Making it checks the job's properties."""
 
     written: Counter | None = None
-    """Takes the time and the files that programs have written, in a job without a workspace."""
+    """Takes the time and the files that programs have written; set by drivers up to 0.5.0."""
 
     def __init__(self, job: Job, counter: Counter) -> None:
         self._job, self._counter = job, counter

@@ -27,7 +27,7 @@ from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.jobs.maps.range_sizes import SIZE_MIN, RangeSizes
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.specs.parts import Data
-from swarm.core.errors import DecodeError, SwarmError, TaskFailed
+from swarm.core.errors import DecodeError, SwarmError
 from swarm.wire.codec import pack
 from swarm.wire.facts import Failure, Output
 from swarm.wire.job_part import TaskOptions
@@ -238,6 +238,10 @@ class ArrayTask:
         """Return the items that are held or in ranges."""
         return [*self._held.copy(), *[item for one in list(self._ranges) for item in one.items]]
 
+    def has_range(self, task: int) -> bool:
+        """Return whether a task is one of its ranges."""
+        return any([one.future.index == task for one in list(self._ranges)])
+
     def surplus(self) -> int:
         """Return about how many more unfinished calls there are than the mesh has tasks for."""
         return len(self._held) + sum([len(one.items) - 1 for one in list(self._ranges)])
@@ -398,16 +402,19 @@ class ArrayTask:
         unsubscribe()
         try:
             packed = one.future[1].outcome()
-            if isinstance(packed, TaskFailed) and packed.failure_code == "commit_failed":
-                for item in one.items:  # one has saved a part of its files, so none may run again
-                    item.is_reported = True
-                    item.settle(packed)
             if not isinstance(packed, Output):
                 raise DecodeError("the range has failed")
             report = range_report_untrusted(packed.data or await self.job.fetch(one.future.index, 1))
         except SwarmError:  # as on a node of an older release
             self._is_plain = self._is_plain or not one.future.cancelled()
             report = RangeReport([], b"", STOP_END)
+        if isinstance(error := one.future.outcome(), SwarmError) and (
+            report.values or report.stop == STOP_APART
+        ):
+            # Files could not be committed. They are the last call's, since one that writes ends its range.
+            last = len(report.values) - (report.stop != STOP_APART)
+            for item in [item for item in one.items if item.position == last]:
+                item.settle(error)
         self._take(one, report)
 
     def _take(self, one: _Range, report: RangeReport) -> None:

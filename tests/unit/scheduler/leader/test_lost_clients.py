@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from swarm.core.ids import short
 from swarm.scheduler.config import SchedulerConfig
-from swarm.wire.messages import REPORT_WANTED, WATCH
+from swarm.wire.messages import REPORT_WANTED, SESSION_EXPIRED, WATCH
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, OTHER_JOB, TWO, bag
 from tests.unit.scheduler.scheduler_env import Given, SchedulerEnv, new_leader
 
@@ -130,3 +130,10 @@ def test_a_session_is_not_ended_while_a_node_has_not_said_who_watches_there() ->
     env.report(ME)
     env.wait(SchedulerConfig().orphan_s + 5.0)
     assert not env.job().is_cancelled
+
+
+def test_a_session_that_has_expired_says_that_no_user_cancelled_it() -> None:
+    env = SchedulerEnv(1)
+    env.submit(bag(1, session=True), total=0)
+    env.wait(ORPHAN_S + 5.0)
+    assert (env.job().verdict, env.job().told_reason()) == ("cancelled", SESSION_EXPIRED)

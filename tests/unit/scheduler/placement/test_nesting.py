@@ -8,7 +8,8 @@ from swarm.core.ids import short
 from swarm.core.resources import waiting_places
 from swarm.wire.facts import NO_ROOM_TO_WAIT, Failure
 from swarm.wire.job_part import TaskOptions
-from swarm.wire.messages import ERROR_NODE, TASKS_BESIDE
+from swarm.wire.live import STREAM_PROGRESS, WAITS_FOR, pack_progress
+from swarm.wire.messages import ERROR_NODE, TASK_OUTPUT, TASKS_BESIDE
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, OTHER_JOB, bag, part, task
 from tests.unit.scheduler.scheduler_env import SchedulerEnv
 
@@ -128,3 +129,28 @@ def test_no_memory_is_lent_while_another_node_will_have_some():
     assert env.take_given() == []
     env.done(other)
     assert [(one.node, one.order.memory_bytes) for one in env.take_given()] == [(other.node, 300 * MB)]
+
+
+def test_tasks_that_wait_for_their_client_leave_their_cores_only_to_other_jobs():
+    env, parked = boards(cores=2.0), []
+    env.submit(bag(50))
+    while given := env.take_given():
+        for one in given:
+            told = [
+                one.order.task,
+                one.order.attempt,
+                STREAM_PROGRESS,
+                0,
+                pack_progress(0.0, WAITS_FOR + "a"),
+            ]
+            env.receive(ME, TASK_OUTPUT, [[[JOB, *told]]])
+            waits(env, one)
+        parked += given
+        env.wait(1.0)
+    assert len(parked) <= 6
+    env.submit(bag(1), OTHER_JOB)
+    (other,) = env.take_given()
+    assert other.order.job == OTHER_JOB
+    for one in [other, *parked]:
+        env.done(one)
+    assert env.take_given()

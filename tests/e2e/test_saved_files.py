@@ -1,0 +1,154 @@
+"""No task succeeds before its files are in place, and a failure leaves every file whole."""
+
+from __future__ import annotations
+
+import errno
+import os
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+import swarm
+from swarm.errors import TaskFailed
+from swarm.workspace.project import Workspace
+from tests.e2e import test_workspace
+from tests.e2e.test_laptop_apart import write
+from tests.mesh_processes import clean_environment
+
+pytestmark = pytest.mark.slow
+apart, laptop = test_workspace.apart, test_workspace.laptop
+
+
+def with_own_mounts(*command, **variables):
+    variables |= {name: os.environ[name] for name in ("SWARM_MESH", "SWARM_HOME")}
+    environment = clean_environment(**variables)
+    done = subprocess.run(
+        ["unshare", "-rm", *command],
+        env=environment,
+        capture_output=True,
+        text=True,
+        check=False,
+        timeout=900,
+    )
+    assert done.returncode == 0, done.stderr[-5000:]
+    return done.stdout
+
+
+@pytest.mark.parametrize("watches", ["1", "0"])
+def test_the_folder_ends_as_after_a_local_run_or_the_command_fails_and_files_are_whole(
+    laptop, tmp_path, watches
+):
+    count = int(os.environ.get("SWARM_WORKSPACE_SEEDS", "9"))
+    seeds = [str(count * int(watches) + one) for one in range(count)]
+    command = [sys.executable, "-m", "tests.e2e.faulty_laptop", watches, *seeds]
+    out = with_own_mounts(*command, PYTHONPATH=str(Path(__file__).parents[2]), TMPDIR=str(tmp_path))
+    assert {"none 0", "full disk 1", "lost client -9"} <= {*out.splitlines()}
+
+
+def test_a_file_needs_room_only_once_and_only_on_its_own_disk(laptop, tmp_path):
+    program = """
+import errno, os, pathlib, swarm
+with swarm.connect(workspace=True) as mesh:
+    fill = lambda size: pathlib.Path("out/big").write_bytes(bytes(size))
+    mesh.submit(fill, 7_000_000).result()
+    error = mesh.submit(fill, 6_000_000).exception()
+    print(error.errno == errno.ENOSPC, os.path.relpath(error.filename), error.failure_code)
+    print(os.path.getsize("out/big"), *os.listdir(), *os.listdir("out"))
+"""
+    line = (
+        'm="mount -t tmpfs none -o"; $m size=1m $TMPDIR; $m size=1m $PWD; cd $PWD; mkdir out; $m size=8m out'
+    )
+    out = with_own_mounts("sh", "-ec", line + '; "$0" -c "$1"', sys.executable, program, TMPDIR=str(tmp_path))
+    assert out == "True out/big staging_failed\n7000000 out big\n"
+
+
+def test_a_failed_commit_fails_the_call_and_those_that_depend_on_it(laptop):
+    write({"old": "1", "out/keep": ""})
+    environment = Workspace(in_place=True).environment()
+    with swarm.connect(environment=environment) as mesh:
+        mesh.submit(lambda: Path("old").read_text()).result()
+        Path("out").rename("gone")
+        Path("out").touch()
+        first = mesh.submit(os.rename, "old", "out/new")
+        for future in (first, mesh.submit(str, first)):
+            with pytest.raises(FileExistsError, match="out/new") as caught:
+                future.result()
+            assert (caught.value.failure_code, caught.value.errno) == ("commit_failed", errno.EEXIST)
+
+        def item(number):
+            if number == 1500:
+                subprocess.run(["sh", "-c", "echo once >>log; echo >out/new"], check=True)
+
+        futures = mesh.map(item, range(2000))
+        swarm.wait(futures)
+        assert [at for at, one in enumerate(futures) if one.exception()] == [1500]
+    assert (Path("old").read_text(), Path("log").read_text()) == ("1", "once\n")
+
+
+def test_the_files_of_a_task_that_a_task_submits_come_back(laptop):
+    def outer():
+        with swarm.connect() as mesh:
+            return mesh.submit(lambda: Path("inner").write_text("text")).result()
+
+    with swarm.connect(workspace=True) as mesh:
+        assert mesh.submit(outer).result() == len(Path("inner").read_text())
+
+
+def test_a_call_that_cannot_reach_its_client_fails_with_the_name_of_its_file(laptop):
+    with swarm.connect(workspace=True) as mesh:
+        mesh.submit(lambda: Path("first").touch()).result()
+        mesh.desk._close()
+        with pytest.raises(TaskFailed, match="second"):
+            mesh.submit(lambda: Path("second").touch()).result()
+
+
+def test_a_sleeping_client_leaves_the_slots_to_others_and_then_gets_every_file_once(laptop):
+    program = """
+import multiprocessing, time
+def run(number):
+    time.sleep(0.3)
+    with open("log", "a") as file:
+        print(number, file=file)
+if __name__ == "__main__":
+    with multiprocessing.Pool() as pool:
+        for number in pool.imap(run, range(20)):
+            print(flush=True)
+"""
+    write({"job.py": program})
+    with laptop.start("python", "job.py") as process:
+        try:
+            assert all(process.stdout.readline() for _ in range(4))
+            process.send_signal(signal.SIGSTOP)
+            assert laptop.run("map", "--cpus", "2", "--", "echo", ":::", "other")[0] == "other\n"
+        finally:
+            process.send_signal(signal.SIGCONT)
+        errors = process.communicate(timeout=240)[1]
+    assert process.returncode == 0, errors
+    assert sorted(map(int, Path("log").read_text().split())) == list(range(20))
+
+
+@pytest.mark.parametrize("tool", ["hadoop", "spark"])
+def test_tasks_append_and_delete_also_in_a_home_folder(laptop, tool):
+    write({"log": "old\n", "used": "1", "in/a": "a\n", "in/b": "b\n", "m.sh": "cat >>log; rm -f used"})
+    words = ["hadoop", "jar", "hadoop-streaming.jar", "-input", "in", "-output", "out", "-mapper", "sh m.sh"]
+    if tool == "spark":
+        pytest.importorskip("pyspark")
+        program = """
+import pathlib, pyspark
+def add(row):
+    with open("log", "a") as file:
+        print(row, file=file)
+    pathlib.Path("used").unlink(missing_ok=True)
+letters = pyspark.SparkContext().parallelize("ab", 2)
+for text in ("2", "33"):
+    pathlib.Path("used").write_text(text)
+    assert letters.map(lambda _: open("used").read()).collect() == [text] * 2
+letters.foreach(add)
+"""
+        write({"job.py": program})
+        words = ["spark-submit", "job.py"]
+    with_own_mounts(sys.executable, "-m", "swarm", *words, HOME=str(laptop.project))
+    assert (sorted(Path("log").read_text().split()), Path("used").exists()) == (["a", "b", "old"], False)
