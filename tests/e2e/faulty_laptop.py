@@ -25,7 +25,8 @@ FAULTS = ["none", "full disk", "lost client"]
 AROUND = {
     "sh": "trap : USR1; (while kill -USR1 $$; do sleep 0.001; done) 2>&- >&- &\n%s\n"
     "seq 20000 >>journal; seq 9000 >next; mv next checkpoint; kill $!",
-    sys.executable: "import signal\nsignal.signal(signal.SIGALRM, lambda *_: 0)\nsignal.setitimer(0, 1e-3, 1e-3)\n%s"
+    sys.executable: "import signal\nsignal.signal(signal.SIGALRM, lambda *_: 0)\n"
+    "signal.setitimer(0, 1e-3, 1e-3)\n%s"
     "with open('journal', 'a') as f: f.write('row' * 40000)\n"
     "Path('next').write_text('new' * 15000); os.rename('next', 'checkpoint'); signal.setitimer(0, 0)",
 }

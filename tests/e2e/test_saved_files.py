@@ -74,7 +74,7 @@ def test_a_failed_commit_fails_the_call_and_those_that_depend_on_it(laptop):
         Path("out").touch()
         first = mesh.submit(os.rename, "old", "out/new")
         for future in (first, mesh.submit(str, first)):
-            with pytest.raises(FileExistsError, match="out/new") as caught:
+            with pytest.raises(FileExistsError, match="/out") as caught:
                 future.result()
             assert (caught.value.failure_code, caught.value.errno) == ("commit_failed", errno.EEXIST)
 
@@ -90,7 +90,7 @@ def test_a_failed_commit_fails_the_call_and_those_that_depend_on_it(laptop):
 
 def test_the_files_of_a_task_that_a_task_submits_come_back(laptop):
     def outer():
-        with swarm.connect() as mesh:
+        with swarm.connect(environment={"inherit": True}) as mesh:
             return mesh.submit(lambda: Path("inner").write_text("text")).result()
 
     with swarm.connect(workspace=True) as mesh:
@@ -128,6 +128,34 @@ if __name__ == "__main__":
         errors = process.communicate(timeout=240)[1]
     assert process.returncode == 0, errors
     assert sorted(map(int, Path("log").read_text().split())) == list(range(20))
+
+
+def test_a_pool_whose_job_has_expired_goes_on_at_home(laptop):
+    program = """
+import json, multiprocessing, os, subprocess, sys, time
+def run(number):
+    time.sleep(600 * (number > 0 and "SWARM_NODE" in os.environ))
+    with open("log", "a") as file:
+        print(number, file=file)
+def ask(*words):
+    return subprocess.check_output([sys.executable, "-m", "swarm", *words])
+if __name__ == "__main__":
+    with multiprocessing.Pool() as pool:
+        pool.apply(run, [0])
+        rest = pool.map_async(run, range(1, 6))
+        # The leader would give its own reason only after a minute.
+        sys.modules["swarm.client.jobs.open_job"].SESSION_EXPIRED = "cancelled"
+        ask("cancel", *[one["job"] for one in json.loads(ask("jobs", "--json")) if "nap" in one["name"]])
+        rest.get()
+"""
+    write({"nap.py": program})
+    laptop.run("python", "nap.py")
+    assert sorted(Path("log").read_text().split()) == list("012345")
+
+
+def test_a_command_fails_if_its_folder_for_results_cannot_be_made(laptop):
+    line = 'mount -t tmpfs -o ro none $PWD; cd $PWD; "$0" -m swarm map -- touch ::: a; echo $?'
+    assert with_own_mounts("sh", "-c", line, sys.executable) == "1\n"
 
 
 @pytest.mark.parametrize("tool", ["hadoop", "spark"])

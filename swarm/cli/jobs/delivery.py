@@ -191,7 +191,7 @@ class Delivery:
             try:
                 self.prepare()
             except StorageError as error:
-                self.save, self.lost = None, self.lost + bool(self.folders)
+                self.save, self.lost = None, self.lost + 1
                 complain(str(error))
 
     def report_fetched(self, opened: Mesh, tasks: Iterable[list[Result]]) -> None:

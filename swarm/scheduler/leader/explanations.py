@@ -113,7 +113,12 @@ class Explainer:
         if worker is None or not task.spec.options.cpus or task.spec.options.is_process:
             return _why_there(task)
         if key in worker.beside:
-            return "waits for tasks that it submitted"
+            is_parked = worker.given[key].is_parked
+            return (
+                "gave up its core while its client was away"
+                if is_parked
+                else "waits for tasks that it submitted"
+            )
         if node not in self._in_slots:
             self._in_slots[node] = dict.fromkeys(worker.in_slots(), True)
         return _why_there(task) if key in self._in_slots[node] else "queued there until a core is free"

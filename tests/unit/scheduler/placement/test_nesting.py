@@ -153,4 +153,5 @@ def test_tasks_that_wait_for_their_client_leave_their_cores_only_to_other_jobs()
     assert other.order.job == OTHER_JOB
     for one in [other, *parked]:
         env.done(one)
+    env.wait(0.1)
     assert env.take_given()
