@@ -218,7 +218,7 @@ def _forward(entered: str, topic: str, request: bytes) -> bytes:
     """Pass a request on to the client of this task: tasks with its own workspace ask this session."""
     ticket = Path(entered, "ticket").read_bytes()
     with contextlib.suppress(ClientGone):
-        return ticket and ask_desk(ticket, topic, request, lambda: None)
+        return ticket and ask_desk(ticket, topic, request, lambda _is_away: None)
     return b""
 
 
