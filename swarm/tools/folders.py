@@ -18,6 +18,7 @@ from swarm.trees.changes import Snapshot
 from swarm.trees.originals import pack_originals, read_originals
 from swarm.trees.staging import Staged, why_not_saved
 from swarm.trees.walk import Entry, listed, walk
+from swarm.workspace.errors import NeedsPrivileges
 
 FOLDERS_MAX: Final = 1000
 COMMAND_VARIABLE: Final = "SWARM_WATCHED_COMMAND"
@@ -59,8 +60,6 @@ def serve_changes(stream: Stream, folders: list[str]) -> list[str]:
 
 def why_killed(_stream: Stream) -> tuple[list[str], str]:
     """In an agent: return the files that the command lacked, and why it cannot be traced, if it cannot."""
-    from swarm.workspace.gate import NeedsPrivileges  # as above
-
     try:
         return _failed_fetches(), ""
     except NeedsPrivileges as obstacle:

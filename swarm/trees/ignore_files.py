@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 from swarm.core.errors import ConfigError
 from swarm.formats.text import read_text
 from swarm.thread_warnings import suppress_warnings
+from swarm.trees.changes import STAGING_PREFIX
 from swarm.trees.privacy import composed, is_home, is_key, leads_to_private
 from swarm.trees.repository import Repository, pattern_lines
-from swarm.trees.changes import STAGING_PREFIX
 from swarm.trees.walk import Entry, listed, walk
 
 if TYPE_CHECKING:
