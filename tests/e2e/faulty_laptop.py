@@ -64,14 +64,15 @@ def check(seed, watches, local):
     rng, fault, here, ballast = random.Random(seed), FAULTS[seed % 3], Path.cwd(), Path("../ballast")
     empty(here)
     program, _, text = generated(rng)
+    Path(".gitignore").unlink()  # so that only the fault can fail the task
     for name, content in {"journal": "old\n", "checkpoint": "old", "job": AROUND[program] % text}.items():
         Path(name).write_text(content)
     subprocess.run(["cp", "-a", ".", local], check=True)
     subprocess.run([program, "job"], cwd=local, capture_output=True, check=True)
     old, new = state(here), state(local)
     if fault == "full disk":
-        ballast.write_bytes(bytes(shutil.disk_usage(".").free - rng.randrange(250_000)))
-    steps = rng.randint(2, 12) if fault == "lost client" else -1
+        ballast.write_bytes(bytes(shutil.disk_usage(".").free - rng.randrange(180_000)))
+    steps = rng.randint(2, 9) if fault == "lost client" else -1
     process = multiprocessing.get_context("fork").Process(
         target=client, args=([program, "job"], watches, seed % 2, steps)
     )
