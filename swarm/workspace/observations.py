@@ -73,10 +73,10 @@ def _version_at(path: Path) -> tuple[int, ...]:
 
 
 def _lists_as(folder: Path, given: frozenset[str]) -> bool:
-    from swarm.trees.ignore_files import is_cache  # nodes do not need it
+    from swarm.workspace.capture import is_unlisted  # nodes do not need it
 
     try:
         names = set(os.listdir(folder))
     except OSError:  # then its version tells
         return not given
-    return given <= names and all([is_cache(folder / name) for name in names - given])
+    return given <= names and all([is_unlisted(folder, name) for name in names - given])

@@ -6,7 +6,7 @@ import contextlib
 import glob
 import os
 import sys
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from typing import Final, final
 
 from swarm.workspace.manifest import ENTRIES_MAX, Entry
@@ -20,7 +20,7 @@ _LISTED_NAMES_MAX: Final = 200
 
 
 @final
-class Observer:
+class TaskObserver:
     """One record, from its creation until it is read.
 
     Args:
@@ -115,23 +115,23 @@ class Observer:
             read, listed, tested, missed, written, created, versions, self._uses_network, self._is_complete
         )
 
-    def lacking(self, node_home: str, has_all_names: bool) -> Iterator[str]:
+    def lacking(self, node_home: str, entries: Container[str] | None = None) -> Iterator[str]:
         """Yield patterns for what the task did without, as `swarm.exec.ipc.missed_files` takes them.
 
         Args:
             node_home: the folder of the node.
-            has_all_names: whether the task's folder lists all that the client's does.
+            entries: of its workspace, if it has one. Then listings are true.
         """
         for name, use in self._uses.items():
             path, is_inside = os.path.join(self._root, name), name[0] != "/"
             if use & _WRITTEN or not use & (_MISSED | _LISTED):
                 continue
             if use & _MISSED:
-                end = None if os.path.lexists(path) else ""
+                end = None if name in (entries or ()) or os.path.lexists(path) else ""
             elif not is_inside:  # a folder with content keeps its meaning on the node
                 end = None if _names_in(path) else "/*"
             else:
-                end = None if has_all_names else self._listing(name, use)
+                end = self._listing(name, use) if entries is None else None
             for place in () if end is None else [name] if is_inside else self._on_client(path, node_home):
                 yield f"{glob.escape(place)}{end}"
 

@@ -2,23 +2,30 @@
 
 from __future__ import annotations
 
+import gzip
+import logging
 import os
 import re
 import shlex
 import socket
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
 
 import swarm
 from swarm.adapter.workers import take_observations
+from tests.e2e.test_files import ALONE
 from tests.e2e.test_laptop_apart import write
 from tests.e2e.test_workspace import apart, laptop  # noqa: F401 - fixtures
+from tests.mesh_processes import wait_for
 
 pytestmark = pytest.mark.slow
 # ruff: noqa: F811 - fixtures
+
+LOOKS_FOR_GIT = "import os; os.path.exists('.GIT'.lower())"
 
 
 def flags_in(errors):
@@ -53,8 +60,11 @@ def test_outputs_and_the_searches_of_tools_are_no_misses(laptop):
 
 @pytest.mark.parametrize("options", [[], ["--workspace"]])
 def test_a_program_that_uses_ptrace_starts_again_untraced(laptop, options):
+    write({".git/HEAD": "1"})
     code = "import ctypes; print(ctypes.CDLL(None).ptrace(0, 0, 0, 0))"
     assert laptop.run("map", *options, "--range", "1-3", "--", sys.executable, "-c", code)[0] == "0\n" * 3
+    later = laptop.run("map", *options, "--range", "1-1", "--", sys.executable, "-c", LOOKS_FOR_GIT)
+    assert flags_in(later[1]) == ["--with", ".git"]
 
 
 def test_a_script_and_a_call_name_what_they_miss_beside_the_project(laptop, monkeypatch, capfd):
@@ -106,3 +116,43 @@ def test_the_network_is_reported_and_an_unwatched_task_vouches_for_nothing(lapto
         assert observed(mesh, f"socket.create_connection({server.getsockname()}).close()").uses_network
     with swarm.connect(workspace=True, environment={"env_vars": {"SWARM_WATCH_OPENS": "0"}}) as mesh:
         assert not observed(mesh, "").is_complete
+
+
+def test_a_traced_call_shows_its_stack_and_goes_on_after_a_suspension(laptop, tmp_path):
+    def poll():
+        (tmp_path / "begun").symlink_to(f"{swarm.this_task().job} {os.getpid()}")
+        while not (tmp_path / "go").exists():
+            time.sleep(0.05)
+        return Path("data").read_text(), os.getpid()
+
+    write({"data": "content"})
+    with swarm.connect(workspace=True) as mesh:
+        future = mesh.submit(poll)
+        wait_for((tmp_path / "begun").is_symlink, 60.0)
+        job, pid = str((tmp_path / "begun").readlink()).split()
+        assert " poll" in laptop.run("stack", job)[0]
+        laptop.run("suspend", job)
+        threads = Path(f"/proc/{pid}/task")
+        wait_for(lambda: {one.read_text().split()[2] for one in threads.glob("*/stat")} <= {"t", "T"}, 60.0)
+        (tmp_path / "go").touch()
+        laptop.run("continue", job)
+        assert future.result() == ("content", int(pid))
+
+
+def test_termux_starts_programs_and_a_log_needs_no_list_of_descriptors(host, tmp_path, monkeypatch):
+    def log(number):
+        if not (logger := logging.getLogger("kept")).handlers:
+            logger.addHandler(logging.FileHandler("log"))
+        logger.warning(number)
+        return hasattr(os, "getxattr")
+
+    node = host.node("phone", *ALONE, "--cores", "1")
+    site = str(Path(__file__).parents[1] / "netns/bionic")
+    node.begin("--new", environment={"PYTHONPATH": site, "LACKS": "linux,proc-fd"})
+    node.wait_ready()
+    monkeypatch.chdir(tmp_path)
+    write({"a": "content"})
+    with swarm.connect(home=node.home.root, workspace=True) as mesh:
+        assert gzip.decompress(mesh.submit(swarm.program(["gzip", "-c", "a"])).result()) == b"content"
+        assert not any(mesh.submit(log, number).result() for number in range(3))
+    assert Path("log").read_text() == "0\n1\n2\n"

@@ -80,7 +80,7 @@ def warnings_if_here(note: str, origins: Sequence[str], since: float) -> Iterato
 
 
 def _users_file(pattern: str, folder: Path, since: float) -> Path | None:
-    from swarm.trees.ignore_files import is_cache  # nodes do not need it
+    from swarm.workspace.capture import is_unlisted  # nodes do not need it
 
     pattern, *seen = pattern.split("\0")
     if pattern.startswith("~/"):
@@ -91,7 +91,7 @@ def _users_file(pattern: str, folder: Path, since: float) -> Path | None:
         with contextlib.suppress(OSError):
             is_result = path.is_relative_to(folder) and path.stat().st_ctime > since
             if steps and not is_result and path.name not in seen:
-                if path == folder / ".git" or not any(map(is_cache, steps)):
+                if path == folder / ".git" or not any([is_unlisted(one.parent, one.name) for one in steps]):
                     return path
     return None
 

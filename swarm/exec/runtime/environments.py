@@ -119,6 +119,11 @@ class ExecutorEnvironment:
         self._keep_for_scripts(key, archives)
         return count
 
+    def is_outdated(self, stem: str) -> bool:
+        """Return whether the task of some stem needs a new executor."""
+        is_reserved = self.tree is not None and not stem.startswith(self.tree.only_job)
+        return is_reserved or self.packages.is_outdated(stem)
+
     def is_removed(self) -> bool:
         """Return whether a job whose files this executor has was removed; it has to end then."""
         if all([mark.exists() for mark in self._marks]):

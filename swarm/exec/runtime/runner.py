@@ -178,7 +178,7 @@ class Runner:
                 elif frame[4] is not None:  # tasks behind it may name its function without the bytes
                     frame[4] = self._function = TaskInput(frame[4], self._store)
                     self._functions.note(frame[4])
-                if frame[12] and not permitted and self._environment.packages.is_outdated(frame[8]):
+                if frame[12] and not permitted and self._environment.is_outdated(frame[8]):
                     self._outbox.flush()
                     return None
                 permitted = permitted or self._permits.take() or self._wait_for_permit()

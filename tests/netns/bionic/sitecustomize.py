@@ -55,6 +55,14 @@ def forbid_network_files(event: str, arguments: tuple[object, ...]) -> None:
             raise PermissionError(13, "Permission denied", path)
 
 
+def forbid_descriptor_lists(event: str, arguments: tuple[object, ...]) -> None:
+    """Refuse /proc/PID/fd, which macOS lacks, and /dev/fd, which older Androids lack."""
+    if event in ("os.listdir", "os.scandir") and str(arguments[0]).rstrip("/").endswith("/fd"):
+        raise PermissionError(13, "Permission denied", arguments[0])
+
+
+if "proc-fd" in LACKS:
+    sys.addaudithook(forbid_descriptor_lists)
 if "packages" in LACKS:
     sys.meta_path.insert(0, NotInstalled())
 if "semaphores" in LACKS:

@@ -22,7 +22,7 @@ from swarm.exec.runtime import progress_reporting
 from swarm.exec.runtime.this_task import this_task
 from swarm.workspace import opens
 from swarm.workspace.errors import NeedsPrivileges
-from swarm.workspace.observer import Observer
+from swarm.workspace.observer import TaskObserver
 from swarm.workspace.tracer import Tracer
 from swarm.workspace.tracer_process import fork_server, receive, send
 
@@ -90,7 +90,7 @@ class _Server:
 
     def __init__(self, node_home: Path) -> None:
         self._home, self._obstacle, self._siblings = str(node_home.resolve()), "", [os.getpid()]
-        self._observer = Observer(self._home)
+        self._observer = TaskObserver(self._home)
 
     def serve(self, line: socket.socket) -> None:
         priority.die_with_parent()
@@ -103,15 +103,11 @@ class _Server:
         send(line, is_attached)
         while is_attached:
             job, folder, self._siblings = receive(line)
-            self._observer, self._obstacle = Observer(os.path.realpath(folder)), ""
+            self._observer, self._obstacle = TaskObserver(os.path.realpath(folder)), ""
             send(line, None)
             receive(line)
             with tracer.lock:
-                note = (
-                    ""
-                    if self._obstacle
-                    else notes.note(job, self._observer.lacking(self._home, False), _CURE)
-                )
+                note = "" if self._obstacle else notes.note(job, self._observer.lacking(self._home), _CURE)
             send(line, (self._obstacle, note))
 
     def _judge(self, request: opens.Request | None) -> int | None:

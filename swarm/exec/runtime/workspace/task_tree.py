@@ -73,6 +73,7 @@ class TaskTree:
         is_newer: whether the tree has another version than the last task was submitted with.
         is_managed: whether the function itself gathers what it wrote, and handles `NeedsPrivileges`.
         watcher: the id of that process.
+        only_job: how the stems of a job's tasks begin, if it cannot be traced. Others need a new executor.
     """
 
     def __init__(
@@ -88,7 +89,7 @@ class TaskTree:
         self._returning, self._return_count = threading.RLock(), 0
         return_files[:] = [self._return_so_far]
         call_watcher[:] = [self._call]
-        self._why_unwatched = self._denied = ""
+        self._why_unwatched = self._denied = self.only_job = ""
         self._locked: list[str] = []
         self.is_managed = False
         self._unfiltered: ThreadPoolExecutor | None = None
@@ -159,7 +160,7 @@ class TaskTree:
         if self.header.is_whole and not self.header.is_watched and frames[0][2] == KIND_PYTHON:
             return  # the functions of a `working_dir` that has arrived whole run at full speed
         if (self._store.parent / ENVIRONMENTS / f"{RunningTask(frames[0]).job}.{_SETUID}.{USED}").exists():
-            self._lock("the task starts a setuid program or a debugger")
+            self._stop_watching()
             return
         try:
             opens.check_support()
@@ -253,7 +254,7 @@ class TaskTree:
         except NeedsPrivileges as obstacle:
             say(2, os.fsencode(f"swarm: starting again with the files sent ahead, as {obstacle}\n"))
             self._call("reset", False)
-            self._lock("the task starts a setuid program or a debugger")
+            self._stop_watching()
             return self.run_program(run, scratch, say)
         except AttemptFailed:
             if not self.header.is_in_place:
@@ -321,6 +322,10 @@ class TaskTree:
                 roots = []
         relocated.inward[:] = [Relocation(roots, str(self.folder), is_nested)] if roots or is_nested else []
         relocated.outward[:] = [Relocation([str(self.folder)], roots[0])] if roots else []
+
+    def _stop_watching(self) -> None:
+        self.only_job = f"{RunningTask(frames[0]).job}."
+        self._lock("the task starts a setuid program or a debugger")
 
     def _lock(self, reason: str) -> None:
         self._why_unwatched, self._locked = reason, self._call("lock")

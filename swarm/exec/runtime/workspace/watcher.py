@@ -41,7 +41,7 @@ from swarm.workspace.gate import Gate
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import WITHHELD, Header, Manifest, manifest_untrusted
 from swarm.workspace.observations import Observations
-from swarm.workspace.observer import Observer, installation
+from swarm.workspace.observer import TaskObserver, installation
 from swarm.workspace.opens import Request
 from swarm.workspace.packs import LOG, manifest_in
 from swarm.workspace.source import VERSION, WRITES
@@ -85,7 +85,7 @@ class Watcher:
         self._node_home, self._job, self._notes = str(store.parent.resolve()), "", MissNotes()
         own = (root.with_name("environment"), root.with_name("returned"), store, store.parent / ENVIRONMENTS)
         self._skipped = (*installation(), *[f"{one}/" for one in own])
-        self._observer = Observer(self._tree.root, self._skipped)
+        self._observer = TaskObserver(self._tree.root, self._skipped)
         self._warned, self._started = "", time.time()
 
     def serve(self) -> None:
@@ -185,14 +185,15 @@ class Watcher:
     def take_observations(self, skipped: tuple[str, ...] | None) -> tuple[Observations, str, str]:
         """Return the record so far, the tree's root and the node's home, and begin a full record."""
         last = self._observer
-        self._observer = Observer(self._tree.root, self._skipped if skipped is None else skipped, True)
+        self._observer = TaskObserver(self._tree.root, self._skipped if skipped is None else skipped, True)
         seen = last.observations(self._tree.entries)
         is_complete = seen.is_complete and last.is_full and not self._tree.is_locked
+        is_complete &= self._manifest.header.is_watched  # else io_uring is allowed
         return seen._replace(is_complete=is_complete), self._tree.root, self._node_home
 
     def forget_observations(self) -> None:
         """Begin a record of misses."""
-        self._observer = Observer(self._tree.root, self._skipped)
+        self._observer = TaskObserver(self._tree.root, self._skipped)
 
     def check(self) -> str:
         """Raise why the task in progress must fail, once; else return the note about its misses, or ""."""
@@ -201,7 +202,8 @@ class Watcher:
             raise failure
         if self._observer.is_full:  # whoever has asked for that judges the misses
             return ""
-        header, patterns = self._manifest.header, list(self._observer.lacking(self._node_home, True))
+        header = self._manifest.header
+        patterns = list(self._observer.lacking(self._node_home, self._tree.entries))
         self.forget_observations()
         for root in header.roots.splitlines()[:1]:
             patterns = [
