@@ -71,11 +71,11 @@ test: $(PURE)/.dev $(PURE)/.swarm  ## the quick tests, on the pure build; needs 
 
 changed: $(VENV)/.dev $(PURE)/.dev $(PURE)/.docs $(PURE)/.swarm  ## all deterministic checks, and tests with real nodes near the changes since BASE
 	@$(PURE_BIN)/python tools/changed.py $(BASE) $(CHANGED_SECONDS) > $(WORK)/changed.txt
-	@$(PURE_BIN)/python tools/side_by_side.py checks "$(MAKE) -k lint types contracts docs" \
-		$(foreach part,1 2 3,$(part) "$(MAKE) changed-part PART=$(part)/3")
+	@$(PURE_BIN)/python tools/side_by_side.py checks "$(MAKE) -k static" \
+		$(foreach part,1 2 3,$(part) "$(MAKE) changed-part PART=$(part)/3 JOURNEYS=1")
 	@$(if $(ARGS),,git rev-parse HEAD > $(WORK)/changed.passed)
 
-test-all: test  ## every check and regular test, as before a release (as root)
+test-all: test cpython  ## every check and regular test, as before a release (as root)
 	@$(MAKE) test-slow BESIDE="household static lowest" JOURNEYS=
 
 fmt: $(VENV)/.dev  ## format the code and apply safe fixes

@@ -27,7 +27,7 @@ static: lint types contracts docs  ## every check that runs no test
 
 # pytest exits with 5 when a part has no test.
 changed-part:  ## one PART of the tests of `changed`
-	$(call run_tests,0,$(PURE_BIN),tests --only $(ROOT)/$(WORK)/changed.txt -m "not (bench or soak)") || [[ $$? == 5 ]]
+	$(call run_tests,0,$(PURE_BIN),tests --only $(ROOT)/$(WORK)/changed.txt -m "not (cpython or bench or soak)") || [[ $$? == 5 ]]
 
 durations:  ## after .ci/run: record each test file's time, and which adapters and tools have passed
 	$(PYTHON) tests/lanes.py $(WORK)/run
@@ -74,7 +74,10 @@ windows: $(PURE)/.dev $(PURE)/.swarm  ## the household's programs from Python fo
 	$(call run_tests,0,$(PURE_BIN),tests/netns/from_windows.py)
 
 e2e: $(VENV)/.dev $(VENV)/.swarm  ## whole nodes on the loopback, crashes and restarts, on the compiled build
-	$(call run_tests,1,$(BIN),tests $(WITHOUT_CORES) -m "e2e and not (netns or bench or soak)")
+	$(call run_tests,1,$(BIN),tests $(WITHOUT_CORES) -m "e2e and not (netns or cpython or bench or soak)")
+
+cpython: $(PURE)/.dev $(PURE)/.swarm  ## CPython's own tests of its pools, under `swarm python`
+	$(call run_tests,0,$(PURE_BIN),tests/e2e/compat/test_pools.py -m cpython)
 
 pure: $(PURE)/.dev $(PURE)/.swarm  ## one PART of `test`
 	$(call run_tests,0,$(PURE_BIN),tests -m "smoke or not (bench or soak or netns or e2e or simulation or slow)")

@@ -19,6 +19,7 @@ import os
 import pkgutil
 import re
 import runpy
+import shlex
 import shutil
 import socket
 import sqlite3
@@ -63,6 +64,28 @@ PROJECT = {
     "inputs/early.txt": "x",
     "inputs/small.txt": "x" * 20,
     "inputs/large.txt": "x" * 300_000,
+}
+WORKSPACE = {
+    "pyproject.toml": "",
+    "texts/año 1.txt": "one",
+    "texts/long.txt": "two " * 100_000,
+    "history.csv": "start\n",
+    "obsolete.txt": "",
+    "done.py": "import os\nopen('done.txt', 'w').write('done')\nos.remove('obsolete.txt')\n",
+    "late.py": "import os, host\n"
+    "sizes = sorted(len(open(entry).read()) for entry in os.scandir('stxet'[::-1]))\n"
+    "print(host.load().VERSION, sizes, file=open('late.txt', 'w'))\n",
+    "sweep.py": "import multiprocessing, os, time\n"
+    "def square(n):\n"
+    "    time.sleep(int(os.environ.get('RECORDED_PAUSE', 0)) * (n == 4))\n"
+    "    with open(f'{n}.square', 'w') as own, open('history.csv', 'a') as shared:\n"
+    "        print(n * n, file=own), print(n, file=shared)\n"
+    "    return n * n\n"
+    "if __name__ == '__main__':\n"
+    "    with multiprocessing.Pool() as pool:\n"
+    "        print('first', pool.map(square, range(4)), flush=True)\n"
+    "        print('last', pool.map(square, [4]))\n",
+    "tally.py": "import os\nprint(len(os.listdir('stxet'[::-1])), file=open('tally', 'a'))\n",
 }
 SLOW_LINES = "for n in 1 2 3 4 5; do echo line $n >&2; sleep 6; done"
 # Only the node that is recorded has the variable, so two tasks are left for the one that opens its home.
@@ -178,13 +201,13 @@ def commands(command: click.Command = cli, path: str = "swarm") -> dict[str, dic
 # A home and its reports
 
 
-def run(home: Path, *words: str) -> str:
-    """Return what Python prints when it is run beside a home."""
+def run(home: Path, *words: str, folder: str = "") -> str:
+    """Return what Python prints when it is run beside a home, or in a folder there."""
     environment = {key: value for key, value in os.environ.items() if not key.startswith("SWARM_")}
     environment |= {"SWARM_HOME": str(home), "SWARM_EXECUTOR_PRIORITY": "normal", "LOGNAME": "user"}
     done = subprocess.run(
         [sys.executable, *words],
-        cwd=home.parent, env=environment, capture_output=True, text=True, timeout=240, check=False,
+        cwd=home.parent / folder, env=environment, capture_output=True, text=True, timeout=240, check=False,
     )  # fmt: skip
     assert done.returncode == 0, f"{words} ended with {done.returncode}:\n{done.stdout}\n{done.stderr}"
     return done.stdout
@@ -267,13 +290,40 @@ def write_project(home: Path) -> None:
     wait_for_task(home, "map")
 
 
+def write_workspace(home: Path) -> None:
+    """Add work whose files and packages no scan can find, and a spread script in its second round."""
+    folder, installed = home.parent / "project", home.parent / "site-packages"
+    make_wheel = runpy.run_path(str(RELEASES.parent / "wheels.py"))["make_wheel"]
+    loader = "def load(): return __import__('nigulp'[::-1])"
+    for wheel in (
+        make_wheel(home.parent / "wheels", "plugin", "3.5"),
+        make_wheel(home.parent / "wheels", "host", source=loader, needs=["plugin; extra == 'plugin'"]),
+    ):
+        shutil.unpack_archive(wheel, installed, "zip")
+    for name, text in WORKSPACE.items():
+        (folder / name).parent.mkdir(exist_ok=True)
+        (folder / name).write_text(text, encoding="utf-8")
+    with mock.patch.dict(os.environ, PYTHONPATH=str(installed)):
+        for command in (
+            "submit --detach --name=written done.py",
+            "submit --detach --name=late --tag=gate=open late.py",
+            "cron add tally '*/10 * * * * *' -- python tally.py",
+            "submit --detach --name=spread --spread sweep.py",
+        ):
+            run(home, "-c", SUBMIT, "swarm", *shlex.split(command), folder=folder.name)
+    wait_for_task(home, "written")
+    spread = next(job["job"] for job in ask(home, "jobs") if job["name"] == "spread")
+    while "first" not in run(home, "-m", "swarm", "logs", spread) or not list(home.glob("folders/*/tally")):
+        time.sleep(1)
+
+
 def write_home(home: Path) -> None:
     """Let the release write a home: jobs in every stored form, files, a policy, and a rotated key."""
     for name in ("stored_jobs.py", "stored_module.py", "stored_state.py"):
         shutil.copy(RELEASES / name, home.parent)
     (home.parent / "script.py").write_text(SCRIPT, encoding="utf-8")
     with mock.patch.dict(os.environ, RECORDED_PAUSE="3600"):
-        join(home, "--new --name stored --no-multicast --listen 127.0.0.1 --preset local --cores 4")
+        join(home, "--new --name stored --no-multicast --listen 127.0.0.1 --preset local --cores 5")
     ask(home, "policy set frozen_s=77 upload_rate=5000000")
     ask(home, "key rotate")
     second = home.with_name("second")
@@ -290,6 +340,7 @@ def write_home(home: Path) -> None:
     wait_for_row(home, "task_checkpoints")
     wait_for_task(home, "unfinished")
     write_files_and_commands(home)
+    write_workspace(home)
     facts = {"node": ask(home, "status")["node"], "key": ask(home, "key list")["keys"][0]["fingerprint"]}
     facts["session"] = json.loads(run(home, "-c", SUBMIT, "stored_state.py", "session"))
     (home.parent / "facts.json").write_text(json.dumps(facts), encoding="utf-8")
@@ -302,7 +353,7 @@ def pack_home(home: Path, archive: Path) -> None:
     def anonymous(entry: tarfile.TarInfo) -> tarfile.TarInfo:
         entry.uid, entry.gid, entry.uname, entry.gname = 0, 0, "", ""
         # The journal knows a result by the time of its file, to the nanosecond; tar would round it.
-        entry.pax_headers = {"SWARM.mtime_ns": str((home.parent / entry.name).stat().st_mtime_ns)}
+        entry.pax_headers = {"SWARM.mtime_ns": str((home.parent / entry.name).lstat().st_mtime_ns)}
         return entry
 
     with tarfile.open(archive, "w:gz") as tar:
@@ -314,6 +365,9 @@ def unpack_home(archive: Path, folder: Path) -> Path:
     """Return the recorded home, unpacked in a folder beside its facts.json."""
     with tarfile.open(archive) as tar:
         for entry in tar:
+            if entry.issym():
+                (folder / entry.name).symlink_to(entry.linkname)
+                continue
             path, content = folder / entry.name, tar.extractfile(entry)
             if content is None:
                 path.mkdir()
@@ -328,7 +382,7 @@ def finish_jobs(home: Path) -> None:
     """Start the node of a recorded home with the tag that its jobs wait for, and wait for them."""
     join(home, "--tag gate=open")
     for job in ask(home, "jobs"):
-        if job["name"] in ("finished", "unfinished", "script", "sent", "required", "map"):
+        if job["name"] in ("finished", "unfinished", "script", "sent", "required", "map", "late", "spread"):
             run(home, "-m", "swarm", "attach", job["job"])
 
 

@@ -99,9 +99,9 @@ def test_archives_checkpoints_actors_and_quorums_open(stored, monkeypatch):
 
 @pytest.mark.parametrize("stored", RELEASES[2:], ids=lambda path: path.name, indirect=True)
 def test_files_schedules_services_and_lasting_folders_open(stored):
-    _, node = stored
+    release, node = stored
     home = node.home.root
-    [folder] = (home / "folders").iterdir()
+    [folder] = [path.parent for path in home.glob("folders/*/note")]
     before = {name: (folder / name).read_text() for name in ("ticks", "starts")}
     recorder.join(home, "")
 
@@ -124,9 +124,10 @@ def test_files_schedules_services_and_lasting_folders_open(stored):
         ("cron list", "cron remove", "tick"),
         ("service ps", "service stop", "web"),
     ):
-        assert [row["name"] for row in recorder.ask(home, listing)] == [name]
+        others = ["tally"] if name == "tick" and release in RELEASES[4:] else []
+        assert sorted(row["name"] for row in recorder.ask(home, listing)) == [*others, name]
         recorder.run(home, "-m", "swarm", *removal.split(), name)
-        assert recorder.ask(home, listing) == []
+        assert [row["name"] for row in recorder.ask(home, listing)] == others
 
 
 @pytest.mark.parametrize("stored", RELEASES[3:], ids=lambda path: path.name, indirect=True)
@@ -149,3 +150,24 @@ def test_wheels_sent_files_appended_logs_and_unfinished_maps_open(stored):
     assert "2.5 a,b" in printed("attach", "required")
     logged = printed("logs", "logged", "--json")
     assert re.findall(r"line (\d)", logged) == list("12345")
+
+
+@pytest.mark.parametrize("stored", RELEASES[4:], ids=lambda path: path.name, indirect=True)
+def test_workspaces_late_packages_and_spread_scripts_open(stored):
+    _, node = stored
+    home, saved = node.home.root, node.host.folder / "saved"
+    [tally] = home.glob("folders/*/tally")
+    before = tally.read_text()
+    recorder.join(home, "--tag gate=open")
+
+    names = {"written", "late", "spread"}
+    wait_for(lambda: names <= {job["name"] for job in node.ask("jobs") if job["state"] == "done"}, 120)
+    jobs = {name: job_named(node, name)["job"] for name in names}
+    for job in jobs.values():
+        recorder.run(home, "-m", "swarm", "results", job, "--save", str(saved), "--tree")
+    assert (saved / "done.txt").read_text() == "done"
+    assert (saved / "late.txt").read_text() == "3.5 [3, 400000]\n"
+    assert [int((saved / f"{number}.square").read_text()) for number in range(5)] == [0, 1, 4, 9, 16]
+    assert sorted((saved / "history.csv").read_text().split()) == [*"01234", "start"]
+    assert "last [16]" in recorder.run(home, "-m", "swarm", "logs", jobs["spread"])
+    wait_for(lambda: tally.read_text().startswith(f"{before}2\n"), 120, "a run of the schedule")

@@ -219,6 +219,7 @@ def test_an_initializer_that_fails_breaks_the_calls_of_a_mesh_executor(rig):
         executor.submit(abs, 1).result()
 
 
+@pytest.mark.cpython
 @pytest.mark.parametrize("suite", ["pool", "executor"])
 def test_cpythons_own_tests_pass(rig, suite):
     code, output, errors = rig.run([*SWARM, "python", Path(__file__).with_name("cpython_pools.py"), suite])
