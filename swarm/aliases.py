@@ -38,6 +38,7 @@ MOVED: Final = {
     "sims.trace": "sims.mesh.trace",
     "swarm.cli.jobs.job_results": "swarm.client.management.results",
     "swarm.cli.jobs.result_files": "swarm.client.management.result_files",
+    "swarm.client.connection.couriers": "swarm.client.connection.loans",
     "swarm.client.futures": "swarm.client.jobs.futures",
     "swarm.client.jobs.builder": "swarm.client.jobs.building.builder",
     "swarm.client.jobs.data_cache": "swarm.client.jobs.building.data_cache",

@@ -23,6 +23,8 @@ def cases(suite):
         modules = [importlib.import_module(f"test.test_concurrent_futures.test_{part}") for part in parts]
     for module in modules:  # its search for leaked threads stores them in unittest, which keeps pools local
         vars(module).pop("setUpModule", None)
+    # After each test, this only warns of the session's threads, but first collects garbage for seconds.
+    importlib.import_module("test.support.threading_helper").threading_cleanup = lambda *_: None
     found = {name: kind for module in modules for name, kind in vars(module).items()}
     forked = [name for name in found if name.startswith("ProcessPoolFork") and "Forkserver" not in name]
     return [found[name] for name in forked if issubclass(found[name], unittest.TestCase)]
