@@ -47,16 +47,26 @@ class Rules(NamedTuple):
 
 def entry_of(path: str, status: os.stat_result, state: int = ON_DEMAND, rank: float = 0) -> Entry:
     """Return the entry of a file or folder."""
-    mode, mtime_ns = status.st_mode, min(max(status.st_mtime_ns, 0), 2**62)
+    mode, mtime_ns = status.st_mode, status.st_mtime_ns
+    if not 0 <= mtime_ns <= 2**62:
+        mtime_ns = min(max(mtime_ns, 0), 2**62)
     if IS_WINDOWS:
         with contextlib.suppress(OSError):
             mode = stat.S_IFMT(mode) | mode_for_nodes(Path(path), mode)
     if stat.S_ISDIR(mode):
         return Entry(mode, 0, mtime_ns, 0, state, rank=rank)
     inode = hash((status.st_dev, status.st_ino)) if status.st_nlink > 1 and status.st_ino else 0
-    return Entry(
-        mode, status.st_size, mtime_ns, (status.st_ctime_ns - mtime_ns) % 65521, state, b"", inode, rank
+    fields = (
+        mode,
+        status.st_size,
+        mtime_ns,
+        (status.st_ctime_ns - mtime_ns) % 65521,
+        state,
+        b"",
+        inode,
+        rank,
     )
+    return tuple.__new__(Entry, fields)  # twice as fast as the constructor
 
 
 def is_unlisted(root: Path, name: str) -> bool:
@@ -258,6 +268,8 @@ class Capture:
         path = f"{self._root}/{name}"
         try:
             status = os.lstat(path)
+            if stat.S_ISREG(status.st_mode) and last[0] != "." and name not in self._rules.left_out:
+                return entry_of(path, status, state, rank)
             if name in self._rules.left_out or (not stat.S_ISREG(status.st_mode) and is_cache(Path(path))):
                 return None
             if last[0] == "." and self._is_litter(Path(path)):

@@ -8,13 +8,15 @@ import functools
 import os
 import stat
 import unicodedata
-from typing import final
+from typing import Final, final
 
 from swarm.workspace.errors import FileUnavailable, NeedsPrivileges
 from swarm.workspace.manifest import WITHHELD, Header
 from swarm.workspace.opens import LIST, LOOK, NETWORK, OPEN, READ_LINK, REMOVE, RUN, USE, Request
 from swarm.workspace.spellings import Spellings
 from swarm.workspace.tree import Tree
+
+_OTHER_CASE: Final = "the task uses {!r}, and letter case matters on this node; write {!r}"
 
 
 @final
@@ -88,9 +90,14 @@ class Gate:
             with contextlib.suppress(OSError):
                 request.redirect(f"{self._tree.root}/{stored}")
                 return
-        raise FileUnavailable(
-            f"the task uses {name!r}, and letter case matters on this node; write {stored!r}"
-        )
+        raise FileUnavailable(_OTHER_CASE.format(name, stored))
+
+    def why_misspelled(self, paths: list[str]) -> str:
+        """Name the first of the paths that an unwatched task has missed which exists in another case."""
+        for name in filter(None, map(self._name_of, dict.fromkeys(paths))):
+            if (stored := self._spellings.stored(name)) != name:
+                return _OTHER_CASE.format(name, stored)
+        return ""
 
     def _prepare(self, request: Request) -> None:
         if self._header.folds_case:

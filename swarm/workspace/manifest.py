@@ -116,11 +116,17 @@ class Manifest(NamedTuple):
         # Nodes of 0.5.0 read the manifests of services, and take no longer header or further column.
         more: dict[str, object] = {"folds_case": self.header.folds_case}
         if base is not None:
-            differs = map(operator.is_not, map(base.get, entries), entries.values())
-            entries = {name: entries[name] for name in itertools.compress(entries, differs)}
+            # Until a name is removed, both have the same order, which spares a lookup for each entry.
+            differs = map(
+                operator.is_not, entries.values(), itertools.chain(base.values(), itertools.repeat(None))
+            )
+            moved = itertools.compress(entries.items(), differs)
+            entries = {name: entry for name, entry in moved if entry is not base.get(name)}
             has_all = len(self.entries) == len(base) + sum([name not in base for name in entries])
             more["removed"] = [] if has_all else sorted(base.keys() - self.entries.keys())
-        columns: list[Any] = list(zip(*entries.values(), strict=True)) or [()] * len(Entry._fields)
+        columns: list[Any] = [
+            list(map(operator.itemgetter(at), entries.values())) for at in range(len(Entry._fields))
+        ]
         columns[2] = [after - before for before, after in itertools.pairwise((0, *columns[2]))]
         more["ranks"] = columns.pop()
         fields = [self.header[:-1], self.cached, list(entries), columns, more]

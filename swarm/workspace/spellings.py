@@ -26,6 +26,6 @@ class Spellings:
         for part in name.split("/"):
             known = self._spellings.setdefault(part.lower(), set())
             known.add(part)
-            paths = [f"{path}/{one}" for one in (part, *known)]
-            path = next(filter(os.path.lexists, paths), paths[0]) if len(known) > 1 else paths[0]
+            paths = [f"{path}/{one}" for one in (*known - {part}, part)]  # the task may have made both
+            path = next(filter(os.path.lexists, paths[:-1]), paths[-1])
         return path[len(self._root) + 1 :]

@@ -364,6 +364,10 @@ def test_a_name_in_another_case_is_found_if_the_clients_disk_finds_it(laptop, mo
         assert Path("Photos/Out").read_text() == "new\n"
         with pytest.raises(TaskFailed, match=r"Photos/IMG\.JPG"):
             mesh.submit(os.rename, "Photos/IMG.JPG", "Photos/img.jpg").result()
+    with swarm.connect(workspace=True, environment={"env_vars": {"SWARM_WATCH_OPENS": "0"}}) as mesh:
+        assert not mesh.submit(os.path.exists, "Photos/none").result()
+        with pytest.raises(TaskFailed, match=r"Photos/IMG\.JPG"):
+            mesh.submit(os.path.exists, "photos/img.jpg").result(120)
 
 
 def test_a_cell_sends_no_private_file_and_names_an_ignored_one(laptop):

@@ -1,11 +1,22 @@
 """A mesh is upgraded node by node, during the jobs of an old and a new client."""
 
 import json
+import subprocess
+import sysconfig
 
 import pytest
 
 from swarm import __version__
-from tests.mesh_processes import Host, agreed_leader, finished_json, free_port, wait_for
+from swarm.wire.levels import LEVEL
+from tests.mesh_processes import (
+    Host,
+    agreed_leader,
+    finished,
+    finished_json,
+    finished_well,
+    free_port,
+    wait_for,
+)
 from tests.release.recorded import RELEASES, environment_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.slow]
@@ -99,3 +110,35 @@ def test_a_mesh_is_upgraded_during_jobs(host, tmp_path, release, leader_first):
     stop.touch()
     for report, client in clients.items():
         assert finished_json(client, 90) == [report.name, 700_000], json.dumps(nodes[0].ask("jobs"))
+
+
+def test_nodes_of_0_4_take_the_upgrade_and_finish_old_and_waiting_jobs(host, tmp_path):
+    environment_of("0.4.0", tmp_path)
+    # Unlike PYTHONPATH, this does not hide the release that an upgrade installs.
+    subprocess.run([host.python, "-m", "venv", "--without-pip", tmp_path / "old"], check=True)
+    (site,) = (tmp_path / "old").glob("lib/*/site-packages")
+    (tmp_path / "site-packages/swarm").rename(site / "swarm")
+    (site / "dependencies.pth").write_text(sysconfig.get_path("purelib"))
+    new, host.python, word = host.python, str(tmp_path / "old/bin/python"), "--new"
+    for name in "ab":
+        options = f"--allow-upgrades --no-multicast --listen 127.0.0.1 --port {free_port()} --cores 1"
+        word = host.node(name, *options.split()).join(word).get("invitation")
+    wait_for(lambda: agreed_leader(host.nodes), 60)
+    node, gate = host.nodes[0], tmp_path / "gate"
+    assert {row["version"] for row in node.ask("nodes")} == {"0.4.0"}
+    home, script = f"--home={node.home.root}", f"until [ -e {gate} ]; do sleep 0.1; done; echo {{}}"
+    unfinished = host.swarm("map", home, "--range", "1-1", "--", "sh", "-c", script)
+    wait_for(lambda: node.ask("jobs"), 60)
+
+    host.python = new
+    (project := tmp_path / "project").mkdir()
+    (project / "x").write_text("content")
+    waiting = host.swarm("submit", home, f"--working-dir={project}", "--command", "--", "cat", "x")
+    wait_for(lambda: any("upgrade" in job["reason"] for job in node.ask("jobs")), 60)
+    finished_well(host.swarm("upgrade", home, "--drain", "1s"), 600)
+    gate.touch()
+    assert {row["level"] for row in node.ask("nodes")} == {LEVEL}
+    assert finished_well(unfinished, 120).split() == ["1"]
+    code, output, errors = finished(waiting, 120)
+    assert (code, output.strip()) == (0, "content")
+    assert "`swarm upgrade`" in errors

@@ -11,8 +11,14 @@ import contextlib
 import os
 import sys
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
 LOG = "opened"
 """Gets a line with the inode of each file."""
+MISSES = "missed"
+"""If it exists, it gets each path that was not found, since the client's disk may find it in another case."""
 
 
 def install(folder: str) -> None:
@@ -32,6 +38,35 @@ def install(folder: str) -> None:
                             log.write(b"%d\n" % status.st_ino)
 
     sys.addaudithook(on_event)
+    if os.access(f"{folder}/{MISSES}", os.F_OK):
+        _log_misses(f"{folder}/{MISSES}")
+
+
+def _log_misses(log: str) -> None:
+    def note(path: object) -> None:
+        with contextlib.suppress(OSError, ValueError):
+            if isinstance(path, (str, bytes, os.PathLike)) and path != log and not os.access(path, os.F_OK):
+                with open(log, "ab") as file:
+                    file.write(os.fsencode(os.path.abspath(path)) + b"\0")  # noqa: PTH100
+
+    class Noting:
+        """Stands for a function that raises no audit event."""
+
+        def __init__(self, function: Any) -> None:
+            self.__wrapped__ = function
+            for able in (os.supports_fd, os.supports_dir_fd, os.supports_follow_symlinks):
+                able.update([self] * (function in able))
+
+        def __call__(self, path: object, **options: object) -> Any:
+            try:
+                return self.__wrapped__(path, **options)
+            except FileNotFoundError:
+                note(path if options.get("dir_fd") is None else None)
+                raise
+
+    os.stat, os.lstat = Noting(os.stat), Noting(os.lstat)
+    events = ("open", "os.listdir", "os.scandir", "os.chdir", "os.mkdir", "os.remove", "os.rename")
+    sys.addaudithook(lambda event, args: note(args[0]) if event in events else None)
 
 
 if __name__ == "sitecustomize":

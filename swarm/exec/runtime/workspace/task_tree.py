@@ -91,6 +91,7 @@ class TaskTree:
         call_watcher[:] = [self._call]
         self._why_unwatched = self._denied = self.only_job = ""
         self._locked: list[str] = []
+        self._checks_case = False
         self.is_managed = False
         self._unfiltered: ThreadPoolExecutor | None = None
         self._events = FolderEvents()
@@ -200,7 +201,7 @@ class TaskTree:
         # What is written into a `working_dir` stays, and the warning about it is not worth a walk.
         if not (self._events.is_complete or self.header.is_whole) or self._news.poll(0):
             return True
-        return bool(self._locked) and (self._hooks / locked_opens.LOG).exists()
+        return self._checks_case or (bool(self._locked) and (self._hooks / locked_opens.LOG).exists())
 
     def _return_so_far(self) -> None:
         """End a call of an actor, which keeps what it wrote."""
@@ -297,6 +298,8 @@ class TaskTree:
             self._alarm.recv(4096, socket.MSG_DONTWAIT)
         if misses := self._call("check"):
             progress_reporting.note(misses)
+        if self._checks_case:
+            self._check_case()
         if name:
             self._call("refuse", name, f"this node cannot fetch it on demand: {self._why_unwatched}")
 
@@ -337,12 +340,25 @@ class TaskTree:
             if not opens.obey_modes():
                 raise AttemptFailed(node_failure(f"{text}; run the node as an ordinary user"))
             _warn(text)
-            if not self._hooks.exists():
-                self._hooks.mkdir(parents=True)
-                (self._hooks / "sitecustomize.py").symlink_to(locked_opens.__file__)
-                places = [str(self._hooks), os.environ.get("PYTHONPATH")]
-                os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, places))
-                locked_opens.install(str(self._hooks))
+        self._checks_case = (
+            self.header.folds_case and not self.folder.with_name(self.folder.name.upper()).exists()
+        )
+        if (self._locked or self._checks_case) and not self._hooks.exists():
+            self._hooks.mkdir(parents=True)
+            if self._checks_case:
+                (self._hooks / locked_opens.MISSES).touch()
+            (self._hooks / "sitecustomize.py").symlink_to(locked_opens.__file__)
+            places = [str(self._hooks), os.environ.get("PYTHONPATH")]
+            os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, places))
+            locked_opens.install(str(self._hooks))
+
+    def _check_case(self) -> None:
+        """Give the task to another node if Python has missed a name here that the client's disk finds."""
+        log = self._hooks / locked_opens.MISSES
+        if paths := os.fsdecode(log.read_bytes()).split("\0")[:-1]:
+            log.write_bytes(b"")
+            if reason := self._call("why_misspelled", paths):
+                raise AttemptFailed(node_failure(sendable(reason)))
 
     def _call(self, *call: object) -> Any:
         try:

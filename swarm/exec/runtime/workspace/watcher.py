@@ -178,6 +178,10 @@ class Watcher:
         """Raise the error of a task that has tried to read one of those."""
         raise self._tree.content.unavailable(name, WITHHELD.get(self._tree.entries[name].state, reason))
 
+    def why_misspelled(self, paths: list[str]) -> str:
+        """Return what `Gate.why_misspelled` does."""
+        return self._gate.why_misspelled(paths)
+
     def placeholder_among(self, inodes: list[int]) -> str:
         """Return the name of the first placeholder that has one of some inodes, else ""."""
         return next(filter(None, map(self._tree.placeholders.get, inodes)), "")
