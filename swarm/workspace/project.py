@@ -75,6 +75,7 @@ class Workspace:
         selection: what the work names.
         translated: the absolute paths into the folder that the work names.
         returned: names that tasks have written, which are no secrets of this computer.
+        has_edits: whether a call has appended to a file or changed one, which must not happen twice.
         is_for_one_task: whether its job is one script or command.
     """
 
@@ -91,7 +92,7 @@ class Workspace:
         relocate: bool = True,
         scan_bytes: int = UNASKED_BYTES_MAX,
     ) -> None:
-        self.is_for_one_task = False
+        self.is_for_one_task = self.has_edits = False
         self.root: Final = Path(root or ".").resolve()
         self.is_detached, self.is_in_place, self.is_whole, self.is_live = detached, in_place, whole, live
         self.selection: Final = Selection(flag, scan_bytes)

@@ -153,6 +153,25 @@ if __name__ == "__main__":
     assert sorted(Path("log").read_text().split()) == list("012345")
 
 
+def test_a_pool_does_not_repeat_an_append_whose_result_is_lost(laptop):
+    program = """
+import multiprocessing, os, swarm
+def run():
+    with open("log", "a") as file:
+        file.write("once")
+    return os.urandom(3_000_000)
+def lost(*_):
+    raise swarm.errors.ConnectionLost("offline")
+if __name__ == "__main__":
+    swarm.Mesh.fetch_blocking = lost
+    with multiprocessing.Pool() as pool:
+        pool.apply(run)
+"""
+    write({"job.py": program})
+    assert "ConnectionLost" in laptop.run("python", "job.py", code=1)[1]
+    assert Path("log").read_text() == "once"
+
+
 def test_a_command_fails_if_its_folder_for_results_cannot_be_made(laptop):
     line = 'mount -t tmpfs -o ro none $PWD; cd $PWD; "$0" -m swarm map -- touch ::: a; echo $?'
     assert with_own_mounts("sh", "-c", line, sys.executable) == "1\n"

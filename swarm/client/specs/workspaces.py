@@ -181,6 +181,7 @@ class SessionFiles:
             self._writers[workspace] = ResultWriter(
                 workspace.root, lambda line: say(f"swarm: {line}\n"), before_change=workspace.preserve
             )
+        workspace.has_edits |= bool(originals)
         self._writers[workspace].commit(staged, label, key)
         workspace.note_returned(own)
         self._written.setdefault(workspace, set()).update(names, originals)

@@ -296,6 +296,7 @@ class Dispatcher:
         assert future is not None and self._remote is not None, "it was sent"  # noqa: PT018 - no test
         chunk.unsubscribe()
         chunk.unsubscribe = tuple
+        reply = None
         try:
             reply = future.result()
             if reply.refusal:
@@ -305,7 +306,7 @@ class Dispatcher:
                 self._start(chunk)
                 return
         except BaseException as error:
-            self._recover(chunk, error, self._remote)
+            self._recover(chunk, error, self._remote, is_saved=reply is None and future.ran is not None)
             return
         show(reply.output, self._redirected, chunk.shown)
         chunk.size_bytes += len(reply.data) + sum(map(len, reply.buffers))
@@ -317,7 +318,7 @@ class Dispatcher:
             )
         self._finish(chunk, outcome)
 
-    def _recover(self, chunk: _Chunk, error: BaseException, remote: Remote) -> None:
+    def _recover(self, chunk: _Chunk, error: BaseException, remote: Remote, is_saved: bool) -> None:
         """Run a chunk that the mesh has not completed on this computer, unless that would be wrong."""
         is_cancelled = isinstance(error, (swarm.TaskCancelled, CancelledError))
         if is_cancelled and not remote.has_expired():  # by `swarm cancel`
@@ -325,6 +326,8 @@ class Dispatcher:
             self._finish(chunk, error)
         elif isinstance(error, swarm.TaskFailed) and error.failure_code == "commit_failed":
             self._finish(chunk, error)  # some of its files may be in place
+        elif is_saved and remote.workspace.has_edits:  # only its large result was lost
+            self._finish(chunk, error)
         else:
             self._go_local(
                 NeedsClient("it was out of the mesh's reach for too long") if is_cancelled else error
