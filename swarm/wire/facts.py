@@ -23,6 +23,8 @@ NO_ROOM_TO_WAIT: Final = "NoRoomToWait"
 """The type name of a failure that `Failure.is_refused_wait` recognises."""
 WORK_REFUSED: Final = "WorkRefused"
 """The type name of a failure that `Failure.is_refused_work` recognises."""
+CANNOT_FETCH: Final = "this node cannot fetch it on demand"
+"""In the message of a `FileUnavailable` that another node would not raise. Programs know its type name."""
 PROGRAM_NOT_FOUND: Final = "ProgramNotFound"
 NODE_LOST: Final = "NodeLost"
 """The type name of a failure that `Failure.is_node_lost` recognises."""
@@ -94,8 +96,11 @@ class Failure(Record):
         return self.is_unmet_need() or self.is_refused_work() or self.is_node_lost()
 
     def is_unmet_need(self) -> bool:
-        """Return whether its node lacks the task's packages or program, which another one may have."""
-        return self.is_failed_build() or self.is_missing_program()
+        """Return whether its node lacks the task's packages, program or files, which another may have."""
+        lacks_file = (
+            self.type_name == "FileUnavailable" and not self.traceback and CANNOT_FETCH in self.message
+        )
+        return lacks_file or self.is_failed_build() or self.is_missing_program()
 
     def is_missing_program(self) -> bool:
         """Return whether the task's program is not installed on its node."""

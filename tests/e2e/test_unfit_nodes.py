@@ -1,9 +1,12 @@
 """Work gives the local answer although a node's system differs."""
 
 import os
+import signal
 import sys
+import time
 
-from tests.mesh_processes import finished_well
+import swarm
+from tests.mesh_processes import agreed_leader, finished_well, wait_for
 
 CHILD = """
 import multiprocessing, os
@@ -24,3 +27,35 @@ def test_python3_in_a_script_or_pool_is_not_that_of_the_nodes_system(host, tmp_p
         line = f"cd {project} && exec {sys.executable} -m swarm {command} job.py"
         variables = {"SWARM_HOME": str(node.home.root), "PATH": f"{tmp_path}:{os.defpath}"}
         assert finished_well(host.spawn("sh", "-c", line, environment=variables)) == "[0, 0]\n"
+
+
+def test_tasks_leave_a_node_that_cannot_fetch_their_file_or_crashes(host, tmp_path, monkeypatch):
+    invitation = "--new"
+    for name, watches in (("fit", "1"), ("unfit", "0")):
+        node = host.node(name, "--cores", "1", "--listen", "127.0.0.1", "--no-multicast")
+        node.begin(invitation, environment={"SWARM_WATCH_OPENS": watches})
+        invitation = node.wait_ready().get("invitation")
+    wait_for(lambda: agreed_leader(host.nodes))
+    monkeypatch.chdir(tmp_path)
+    with (tmp_path / "large").open("wb") as file:
+        file.write(b"first")
+        file.truncate(110_000_000)
+
+    def read(_):
+        time.sleep(0.3)
+        with open("egral"[::-1], "rb") as file:  # noqa: PTH123
+            return file.read(5)
+
+    def crash(number):
+        if os.environ["SWARM_WATCH_OPENS"] == "0":
+            os.kill(os.getpid(), signal.SIGILL)
+        time.sleep(3)
+        return number
+
+    with swarm.connect(home=node.home.root) as mesh:
+        assert mesh.gather(mesh.map(crash, range(3))) == [0, 1, 2]
+    with swarm.connect(home=node.home.root, workspace=True) as mesh:
+        futures = mesh.map(read, range(6))
+        assert mesh.gather(futures) == [b"first"] * 6
+        [row] = [job for job in node.ask("jobs") if job["state"] == "running"]
+        assert row["attempts"] > row["tasks"]["done"]

@@ -109,6 +109,7 @@ def take_failure(
         is_over = False
     elif failure.kind == ERROR_EXECUTOR_DIED and not task.spec.options.is_process:
         task.deaths += 1
+        task.not_before = max(task.not_before, now)
         is_over = task.deaths >= (task.spec.options.crashes_max or config.executor_deaths_max)
         if is_over:
             failure = _given_up(f"{task.deaths} executors that ran it died", failure)

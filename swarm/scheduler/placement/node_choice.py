@@ -28,6 +28,8 @@ from swarm.wire.task_checkpoints import TaskCheckpoint
 NODE_FAULT_PAUSE_S: Final = 10.0
 """How much longer, with each attempt that failed because of its node, a task waits for one that is no such
 node."""
+CRASH_PAUSE_S: Final = 120.0
+"""How long a task that has crashed twice waits for another node: a wheel may crash on one processor only."""
 ROUND_TRIP_S: Final = 0.001
 """What an order and its report take, unless the node is the leader's own."""
 TIE_S: Final = 0.00001
@@ -79,6 +81,7 @@ def choose_worker(
             # What fails fast has room first, so without a pause it would get all ten attempts of a task.
             is_dubious = config.quarantine_tasks
             is_early = task.node_faults > 0 and now < task.not_before + NODE_FAULT_PAUSE_S * task.node_faults
+            is_early = is_early or (task.deaths > 1 and now < task.not_before + CRASH_PAUSE_S)
             workers = [
                 one
                 for one in workers

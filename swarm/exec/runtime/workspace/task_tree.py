@@ -37,7 +37,7 @@ from swarm.exec.runtime.workspace.open_files import open_to_write
 from swarm.exec.runtime.workspace.watcher import Watcher
 from swarm.trees.originals import Original
 from swarm.trees.walk import listed, walk
-from swarm.wire.facts import Failure, digest_of
+from swarm.wire.facts import CANNOT_FETCH, Failure, digest_of
 from swarm.wire.live import WARNING
 from swarm.wire.messages import ENCODING_RAW, ERROR_TASK, KIND_PYTHON
 from swarm.workspace import opens
@@ -301,7 +301,9 @@ class TaskTree:
         if self._checks_case:
             self._check_case()
         if name:
-            self._call("refuse", name, f"this node cannot fetch it on demand: {self._why_unwatched}")
+            # A task that rules out tracing by itself fares no better elsewhere.
+            why = "it cannot arrive on demand" if self.only_job else CANNOT_FETCH
+            self._call("refuse", name, f"{why}: {self._why_unwatched}")
 
     def _keep_failed(self, scratch: Path) -> None:
         """Keep what a failed task wrote in the store, where its client looks for it."""
