@@ -76,7 +76,7 @@ changed: $(VENV)/.dev $(PURE)/.dev $(PURE)/.docs $(PURE)/.swarm  ## all determin
 	@$(if $(ARGS),,git rev-parse HEAD > $(WORK)/changed.passed)
 
 test-all: test cpython  ## every check and regular test, as before a release (as root)
-	@$(MAKE) test-slow BESIDE="household static lowest" JOURNEYS=
+	@$(MAKE) test-slow BESIDE="static lowest" JOURNEYS=
 
 fmt: $(VENV)/.dev  ## format the code and apply safe fixes
 	$(BIN)/ruff check --fix --exit-zero $(LINTED)

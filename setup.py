@@ -162,7 +162,9 @@ class build_mypyc(build_ext):  # noqa: N801 - setuptools shows the class name as
             with ThreadPoolExecutor(worker_count()) as pool:
                 for count, _ in enumerate(pool.map(compile_one, stale), 1):
                     if count % 15 == 0:
-                        print(f"swarm: compiled {count} of {len(stale)} files\n", end="", flush=True)  # one write
+                        print(
+                            f"swarm: compiled {count} of {len(stale)} files\n", end="", flush=True
+                        )  # one write
             return [str(object_of(one)) for one in sources]
 
         # Each module has a small extension that loads the group. Nearly all of its cost is parsing Python.h.

@@ -14,8 +14,8 @@ from tests.mesh_processes import Host, agreed_leader, wait_for
 
 
 @contextlib.contextmanager
-def mesh_apart(*hidden: Path) -> Iterator[swarm.Mesh]:
-    """Give a session with two nodes of one core, each in a mount namespace that covers the folders."""
+def mesh_apart(*hidden: Path, cores: int = 1) -> Iterator[swarm.Mesh]:
+    """Give a session with two nodes, each in a mount namespace that covers the folders."""
     cover = 'while [ "$1" != -- ]; do mount -t tmpfs none "$1"; shift; done; shift; exec "$@"'
     prefix = ["unshare", "-rm", "sh", "-ec", cover, "cover", *map(str, hidden), "--"]
     try:
@@ -26,7 +26,7 @@ def mesh_apart(*hidden: Path) -> Iterator[swarm.Mesh]:
         invitation = "--new"
         for name in ("pi0", "pi1"):
             node = host.node(
-                name, "--cores", "1", "--listen", "127.0.0.1", "--no-multicast", "--tag", f"name={name}"
+                name, f"--cores={cores}", "--listen", "127.0.0.1", "--no-multicast", "--tag", f"name={name}"
             )
             invitation = node.join(invitation).get("invitation", "")
         wait_for(lambda: agreed_leader(host.nodes))

@@ -12,16 +12,17 @@ CHAOS_SEED ?=
 FUZZ_SECONDS ?= 600
 
 # Real meshes mostly wait and simulations only compute, so they share two cores well. The longest lanes come first.
-test-slow: $(VENV)/.dev $(VENV)/.swarm $(PURE)/.dev $(PURE)/.docs $(PURE)/.swarm  ## tests on the compiled build, with namespaces (as root) and parity
+test-slow: $(VENV)/.dev $(VENV)/.swarm $(PURE)/.dev $(PURE)/.docs $(PURE)/.swarm  ## the household, and the tests of the compiled build (as root)
 	@$(BIN)/python tools/side_by_side.py --at-most=$(LANES) \
-		$(foreach target,$(BESIDE),$(target) "$(MAKE) -k $(target)") \
+		$(foreach part,1 2,household-$(part) "$(MAKE) household PART=$(part)/2") \
 		cores-1 "$(MAKE) cores PART=1/3" \
 		$(foreach part,1 2 3,netns-$(part) "$(MAKE) netns PART=$(part)/3") \
 		$(foreach part,1 2 3 4,e2e-$(part) "$(MAKE) e2e PART=$(part)/10") \
 		cores-2 "$(MAKE) cores PART=2/3" \
 		$(foreach part,5 6 7 8 9 10,e2e-$(part) "$(MAKE) e2e PART=$(part)/10") \
 		sockets "$(MAKE) -k sockets parity" \
-		cores-3 "$(MAKE) cores PART=3/3"
+		cores-3 "$(MAKE) cores PART=3/3" \
+		$(foreach target,$(BESIDE),$(target) "$(MAKE) -k $(target)")
 
 static: lint types contracts docs  ## every check that runs no test
 

@@ -2,7 +2,8 @@
 
     PYTHON tools/record_release.py SOURCE
 
-PYTHON has the release installed without compilation (SWARM_MYPYC=0), and SOURCE is its source tree. Write
+PYTHON has the release installed without compilation (SWARM_MYPYC=0), with the extras of its adapters
+and `cron`, and SOURCE is its source tree. Write
 tests/release/VERSION/names.txt first, starting from that of the release before. Beside it this writes
 interface.json (names, parameters, commands), home.tar.gz (a home with jobs) and reports.json (JSON fields).
 The tests describe the current build with the same functions. Recording takes six minutes, because it waits

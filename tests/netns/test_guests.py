@@ -6,12 +6,14 @@ What either lacks is skipped.
 
 from __future__ import annotations
 
+import gzip
 import importlib
 import os
 import shlex
 import shutil
 import sys
 import time
+import zlib
 from pathlib import Path
 
 import pytest
@@ -22,6 +24,7 @@ from tests.e2e.test_maintenance import wheel_with
 from tests.mesh_processes import EXAMPLES, Node, finished, finished_json, finished_well, wait_for
 from tests.netns import guests
 from tests.netns.lab import Lab, needs_lab, skipped_for
+from tests.unit.workspace import test_tracer
 
 FOLDER = Path(os.environ.get("SWARM_GUESTS", ""))
 WHEELS = sorted(Path(os.environ["SWARM_WHEELS"]).glob("*.whl")) if "SWARM_WHEELS" in os.environ else []
@@ -57,6 +60,16 @@ seq 100000 >/numbers; mkdir files/folder; cp /numbers 'files/folder/a b'; mv 'fi
 cmp /numbers files/folder/c; echo old >files/note; echo new >files/note; echo more >>files/note
 cp /numbers files/gone; rm files/gone; ls files
 echo kill >jobs/JOB/ctl; echo pause >nodes/member/ctl
+"""
+READER = """
+import multiprocessing, os, zlib
+def read(_):
+    name = os.path.abspath("demannu"[::-1])
+    was_sparse, data = os.stat(name).st_blocks == 0, open(name, "rb").read()
+    return os.uname().machine, was_sparse, len(data) == os.path.getsize(name), zlib.crc32(data)
+if __name__ == "__main__":
+    with multiprocessing.Pool() as pool:
+        print(*pool.apply(read, [0]))
 """
 SERVICE = """
 import signal, sys
@@ -144,6 +157,39 @@ def test_the_minimal_image_runs_a_task_in_256_mb(lab: Lab, tmp_path: Path, arch:
         f"{path.name} {path.stat().st_size / 1e6:.1f} MB" for path in sorted(tmp_path.iterdir())
     )
     print(f"{arch}: {sizes}; a member after {took_s:.0f} s; {out.splitlines()[1:3]}")
+
+
+@needs_lab("dnsmasq", "mksquashfs")
+def test_files_arrive_at_open_on_an_arm64_kernel(lab: Lab, tmp_path: Path) -> None:
+    made("minimal-arm64")
+    member, project = member_of(lab, True, "--preset", "wan"), tmp_path / "project"
+    words = ["--minimal", "--arch", "arm64", "--suite", "bookworm", *wheel_options()]
+    finished_json(swarm(member, "image", str(tmp_path), *words), WAIT_S)
+    finished_well(swarm(member, "pause"))
+    guests.boot(member.host, "arm64", tmp_path, 1024, append="quiet")
+    wait_for(lambda: any(row["slots"] for row in member.ask("nodes") if row["name"] != "member"), WAIT_S)
+    project.mkdir()
+    (project / "a b.log").write_text("line\n" * 1000)
+    (project / "unnamed").write_bytes(content := os.urandom(3_000_000))
+    (project / "read.py").write_text(READER)
+    (project / "primes.py").write_text((EXAMPLES / "primes.py").read_text().replace("2_000_000", "100_000"))
+
+    def run(line: str) -> tuple[str, str]:
+        command = f"cd {project} && {sys.executable} -m swarm {line}"
+        process = member.host.spawn("sh", "-c", command, environment={"SWARM_HOME": str(member.home.root)})
+        code, out, err = finished(process, WAIT_S)
+        print(line[:50], out, err)
+        assert (code, "cannot fetch" in err) == (0, False)
+        return out, err
+
+    run("map --workspace *.log -- gzip -k {}")
+    assert gzip.decompress((project / "a b.log.gz").read_bytes()) == b"line\n" * 1000
+    out, err = run("python primes.py")
+    assert (out, "minimal-" in err) == ("9592 primes\n", True)
+    assert run("python read.py")[0] == f"aarch64 True True {zlib.crc32(content)}\n"
+    for name in ("SIGNALS", "CHILDREN", "ODD_CALLS", "LONG_WAIT"):
+        source = shlex.quote(test_tracer.TRACED + getattr(test_tracer, name))
+        run(f"submit --env SWARM_WATCH_OPENS=0 --command -- python -c {source}")
 
 
 @needs_lab("dnsmasq", "mksquashfs")

@@ -221,8 +221,12 @@ def test_an_initializer_that_fails_breaks_the_calls_of_a_mesh_executor(rig):
 
 @pytest.mark.cpython
 @pytest.mark.parametrize("suite", ["pool", "executor"])
-def test_cpythons_own_tests_pass(rig, suite):
-    code, output, errors = rig.run([*SWARM, "python", Path(__file__).with_name("cpython_pools.py"), suite])
+def test_cpythons_own_tests_pass(tmp_path, suite):
+    with mesh_apart(tmp_path, cores=3) as mesh:  # they count on five calls at once
+        rig = Rig(mesh, tmp_path / "project")
+        code, output, errors = rig.run(
+            [*SWARM, "python", Path(__file__).with_name("cpython_pools.py"), suite]
+        )
     if code == 77:
         pytest.skip("this Python was installed without these tests")
     print(output, errors)
