@@ -118,7 +118,7 @@ def test_the_network_is_reported_and_an_unwatched_task_vouches_for_nothing(lapto
         assert not observed(mesh, "").is_complete
 
 
-def test_a_traced_call_shows_its_stack_and_goes_on_after_a_suspension(laptop, tmp_path):
+def test_a_traced_call_shows_its_stack_and_goes_on_after_a_pause(laptop, tmp_path):
     def poll():
         (tmp_path / "begun").symlink_to(f"{swarm.this_task().job} {os.getpid()}")
         while not (tmp_path / "go").exists():
@@ -131,11 +131,11 @@ def test_a_traced_call_shows_its_stack_and_goes_on_after_a_suspension(laptop, tm
         wait_for((tmp_path / "begun").is_symlink, 60.0)
         job, pid = str((tmp_path / "begun").readlink()).split()
         assert " poll" in laptop.run("stack", job)[0]
-        laptop.run("suspend", job)
+        laptop.run("pause", "--home", home := str(laptop.host.nodes[0].home.root))
         threads = Path(f"/proc/{pid}/task")
         wait_for(lambda: {one.read_text().split()[2] for one in threads.glob("*/stat")} <= {"t", "T"}, 60.0)
         (tmp_path / "go").touch()
-        laptop.run("continue", job)
+        laptop.run("resume", "--home", home)
         assert future.result() == ("content", int(pid))
 
 
