@@ -179,6 +179,11 @@ class TaskTree:
 
     def enter(self) -> None:
         """Make it the current directory."""
+        try:
+            if os.getcwdb() == self._path:  # unlike `chdir`, this does not wait for the watcher
+                return
+        except OSError:  # a task has removed it
+            pass
         os.chdir(self._path)
 
     def leave(self) -> str:
