@@ -56,7 +56,7 @@ class Tree:
         self.sealed: set[str] = set()
         self.held: set[str] = set()
         self.twins: dict[str, list[str]] = {}
-        self._events, self._device = events, root.stat().st_dev
+        self._events, self._device = events, -1
         self._signatures: dict[str, int] = {}
         self._digests: dict[str, bytes] = {}
         self._adopted: dict[str, Original | None] = {}
@@ -320,6 +320,7 @@ class Tree:
         self._signatures[name] = _signature(status)
         if entry.is_file and entry.size:
             self.placeholders[status.st_ino] = name
+            self._device = status.st_dev  # on overlayfs, that of the folders differs
             if entry.state == AHEAD:
                 self.fill(path, status)
             elif is_needed:

@@ -2,6 +2,7 @@
 
 import os
 import signal
+import subprocess
 import sys
 import time
 
@@ -59,3 +60,23 @@ def test_tasks_leave_a_node_that_cannot_fetch_their_file_or_crashes(host, tmp_pa
         assert mesh.gather(futures) == [b"first"] * 6
         [row] = [job for job in node.ask("jobs") if job["state"] == "running"]
         assert row["attempts"] > row["tasks"]["done"]
+
+
+def test_a_node_on_an_overlay_file_system_reads_no_zeros(tmp_path, monkeypatch):
+    for name in ("lower", "upper", "merged", "project"):
+        (tmp_path / name).mkdir()
+    mount = (
+        "mount -t tmpfs none upper && mkdir upper/u upper/w && "
+        "mount -t overlay -o lowerdir=lower,upperdir=upper/u,workdir=upper/w,xino=off none merged"
+    )
+    monkeypatch.chdir(tmp_path)
+    if subprocess.getstatusoutput(f"unshare -rm sh -c '{mount}'")[0]:
+        pytest.skip("this host lets users mount no overlay")
+    (tmp_path / "project/unnamed").write_bytes(b"x" * 3_000_000)
+    code = (
+        "import swarm\nwith swarm.local(nodes=1, cores=1, workspace=True) as mesh:\n"
+        "    print(mesh.submit(lambda: open('demannu'[::-1]).read(3)).result())"
+    )
+    line = f'{mount} && cd project && TMPDIR={tmp_path}/merged "$@"'
+    words = ["unshare", "-rm", "sh", "-c", line, "sh", sys.executable, "-c", code]
+    assert subprocess.check_output(words, text=True) == "xxx\n"
