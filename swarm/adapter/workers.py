@@ -9,6 +9,7 @@ from swarm.exec.runtime.client_requests import ask_client, call_watcher, is_trac
 from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.python_path import path_with_own_python
 from swarm.exec.runtime.this_task import is_last
+from swarm.exec.runtime.workspace.listing_order import audited_caller
 from swarm.serialization.program_image import Image, ImageWriter, Name, Pickled, dump_named, own_modules
 from swarm.workspace.observations import Observations, unobserved
 
@@ -19,6 +20,7 @@ __all__ = [
     "Observations",
     "Pickled",
     "ask_client",
+    "audited_caller",
     "discard_writes",
     "dump_named",
     "enter_image",

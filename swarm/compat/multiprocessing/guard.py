@@ -17,6 +17,7 @@ from traceback import walk_stack
 from types import FrameType
 from typing import Any, Final, final
 
+from swarm.adapter.workers import audited_caller
 from swarm.compat.multiprocessing.calls import NeedsClient, NeedsRerun
 
 _PATH_COUNTS: Final = {
@@ -126,7 +127,9 @@ class Guard:
                 self._lacked.add(args[0])
                 self.check_packages()
         elif event in _EVENTS and self._is_on and threading.get_ident() not in self._others:
-            if (reason := self._judge(event, args)) and not _is_machinery(sys._getframe(1)):
+            if (reason := self._judge(event, args)) and not _is_machinery(
+                audited_caller(event, sys._getframe(1))
+            ):
                 self._reason = self._reason or reason
                 raise NeedsClient(reason)
 

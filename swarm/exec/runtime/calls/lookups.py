@@ -22,6 +22,7 @@ from swarm.exec.ipc.missed_files import has_match, missed_note
 from swarm.exec.ipc.variables import LIBRARIES_VARIABLE, NODE_VARIABLE
 from swarm.exec.runtime.calls.named_paths import texts_in
 from swarm.exec.runtime.client_requests import is_traced
+from swarm.exec.runtime.workspace.listing_order import audited_caller
 from swarm.trees.changes import SELECTION_VARIABLE
 from swarm.workspace.paths import is_filled
 
@@ -119,7 +120,7 @@ class Lookups:
             return
         with contextlib.suppress(Exception):  # a descriptor for a path; an error here would be the task's
             path = os.fsdecode("." if args[0] is None else args[0])
-            caller = sys._getframe(2)  # noqa: SLF001 - it is documented, and `inspect` is large
+            caller = audited_caller(event, sys._getframe(2))  # noqa: SLF001 - `inspect` is large
             module = caller.f_globals.get("__name__", "").partition(".")[0]
             if event == "open":
                 if not args[2] & os.O_CREAT:

@@ -12,6 +12,7 @@ import sys
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from types import FrameType
     from typing import Any
 
 
@@ -60,6 +61,11 @@ class _Ordered:
         if isinstance(found, list):
             return sorted(found, key=lambda name: ranks.get(os.fsdecode(name), last))
         return _Entries(sorted(found, key=lambda entry: ranks.get(os.fsdecode(entry.name), last)))
+
+
+def audited_caller(event: str, frame: FrameType) -> FrameType:
+    """Return the frame that has caused an audit event, given the innermost one, which may order a listing."""
+    return (frame.f_back or frame) if event != "open" and frame.f_globals is globals() else frame
 
 
 def install(orders: str) -> None:
