@@ -6,6 +6,8 @@ import subprocess
 import sys
 import time
 
+import pytest
+
 import swarm
 from tests.mesh_processes import agreed_leader, finished_well, wait_for
 
@@ -74,7 +76,9 @@ def test_a_node_on_an_overlay_file_system_reads_no_zeros(tmp_path, monkeypatch):
         pytest.skip("this host lets users mount no overlay")
     (tmp_path / "project/unnamed").write_bytes(b"x" * 3_000_000)
     code = (
-        "import swarm\nwith swarm.local(nodes=1, cores=1, workspace=True) as mesh:\n"
+        "import swarm\nfrom swarm.adapter.files import Workspace\n"
+        "with swarm.local(nodes=1, cores=1) as mesh:\n"
+        "    mesh = mesh.options(environment=Workspace().environment())\n"
         "    print(mesh.submit(lambda: open('demannu'[::-1]).read(3)).result())"
     )
     line = f'{mount} && cd project && TMPDIR={tmp_path}/merged "$@"'
