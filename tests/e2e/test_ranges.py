@@ -340,7 +340,6 @@ def test_a_killed_leader_loses_no_item(tmp_path):
         assert mesh.gather(futures, 2 * WAIT_S) == list(range(10_000))
 
 
-def test_a_mesh_with_an_older_node_gets_no_ranges():
-    new, old = {"state": "alive", "slots": 2.0, "version": "0.2.0"}, {"state": "alive", "slots": 1.0}
-    assert ranges.slots_for_ranges([new, new, {**old, "state": "dead"}]) == 4
-    assert ranges.slots_for_ranges([new, old]) == 0
+def test_ranges_count_the_slots_of_present_nodes():
+    rows = [{"state": state, "slots": 2.0} for state in ("alive", "suspect", "dead")]
+    assert ranges.slots_for_ranges(rows) == 4

@@ -34,8 +34,6 @@ T = TypeVar("T")
 
 CANCEL_TIMEOUT_S: Final = 5.0
 _PRINTED: Final = re.compile(r"after (\d+) bytes of standard output")
-_OLD_TAIL_SIZE: Final = 65536
-"""What a node of 0.2.0 passes on of a failed task's standard output; it does not say how much there was."""
 
 
 @dataclass(frozen=True, eq=False, repr=False)
@@ -315,8 +313,7 @@ class _InOrder:
             data = bytes(self._of_failed.pop(task, (0, b""))[1])
             self._terminal.write(1, data)
             told = _PRINTED.search(str(outcome).partition("\n")[0])
-            is_cut = len(data) < int(told[1]) if told else len(data) == _OLD_TAIL_SIZE
-            if is_cut and self._shows_output:
+            if told and len(data) < int(told[1]) and self._shows_output:
                 notice = (
                     f"swarm: task {job.task_name(task)!r} failed, so its standard output is cut to "
                     f"{len(data)} bytes; to get all, ignore the exit code:"
