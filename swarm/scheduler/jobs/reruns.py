@@ -13,8 +13,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from swarm.core.ids import JOB_ID_SIZE, AttemptKey, JobId, parse_short, short
+from swarm.core.ids import AttemptKey, JobId, short
 from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.parentage import parent_of
 from swarm.scheduler.jobs.task_pages import selector
 from swarm.scheduler.jobs.task_states import DONE, FAILED
 from swarm.scheduler.jobs.task_table import ANY
@@ -45,10 +46,7 @@ def has_caller_finished(jobs: dict[JobId, Job], caller: AttemptKey) -> bool:
 
 def is_script_cancelled(jobs: dict[JobId, Job], job: Job) -> bool:
     """Return whether this is the session of a script that was cancelled, be it by its job or by its task."""
-    try:
-        script = jobs.get(parse_short(job.life[0], JOB_ID_SIZE))
-    except ValueError:
-        return False
+    script = jobs.get(parent_of(job.meta))
     if script is None or script.is_cancelled:
         return script is not None
     if job.caller is not None or not script.verdict or not script.failed:

@@ -121,7 +121,8 @@ class LostClients(Part):
         jobs, caller = self.term.jobs, job.caller
         owner = jobs.get(job.owner)
         is_disowned = (self.term.records.verdict(job.owner) if owner is None else owner.verdict) != ""
-        if is_disowned or (job.life[0] and is_script_cancelled(jobs, job)):
+        is_scripts = job.life[0] != "" or (job.is_session and not job.owner and caller is None)
+        if is_disowned or (is_scripts and is_script_cancelled(jobs, job)):
             self._end(job.job, now, True)
         elif caller is not None and self._dispatcher.has_all_reports() and is_caller_gone(jobs, caller):
             is_unread = jobs[caller[0]].is_loading or self._pending.has(caller[0])

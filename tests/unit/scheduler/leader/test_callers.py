@@ -198,3 +198,13 @@ def test_a_job_with_an_owner_is_cancelled_with_its_function() -> None:
     env.take_given(2)
     env.ask("cancel", job=JOB, task=0)
     assert env.states(OTHER_JOB) == ["cancelled"]
+
+
+@pytest.mark.parametrize(("is_session", "state"), [(True, "cancelled"), (False, "running")])
+def test_the_pool_of_a_script_is_cancelled_with_it_but_no_detached_job(is_session: bool, state: str) -> None:
+    env = SchedulerEnv(nodes=2)
+    env.submit(bag(1))
+    env.submit(bag(1, session=is_session, parent=short(JOB)), OTHER_JOB, total=int(not is_session))
+    env.ask("cancel", job=JOB)
+    env.wait(1.0)
+    assert env.states(OTHER_JOB) == [state]
