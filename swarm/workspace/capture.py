@@ -346,7 +346,8 @@ def _ranks(
 
     found: dict[str, float] = {}
     end, low, high = -1, 0.0, 0.0
-    for at in itertools.compress(itertools.count(), map(lasts.__contains__, names)):
+    places = itertools.compress(itertools.count(), map(lasts.__contains__, names))
+    for at in itertools.islice(places, len(lasts)):
         if at > end:
             low, (end, high) = nearest(range(at, -1, -1))[1], nearest(range(at, len(names)))
             high = high or low + end - at + 1

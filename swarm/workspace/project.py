@@ -198,9 +198,11 @@ class Workspace:
 
     def listing(self) -> tuple[list[str], list[str]]:
         """Return the names of the files that are sent ahead, and of the others that tasks may ask for."""
-        files = [(name, one.state) for name, one in self.entries().items() if one.size]
-        ahead, rest = [[name for name, state in files if state == which] for which in (AHEAD, ON_DEMAND)]
-        return ahead, [name for name in rest if not self._is_input(name)]
+        entries = self.entries().items()
+        ahead, rest = [
+            [name for name, one in entries if one.state == which and one.size] for which in (AHEAD, ON_DEMAND)
+        ]
+        return ahead, [name for name in rest if not self._is_input(name)] if self._inputs else rest
 
     def _is_input(self, name: str) -> bool:
         while name and name not in self._inputs:
@@ -529,14 +531,14 @@ class Workspace:
     def _with_recent(self, entries: dict[str, Entry], names: Iterable[str]) -> dict[str, Entry]:
         """Copy the newest small files among some names, and remember them with the newest large ones."""
         if self.is_live:
-            small: list[tuple[int, str]] = []
-            large: list[tuple[int, str]] = []
+            small: dict[str, int] = {}
+            large: dict[str, int] = {}
             for name in names:
                 if (one := entries[name]).size and not one.state:
-                    (small if one.size <= _SMALL_BYTES else large).append((one.mtime_ns, name))
-            small, large = [sorted(some)[-_RECENT_COUNT:] for some in (small, large)]
-            self._recent = [name for _, name in (*small, *large)]
-            for _, name in small:
+                    (small if one.size <= _SMALL_BYTES else large)[name] = one.mtime_ns
+            copied, others = [sorted(some, key=some.__getitem__)[-_RECENT_COUNT:] for some in (small, large)]
+            self._recent = [*copied, *others]
+            for name in copied:
                 if not entries[name].data and is_filled(
                     Path(self._path_of(name))
                 ):  # this may be a task's tree

@@ -27,13 +27,13 @@ from swarm.client.connection.checkpoints import CODE_FAILED, LOOK_S, Checkpoints
 from swarm.client.connection.doorbell import Doorbell
 from swarm.client.connection.large_results import LargeResults
 from swarm.client.connection.loans import SPREAD_BYTES, Loans, is_own_address
+from swarm.client.connection.old_nodes import OldNodes
 from swarm.client.connection.session import Outgoing, Peer, Session, is_welcome
 from swarm.client.connection.transport import NetTransport
 from swarm.client.connection.uploads import put_upload, send_with_uploads
 from swarm.client.connection.wake_lock import WakeLock
 from swarm.client.errors import Refused
 from swarm.client.jobs.job import ClientJob
-from swarm.client.jobs.notices.old_nodes import OldNodes
 from swarm.client.specs.parts import PART_TASKS_MAX, UNBOUNDED, Part, Upload
 from swarm.core.durability import Durability
 from swarm.core.errors import (
