@@ -191,7 +191,7 @@ def _is_machinery(frame: FrameType | None) -> bool:
     """Return whether an import, a traceback or swarm itself is at work, and not the call."""
     while frame is not None:
         name = str(frame.f_globals.get("__name__"))
-        if name.startswith("swarm.") and not name.endswith(".listing_order"):  # which only wraps `os`
+        if name.startswith("swarm."):
             return not name.startswith(f"{__package__}.")
         if frame.f_code.co_name == "_find_and_load" or name.startswith(
             ("importlib.metadata", "linecache", "trio.")
