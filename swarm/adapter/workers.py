@@ -7,9 +7,9 @@ import posixpath
 from swarm.exec.runtime.calls.child_processes import enter_call
 from swarm.exec.runtime.client_requests import ask_client, call_watcher, is_traced
 from swarm.exec.runtime.data import relocated
+from swarm.exec.runtime.listing_order import audited_caller
 from swarm.exec.runtime.python_path import path_with_own_python
 from swarm.exec.runtime.this_task import is_last
-from swarm.exec.runtime.workspace.listing_order import audited_caller
 from swarm.serialization.program_image import Image, ImageWriter, Name, Pickled, dump_named, own_modules
 from swarm.workspace.observations import Observations, unobserved
 

@@ -188,7 +188,11 @@ def test_files_arrive_at_open_on_an_arm64_kernel(lab: Lab, tmp_path: Path) -> No
     assert (out, "minimal-" in err) == ("9592 primes\n", True)
     assert run("python read.py")[0] == f"aarch64 True True {zlib.crc32(content)}\n"
     for name in ("SIGNALS", "CHILDREN", "ODD_CALLS", "LONG_WAIT"):
-        source = shlex.quote(test_tracer.TRACED + getattr(test_tracer, name))
+        source = shlex.quote(
+            "import os, tempfile; os.chdir(tempfile.mkdtemp())"
+            + test_tracer.TRACED
+            + getattr(test_tracer, name)
+        )
         run(f"submit --env SWARM_WATCH_OPENS=0 --command -- python -c {source}")
 
 

@@ -22,7 +22,7 @@ from swarm.exec.ipc.missed_files import has_match, missed_note
 from swarm.exec.ipc.variables import LIBRARIES_VARIABLE, NODE_VARIABLE
 from swarm.exec.runtime.calls.named_paths import texts_in
 from swarm.exec.runtime.client_requests import is_traced
-from swarm.exec.runtime.workspace.listing_order import audited_caller
+from swarm.exec.runtime.listing_order import audited_caller
 from swarm.trees.changes import SELECTION_VARIABLE
 from swarm.workspace.paths import is_filled
 

@@ -25,14 +25,14 @@ from swarm.exec.ipc.wheels import wheel_file
 from swarm.exec.isolation import priority
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.scratch_removal import remove_folder
-from swarm.exec.runtime import progress_reporting
+from swarm.exec.runtime import listing_order, progress_reporting
 from swarm.exec.runtime.checkpointing import frames
 from swarm.exec.runtime.client_requests import call_watcher, is_traced, return_files, tell_waiting, ticket
 from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, missing_object, node_failure, sendable
 from swarm.exec.runtime.this_task import RunningTask, was_asked
-from swarm.exec.runtime.workspace import listing_order, locked_opens
+from swarm.exec.runtime.workspace import locked_opens
 from swarm.exec.runtime.workspace.open_files import open_to_write
 from swarm.exec.runtime.workspace.watcher import Watcher
 from swarm.trees.originals import Original
@@ -180,7 +180,7 @@ class TaskTree:
     def enter(self) -> None:
         """Make it the current directory."""
         try:
-            if os.getcwdb() == self._path:  # unlike `chdir`, this does not wait for the watcher
+            if os.getcwdb() == self._path:  # noqa: PTH109 - unlike `chdir`, it needs no watcher
                 return
         except OSError:  # a task has removed it
             pass
