@@ -129,7 +129,7 @@ class Engine:
         self._compression: Final = Compression()
         self._thread = 0
         self._unwatched: dict[JobId, bool] = {}
-        self._is_urgent = False
+        self._is_urgent = self._was_urgent = False
         self._bunching: list[int] = []
         self._work: Final = Doorbell()
         self._address: Address = ("", 0)
@@ -220,6 +220,8 @@ class Engine:
         """Send a job's parts from now on, and follow it from the first one (trio thread)."""
         if self._takes(job):
             self._unwatched[job.job] = with_output
+            if self._was_urgent:  # during the present bunch, perhaps for a task of this job
+                self._is_urgent = True
             self._work.ring()
 
     def address(self) -> Address:
@@ -653,7 +655,9 @@ class Engine:
     def _collect(self) -> None:
         """Turn what was added to the jobs into parts, and what was dropped into releases."""
         is_held = bool(self._bunching)
+        self._was_urgent = self._was_urgent and is_held
         if self._is_urgent:  # cleared only once it is seen, since other threads set it
+            self._was_urgent = is_held
             is_held = self._is_urgent = False
         may_release = trio.current_time() >= self._release_at
         for job in list(self._jobs.values()):

@@ -246,7 +246,8 @@ def test_an_interrupt_while_submitting_slows_down_nothing(monkeypatch: pytest.Mo
         assert mesh.submit(max, 1, 2).result(timeout=10)
 
 
-def test_a_long_map_in_one_thread_holds_up_no_other() -> None:
+@pytest.mark.parametrize("is_job_late", [False, True])
+def test_a_long_map_in_one_thread_holds_up_no_other(monkeypatch, is_job_late) -> None:
     class Slow:
         def __reduce__(self) -> tuple[Any, ...]:
             begun.set()
@@ -255,10 +256,17 @@ def test_a_long_map_in_one_thread_holds_up_no_other() -> None:
 
     begun, is_other_done = threading.Event(), threading.Event()
     with opened(FakeMesh("a")) as mesh, ThreadPoolExecutor(1) as threads:
+        add_job, late = mesh.engine.add_job, []
+        if is_job_late:
+            monkeypatch.setattr(mesh.engine, "add_job", lambda *job: late.append(job))
         mapped = threads.submit(mesh.map, str, [1, Slow()])
         assert begun.wait(10)
         try:
-            assert mesh.submit(max, 1, 2).result(timeout=10)
+            future = mesh.submit(max, 1, 2)
+            if is_job_late:  # the session's thread is woken for the call before it learns of the job
+                wait_for(lambda: late and not mesh.engine._is_urgent)
+                mesh.in_session(lambda: add_job(*late[0]))
+            assert future.result(timeout=10)
         finally:
             is_other_done.set()
         assert len(mesh.gather(mapped.result(10), timeout=10)) == 2
