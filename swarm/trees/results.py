@@ -6,7 +6,7 @@ import contextlib
 import mmap
 import os
 import stat
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Final, final
 
@@ -93,25 +93,22 @@ class ResultWriter:
             except OSError as error:
                 errors.append(naming(error, self._root / name))
 
-        appended = {
-            name
-            for name, one in originals.items()
-            if one.change == APPENDED and deleted.keys().isdisjoint(map(Path.as_posix, Path(name).parents))
-        }
-        for entry in [one for one in entries if one.name in appended]:
-            save(entry)
-        self._clear_way(entries, {} if errors else deleted)
-        for entry in [one for one in entries if one.name not in appended]:
+        # Where a file, link or folder has become another of these, the old one must go first. Its content
+        # may have moved, so that waits for all else.
+        retyped = tuple([f"{one.name}/" for one in entries if one.name in deleted])
+        waiting = [one for one in entries if f"{one.name}/".startswith(retyped)]
+        in_the_way = {name: deleted.pop(name) for name in list(deleted) if f"{name}/".startswith(retyped)}
+        appended = {name for name, one in originals.items() if one.change == APPENDED}
+        for entry in sorted(entries, key=lambda one: one.name not in appended):
+            if not f"{entry.name}/".startswith(retyped):
+                save(entry)
+        self._delete({} if errors else in_the_way)
+        for entry in waiting:
             save(entry)
         if errors:
             raise errors[0]
-        self._delete(deleted, entries)
+        self._delete(deleted)
         return saved
-
-    def _clear_way(self, entries: Sequence[Entry], deleted: Mapping[str, Original]) -> None:
-        """Delete the files that a task has turned into folders, and the reverse."""
-        if prefixes := tuple([f"{one.name}/" for one in entries if one.name in deleted]):
-            self._delete({name: one for name, one in deleted.items() if f"{name}/".startswith(prefixes)}, ())
 
     def _put(
         self, entry: Entry, label: str, key: str, original: Original | None, is_output: bool, is_forced: bool
@@ -153,9 +150,9 @@ class ResultWriter:
             self._extended[appends] = version_at(target)
         return saved
 
-    def _delete(self, deleted: Mapping[str, Original], written: Sequence[Entry]) -> None:
-        """Delete what a task has deleted and not written anew, if it is still as the task found it."""
-        for name in sorted(deleted.keys() - {entry.name for entry in written}, reverse=True):
+    def _delete(self, deleted: Mapping[str, Original]) -> None:
+        """Delete what a task has deleted, if it is still as the task found it."""
+        for name in sorted(deleted, reverse=True):
             target, original = self._writer.place(name), deleted[name]
             if not os.path.lexists(target) or not target.parent.resolve().is_relative_to(
                 self._root.resolve()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import os
 import resource
@@ -15,7 +16,7 @@ from swarm.client.specs.incoming_writes import IncomingWrites
 from swarm.errors import SwarmError
 from swarm.serialization.folders.directories import pack_directory, write_mapping
 from swarm.trees import results
-from swarm.trees.originals import APPENDED, DELETED, Original
+from swarm.trees.originals import APPENDED, DELETED, Original, digest_and_size
 from swarm.trees.results import ResultWriter
 from swarm.trees.returned import save_files
 from swarm.trees.staging import Staged
@@ -69,6 +70,19 @@ def test_an_append_that_does_not_fit_is_taken_back_and_nothing_is_deleted(tmp_pa
             resource.setrlimit(resource.RLIMIT_FSIZE, limits)
     assert caught.value.errno == errno.EFBIG
     assert {one.name: one.stat().st_size for one in tmp_path.iterdir()} == {"log": 10**8, "input": 0}
+
+
+@pytest.mark.parametrize("is_blocked", [False, True])
+def test_a_folder_that_moves_and_leaves_a_link_loses_no_file(tmp_path, is_blocked):
+    write_mapping({"old/a": "1"} | ({"new": "in the way"} if is_blocked else {}), tmp_path)
+    with Staged(tmp_path) as staged, (tmp_path / "old/a").open("rb") as file:
+        staged.add("new/a", FILE, [b"1"])
+        staged.add("old", stat.S_IFLNK, [b"new"])
+        staged.originals["old"] = Original(b"", 0, DELETED)
+        staged.originals["old/a"] = Original(*digest_and_size(file), DELETED)
+        with pytest.raises(OSError, match="new/a") if is_blocked else contextlib.nullcontext():
+            ResultWriter(tmp_path, len).commit(staged, "task", "task")
+    assert ((tmp_path / "old/a").read_text(), (tmp_path / "old").is_symlink()) == ("1", not is_blocked)
 
 
 def test_only_what_a_dead_program_has_staged_is_removed(tmp_path):
