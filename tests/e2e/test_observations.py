@@ -139,6 +139,21 @@ def test_a_traced_call_shows_its_stack_and_goes_on_after_a_pause(laptop, tmp_pat
         assert future.result() == ("content", int(pid))
 
 
+@pytest.mark.parametrize("redirection", [">>", ">"])
+def test_a_log_that_a_child_keeps_open_loses_no_line(laptop, redirection):
+    def log(number):
+        if not hasattr(sys, "logger"):
+            loop = f"while read n; do echo $n >&3; echo; done 3{redirection} $$.log"
+            sys.logger = subprocess.Popen(loop, 0, shell=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        sys.logger.stdin.write(b"%d\n" % number)
+        sys.logger.stdout.readline()
+
+    with swarm.connect(workspace=True) as mesh:
+        for number in range(6):
+            mesh.submit(log, number).result()
+    assert sorted(line for one in Path().glob("*.log") for line in one.read_text().split()) == [*"012345"]
+
+
 def test_termux_starts_programs_and_a_log_needs_no_list_of_descriptors(host, tmp_path, monkeypatch):
     def log(number):
         if not (logger := logging.getLogger("kept")).handlers:

@@ -25,9 +25,26 @@ def open_to_write() -> OpenFiles:
         with contextlib.suppress(OSError):
             flags = fcntl.fcntl(descriptor, fcntl.F_GETFL)
             if flags & os.O_ACCMODE and stat.S_ISREG((status := os.fstat(descriptor)).st_mode):
-                key = (status.st_dev, status.st_ino)
-                found[key] = bool(flags & os.O_APPEND) and found.get(key, True)
+                _add(found, status, flags)
     return found
+
+
+def open_in(processes: Iterable[int], known: OpenFiles) -> OpenFiles:
+    """Return the `known` files and those that some other processes have open to write, as /proc tells."""
+    found = dict(known)
+    for pid in processes:
+        with contextlib.suppress(OSError):  # it has ended
+            for link in Path(f"/proc/{pid}/fd").iterdir():
+                with contextlib.suppress(OSError):
+                    if link.lstat().st_mode & stat.S_IWUSR and stat.S_ISREG((status := link.stat()).st_mode):
+                        words = Path(f"/proc/{pid}/fdinfo/{link.name}").read_bytes().split()
+                        _add(found, status, int(words[words.index(b"flags:") + 1], 8))
+    return found
+
+
+def _add(files: OpenFiles, status: os.stat_result, flags: int) -> None:
+    key = (status.st_dev, status.st_ino)
+    files[key] = bool(flags & os.O_APPEND) and files.get(key, True)
 
 
 def held_among(root: str, names: Iterable[str], files: OpenFiles) -> dict[str, bool]:

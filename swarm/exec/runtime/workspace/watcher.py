@@ -28,9 +28,10 @@ from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.exec.isolation.killing import kill_descendants
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
+from swarm.exec.isolation.usage import process_tree
 from swarm.exec.runtime import client_requests
 from swarm.exec.runtime.data.task_data import TaskInput
-from swarm.exec.runtime.workspace.open_files import OpenFiles, held_among
+from swarm.exec.runtime.workspace.open_files import OpenFiles, held_among, open_in
 from swarm.serialization.folders.directories import pack_directory
 from swarm.trees.originals import CLAIMED, Original, pack_originals
 from swarm.wire.codec import pack
@@ -239,6 +240,8 @@ class Watcher:
         """Move what the task wrote to a folder, and restore the tree unless it `goes_on`; see `Writes`."""
         tree, is_in_place = self._tree, self._manifest.header.is_in_place
         changes, was_held = tree.take_changes(), tree.held
+        if is_in_place and (changes or was_held):  # a helper that a call has started may serve the next
+            open_files = open_in({*process_tree(os.getppid())[1:]} - {os.getpid()}, open_files)
         held = held_among(tree.root, [*changes, *was_held], open_files)
         tree.held = {*held} & {*changes, *was_held}
         appends = {**self._gate.appends, **held}
