@@ -275,7 +275,7 @@ def files_unasked(root: Path, say: Callable[[str], object]) -> list[Path]:
 
 
 def _parse(lines: Sequence[str], where: str) -> _Patterns:
-    from pathspec import GitIgnoreSpec  # few programs need it
+    from pathspec import GitIgnoreSpec, RegexPattern  # few programs need it
 
     patterns: list[Any] = []
     texts: set[str] = set()
@@ -284,7 +284,10 @@ def _parse(lines: Sequence[str], where: str) -> _Patterns:
         texts.add(max(re.split(r"^[^[]*\].*|\[.*\]|[*?\s\\]", last), key=len))
         try:
             with suppress_warnings():  # of `re`, about "[["
-                patterns += GitIgnoreSpec.from_lines([_exact(composed(line))]).patterns
+                parsed: Any = GitIgnoreSpec.from_lines([_exact(composed(line))]).patterns
+                patterns += [
+                    RegexPattern(_within_names(one.regex), one.include) for one in parsed if one.regex
+                ]
         except (ValueError, re.error):
             if where.endswith(".gitignore"):  # git passes over such a line, so its user has never noticed it
                 continue
@@ -292,6 +295,11 @@ def _parse(lines: Sequence[str], where: str) -> _Patterns:
                 f"{where} has {line!r}, which is no pattern; write it as in .gitignore"
             ) from None
     return GitIgnoreSpec(patterns), re.compile("|".join(map(re.escape, texts)))
+
+
+def _within_names(regex: re.Pattern[str]) -> re.Pattern[str]:
+    """Keep a class such as ``[!a]`` from matching a slash, which it does in pathspec and not in git."""
+    return re.compile(re.sub(r"\[\^(?!/)([]-]?)", lambda found: f"[^/{re.escape(found[1])}", regex.pattern))
 
 
 def _exact(line: str) -> str:
