@@ -53,6 +53,7 @@ class Selection:
     Args:
         flag: the option by which the user sends more, for messages.
         bytes_max: how much is sent unasked.
+        root: the folder; by default the current one.
 
     Attributes:
         files: files and folders by their paths on the node. A folder does not bring its content.
@@ -61,12 +62,14 @@ class Selection:
         withheld: why something that is mentioned is not sent, by its path.
     """
 
-    def __init__(self, flag: str = "--with", bytes_max: int = UNASKED_BYTES_MAX) -> None:
+    def __init__(
+        self, flag: str = "--with", bytes_max: int = UNASKED_BYTES_MAX, root: Path | None = None
+    ) -> None:
         self._bytes_max = bytes_max
         self.files: Final[dict[str, Path]] = {}
         self.withheld: Final[dict[str, str]] = {}
         self.scripts: Final[set[Path]] = set()
-        self._flag, self._root = flag, Path.cwd()
+        self._flag, self._root = flag, root or Path.cwd()
         self._rules = IgnoreRules.of_project(self._root)
         self.named: Final[set[str]] = set()
         self._has_public_entry = functools.cache(has_public_entry)
@@ -164,6 +167,18 @@ class Selection:
     def reasons_to_keep(self, name: str) -> set[str]:
         """Return all reasons why a path would not leave this computer unasked, such as "hidden"."""
         return {self._why_withheld(self._root / step) for step in (name, *_parents(name))} - {""}
+
+    def private_in(self, folder: Path) -> list[Path]:
+        """Return the topmost hidden, ignored and private paths below a folder, given by its absolute path."""
+        found: list[Path] = []
+
+        def skip(entry: Entry) -> bool:
+            if is_private := self._why_withheld(entry.path) in ("hidden", "ignored", "private"):
+                found.append(entry.path)
+            return is_private or not entry.is_folder
+
+        list(walk(folder, skip=skip, is_strict=False))
+        return found
 
     def report(self, with_large: bool = True) -> list[str]:
         """Return a line about what is sent unasked, and one for each reason why something is not."""

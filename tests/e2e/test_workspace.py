@@ -383,6 +383,15 @@ def test_a_cell_sends_no_private_file_and_names_an_ignored_one(laptop):
     assert "closed (private)" in laptop.run("map", "--lines", "lines", "--", "wc", "{}")[1]
 
 
+@pytest.mark.parametrize("words", ["d -- ls {}", "--workspace d -- ls {}", "-- ls {} ::: d"])
+def test_a_map_names_the_private_files_inside_its_folders(laptop, words):
+    write(dict.fromkeys(["d/.env", "d/deep/a.log", "d/closed", "d/plain"], "1") | {".gitignore": "*.log"})
+    Path("d/closed").chmod(0o600)
+    errors = laptop.run("map", *words.split())[1]
+    assert all(name in errors for name in ("d/.env", "d/deep/a.log", "d/closed"))
+    assert "d/plain" not in errors
+
+
 def test_the_pool_of_a_submitted_script_works_in_the_scripts_folder(laptop):
     script = """
 import shutil, swarm

@@ -24,6 +24,7 @@ from swarm.cli.submit.map_items import (
     common_folder,
     file_items,
     range_items,
+    report_private_content,
     table_rows,
 )
 from swarm.cli.submit.map_tables import check_count, read_lines, read_table
@@ -139,6 +140,7 @@ def map_command(ctx: click.Context, /, **given: Any) -> int:
         complain(doubt)
     _warn_of_cells(rows, template.columns, given["colsep"] is not None and not given["is_csv"])
     _choose_layout(given, rows, has_columns)
+    report_private_content(rows)
     return launch(MapTasks(template, rows, options, given, has_columns).work(), given)
 
 

@@ -159,7 +159,7 @@ def table_rows(cells: Iterable[Sequence[str]], are_files: bool | None, shared: I
     """
     from swarm.trees.privacy import is_key, leads_to_private
     from swarm.trees.selection import Selection
-    from swarm.trees.walk import listed, walk
+    from swarm.trees.walk import listed
 
     selection, asked = Selection(), [absolute(Path(one)) for one in shared]
     kept: dict[str, None] = {}
@@ -181,9 +181,6 @@ def table_rows(cells: Iterable[Sequence[str]], are_files: bool | None, shared: I
             return Item(cell, is_withheld=True)
         if reasons:
             sent[item.place] = None
-        elif path.is_dir():
-            inside = [f"{item.place}/{one.name}" for one in walk(path, is_strict=False)]
-            sent.update(dict.fromkeys(filter(selection.reasons_to_keep, inside)))
         return item
 
     rows = [tuple(map(item_of, row)) for row in cells]
@@ -194,6 +191,25 @@ def table_rows(cells: Iterable[Sequence[str]], are_files: bool | None, shared: I
             f"also sending {listed([*sent])} (hidden, ignored or private); --no-files takes cells as text"
         )
     return rows
+
+
+def report_private_content(rows: Iterable[Row]) -> None:
+    """Name the hidden, ignored and private files inside the items that are folders, which travel whole."""
+    folders = {item.file: item for row in rows for item in row if item.origin and item.file.is_dir()}
+    if not folders:
+        return
+    from swarm.trees.selection import Selection
+    from swarm.trees.walk import listed
+
+    selection_in, names = functools.lru_cache(Selection), list[str]()
+    for folder, item in folders.items():
+        selection = selection_in(root=folder.parent)
+        if selection.reasons_to_keep(folder.name):  # it was asked for, so only its content is judged
+            selection = selection_in(root=folder)
+        for path in selection.private_in(folder):
+            names.append(Path(item.given or item.text, path.relative_to(folder)).as_posix())
+    if names:
+        complain(f"also sending {listed(names)} (hidden, ignored or private), as an input folder goes whole")
 
 
 def range_items(text: str) -> list[Item]:
