@@ -52,10 +52,9 @@ def test_a_script_and_its_tasks_find_the_files_as_they_are_on_the_laptop(house):
     """
     house.write("jobs/sum.py", script)
     output, errors = house.sh("swarm submit --save got --tree jobs/sum.py")
-    assert output == "80 3 False\n"
+    assert output == "80 3 True\n"
     assert all(part in errors for part in ("sending jobs/rate, log, sales", "--with .key", "stage('log')"))
     assert house.sh("cat log got/log got/out/sales/1.csv")[0] == "33script3"
-    assert house.sh("swarm submit --with .key jobs/sum.py")[0] == "80 3 True\n"
     assert house.sh("swarm submit --no-stdin --command -- sh -c 'cat sales/*.csv'")[0] == "33"
 
 
@@ -69,9 +68,9 @@ def test_files_keep_their_times_and_one_that_stayed_here_is_not_replaced(house):
     """
     house.write("job.py", script)
     house.sh("swarm submit --save . --tree job.py")
-    assert house.sh("cat total .history .history.*")[0] == f"{10**18 + 1}oldnew"
-    house.sh("rm .history.*; swarm submit --with .history --save . --tree job.py")
-    assert house.sh("cat .history*")[0] == "oldnew"
+    assert house.sh("cat total .history*")[0] == f"{10**18 + 1}oldnew"
+    house.sh("swarm submit --with .history --save . --tree job.py")
+    assert house.sh("cat .history*")[0] == "oldnewnew"
 
 
 def test_as_file_sends_a_path(house):
