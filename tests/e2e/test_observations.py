@@ -154,6 +154,25 @@ def test_a_log_that_a_child_keeps_open_loses_no_line(laptop, redirection):
     assert sorted(line for one in Path().glob("*.log") for line in one.read_text().split()) == [*"012345"]
 
 
+def test_the_appends_of_python_are_merged_without_tracing(laptop):
+    code = """
+import os, sys
+os.system("echo head > by_shell")
+open("anew", "w").close()
+for name in ("old", "new", "anew", "by_shell"):
+    with open(name, "a") as file:
+        print(sys.argv[1], file=file)
+"""
+    write({"old": "0\n", "job.py": code})
+    options = ("--workspace", "--env", "SWARM_WATCH_OPENS=0", "--range", "1-3")
+    laptop.run("map", *options, "--", sys.executable, "job.py", "{}")
+    assert [sorted(Path(name).read_text().split()) for name in ("old", "new")] == [[*"0123"], [*"123"]]
+    assert [len([*Path().glob(f"{name}*")]) for name in ("old", "new", "anew", "by_shell")] == [1, 1, 3, 3]
+    with swarm.connect(workspace=True, environment={"env_vars": {"SWARM_WATCH_OPENS": "0"}}) as mesh:
+        mesh.get([mesh.submit(exec, "with open('calls', 'a') as file: file.write('x')") for _ in range(8)])
+    assert Path("calls").read_text() == "x" * 8
+
+
 def test_termux_starts_programs_and_a_log_needs_no_list_of_descriptors(host, tmp_path, monkeypatch):
     def log(number):
         if not (logger := logging.getLogger("kept")).handlers:

@@ -1,5 +1,7 @@
 """Notes Python's attempts to read a locked placeholder, since a program may catch the error and go on.
 
+It also notes how Python opens files to write, which tells an append from a new version.
+
 On a node without the filter, a copy of this file is the ``sitecustomize`` of every child Python. So it uses
 only the standard library.
 """
@@ -15,10 +17,15 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
+FOLDER = "environment/locked"
+"""Has the logs; it is beside the tree."""
 LOG = "opened"
 """Gets a line with the inode of each file."""
 MISSES = "missed"
 """If it exists, it gets each path that was not found, since the client's disk may find it in another case."""
+TREE = "tree"
+"""If it exists, it is a link to the folder in which opens to write are logged."""
+_WRITES = "written"
 
 
 def install(folder: str) -> None:
@@ -40,6 +47,36 @@ def install(folder: str) -> None:
     sys.addaudithook(on_event)
     if os.access(f"{folder}/{MISSES}", os.F_OK):
         _log_misses(f"{folder}/{MISSES}")
+    if os.access(f"{folder}/{TREE}", os.F_OK):
+        _log_writes(f"{folder}/{_WRITES}", os.path.realpath(f"{folder}/{TREE}") + "/")
+
+
+def take_appends(folder: str) -> dict[str, int]:
+    """Return the names that Python has only appended to since the last call, with their sizes before."""
+    sizes: dict[str, int] = {}
+    with contextlib.suppress(FileNotFoundError), open(f"{folder}/{_WRITES}", "r+b") as log:
+        for record in os.fsdecode(log.read()).split("\0")[:-1]:
+            size, _, name = record.partition(" ")
+            sizes[name] = min(int(size), sizes.get(name, sys.maxsize))
+        log.truncate(0)
+    return {name: size for name, size in sizes.items() if size >= 0}
+
+
+def _log_writes(log: str, root: str) -> None:
+    def note(given: Any, is_append: bool) -> None:
+        with contextlib.suppress(OSError, ValueError, TypeError):  # the last for a descriptor
+            if given != log and (path := os.path.realpath(os.fsdecode(given))).startswith(root):
+                size = os.stat(path).st_size if os.access(path, os.F_OK) else 0
+                with open(log, "ab") as file:
+                    file.write(os.fsencode(f"{size if is_append else -1} {path.removeprefix(root)}\0"))
+
+    def on_event(event: str, args: tuple[Any, ...]) -> None:
+        if event == "open" and args[2] & os.O_ACCMODE:
+            note(args[0], args[2] & (os.O_APPEND | os.O_TRUNC) == os.O_APPEND)
+        elif event == "os.truncate" or (event in ("os.remove", "os.rename") and args[-1] == -1):  # no dir_fd
+            note(args[1] if event == "os.rename" else args[0], False)
+
+    sys.addaudithook(on_event)
 
 
 def _log_misses(log: str) -> None:

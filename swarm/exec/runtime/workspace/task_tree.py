@@ -85,7 +85,7 @@ class TaskTree:
         self._originals: dict[str, Original] | None = None
         self._version: tuple[str, bytes] | None = None
         self._given: tuple[TaskInput, TaskInput, bool] | None = None
-        self.is_newer, self._hooks = False, home / "environment/locked"
+        self.is_newer, self._hooks = False, home / locked_opens.FOLDER
         self._returning, self._return_count = threading.RLock(), 0
         return_files[:] = [self._return_so_far]
         call_watcher[:] = [self._call]
@@ -350,8 +350,10 @@ class TaskTree:
         self._checks_case = (
             self.header.folds_case and not self.folder.with_name(self.folder.name.upper()).exists()
         )
-        if (self._locked or self._checks_case) and not self._hooks.exists():
+        if (self._locked or self._checks_case or self.header.is_in_place) and not self._hooks.exists():
             self._hooks.mkdir(parents=True)
+            if self.header.is_in_place:
+                (self._hooks / locked_opens.TREE).symlink_to(self.folder)
             if self._checks_case:
                 (self._hooks / locked_opens.MISSES).touch()
             (self._hooks / "sitecustomize.py").symlink_to(locked_opens.__file__)

@@ -31,6 +31,7 @@ from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.usage import process_tree
 from swarm.exec.runtime import client_requests
 from swarm.exec.runtime.data.task_data import TaskInput
+from swarm.exec.runtime.workspace import locked_opens
 from swarm.exec.runtime.workspace.open_files import OpenFiles, held_among, open_in
 from swarm.serialization.folders.directories import pack_directory
 from swarm.trees.originals import CLAIMED, Original, pack_originals
@@ -230,6 +231,7 @@ class Watcher:
             self._tree.adopt(changes, may_return)
         else:
             self._tree.restore(changes)
+        self._take_untraced_appends()
         self._gate.appends.clear()
         self._gate.claims.clear()
         return min(files, default="")
@@ -244,7 +246,7 @@ class Watcher:
             open_files = open_in({*process_tree(os.getppid())[1:]} - {os.getpid()}, open_files)
         held = held_among(tree.root, [*changes, *was_held], open_files)
         tree.held = {*held} & {*changes, *was_held}
-        appends = {**self._gate.appends, **held}
+        appends = {**self._take_untraced_appends(), **self._gate.appends, **held}
         kept, tree.held = tree.held, tree.held.union(changes if goes_on else ())
         writes = Writes(tree, target, appends if is_in_place else None)
         try:
@@ -259,6 +261,14 @@ class Watcher:
             self._gate.appends.clear()
             self._gate.claims.clear()
         return writes.originals, writes.warnings
+
+    def _take_untraced_appends(self) -> dict[str, bool]:
+        """Return for each name that Python has only appended to whether no other code had resized it."""
+        tree = self._tree
+        if not tree.is_locked:
+            return {}
+        sizes = locked_opens.take_appends(str(Path(tree.root).parent / locked_opens.FOLDER))
+        return {name: size == (tree.original(name) or Original(b"", 0)).size for name, size in sizes.items()}
 
     def upload(self, folder: Path, originals: dict[str, Original], about: list[object]) -> None:
         """Send the client what a function wrote, given which attempt that was."""
