@@ -85,7 +85,7 @@ class ResultWriter:
             name = entry.name
             try:
                 if entry.is_folder:
-                    self._writer.folder(name)
+                    self._writer.folder(name, entry.status.st_mode & 0o777 or 0o777)
                 else:
                     saved.append(
                         self._put(entry, label, key, originals.get(name), is_output(name), is_forced(name))
@@ -126,6 +126,7 @@ class ResultWriter:
             appends = f"{subject}\0{original.digest.hex()}"
             may_append = appends in self._extended or not is_forced
             if may_append and self._append(path, target, appends, key, original, not is_output):
+                _merge_mode(target, entry.status.st_mode, original)
                 return target
 
         def guard(place: Path) -> str:
@@ -213,6 +214,16 @@ class ResultWriter:
             _append_once(path, original.size, target, lambda: self._log.add(subject, key, is_only=is_first))
         self._extended[subject] = version_at(target)
         return True
+
+
+def _merge_mode(target: Path, mode: int, original: Original) -> None:
+    """Let a task that appends to a file restrict it or make it executable, and no other undo that."""
+    if original.size and not original.mtime_ns:  # without a workspace, its copy had another mode
+        return
+    with contextlib.suppress(OSError):  # FAT has no modes
+        old = stat.S_IMODE(target.stat().st_mode)
+        if (new := old & (mode | 0o7111) | mode & 0o111) != old:
+            target.chmod(new)
 
 
 def _create(path: Path, target: Path) -> bool:

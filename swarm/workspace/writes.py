@@ -44,6 +44,7 @@ class Writes:
                 original = original and original._replace(change=DELETED)
                 if status is not None:
                     (self._target / name).mkdir(parents=True, exist_ok=True)
+                    (self._target / name).chmod(status.st_mode & 0o777 | stat.S_IRWXU)
             elif stat.S_ISREG(status.st_mode):
                 original = self._take_file(name, path, status)
             elif stat.S_ISLNK(status.st_mode) and Path(os.path.realpath(path)).is_relative_to(

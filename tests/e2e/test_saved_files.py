@@ -88,6 +88,15 @@ def test_a_failed_commit_fails_the_call_and_those_that_depend_on_it(laptop):
     assert (Path("old").read_text(), Path("log").read_text()) == ("1", "once\n")
 
 
+def test_modes_of_new_folders_and_of_appended_files_come_back(laptop):
+    write({"run": "1", "shared": "1"})
+    Path("shared").chmod(0o666)
+    line = "mkdir -m 700 own; echo >own/a; echo 2 >>run; chmod 700 run; echo 2 >>shared"
+    with swarm.connect(workspace=True) as mesh:
+        assert mesh.submit(os.system, line).result() == 0
+    assert [Path(name).stat().st_mode & 0o777 for name in ("own", "run", "shared")] == [0o700, 0o700, 0o666]
+
+
 def test_the_files_of_a_task_that_a_task_submits_come_back(laptop):
     def outer():
         with swarm.connect(environment={"inherit": True}) as mesh:
