@@ -14,7 +14,6 @@ import posixpath
 import shutil
 import socket
 import stat
-import sys
 import weakref
 import zlib
 from collections.abc import Iterable
@@ -161,14 +160,13 @@ def _write(path: Path, mode: int, pieces: Iterable[bytes | memoryview], mtime: f
 
 def _lock(folder: Path) -> int:
     """Return a descriptor that locks a folder while this process lives; -1 if it cannot be locked."""
-    if sys.platform != "win32":
-        import fcntl
+    with contextlib.suppress(OSError, ImportError), contextlib.ExitStack() as stack:
+        import fcntl  # Windows has none
 
-        with contextlib.suppress(OSError), contextlib.ExitStack() as stack:
-            stack.callback(os.close, descriptor := os.open(folder, os.O_RDONLY | os.O_DIRECTORY))
-            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            stack.pop_all()
-            return descriptor
+        stack.callback(os.close, descriptor := os.open(folder, os.O_RDONLY | os.O_DIRECTORY))
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        stack.pop_all()
+        return descriptor
     return -1
 
 
