@@ -157,7 +157,7 @@ def test_subfolders_are_read_only_on_request(hadoop):
 def test_bad_input_gives_one_message_and_no_output(hadoop, line, code, message):
     before = sorted(Path().iterdir())
     said = hadoop(f"{STREAM} -output out {line}", code).err
-    assert said.count("swarm: ") == 1
+    assert said.count("swarm: ") == 1, said
     assert re.search(message, said), said
     assert sorted(Path().iterdir()) == before
 

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.exec.ipc.variables import NODE_VARIABLE
+from swarm.exec.runtime.client_requests import is_traced
 from swarm.formats.terminal import printable
 from swarm.trees.changes import version_at, version_of
 from swarm.workspace.paths import is_filled
@@ -58,23 +59,25 @@ class WatchedPaths:
     def __init__(self, paths: Iterable[str], own: Path, seen: set[str]) -> None:
         home = os.environ.get("HOME", "~")
         self._own = (f"{own}/", f"{sys.prefix}/", f"{home}/.")  # and hidden caches
+        # The tracer passes over paths through /proc, so these checks do not count as misses of the task.
+        self._root = "/proc/self/root" if is_traced[0] else ""
         self._since_ns = time.time_ns() - _CLOCK_TICK_NS
         whole = [os.path.normpath(home + path[1:] if path.startswith("~/") else path) for path in paths]
         places = list(filter(self._counts, dict.fromkeys(whole)))[:_WATCHED_MAX]
         for place in [place for place in places if place not in seen and len(seen) < _LISTED_MAX]:
             seen.add(place)
             places += itertools.islice(self._inside(place), _WATCHED_MAX)
-        self._before = {place: version_at(place) for place in places}
+        self._before = {place: version_at(self._root + place) for place in places}
         parents = {place.rpartition("/")[0] for place in places if self._before[place] is None}
-        self._parents = {folder: version_at(folder) for folder in parents}
+        self._parents = {folder: version_at(self._root + folder) for folder in parents}
 
     def written(self, told: set[str]) -> Iterator[str]:
         """Yield one written path for each folder that is not in `told`, and add that folder."""
         for place, before in self._before.items():
-            now, parent = version_at(place), place.rpartition("/")[0]
+            now, parent = version_at(self._root + place), place.rpartition("/")[0]
             found: Iterable[str] = ()
             if now is None and before is None and parent not in told:
-                if version_at(parent) != self._parents[parent]:
+                if version_at(self._root + parent) != self._parents[parent]:
                     found = (path for path in self._inside(parent) if path.startswith(place))
             elif now != before and place not in told:
                 found = self._inside(place) if before and os.path.isdir(place) else [place]  # noqa: PTH112
@@ -87,8 +90,9 @@ class WatchedPaths:
         return not f"{path}/".startswith(self._own) and not _NOT_RESULTS.match(f"{path}/")
 
     def _inside(self, folder: str) -> list[str]:
-        with contextlib.suppress(OSError, ValueError), os.scandir(folder) as entries:
-            return [one.path for one in itertools.islice(entries, _LISTED_MAX) if self._counts(one.path)]
+        with contextlib.suppress(OSError, ValueError), os.scandir(folder and self._root + folder) as entries:
+            paths = [one.path.removeprefix(self._root) for one in itertools.islice(entries, _LISTED_MAX)]
+            return list(filter(self._counts, paths))
         return []
 
     def _is_new(self, path: str) -> bool:
