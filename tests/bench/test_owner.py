@@ -76,7 +76,7 @@ def is_still(pid: int) -> bool:
     states = [
         Path(f"/proc/{each}/stat").read_text().rpartition(")")[2].split()[0] for each in executors_below(pid)
     ]
-    return set(states) <= {"T"}
+    return set(states) <= {"T", "t"}
 
 
 def count_for(seconds: float) -> tuple[float, float]:

@@ -60,7 +60,7 @@ def test_a_paused_node_stands_still_says_why_and_goes_on(host: Host) -> None:
 
     said = command(host, node, "pause", "1h")
     assert said.startswith("this node is not computing: paused by its owner until ")
-    wait_for(lambda: set(states_below(node)) == {"T"}, what="the standstill")
+    wait_for(lambda: {one.upper() for one in states_below(node)} == {"T"}, what="the standstill")
     status = node.ask("status")
     assert status["reason"].startswith("paused by its owner until ")
     assert "paused by its owner" in command(host, node, "nodes")
@@ -80,7 +80,7 @@ def test_who_is_cancelled_or_stopped_while_standing_still_is_gone(host: Host) ->
         job = finished_json(host.swarm(*words))["job"]
         wait_for(lambda: len(states_below(node)) >= 2, 60.0, "the program")
         command(host, node, "pause")
-        wait_for(lambda: set(states_below(node)) == {"T"}, 60.0, "the standstill")
+        wait_for(lambda: {one.upper() for one in states_below(node)} == {"T"}, 60.0, "the standstill")
         below = descendants(descendants(node.pid)[0])
         command(host, node, end, *([job] if end == "cancel" else []))
         wait_for(lambda: not any(is_running(pid) for pid in below), 60.0, f"the end after {end}")  # noqa: B023 - waited for here
