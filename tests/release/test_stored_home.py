@@ -70,10 +70,26 @@ def test_a_stored_home_opens_and_finishes(stored):
 
 
 @pytest.mark.parametrize("stored", RELEASES[1:], ids=lambda path: path.name, indirect=True)
-def test_archives_checkpoints_actors_and_quorums_open(stored, monkeypatch):
-    _, node = stored
+def test_what_each_release_began_to_store_opens(stored, monkeypatch):
+    release, node = stored
+    before = {
+        path.name: path.read_text()
+        for name in ("ticks", "starts", "tally")
+        for path in node.home.root.glob(f"folders/*/{name}")
+    }
+    recorder.join(node.home.root, "--tag gate=open")
+    check_archives_checkpoints_and_actors(node, monkeypatch)
+    if release in RELEASES[2:]:
+        check_files_schedules_services_and_lasting_folders(release, node, before)
+    if release in RELEASES[3:]:
+        check_wheels_sent_files_appended_logs_and_unfinished_maps(node)
+    if release in RELEASES[4:]:
+        check_workspaces_late_packages_and_spread_scripts(node, before["tally"])
+    check_quorums(node)  # last, since it adds a node
+
+
+def check_archives_checkpoints_and_actors(node, monkeypatch):
     home, session = node.home.root, read(node.host.folder / "facts.json")["session"]
-    recorder.join(home, "--tag gate=open")
     monkeypatch.setenv("SWARM_HOME", str(home))
 
     with swarm.connect() as mesh:
@@ -88,6 +104,9 @@ def test_archives_checkpoints_actors_and_quorums_open(stored, monkeypatch):
     assert saved_results(node, "archived") == [bytes(300_000), b"small"]
     assert "kept in the archive" in recorder.run(home, "-m", "swarm", "logs", archived["job"])
 
+
+def check_quorums(node):
+    home = node.home.root
     waiting = job_named(node, "quorum")
     assert (waiting["state"], waiting["tasks"]["done"]) == ("running", 1)
     second = node.host.node("second", *f"--no-multicast --listen 127.0.0.1 --port {free_port()}".split())
@@ -97,13 +116,9 @@ def test_archives_checkpoints_actors_and_quorums_open(stored, monkeypatch):
         assert saved_result(node, name) == b"42"
 
 
-@pytest.mark.parametrize("stored", RELEASES[2:], ids=lambda path: path.name, indirect=True)
-def test_files_schedules_services_and_lasting_folders_open(stored):
-    release, node = stored
+def check_files_schedules_services_and_lasting_folders(release, node, before):
     home = node.home.root
     [folder] = [path.parent for path in home.glob("folders/*/note")]
-    before = {name: (folder / name).read_text() for name in ("ticks", "starts")}
-    recorder.join(home, "")
 
     with swarm.connect(home=home) as mesh:
         files = swarm.fs.FileSystem(mesh)
@@ -115,7 +130,7 @@ def test_files_schedules_services_and_lasting_folders_open(stored):
             "/notes/moved": b"moved",
         }
     wait_for(
-        lambda: all(len((folder / name).read_text()) > len(text) for name, text in before.items()),
+        lambda: all(len((folder / name).read_text()) > len(before[name]) for name in ("ticks", "starts")),
         120,
         "a run of the schedule and a start of the service",
     )
@@ -130,11 +145,8 @@ def test_files_schedules_services_and_lasting_folders_open(stored):
         assert [row["name"] for row in recorder.ask(home, listing)] == others
 
 
-@pytest.mark.parametrize("stored", RELEASES[3:], ids=lambda path: path.name, indirect=True)
-def test_wheels_sent_files_appended_logs_and_unfinished_maps_open(stored):
-    _, node = stored
+def check_wheels_sent_files_appended_logs_and_unfinished_maps(node):
     home, saved = node.home.root, node.host.folder / "saved"
-    recorder.join(home, "--tag gate=open")
 
     names = {"sent", "required", "logged", "map"}
     wait_for(lambda: names <= {job["name"] for job in node.ask("jobs") if job["state"] == "done"}, 120)
@@ -152,13 +164,9 @@ def test_wheels_sent_files_appended_logs_and_unfinished_maps_open(stored):
     assert re.findall(r"line (\d)", logged) == list("12345")
 
 
-@pytest.mark.parametrize("stored", RELEASES[4:], ids=lambda path: path.name, indirect=True)
-def test_workspaces_late_packages_and_spread_scripts_open(stored):
-    _, node = stored
+def check_workspaces_late_packages_and_spread_scripts(node, before):
     home, saved = node.home.root, node.host.folder / "saved"
     [tally] = home.glob("folders/*/tally")
-    before = tally.read_text()
-    recorder.join(home, "--tag gate=open")
 
     names = {"written", "late", "spread"}
     wait_for(lambda: names <= {job["name"] for job in node.ask("jobs") if job["state"] == "done"}, 120)
