@@ -19,6 +19,8 @@ from swarm.home.logs import Log
 POLL_S: Final = 0.1
 TELL_TIMEOUT_S: Final = 10.0
 """How long a drained node stays for a leader, and for clients, who have not heard yet what ended on it."""
+CLIENT_GRACE_S: Final = 5.0
+"""How long the last node stays for its clients, which ask for a job's results after they hear of its end."""
 ASK_AGAIN_S: Final = 0.5
 PATIENCE_S: Final = 60.0
 SLOWEST_BYTES_S: Final = 1_000_000
@@ -68,6 +70,9 @@ class Leaving:
             with trio.move_on_after(TELL_TIMEOUT_S):
                 await self._wait_until("has_told")
             await self._hand_on()
+            with trio.move_on_after(CLIENT_GRACE_S):
+                while not self._alone.get("others") and self._status().get("clients"):  # noqa: ASYNC110
+                    await trio.sleep(POLL_S)
         if not self._alone:
             with trio.move_on_after(LAST_WORD_S):
                 self._alone = await self._ask()

@@ -87,3 +87,15 @@ def test_it_reports_blocks_without_verified_copies_unless_it_restarts(
     log.close()
     told = [event["needed"] for event in last_events(tmp_path / "log", 10) if event["event"] == ONLY_HERE]
     assert told == ([3] if is_for_good else [])
+
+
+@pytest.mark.parametrize(("others", "unserved"), [(0, []), (1, [1, 1, 0])])
+def test_the_last_node_stays_while_its_clients_fetch_results(tmp_path, others, unserved):
+    log, clients = Log(tmp_path / "log"), [1, 1, 1, 1, 0]
+
+    def status():
+        return {"is_idle": True, "has_told": True, "clients": clients.pop(0)}
+
+    trio.run(Leaving(status, lambda *_: None, lambda: {"results": 0, "others": others}, log).drain, 60.0)
+    log.close()
+    assert clients == unserved
