@@ -71,11 +71,16 @@ def test_lent_calls_wait_for_the_upgrade_of_an_older_node_and_say_so(host, tmp_p
     wait_for(lambda: old.ask("jobs"), 60)
     new.kill()
     wait_for(lambda: agreed_leader([old]) == "old" and (tmp_path / "old").exists(), 60)
+    counter = old.ask("status")["ballot"][0]
     paused = [client.pid, old.pid] if leader == "new" else []  # the client too, or it would go over to `new`
     for pid in paused:
         os.kill(pid, signal.SIGSTOP)
     new.join("--peer", f"127.0.0.1:{old.address[1]}")  # it may have died before it wrote down its members
     wait_for(lambda: agreed_leader([new], 1 if paused else 2) == leader, 60)
+    while paused and new.ask("status")["ballot"][0] <= counter:  # the random ids would decide a tie
+        new.kill()
+        new.join("--peer", f"127.0.0.1:{old.address[1]}")
+        wait_for(lambda: agreed_leader([new], 1) == "new", 60)
     for pid in reversed(paused):
         os.kill(pid, signal.SIGCONT)
     wait_for(lambda: agreed_leader([new, old]) == leader, 60)
