@@ -91,7 +91,7 @@ def python_command(
         places = python.places_of("swarm")
     if not places and python.minor == sys.version_info.minor:  # as after pipx: the program borrows ours
         settings["libraries"] = [str(Path(__file__).parents[3]), *site.getsitepackages()]
-    if "libraries" in settings or any([Path(one, "compat/multiprocessing").exists() for one in places]):
+    if "libraries" in settings or any([Path(one, "pools").exists() for one in places]):
         environment.setdefault("PYTHONHASHSEED", "0")  # as on the nodes: a fork keeps the hashes of texts
         environment = with_startup(environment, settings)
     else:

@@ -6,8 +6,8 @@ import importlib
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from swarm.compat.multiprocessing.executor import ProcessPoolExecutor
-    from swarm.compat.multiprocessing.pool import Pool
+    from swarm.pools.executor import ProcessPoolExecutor
+    from swarm.pools.pool import Pool
 
 __all__ = ["Pool", "ProcessPoolExecutor"]
 
@@ -22,4 +22,4 @@ def __getattr__(name: str) -> Any:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     standard, own = _HOMES[name]
     importlib.import_module(standard)  # first, since under `swarm python` that imports ours
-    return getattr(importlib.import_module(f"{__name__}.{own}"), name)
+    return getattr(importlib.import_module(f"swarm.pools.{own}"), name)

@@ -9,8 +9,8 @@ from types import MappingProxyType
 
 import pytest
 
-from swarm.compat.multiprocessing.libraries import changes
-from swarm.compat.multiprocessing.libraries.object_graph import Graph, label_of
+from swarm.pools.snapshot.libraries import changes
+from swarm.pools.snapshot.libraries.object_graph import Graph, label_of
 
 SOURCE = """
 import abc, collections, contextvars, enum, operator, random, threading

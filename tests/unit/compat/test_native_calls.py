@@ -9,8 +9,8 @@ import pytest
 
 HEAD = """
 import greenlet, yaml
-from swarm.compat.multiprocessing.calls import NeedsClient
-from swarm.compat.multiprocessing.libraries.native_calls import Program
+from swarm.pools.calls import NeedsClient
+from swarm.pools.snapshot.libraries.native_calls import Program
 import sys
 class Settings:
     __module__ = "yaml"

@@ -59,7 +59,7 @@ def _name_the_flag(module: Any) -> None:
 
     @functools.wraps(construct)
     def construct_and_tell(self: object, *args: Any, **kwargs: Any) -> None:
-        is_spread = "swarm.compat.multiprocessing.standby" in sys.modules
+        is_spread = "swarm.pools.snapshot.standby" in sys.modules
         if _notices and not is_spread and not isinstance(self, getattr(module, "ThreadPool", ())):
             os.write(2, _notices.pop())
         construct(self, *args, **kwargs)
@@ -75,7 +75,7 @@ def _spread(text: str) -> None:
     sys.path.insert(0, os.path.normpath(f"{_FOLDER}/../../../compat/ray/toplevel"))
     _AfterImport(
         _ADAPTED,
-        lambda one: importlib.import_module("swarm.compat.multiprocessing.spread").adapt(one, settings),
+        lambda one: importlib.import_module("swarm.pools.spread").adapt(one, settings),
     )
 
 

@@ -9,7 +9,7 @@ from multiprocessing.context import BaseContext
 from types import CodeType, FunctionType, ModuleType
 from typing import Any, Final, NamedTuple, final
 
-from swarm.compat.multiprocessing.calls import NeedsClient
+from swarm.pools.calls import NeedsClient
 
 _PATH_IN_PICKLE: Final = re.compile(rb"\x8c(.)(?=[/~.\\]|[A-Z]:[/\\])", re.DOTALL)
 _PATH_IN_COMMAND: Final = re.compile(r"(?:^|[\s=<>'\"])((?:/|~/|\.\./)[^\s'\";|&<>]+)")

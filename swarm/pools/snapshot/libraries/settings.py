@@ -16,12 +16,12 @@ from types import FunctionType, ModuleType
 from typing import Any, Final, NamedTuple, TypeAlias, final
 
 from swarm.adapter.workers import Image, Pickled, dump_named, own_modules
-from swarm.compat.multiprocessing.calls import NeedsClient
-from swarm.compat.multiprocessing.libraries import changes, object_graph
-from swarm.compat.multiprocessing.libraries.changes import Change, Path
-from swarm.compat.multiprocessing.libraries.native_calls import NativeCall, Program
-from swarm.compat.multiprocessing.libraries.native_state import NATIVE_STATE
-from swarm.compat.multiprocessing.libraries.object_graph import (
+from swarm.pools.calls import NeedsClient
+from swarm.pools.snapshot.libraries import changes, object_graph
+from swarm.pools.snapshot.libraries.changes import Change, Path
+from swarm.pools.snapshot.libraries.native_calls import NativeCall, Program
+from swarm.pools.snapshot.libraries.native_state import NATIVE_STATE
+from swarm.pools.snapshot.libraries.object_graph import (
     OF_THE_PROCESS,
     STATE,
     Graph,

@@ -12,13 +12,13 @@ from functools import partial
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, Final
 
-from swarm.compat.multiprocessing.calls import call, run_calls
-from swarm.compat.multiprocessing.session import limit_for, may_spread
-from swarm.compat.multiprocessing.standby import Standby, stand_by
-from swarm.compat.multiprocessing.work import Done, Promise, Work, name_of, pass_on
+from swarm.pools.calls import call, run_calls
+from swarm.pools.session import limit_for, may_spread
+from swarm.pools.snapshot.standby import Standby, stand_by
+from swarm.pools.work import Done, Promise, Work, name_of, pass_on
 
 if TYPE_CHECKING:
-    from swarm.compat.multiprocessing.dispatcher import Dispatcher
+    from swarm.pools.dispatcher import Dispatcher
 
 standard: Any = import_module("concurrent.futures.process")
 _Standard: Any = standard.ProcessPoolExecutor
@@ -106,7 +106,7 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
             super().submit(int)
         standby.processes = list(self._processes.values())
         try:
-            from swarm.compat.multiprocessing.dispatcher import Dispatcher  # while they start
+            from swarm.pools.dispatcher import Dispatcher  # while they start
 
             tasks_max = self._max_tasks_per_child or 0
             self.__dispatcher = Dispatcher(

@@ -14,7 +14,7 @@ from types import FunctionType, ModuleType
 from typing import Any, NamedTuple
 
 from swarm.adapter.workers import Name, dump_named
-from swarm.compat.multiprocessing.calls import NeedsClient
+from swarm.pools.calls import NeedsClient
 
 
 class Unseeded(NamedTuple):

@@ -12,13 +12,13 @@ from functools import partial
 from importlib import import_module
 from typing import TYPE_CHECKING, Any
 
-from swarm.compat.multiprocessing.calls import call, run_calls
-from swarm.compat.multiprocessing.session import limit_for, may_spread
-from swarm.compat.multiprocessing.standby import Standby, stand_by
-from swarm.compat.multiprocessing.work import Deliver, Done, Work, name_of
+from swarm.pools.calls import call, run_calls
+from swarm.pools.session import limit_for, may_spread
+from swarm.pools.snapshot.standby import Standby, stand_by
+from swarm.pools.work import Deliver, Done, Work, name_of
 
 if TYPE_CHECKING:
-    from swarm.compat.multiprocessing.dispatcher import Dispatcher
+    from swarm.pools.dispatcher import Dispatcher
 
 standard: Any = import_module("multiprocessing.pool")
 _Standard: Any = standard.Pool
@@ -54,7 +54,7 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
         standby = Standby(context or multiprocessing.get_context(), initializer, initargs)
         super().__init__(processes, stand_by, standby.initargs, maxtasksperchild, context)
         standby.processes = list(self._pool)
-        from swarm.compat.multiprocessing.dispatcher import Dispatcher  # while the workers start
+        from swarm.pools.dispatcher import Dispatcher  # while the workers start
 
         self._dispatcher = Dispatcher(
             standby, limit_for(processes), self._processes, maxtasksperchild or 0, standard.RemoteTraceback

@@ -12,12 +12,12 @@ from typing import TYPE_CHECKING, Any
 
 from joblib.parallel import AutoBatchingMixin, FallbackToBackend, ParallelBackendBase
 
-from swarm.compat.multiprocessing.calls import run_calls
-from swarm.compat.multiprocessing.session import current_session, limit_for, may_spread, say
-from swarm.compat.multiprocessing.work import Done, Promise, Work, name_of, pass_on
+from swarm.pools.calls import run_calls
+from swarm.pools.session import current_session, limit_for, may_spread, say
+from swarm.pools.work import Done, Promise, Work, name_of, pass_on
 
 if TYPE_CHECKING:
-    from swarm.compat.multiprocessing.dispatcher import Dispatcher
+    from swarm.pools.dispatcher import Dispatcher
 
 _Loky: Any = import_module("joblib.parallel").LokyBackend
 
@@ -60,7 +60,7 @@ class PoolBackend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[misc]
 
     def submit(self, func: Any, callback: Callable[[Future[Any]], object]) -> Any:
         """Have a batch run, and `callback` called with its future when it has ended."""
-        from swarm.compat.multiprocessing.dispatcher import Dispatcher  # many programs only import joblib
+        from swarm.pools.dispatcher import Dispatcher  # many programs only import joblib
 
         if self._dispatcher is None:
             traceback = import_module("joblib.externals.loky.process_executor")._RemoteTraceback

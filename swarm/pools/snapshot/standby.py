@@ -14,11 +14,11 @@ from collections.abc import Callable, Iterable
 from multiprocessing.connection import wait
 from typing import TYPE_CHECKING, Any, Final, final
 
-from swarm.compat.multiprocessing.calls import NeedsClient
+from swarm.pools.calls import NeedsClient
 
 if TYPE_CHECKING:
     from swarm.adapter.workers import Name
-    from swarm.compat.multiprocessing.layers import Layers
+    from swarm.pools.snapshot.layers import Layers
 
 
 @final
@@ -44,7 +44,7 @@ class Standby:
 
     def layers(self, names: Iterable[Name], packages: Iterable[str]) -> Layers:
         """Return the next layers, with some definitions and the settings of packages; raises NeedsClient."""
-        from swarm.compat.multiprocessing.libraries.settings import REFERENCE, reference_of
+        from swarm.pools.snapshot.libraries.settings import REFERENCE, reference_of
 
         answer = self._ask(0, (sorted(names), sorted(packages)))
         while type(answer) is tuple:
@@ -110,7 +110,7 @@ def _is_for_nodes(initializer: Any) -> bool:
 
 
 def _write_layers(line: Any, receive: Callable[[Any], Any], is_forked: bool, initializer: object) -> None:
-    from swarm.compat.multiprocessing.layers import LayerWriter  # the other workers do not need it
+    from swarm.pools.snapshot.layers import LayerWriter  # the other workers do not need it
 
     def ask(topic: str, subject: object) -> Callable[[], Any]:
         line.send((topic, subject))

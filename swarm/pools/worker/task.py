@@ -14,15 +14,15 @@ from typing import Any, Final, NamedTuple, final
 
 import swarm
 from swarm.adapter import workers
-from swarm.compat.multiprocessing.calls import NeedsClient, NeedsRerun, Outcome, run_calls
-from swarm.compat.multiprocessing.guard import Guard
-from swarm.compat.multiprocessing.inspection import Inspector
-from swarm.compat.multiprocessing.libraries.settings import Settings
-from swarm.compat.multiprocessing.misses import checking_misses
-from swarm.compat.multiprocessing.new_folders import claim
-from swarm.compat.multiprocessing.output import Capture, Output
-from swarm.compat.multiprocessing.process_state import apply_filters, enter_state
-from swarm.compat.multiprocessing.worker_values import Unseeded
+from swarm.pools.calls import NeedsClient, NeedsRerun, Outcome, run_calls
+from swarm.pools.snapshot.inspection import Inspector
+from swarm.pools.snapshot.libraries.settings import Settings
+from swarm.pools.snapshot.process_state import apply_filters, enter_state
+from swarm.pools.snapshot.worker_values import Unseeded
+from swarm.pools.worker.guard import Guard
+from swarm.pools.worker.misses import checking_misses
+from swarm.pools.worker.new_folders import claim
+from swarm.pools.worker.output import Capture, Output
 
 _POOLS_MAX: Final = 2
 """Whose state an executor keeps: it is not told when a pool ends."""

@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, final
 
-from swarm.compat.multiprocessing.calls import NeedsClient
+from swarm.pools.calls import NeedsClient
 
 if TYPE_CHECKING:
     from swarm import Mesh

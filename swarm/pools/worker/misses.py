@@ -15,8 +15,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from swarm.adapter.workers import ask_client, take_misses
-from swarm.compat.multiprocessing.calls import NeedsClient
-from swarm.compat.multiprocessing.guard import INSTALLED
+from swarm.pools.calls import NeedsClient
+from swarm.pools.worker.guard import INSTALLED
 
 TOPIC: Final = "pool paths"
 

@@ -16,16 +16,16 @@ from swarm.adapter.files import with_version
 from swarm.adapter.serialization import stricter_python
 from swarm.adapter.variables import files_as_submitted, is_secret, portable_variables
 from swarm.adapter.workers import Name, Pickled, dump_named
-from swarm.compat.multiprocessing import misses
-from swarm.compat.multiprocessing.calls import NeedsClient, Outcome
-from swarm.compat.multiprocessing.guard import OF_EVERY_SYSTEM
-from swarm.compat.multiprocessing.inspection import Inspector, Mentions
-from swarm.compat.multiprocessing.layers import packages_in
-from swarm.compat.multiprocessing.new_folders import Claims, topic_of
-from swarm.compat.multiprocessing.process_state import current_state
-from swarm.compat.multiprocessing.session import Session, options
-from swarm.compat.multiprocessing.standby import Standby
-from swarm.compat.multiprocessing.worker import Order, Reply, run_chunk
+from swarm.pools.calls import NeedsClient, Outcome
+from swarm.pools.session import Session, options
+from swarm.pools.snapshot.inspection import Inspector, Mentions
+from swarm.pools.snapshot.layers import packages_in
+from swarm.pools.snapshot.process_state import current_state
+from swarm.pools.snapshot.standby import Standby
+from swarm.pools.worker import misses
+from swarm.pools.worker.guard import OF_EVERY_SYSTEM
+from swarm.pools.worker.new_folders import Claims, topic_of
+from swarm.pools.worker.task import Order, Reply, run_chunk
 
 _READ_EACH_TIME_BYTES: Final = 256 * 1024
 """A larger layer is passed as a file, which only a new worker reads."""

@@ -24,12 +24,12 @@ from typing import Any, Final, final
 
 import swarm
 from swarm.adapter import release_slot
-from swarm.compat.multiprocessing.calls import NeedsClient, Outcome
-from swarm.compat.multiprocessing.output import AHEAD_S, Output, show
-from swarm.compat.multiprocessing.remote import Remote
-from swarm.compat.multiprocessing.session import current_session, say
-from swarm.compat.multiprocessing.standby import Standby
-from swarm.compat.multiprocessing.work import BUDGET_S, Pace, Work
+from swarm.pools.calls import NeedsClient, Outcome
+from swarm.pools.remote import Remote
+from swarm.pools.session import current_session, say
+from swarm.pools.snapshot.standby import Standby
+from swarm.pools.work import BUDGET_S, Pace, Work
+from swarm.pools.worker.output import AHEAD_S, Output, show
 
 _CHUNKS_PER_SLOT: Final = 6
 """The leader gives a slow node work only if it sees enough of it."""

@@ -14,7 +14,7 @@ from collections import OrderedDict, deque
 from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from swarm.compat.multiprocessing.libraries.object_graph import (
+from swarm.pools.snapshot.libraries.object_graph import (
     CONTEXT,
     OF_THE_PROCESS,
     REGISTERED,

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.adapter.workers import ask_client
-from swarm.compat.multiprocessing.calls import NeedsClient, NeedsRerun
+from swarm.pools.calls import NeedsClient, NeedsRerun
 
 _TAKEN: Final = b"taken"
 _ARRIVAL_S: Final = 30.0

@@ -10,7 +10,7 @@ from typing import Any
 
 def adapt(module: Any, settings: dict[str, Any]) -> None:
     """Replace the public names of a module that was just imported; `settings` are fields of `Options`."""
-    from swarm.compat.multiprocessing.session import options
+    from swarm.pools.session import options
 
     vars(options).update(settings)
     if module.__name__ == "multiprocessing.pool":
@@ -31,7 +31,7 @@ def _own(name: str) -> Any:
 def _dask_scheduler() -> Any:
     import swarm
     from swarm.adapter.files import can_use_workspace
-    from swarm.compat.multiprocessing.session import current_session, options
+    from swarm.pools.session import current_session, options
 
     if (session := current_session()) is None:
         return importlib.import_module("dask.threaded").get
@@ -44,8 +44,8 @@ def _dask_scheduler() -> Any:
 
 
 def _compute(graph: Any, keys: Any, **options: Any) -> Any:
-    from swarm.compat.multiprocessing.session import may_spread, say
     from swarm.errors import SerializationError
+    from swarm.pools.session import may_spread, say
 
     try:
         if may_spread():

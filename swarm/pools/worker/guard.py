@@ -18,7 +18,7 @@ from types import FrameType
 from typing import Any, Final, final
 
 from swarm.adapter.workers import audited_caller
-from swarm.compat.multiprocessing.calls import NeedsClient, NeedsRerun
+from swarm.pools.calls import NeedsClient, NeedsRerun
 
 _PATH_COUNTS: Final = {
     **dict.fromkeys(["open", "os.listdir", "os.scandir", "os.chdir", "os.mkdir", "os.remove", "os.rmdir"], 1),
@@ -192,7 +192,7 @@ def _is_machinery(frame: FrameType | None) -> bool:
     while frame is not None:
         name = str(frame.f_globals.get("__name__"))
         if name.startswith("swarm."):
-            return not name.startswith(f"{__package__}.")
+            return not name.startswith("swarm.pools.")
         if frame.f_code.co_name == "_find_and_load" or name.startswith(
             ("importlib.metadata", "linecache", "trio.")
         ):

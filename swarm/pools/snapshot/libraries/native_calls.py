@@ -21,8 +21,8 @@ from types import FunctionType, MethodType, ModuleType
 from typing import Any, Final, NamedTuple, final
 
 from swarm.adapter.workers import dump_named, own_modules
-from swarm.compat.multiprocessing.calls import NeedsClient
-from swarm.compat.multiprocessing.libraries.object_graph import package_of, variables_of
+from swarm.pools.calls import NeedsClient
+from swarm.pools.snapshot.libraries.object_graph import package_of, variables_of
 
 _FUNCTIONS: Final = (ast.FunctionDef, ast.AsyncFunctionDef)
 

@@ -7,11 +7,11 @@ from typing import Any, NamedTuple, final
 
 from swarm.adapter.serialization import needs_in
 from swarm.adapter.workers import ImageWriter, Name
-from swarm.compat.multiprocessing.calls import NeedsClient
-from swarm.compat.multiprocessing.inspection import Inspector, Mentions
-from swarm.compat.multiprocessing.libraries.settings import SIBLING, Ask, Libraries, Settings, unsendable
-from swarm.compat.multiprocessing.process_state import ProcessState, current_state
-from swarm.compat.multiprocessing.worker_values import digests_of, unseeded_among
+from swarm.pools.calls import NeedsClient
+from swarm.pools.snapshot.inspection import Inspector, Mentions
+from swarm.pools.snapshot.libraries.settings import SIBLING, Ask, Libraries, Settings, unsendable
+from swarm.pools.snapshot.process_state import ProcessState, current_state
+from swarm.pools.snapshot.worker_values import digests_of, unseeded_among
 
 
 class Layers(NamedTuple):

@@ -12,6 +12,14 @@ class NeedsClient(BaseException):
     """A pool works only on the user's computer; the message says why. No `except Exception` catches it."""
 
 
+class UnfitNode(NeedsClient):
+    """One node cannot run a function, or cannot vouch for it. Others may."""
+
+
+class Conflict(NeedsClient):
+    """What a batch has observed is no longer true. It may run again, on a newer version of the workspace."""
+
+
 class NeedsRerun(NeedsClient):
     """A chunk must start again on the mesh.
 

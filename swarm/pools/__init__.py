@@ -1,0 +1,1 @@
+"""Process pools that run on this computer, with nodes as additional workers."""
