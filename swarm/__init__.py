@@ -15,12 +15,14 @@ from __future__ import annotations
 
 import importlib
 import sys
-from typing import TYPE_CHECKING, Any
 
 from swarm.aliases import AliasFinder
 from swarm.version import __version__
 
+TYPE_CHECKING = False  # `typing` would delay the start of `swarm python`
 if TYPE_CHECKING:
+    from typing import Any
+
     from swarm.client.graph_job import GraphJob
     from swarm.client.jobs.futures import Future, as_completed, gather, wait
     from swarm.client.local import local

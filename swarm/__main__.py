@@ -1,6 +1,22 @@
-"""``python -m swarm``: the same as the command `swarm`."""
+"""The command `swarm`, also as ``python -m swarm``."""
 
-from swarm.cli.main import main
+import sys
+
+
+def main() -> None:
+    """Run the command line. `swarm python` without options starts its program before click is loaded."""
+    words = sys.argv[2:]
+    if sys.argv[1:2] == ["python"] and words and (words[0] in ("-m", "-c") or words[0][:1] != "-"):
+        from swarm.cli.tools.launcher import launch
+
+        try:  # noqa: SIM105 - contextlib is slow to load
+            sys.exit(launch(words, {}, {}))
+        except Exception:  # noqa: BLE001, S110 - nothing has started; the full command explains the error
+            pass
+    from swarm.cli.main import main as run_command
+
+    run_command()
+
 
 if __name__ == "__main__":
     main()

@@ -5,8 +5,11 @@ from __future__ import annotations
 import importlib
 import sys
 from importlib.machinery import ModuleSpec
-from types import CodeType, ModuleType
-from typing import Final
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from types import CodeType, ModuleType
+    from typing import Final
 
 MOVED: Final = {
     "sims.comparing": "sims.runs.comparing",

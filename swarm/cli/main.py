@@ -37,7 +37,7 @@ SECTIONS: Final = {
         "doctor": ("swarm.cli.doctor.command", "Diagnose network problems."),
     },
     "Run work": {
-        "python": ("swarm.cli.tools.python", "Run a Python program here, and its process pools on the mesh."),
+        "python": ("swarm.cli.tools.python", "Run a Python program here, and let the mesh help its pools."),
         "submit": ("swarm.cli.submit.command", "Run a script, workflow or command."),
         "map": ("swarm.cli.submit.map", "Run a command for each of many files, numbers or lines."),
         "run": ("swarm.cli.run", "Run a command on selected nodes now."),

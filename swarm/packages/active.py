@@ -24,7 +24,7 @@ _QUERY: Final = """
 import sys
 sys.path[:] = filter(None, sys.path)
 import importlib.util, json
-spec = sys.argv[1] and importlib.util.find_spec(sys.argv[1])
+spec = importlib.util.find_spec(sys.argv[1])
 places = list(spec.submodule_search_locations or [spec.origin or ""]) if spec else []
 print("\\n" + json.dumps({"minor": sys.version_info[1], "path": sys.path, "places": places}))
 """
@@ -59,7 +59,8 @@ def active() -> PythonEnvironment:
             break
         for name in ("bin/python", "Scripts/python.exe", "python.exe"):
             if os.access(python := str(Path(prefix, name).absolute()), os.X_OK):
-                return PythonEnvironment(prefix, python, _ask(python, "")["minor"], _ask(python, "")["path"])
+                answer = _ask(python, "swarm")  # which saves `swarm python` a second question
+                return PythonEnvironment(prefix, python, answer["minor"], answer["path"])
     return PythonEnvironment(sys.prefix, sys.executable, sys.version_info.minor, sys.path)
 
 

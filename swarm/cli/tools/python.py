@@ -1,42 +1,56 @@
-"""`swarm python`: run a program on this computer, and its process pools on the mesh."""
+"""`swarm python`: run a program on this computer, and let the mesh help its process pools."""
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
-import signal
-import site
-import sys
 from pathlib import Path
 from typing import Any
 
 import click
 
-from swarm.cli.text import printable_lines
+from swarm.cli.tools.launcher import launch
 
 
 class _PythonCommand(click.Command):
     """Leaves everything from the first word that is no option of ours to Python."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        is_flag = {one.opts[0]: one.is_flag for one in self.params if isinstance(one, click.Option)}
         at = 0
-        while at < len(args) and args[at].partition("=")[0] in (
-            "--workers",
-            "--with",
-            "--env",
-            "--same-python",
-        ):
-            at += 1 if "=" in args[at] or args[at] == "--same-python" else 2
+        while at < len(args) and args[at].partition("=")[0] in is_flag:
+            at += 1 if "=" in args[at] or is_flag[args[at]] else 2
         is_ours = at >= len(args) or args[at] in ("-h", "--help", "--")
         return super().parse_args(ctx, args if is_ours else [*args[:at], "--", *args[at:]])
+
+
+def _worker_count(_ctx: click.Context, _parameter: click.Parameter, text: str | None) -> int:
+    """Return the number given, 0 for none and -1 for all."""
+    if text is None or text == "all":
+        return -1 if text else 0
+    with contextlib.suppress(ValueError):
+        if int(text) > 0:
+            return int(text)
+    raise click.BadParameter(f"{text!r} is not a number of workers; use 1 or more, or `all`")
 
 
 @click.command("python", cls=_PythonCommand)
 @click.option(
     "--workers",
-    type=click.IntRange(1),
-    metavar="N",
-    help="Run at most N calls of a pool at once, whatever size the program asks for.",
+    callback=_worker_count,
+    metavar="N|all",
+    help="Run N calls of a pool at once, or use all nodes, whatever size the program asks for.",
+)
+@click.option(
+    "--remote",
+    is_flag=True,
+    help="Send calls to the nodes even where this computer would be faster (or set SWARM_REMOTE=1).",
+)
+@click.option(
+    "--unchecked",
+    is_flag=True,
+    help="Do not check the nodes' results, and let calls use the network there; such calls may run twice.",
 )
 @click.option(
     "--with",
@@ -52,25 +66,25 @@ class _PythonCommand(click.Command):
     metavar="NAME[=VALUE]",
     help="Send a variable to the workers, even a secret (repeatable).",
 )
-@click.option(
-    "--same-python", is_flag=True, help="Run pools only on nodes with the program's version of Python."
-)
+@click.option("--same-python", is_flag=True, help="Use only nodes with the program's version of Python.")
 @click.argument("words", metavar="SCRIPT | -m MODULE | -c CODE [ARGS]...", nargs=-1, type=click.UNPROCESSED)
 def python_command(
-    workers: int | None,
+    workers: int,
+    remote: bool,
+    unchecked: bool,
     same_python: bool,
     paths: tuple[str, ...],
     variables: tuple[str, ...],
     words: tuple[str, ...],
 ) -> int:
-    """Run a Python program on this computer, and its process pools on the mesh.
+    """Run a Python program on this computer, and let the mesh help its process pools.
 
-    multiprocessing.Pool, ProcessPoolExecutor, joblib, Dask and Ray need no change. Workers see the current
-    folder. A pool that needs this computer runs here, and one line says why. The exit code is the program's.
+    multiprocessing.Pool, ProcessPoolExecutor and joblib start here, as under `python`. Nodes take calls where
+    that saves time. They see the current folder, and a sample of their results is checked against this
+    computer's. The last line says what was gained. Dask and Ray run on the mesh.
+
+    The program needs no change, and the exit code is its own.
     """
-    from swarm.exec.runtime.startup import with_startup
-    from swarm.packages.active import active, following_shell
-
     for word in words:
         if re.match(r"-[bBdiOPqsuvx]*[EIS]", word):
             raise click.UsageError(f"leave out {word}: with it, Python does not load swarm")
@@ -81,28 +95,14 @@ def python_command(
     for name in set(names) - environment.keys():
         raise click.UsageError(f"the variable {name!r} is not set; use --env NAME=VALUE")
     settings: dict[str, Any] = {
-        "workers": workers or 0,
+        "workers": workers,
+        "remote": remote,
+        "unchecked": unchecked,
         "same_python": same_python,
         "paths": list(map(_inside, paths)),
         "variables": names,
     }
-    with following_shell():
-        python = active()
-        places = python.places_of("swarm")
-    if not places and python.minor == sys.version_info.minor:  # as after pipx: the program borrows ours
-        settings["libraries"] = [str(Path(__file__).parents[3]), *site.getsitepackages()]
-    if "libraries" in settings or any([Path(one, "pools").exists() for one in places]):
-        environment.setdefault("PYTHONHASHSEED", "0")  # as on the nodes: a fork keeps the hashes of texts
-        environment = with_startup(environment, settings)
-    else:
-        line = f"running on this computer only: {python.prefix} lacks this release of swarm; install it there"
-        click.echo(f"swarm: {printable_lines(line)}", err=True)
-    if os.name != "nt":
-        os.execve(python.python, [python.python, *words], environment)  # noqa: S606 - the user's program
-    import subprocess
-
-    signal.signal(signal.SIGINT, lambda *_: None)  # the program gets it too
-    return subprocess.call([python.python, *words], env=environment)
+    return launch(list(words), settings, environment)
 
 
 def _inside(path: str) -> str:

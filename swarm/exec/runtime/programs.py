@@ -300,7 +300,8 @@ def run_script(
     environment = {"PYTHONHASHSEED": "0", **os.environ, "PATH": path_with_own_python()}
     environment |= _script_variables | variables
     environment.update({"SWARM_JOB": job, "SWARM_SCRIPT_PARENT": str(os.getpid())})
-    environment = with_startup(environment, {} if order.get("spread") else None)
+    settings = {"remote": True, "unchecked": True} if order.get("spread") else None
+    environment = with_startup(environment, settings)
     argv = [sys.executable, "-u", name, *args]
     label = f"script {name!r}"
     created = _track_files(scratch, None if order.get("created") is None else [*args, source], as_sent)

@@ -2,18 +2,23 @@
 
 from __future__ import annotations
 
-import json
 import os
-from collections.abc import Mapping
-from pathlib import Path
-from typing import Any
+
+TYPE_CHECKING = False  # imports delay the start of `swarm python`
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+    from typing import Any
 
 
 def with_startup(variables: Mapping[str, str], settings: Mapping[str, Any] | None) -> dict[str, str]:
     """Return the variables for a Python that spreads its pools; without settings it only names the flag."""
-    folder, before = Path(__file__).parent, variables.get("PYTHONPATH")
+    text = "" if settings is None else "{}"
+    if settings:
+        import json
+
+        text = json.dumps(settings)
     return {
         **variables,
-        "PYTHONPATH": os.pathsep.join(filter(None, [str(folder), before])),
-        "SWARM_STARTUP": json.dumps(settings) if settings is not None else "",
+        "PYTHONPATH": os.pathsep.join(filter(None, [__path__[0], variables.get("PYTHONPATH")])),
+        "SWARM_STARTUP": text,
     }
