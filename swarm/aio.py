@@ -321,7 +321,7 @@ class JobHandle(_Wrapper[handle.JobHandle], same="id"):
 
 
 @final
-class OpenJob(_Wrapper[open_job.OpenJob], same="bunch id reason"):
+class OpenJob(_Wrapper[open_job.OpenJob], same="bunch id reason report_items"):
     """Tasks and values that are cancelled and freed together; use it with ``async with``."""
 
     submit = _plain(open_job.OpenJob.submit, Future)

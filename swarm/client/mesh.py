@@ -78,6 +78,7 @@ from swarm.exec.runtime.this_task import is_in_task, this_task
 from swarm.home.gaps import warn_of_gaps
 from swarm.serialization.sent_modules import SentModules
 from swarm.serialization.serialize import leave_out_folder
+from swarm.wire.messages import AUXILIARY
 
 if TYPE_CHECKING:
     from swarm.client.management.handle import JobHandle
@@ -337,6 +338,7 @@ class Mesh:
         fail_fast: bool = False,
         detached: bool = False,
         owner: str = "",
+        auxiliary: bool = False,
     ) -> OpenJob:
         """Return a new job for tasks and values that are cancelled and freed together.
 
@@ -351,6 +353,8 @@ class Mesh:
                 until the mesh has all its tasks; only its own ``close(cancel=True)`` cancels it.
             owner: the id of another job. This one then goes on without this client, and after the function
                 that opens it has ended, until the owner ends. It is still cancelled with that function.
+            auxiliary: the program can do the work without the mesh. The job then expires 3 s after its
+                client has gone, and nothing is printed about its waits or errors.
 
         Raises:
             LocalProtocolError: the mesh is closed.
@@ -358,6 +362,8 @@ class Mesh:
         more = {**({} if detached else caller()), "in_order": in_order}
         if owner:
             more["owner"] = parse_short(owner, JOB_ID_SIZE)
+        if auxiliary:
+            more[AUXILIARY] = True
         on_error = "fail" if fail_fast else "continue"
         self.following.may_leave |= detached
         job = new_job(self, name, is_session=not detached, on_error=on_error, more=more)

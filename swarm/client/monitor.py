@@ -248,6 +248,7 @@ def why_idle(node: Row, jobs: list[Row], has_leader: bool) -> str:
         job
         for job in jobs
         if job["state"] in ("running", "suspended")
+        and "chunks" not in job  # the items that are left wait in its program
         and job["tasks"]["total"] > sum([job["tasks"][state] for state in ("done", "failed", "running")])
     ]
     running = [job for job in waiting if job["state"] == "running"]

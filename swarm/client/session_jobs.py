@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import threading
 from collections.abc import Callable
 from typing import Any, Final, final
@@ -47,6 +48,7 @@ class SessionJobs:
         self.name = name
         self._current: ClientJob | None = None
         self._open_jobs: Final[dict[ClientJob, bool]] = {}
+        self._reports: Final[dict[object, int]] = {}
         self._rerun: Rerun | None = None
         self._closer = 0
         self._lock = threading.Lock()
@@ -55,7 +57,18 @@ class SessionJobs:
         """Start a job that its user fills and closes."""
         self._mesh.start_job(job)
         self._open_jobs[job] = True
-        return OpenJob(job, self._engine.bunch, self._close_open_job, self._mesh.wait_accepted)
+        return OpenJob(job, self._engine.bunch, self._close_open_job, self._mesh.wait_accepted, self._report)
+
+    def _report(self, counts: dict[str, object]) -> None:
+        def send() -> None:
+            session, job = self._engine.session, counts["session"]
+            if job in self._reports:  # or they would pile up while the mesh is away
+                session.forget_call(self._reports[job])
+            with contextlib.suppress(SwarmError):
+                self._reports[job] = session.call("items", counts, lambda _: self._reports.pop(job, None))
+            self._engine.wake()
+
+        self._loop.call_soon(send)
 
     def begin_closing(self) -> tuple[bool, int]:
         """Refuse new work; return whether that was so before, and the id of the thread that first asked."""

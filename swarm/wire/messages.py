@@ -404,6 +404,8 @@ INLINE_SIZE_MIN: Final = 2048
 """bytes of an output that does so even when records are short of memory; a stored one costs as much"""
 
 
+AUXILIARY: Final = "auxiliary"
+"""In the metadata of a session whose client can do the work itself, so that it is given up early."""
 SESSION_EXPIRED: Final = "its program was out of reach for too long"
 """The reason of a job that the leader has cancelled, and no user."""
 

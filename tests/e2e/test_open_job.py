@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import operator
+import subprocess
+import sys
 import time
 
 import pytest
 
 import swarm
 from swarm.client.mesh import current_mesh, default_mesh
+from swarm.client.views.job_model import rough_left_s
+from swarm.client.views.scripts import shown_total
 from swarm.core.errors import LocalProtocolError
 from tests.mesh_processes import wait_for
 
@@ -109,3 +113,39 @@ def test_a_job_that_is_cancelled_with_discard_is_forgotten_even_after_its_end(me
         job.submit(swarm.task(abs, -1))
     mesh.call("cancel", {"job": job.id, "discard": True})
     wait_for(lambda: not states(mesh, "discarded"), 10)
+
+
+def test_reported_items_are_counted_in_place_of_tasks(mesh, capfd):
+    def row_after(done, total):
+        job.report_items(done, total)
+        rows = wait_for(lambda: [one for one in mesh.jobs() if one["tasks"]["done"] == done])
+        assert rows[0]["chunks"]["total"] == 2
+        return rows[0]
+
+    job = mesh.open_job("items", auxiliary=True)
+    job.report_items(0, None)  # the mesh does not know the job yet
+    job.submit(swarm.task(int, "x"))
+    sleeping = job.submit(swarm.task(time.sleep, 600))
+    wait_for(lambda: any(one["job"] == job.id and one["tasks"]["failed"] for one in mesh.jobs()))
+    wait_for(sleeping.running)
+    row = row_after(70, None)
+    assert (shown_total(row["tasks"]), rough_left_s(row)) == ("?", None)
+    row = row_after(100, 400)
+    assert (shown_total(row["tasks"]), row["tasks"]["failed"]) == (400, 0)
+    assert rough_left_s(row) == pytest.approx(3 * row["wall_s"])
+    job.report_items(400, 400)
+    job.close(cancel=True)
+    wait_for(lambda: states(mesh, "items") == ["done"])
+    assert "ValueError" not in capfd.readouterr().err
+
+
+def test_an_auxiliary_job_expires_first_when_its_program_dies(mesh):
+    program = """import os, swarm, sys, time
+mesh = swarm.connect(home=sys.argv[1])
+for name in ("ordinary", "auxiliary"):
+    job = mesh.open_job(name, auxiliary=name == "auxiliary")
+    job.submit(swarm.task(time.sleep, 0)).result()
+os._exit(0)"""
+    subprocess.run([sys.executable, "-c", program, mesh.nodes_started.homes[0].root], check=True)
+    wait_for(lambda: states(mesh, "auxiliary") == ["cancelled"], 40.0)
+    assert states(mesh, "ordinary") == ["running"]

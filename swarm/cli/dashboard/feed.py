@@ -128,6 +128,8 @@ class Feed:
         ended = tasks["done"] + tasks["failed"]
         if job["state"] != "running" or job["reason"] or not 0 < ended < tasks["total"]:
             return None
+        if tasks.get("is_total_unknown"):
+            return None
         marks = self._progress.setdefault(job["job"], deque([(now - (job["wall_s"] or 0), 0)]))
         if ended != marks[-1][1]:
             marks.append((now, ended))

@@ -9,7 +9,7 @@ from swarm.cli.shared import size_text
 from swarm.cli.status.machines import UNKNOWN, battery_text, heat_text, known_text
 from swarm.cli.text import state_text
 from swarm.client.monitor import MeshView
-from swarm.client.views.scripts import folded
+from swarm.client.views.scripts import folded, shown_total
 
 _FAULTS = {
     "disk_faults": "failing disk",
@@ -35,7 +35,13 @@ def lite_page(mesh: str, view: MeshView) -> str:
         for node in view.nodes
     ]
     jobs = [
-        (job["job"], job["name"], job["state"], "{done} of {total}".format(**job["tasks"]), job["reason"])
+        (
+            job["job"],
+            job["name"],
+            job["state"],
+            f"{job['tasks']['done']} of {shown_total(job['tasks'])}",
+            job["reason"],
+        )
         for job in reversed(folded(view.jobs))
     ]
     return (

@@ -19,7 +19,7 @@ from swarm.cli.tables import print_table, wide_option
 from swarm.cli.text import counted, printable, printable_lines
 from swarm.client.management import queries
 from swarm.client.management.queries import Ask, job_details, locate_task
-from swarm.client.views.scripts import as_one, folded, with_work
+from swarm.client.views.scripts import as_one, folded, shown_total, with_work
 from swarm.client.views.usage import job_usage_line
 from swarm.core.errors import SwarmError
 
@@ -45,7 +45,7 @@ def jobs_command(wide: bool, home: Path | None, mesh: str, as_json: bool) -> Non
     if as_json:
         print_json(with_work(rows))
         return
-    counts = ("total", "done", "failed", "running")
+    counts = ("done", "failed", "running")
     print_table(
         _JOB_TITLES,
         [
@@ -53,6 +53,7 @@ def jobs_command(wide: bool, home: Path | None, mesh: str, as_json: bool) -> Non
                 row.get("job"),
                 row.get("name"),
                 row.get("state"),
+                shown_total(row.get("tasks", {})),
                 *[row.get("tasks", {}).get(key) for key in counts],
                 row.get("submitter"),
                 _date_text(row.get("submitted_at")),
@@ -178,7 +179,7 @@ def _head_lines(job: dict[str, Any]) -> list[str]:
     lines = [
         f"{job.get('job')}  {job.get('name')}  {job.get('state')}  by {job.get('submitter')}",
         (
-            f"{tasks.get('done')} of {tasks.get('total')} tasks done, {tasks.get('failed')} failed, "
+            f"{tasks.get('done')} of {shown_total(tasks)} tasks done, {tasks.get('failed')} failed, "
             f"{tasks.get('running')} running; {attempts}, {_seconds_text(job)} s"
         ),
     ]

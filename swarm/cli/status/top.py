@@ -23,7 +23,7 @@ from swarm.cli.tables import table_lines
 from swarm.cli.text import counted, printable, state_text
 from swarm.client.monitor import PRESENT, MeshView, Monitor
 from swarm.client.views.job_model import rough_left_s
-from swarm.client.views.scripts import folded
+from swarm.client.views.scripts import folded, shown_total
 from swarm.formats.terminal import seconds_text
 
 RATES_S: Final = 0.5
@@ -183,8 +183,10 @@ def _job_row(job: dict[str, Any], signs: str) -> list[object]:
         job["job"][:8],
         name if len(name) <= 28 else f"{name[:27]}…",
         job["state"],
-        _bar((counts["done"] + counts["failed"]) / max(1, counts["total"]), 10, signs),
-        f"{counts['done']}/{counts['total']}",
+        ""
+        if counts.get("is_total_unknown")
+        else _bar((counts["done"] + counts["failed"]) / max(1, counts["total"]), 10, signs),
+        f"{counts['done']}/{shown_total(counts)}",
         counts["running"] or "",
         counts["failed"] or "",
         UNKNOWN if job["wall_s"] is None else seconds_text(round(job["wall_s"])),

@@ -430,7 +430,7 @@ class Engine:
                 job.reason = ""
 
     def _tell_standstills(self) -> None:
-        for job in self._jobs.values():
+        for job in [job for job in self._jobs.values() if not job.is_quiet()]:
             job.left_out.tell()
             job.standstill.look("" if job.is_finished() else job.reason)
 

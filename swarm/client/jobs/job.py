@@ -27,7 +27,7 @@ from swarm.wire.facts import completion_untrusted, outputs_untrusted
 from swarm.wire.job_part import GROUP_TAG
 from swarm.wire.levels import LEVEL_TAG
 from swarm.wire.live import TEXT_STREAM_MAX
-from swarm.wire.messages import sending_reason
+from swarm.wire.messages import AUXILIARY, sending_reason
 
 if TYPE_CHECKING:
     from swarm.client.specs.workspaces import SessionFiles
@@ -259,6 +259,10 @@ class ClientJob(FutureSource):
         text = f"job {self.state}: {done} of {total} tasks done, {failed} failed, {running} running"
         return f"{text}; {self.reason}" if self.reason else text
 
+    def is_quiet(self) -> bool:
+        """Return whether its waits and errors are not the user's concern."""
+        return AUXILIARY in self.meta
+
     def is_finished(self) -> bool:
         """Return whether the job has ended, or its session gave up."""
         if self.table.remembers and self.state == "done":
@@ -334,7 +338,8 @@ class ClientJob(FutureSource):
         Raises:
             DecodeError: the layout is wrong; what was before the wrong row is applied.
         """
-        self.left_out.tell(may_wait=not completions and state == "running")  # else the program may end
+        if not self.is_quiet():
+            self.left_out.tell(may_wait=not completions and state == "running")  # else the program may end
         for row in completions:
             self._on_completion(row)
         numbers = [number for number in counts if isinstance(number, int)]
@@ -455,7 +460,7 @@ class ClientJob(FutureSource):
     def _fail_task(self, task: int, error: SwarmError, *others: Output) -> None:
         if len(self.failures) < FAILURES_MAX:
             self.failures.setdefault(task, error)
-        if self.meta.get("session") is True and self.meta.get("on_error") != "fail":
+        if self.meta.get("session") is True and self.meta.get("on_error") != "fail" and not self.is_quiet():
             self.unretrieved.add(task, error)
         self.table.settle(task, [error, *others], bool(self.builder.output_names(task)))
         if not self.table.held_of([task]):

@@ -37,11 +37,13 @@ class OpenJob:
         bunch: Callable[[], AbstractContextManager[None]],
         close: Callable[[ClientJob, bool], None],
         flush: Callable[[ClientJob], None],
+        report: Callable[[dict[str, object]], None] | None = None,
     ) -> None:
         self._job = job
         self._bunch = bunch
         self._close = close
         self._flush = flush
+        self._report = report
 
     @property
     def id(self) -> str:
@@ -83,6 +85,15 @@ class OpenJob:
     def owns(self, future: object) -> bool:
         """Return whether something is a future of this job, and so can be an argument of its tasks."""
         return isinstance(future, Future) and future.job is self._job
+
+    def report_items(self, done: int, total: int | None) -> None:
+        """Have `swarm jobs` and the dashboard count the program's items in place of the job's tasks.
+
+        `total` is None while it is unknown. Call it about once a second, since a new leader does not know
+        earlier reports; it never waits or raises. A job that ends with all items done is shown as done.
+        """
+        if self._report is not None and self._job.builder.parts_taken:
+            self._report({"session": self._job.job, "done": done, "total": total})
 
     def flush(self) -> None:
         """Wait until the mesh has everything that was submitted so far; the job stays open."""

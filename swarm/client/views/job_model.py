@@ -141,7 +141,10 @@ def rough_left_s(summary: Mapping[str, Any]) -> float | None:
     """Return the seconds left by a row of ``swarm jobs`` alone, as if all tasks took equally long."""
     counts = summary["tasks"]
     ended = counts["done"] + counts["failed"]
-    if summary["state"] != "running" or not ended or not counts["running"] or not summary.get("wall_s"):
+    is_busy = counts["running"] or "chunks" in summary  # the client works on items too
+    if summary["state"] != "running" or not ended or not is_busy or not summary.get("wall_s"):
+        return None
+    if counts.get("is_total_unknown"):
         return None
     return float(summary["wall_s"] * (counts["total"] - ended) / ended)
 
@@ -239,6 +242,8 @@ class JobModel:
 
         The work that is left, by the mean duration of each group, goes at the pace of the work so far.
         """
+        if "chunks" in self.summary:
+            return rough_left_s(self.summary)
         runs = sum([group.runs for group in self.all_groups])
         running = [run for node in self.nodes.values() for run in node.running]
         if self.summary.get("state") != "running" or not runs or not running:
@@ -382,7 +387,7 @@ class JobModel:
                 setattr(self.all_groups[number], field, getattr(self.all_groups[number], field) + count)
         for name, (done, failed) in forgotten.items():
             self._add_ended(name, done, failed)
-        told = self.summary["tasks"]
+        told = self.summary.get("chunks", self.summary["tasks"])
         self._add_ended(
             EARLIER,
             max(0, told["done"] - sum([group.done for group in self.all_groups])),

@@ -59,6 +59,12 @@ def folded(rows: list[Row]) -> list[Row]:
     return [as_one(row) for row in rows if row["job"] not in hidden]
 
 
+def shown_total(counts: Row) -> object:
+    """Return the total of a row's ``tasks``, "?" while its program does not know it."""
+    return "?" if counts.get("is_total_unknown") else counts.get("total")
+
+
 def _summed(counts: Iterable[Row]) -> Row:
     listed = list(counts)
-    return {key: sum([one[key] for one in listed]) for key in _COUNTS}
+    unknown = {"is_total_unknown": True} if any(one.get("is_total_unknown") for one in listed) else {}
+    return {key: sum([one[key] for one in listed]) for key in _COUNTS} | unknown

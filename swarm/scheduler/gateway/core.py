@@ -75,6 +75,7 @@ LEADER_OPS: Final = (
     "fetch",
     "submitted",
     "only_on",
+    "items",
     "remove",
     "fetched",
     "checkpoint",

@@ -98,6 +98,7 @@ class Job:
         groups: the tasks that are groups (see `groups`) -> bytes that a reader lacks, by node, once asked.
         task_count, work_count: how many it has had, and how many of those are not data.
         meta: that of its first part.
+        items: done and in all, as its client has reported them to this leader; -1 where unknown.
         scope, checkpoint_part: of the checkpoint that was applied last, and the number of its part.
         next_checkpoint, next_checkpoint_part: a newer one that waits for parts.
         forgotten: tasks done, tasks failed and attempts that checkpoints took out of `tasks`.
@@ -175,7 +176,7 @@ class Job:
         self.scope: Scope | None = None
         self.next_checkpoint: Checkpoint | None = None
         self.checkpoint_part, self.next_checkpoint_part = -1, -1
-        self.forgotten = (0, 0, 0)
+        self.forgotten, self.items = (0, 0, 0), (-1, -1)
         self.checkpointed: list[Task] = []
         self._pinned: dict[int, bool] = {}
         self.parts_added, self.parts_total = 0, 0

@@ -28,9 +28,10 @@ from swarm.scheduler.leader.subscriptions import Watches
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.recovery.early_reports import Pending
 from swarm.scheduler.term import Part, Term
-from swarm.wire.messages import INTENT_CANCEL, SESSION_EXPIRED
+from swarm.wire.messages import AUXILIARY, INTENT_CANCEL, SESSION_EXPIRED
 
 _TIMER_ORPHAN: Final = 1
+_AUXILIARY_ORPHAN_S: Final = 3.0
 
 
 @final
@@ -71,6 +72,8 @@ class LostClients(Part):
         job, config = self.term.jobs.get(job_id), self.term.config
         if job is not None and self._is_orphan(job):
             wait_s = config.orphan_s if job.is_session else config.results_ttl_s
+            if job.is_session and job.meta.get(AUXILIARY) is True:
+                wait_s = min(wait_s, _AUXILIARY_ORPHAN_S)
             self._timers.set(_TIMER_ORPHAN, job_id, now + wait_s)
             if is_found and self._lost:
                 self._places[job_id] = self._lost.copy()

@@ -142,6 +142,14 @@ class Requests:
             (False, {"code": CODE_FAILED, "message": refusal}) if refusal else self.answer_query(asked, now)
         )
 
+    def answer_items(self, asked: Request, now: float) -> Answer:
+        """Take how many items of a job its client counts as done, and in all."""
+        job = find_job(self._jobs, asked.args.get("session"))
+        done, total = asked.args.get("done"), asked.args.get("total")
+        if isinstance(job, Job) and isinstance(done, int) and done >= 0:
+            job.items = (done, max(done, total) if isinstance(total, int) else -1)
+        return (True, None)
+
     def answer_only_on(self, asked: Request, now: float) -> Answer:
         """Answer what would be lost if a node left."""
         alone = only_on(asked.args.get("node"), self._jobs, self._dispatcher.workers)
@@ -245,6 +253,7 @@ class Requests:
 _ANSWERS: Final[dict[str, Callable[[Requests, Request, float], Answer]]] = {
     "cancel": Requests.answer_cancel,
     "checkpoint": Requests.answer_checkpoint,
+    "items": Requests.answer_items,
     LEND: Requests.answer_lender,
     "only_on": Requests.answer_only_on,
     **dict.fromkeys(SUSPENDING_OPS, Requests.answer_intent),

@@ -397,7 +397,7 @@ def summary_of(job: Job, now: float) -> dict[str, object]:
     total, done, failed, running = job.counts()
     end = job.ended_at if job.verdict else now
     is_timed = job.started_at >= 0 and (not job.is_reloaded or end > job.started_at)
-    return {
+    row: dict[str, object] = {
         "job": short(job.job),
         "name": job.name,
         "state": shown_state(job),
@@ -409,6 +409,15 @@ def summary_of(job: Job, now: float) -> dict[str, object]:
         "duplicates": job.duplicates,
         "unsure": job.unsure,
     }
+    done, total = job.items
+    if done >= 0:
+        counts: dict[str, object] = {"total": total, "done": done, "failed": 0, "running": running}
+        if total < 0:
+            counts.update({"total": done + running, "is_total_unknown": True})
+        row["chunks"], row["tasks"] = row["tasks"], counts
+        if job.verdict and done == total:  # what was cancelled was no longer needed
+            row["state"], row["reason"] = "done", ""
+    return row
 
 
 def details_of(

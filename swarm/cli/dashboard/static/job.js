@@ -93,13 +93,14 @@ function actions(job) {
 }
 
 function totals(job) {
-  const { total, done, failed, running } = job.tasks;
+  const { total, done, failed, running, is_total_unknown: isOpen } = job.tasks;
+  const unit = job.chunks ? "item" : "task";
   const rest = Math.max(0, total - done - failed - running);
   const times = [job.wall_s != null && `${isActive(job) ? "" : "took "}${format.duration(job.wall_s)}`, timeLeft(job)];
   return h(".totals",
     h("p.pair",
-      h("strong.large", `${Math.floor((100 * done) / (total || 1))}%`),
-      h("span.muted.grow", `of ${format.counted(total, "task")}`),
+      h("strong.large", isOpen ? format.count(done) : `${Math.floor((100 * done) / (total || 1))}%`),
+      h("span.muted.grow", isOpen ? `${unit}s so far` : `of ${format.counted(total, unit)}`),
       h("span", times.filter(Boolean).join(" · "))),
     progress(job.tasks, "Progress"),
     h("dl.facts",

@@ -11,7 +11,7 @@ const filter = { search: "", state: "" };
 export const jobLink = (job) => `#/jobs/${job.job}`;
 export const jobName = (job) => job.name || job.job.slice(0, 8);
 export const timeLeft = (job) => (job.left_s == null ? null : `about ${format.duration(Math.max(1, Math.round(job.left_s)))} left`);
-const doneOf = ({ tasks }) => `${format.count(tasks.done)} / ${format.count(tasks.total)}`;
+const doneOf = ({ tasks }) => `${format.count(tasks.done)} / ${tasks.is_total_unknown ? "?" : format.count(tasks.total)}`;
 const failures = ({ tasks }) => tasks.failed > 0 && h("span.bad", ` · ${format.count(tasks.failed)} failed`);
 
 export function jobProgress(job) {

@@ -25,8 +25,8 @@ export function meter(share, colour = "") {
 }
 
 /** A bar of tasks: done, failed and running of `total`. */
-export function progress({ total, done, failed, running }, label, colour = "") {
-  const part = (number, state) => h("i", { class: `part-${state}`, share: total ? number / total : 0 });
+export function progress({ total, done, failed, running, is_total_unknown: isOpen }, label, colour = "") {
+  const part = (number, state) => h("i", { class: `part-${state}`, share: total && !isOpen ? number / total : 0 });
   const aria = { role: "progressbar", "aria-label": label, "aria-valuenow": done, "aria-valuemax": total };
   return h("span.progress", { ...aria, class: colour }, part(done, "done"), part(failed, "failed"), part(running, "running"));
 }
