@@ -6,22 +6,31 @@ from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from swarm.client.specs.held_writes import HeldWrites, holding_writes
 from swarm.trees.changes import Snapshot
 from swarm.trees.privacy import is_home
 from swarm.trees.returned import save_files, written_files
 from swarm.trees.selection import Selection, mentions_of
 from swarm.trees.walk import walk
+from swarm.workspace.capture import is_unlisted
+from swarm.workspace.errors import CHANGED, Outdated, Refused
 from swarm.workspace.project import Workspace
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
 
 __all__ = [
+    "CHANGED",
+    "HeldWrites",
+    "Outdated",
+    "Refused",
     "Selection",
     "Snapshot",
     "Workspace",
     "can_use_workspace",
+    "holding_writes",
     "is_home",
+    "is_unlisted",
     "mentions_of",
     "save_files",
     "walk",

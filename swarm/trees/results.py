@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import mmap
 import os
 import stat
 from collections.abc import Callable, Mapping
@@ -15,10 +14,9 @@ from swarm.trees.originals import APPENDED, CLAIMED, DELETED, Original
 from swarm.trees.save_log import SaveLog
 from swarm.trees.staging import Staged, naming
 from swarm.trees.walk import Entry
-from swarm.trees.writer import EDITED, NOT_SENT, TreeWriter
+from swarm.trees.writer import EDITED, NOT_SENT, TreeWriter, append_once
 
 _LINE_BYTES_MAX: Final = 4096
-_IN_MEMORY_BYTES_MAX: Final = 32 * 1024 * 1024
 
 
 @final
@@ -211,7 +209,7 @@ class ResultWriter:
                     f"warning: {target} repeats its first line {line[:60]!r}, and tasks do not see each "
                     "other's writes; if that is a header, create the file with it before you submit"
                 )
-            _append_once(path, original.size, target, lambda: self._log.add(subject, key, is_only=is_first))
+            append_once(path, original.size, target, lambda: self._log.add(subject, key, is_only=is_first))
         self._extended[subject] = version_at(target)
         return True
 
@@ -235,39 +233,6 @@ def _create(path: Path, target: Path) -> bool:
         return False
     path.unlink()
     return True
-
-
-def _append_once(path: Path, offset: int, target: Path, record: Callable[[], object]) -> None:
-    """Append a file from an offset on with one write, which other writers cannot split, and record that."""
-    with contextlib.ExitStack() as stack:
-        is_small = path.stat().st_size <= _IN_MEMORY_BYTES_MAX
-        with path.open("rb") as source:
-            content = (
-                source.read()
-                if is_small
-                else stack.enter_context(mmap.mmap(source.fileno(), 0, access=mmap.ACCESS_READ))
-            )
-        if is_small:
-            path.unlink()  # its space goes to the target
-        part = stack.enter_context(memoryview(content)[offset:])
-        file = stack.enter_context(target.open("ab", buffering=0))
-        before, start, count = file.tell(), 0, 0
-        try:
-            count = file.write(part)
-            start = file.tell() - count
-            while count < len(part):  # beyond 2 GB, or to learn why the write was short
-                with part[count:] as rest:
-                    count += file.write(rest)
-        except OSError:
-            # Half a part is taken back only if no other writer's bytes lie within it or behind it.
-            if count and os.fstat(file.fileno()).st_size == start + count:
-                file.truncate(start)
-            raise
-        except BaseException:  # Ctrl-C takes effect before or after a write
-            if file.tell() != before:
-                record()
-            raise
-        record()
 
 
 def _same_first_line(part: Path, target: Path) -> str:

@@ -35,12 +35,14 @@ class Staged:
 
     Args:
         root: the existing folder to which their names are relative.
+        apart: folders outside it. If one is on the same mount, the hidden folder is there.
 
     Attributes:
         originals: the versions that the task had, by name; also of what it deleted.
     """
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, apart: Iterable[Path] = ()) -> None:
+        self._apart = list(apart)
         self.originals: dict[str, Original] = {}
         self._root, self._count = root, 0
         self._entries: dict[str, Entry] = {}
@@ -119,6 +121,7 @@ class Staged:
             if device not in self._by_device:
                 # The topmost, since the task may have deleted the others, and programs list them.
                 usable = [one for one in devices if devices[one] == device and os.access(one, os.W_OK)]
+                usable += [one for one in reversed(self._apart) if _can_move(one, nearest)]
                 self._by_device[device] = self._new_folder([nearest, *usable][-1].resolve())
             self._by_parent[parent] = self._by_device[device]
         return self._by_parent[parent]
@@ -141,6 +144,20 @@ def why_not_saved(error: Exception) -> str:
     if isinstance(error, OSError) and error.filename:
         return f"cannot save {error.filename!r}: {error.strerror}"
     return f"cannot save the files: {error}"
+
+
+def _can_move(source: Path, target: Path) -> bool:
+    """Return whether files can be made in one folder, and be the same in another after a rename."""
+    try:
+        one, other = source.stat(), target.stat()
+        # On Windows a file keeps the access rights of the folder in which it was made.
+        if os.name == "posix" and one.st_dev == other.st_dev and not other.st_mode & stat.S_ISGID:
+            with contextlib.suppress(FileNotFoundError):  # between two mounts of one disk, the error is EXDEV
+                (source / (name := os.urandom(16).hex())).rename(target / name)
+            return os.access(source, os.W_OK)
+    except OSError:
+        pass
+    return False
 
 
 def _write(path: Path, mode: int, pieces: Iterable[bytes | memoryview], mtime: float) -> None:

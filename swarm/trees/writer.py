@@ -6,6 +6,7 @@ import contextlib
 import errno
 import filecmp
 import functools
+import mmap
 import os
 import posixpath
 import shutil
@@ -17,6 +18,7 @@ from typing import Final, TypeAlias, final
 from swarm.formats.file_names import LocalNames, allowed_name
 
 CONFLICTS_SHOWN_MAX: Final = 10
+_IN_MEMORY_BYTES_MAX: Final = 32 * 1024 * 1024
 EDITED: Final = "has changed since the job was submitted"
 NOT_SENT: Final = "was not sent to the task, so it is kept"
 
@@ -183,6 +185,39 @@ def _copy_whole(path: Path, target: Path) -> None:
                 shutil.copystat(path, copy)
         copy.replace(target)
     path.unlink()
+
+
+def append_once(path: Path, offset: int, target: Path, record: Callable[[], object]) -> None:
+    """Append a file from an offset on with one write, which other writers cannot split, and record that."""
+    with contextlib.ExitStack() as stack:
+        is_small = path.stat().st_size <= _IN_MEMORY_BYTES_MAX
+        with path.open("rb") as source:
+            content = (
+                source.read()
+                if is_small
+                else stack.enter_context(mmap.mmap(source.fileno(), 0, access=mmap.ACCESS_READ))
+            )
+        if is_small:
+            path.unlink()  # its space goes to the target
+        part = stack.enter_context(memoryview(content)[offset:])
+        file = stack.enter_context(target.open("ab", buffering=0))
+        before, start, count = file.tell(), 0, 0
+        try:
+            count = file.write(part)
+            start = file.tell() - count
+            while count < len(part):  # beyond 2 GB, or to learn why the write was short
+                with part[count:] as rest:
+                    count += file.write(rest)
+        except OSError:
+            # Half a part is taken back only if no other writer's bytes lie within it or behind it.
+            if count and os.fstat(file.fileno()).st_size == start + count:
+                file.truncate(start)
+            raise
+        except BaseException:  # Ctrl-C takes effect before or after a write
+            if file.tell() != before:
+                record()
+            raise
+        record()
 
 
 def is_equal(one: Path, other: Path) -> bool:

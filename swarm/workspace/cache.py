@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import IO, Any, Final, final
 
 from swarm.wire.codec import pack, unpack_untrusted
-from swarm.workspace.errors import ClientGone, ClientRefused, FileUnavailable
-from swarm.workspace.manifest import ON_DEMAND, WITHHELD, Entry, Manifest
+from swarm.workspace.errors import CHANGED, ClientGone, ClientRefused, FileUnavailable
+from swarm.workspace.manifest import IGNORED, ON_DEMAND, OUTSIDE, WITHHELD, Entry, Manifest
 from swarm.workspace.packs import CHUNK_BYTES_MAX, MAGIC, Pack, chunks_in
 from swarm.workspace.source import CHUNKS, RECIPES
 
@@ -71,8 +71,21 @@ class ContentCache:
 
     def unavailable(self, name: str, reason: str) -> FileUnavailable:
         """Return the error for a file that the user has to send."""
-        cure = self._manifest.header.cure.replace("{}", shlex.quote(name)).replace("{!r}", repr(name))
-        return FileUnavailable(f"the task needs {name!r}, which was not sent ({reason}); {cure}")
+        cure = self.cure(name)[1]
+        error = FileUnavailable(f"the task needs {name!r}, which was not sent ({reason}); {cure}")
+        error.name, error.reason = name, reason
+        return error
+
+    def cure(self, name: str) -> tuple[str, str]:
+        """Return what to send for a file, which is the topmost folder that is withheld with it, and how."""
+        entries, top = self._manifest.entries, name
+        state = entries[name].state if name in entries else ON_DEMAND
+        while state in (IGNORED, OUTSIDE) and (folder := top.rpartition("/")[0]):
+            inside = [one for key, one in entries.items() if key.startswith(f"{folder}/") and one.is_file]
+            if any([one.size and one.state != state for one in inside]):
+                break
+            top = folder
+        return top, self._manifest.header.cure.replace("{}", shlex.quote(top)).replace("{!r}", repr(top))
 
     def recipe(self, name: str) -> bytes:
         """Return the recipe of a file; raises FileUnavailable."""
@@ -96,7 +109,7 @@ class ContentCache:
             if (chunk := self._find(digest)) is None:
                 self._fetch(digests[at : at + _BATCH_CHUNKS], name)
                 if (chunk := self._find(digest)) is None:
-                    raise self.unavailable(name, "it has changed since the work was submitted")
+                    raise self.unavailable(name, CHANGED)
             if not self.with_paths and any([root in chunk for root in self._roots]):
                 self.with_paths = name
             yield chunk

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from swarm.core.errors import SwarmError
+
+CHANGED: Final = "it has changed since the work was submitted"
 
 
 class ClientGone(SwarmError):
@@ -19,3 +23,13 @@ class NeedsPrivileges(SwarmError):
 
 class FileUnavailable(SwarmError):
     """A task needs a file that cannot reach its node; the message has its name and the fix."""
+
+    name = reason = ""
+
+
+class Refused(SwarmError):
+    """A confined task does something that is right only on its client; the message says what."""
+
+
+class Outdated(SwarmError):
+    """The client's disk is no longer as a confined task has found it."""

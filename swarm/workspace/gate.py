@@ -12,7 +12,20 @@ from typing import Final, final
 
 from swarm.workspace.errors import FileUnavailable, NeedsPrivileges
 from swarm.workspace.manifest import WITHHELD, Header
-from swarm.workspace.opens import LIST, LOOK, NETWORK, OPEN, READ_LINK, REMOVE, RUN, USE, Request
+from swarm.workspace.opens import (
+    CHANGE,
+    LIST,
+    LOCK,
+    LOOK,
+    NETWORK,
+    OPEN,
+    READ_LINK,
+    REMOVE,
+    RUN,
+    SIGNAL,
+    USE,
+    Request,
+)
 from swarm.workspace.spellings import Spellings
 from swarm.workspace.tree import Tree
 
@@ -46,7 +59,7 @@ class Gate:
                 self._tree.lock()
         elif obstacle := request.obstacle():
             raise NeedsPrivileges(obstacle)
-        elif request.action in (LIST, NETWORK):
+        elif request.action in (LIST, NETWORK, CHANGE, LOCK, SIGNAL):
             return None
         elif (given := f"{os.path.normpath(request.given)}/").startswith(self._roots):
             return self._redirect(request, given)

@@ -5,9 +5,12 @@ from __future__ import annotations
 import os
 import stat
 from pathlib import Path
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from swarm.workspace.manifest import Entry
+
+if TYPE_CHECKING:
+    from swarm.workspace.findings import Finding
 
 
 class Observations(NamedTuple):
@@ -48,6 +51,35 @@ class Observations(NamedTuple):
             if name in self.versions and not _lists_as(root / name, given):
                 found.add(name)
         return sorted(found.union(filter(os.path.exists, self.missed - self.versions.keys())))
+
+
+class Footprint(NamedTuple):
+    """What a confined task has done. It can be pickled.
+
+    Attributes:
+        seen: its observations in the workspace, without those of its own files and the importer's listings.
+        outside: those elsewhere, without the node's installation.
+        overwritten: the files that it has written regardless of their content.
+        begun: the names that were absent or empty when it first changed them.
+        transient: what it has made on the condition that nothing was there, and has removed again.
+        parents: the given folders in which it has changed something.
+        folders: those that it has made, and how often it had looked for each before.
+        temporary: the temporary files that it leaves on the node.
+        size_bytes: of what it has read and written in the workspace.
+        has_writes, holds_files: whether it may have changed anything there, and keeps a file open for that.
+    """
+
+    seen: Observations
+    outside: tuple[Finding, ...]
+    overwritten: frozenset[str]
+    begun: frozenset[str]
+    transient: frozenset[str]
+    parents: frozenset[str]
+    folders: dict[str, int]
+    temporary: frozenset[str]
+    size_bytes: int
+    has_writes: bool
+    holds_files: bool
 
 
 def unobserved() -> Observations:

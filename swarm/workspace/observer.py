@@ -47,7 +47,7 @@ class TaskObserver:
             elif request.action == NETWORK:
                 self._uses_network |= request.reaches_network()
             elif request.action == LIST:
-                self._add(os.readlink(request.path[:-1]), _LISTED)
+                self._add(request.given or os.readlink(request.path[:-1]), _LISTED)
             elif request.given:
                 self._note_path(request)
         except OSError:  # the caller has died, or has passed a bad descriptor
@@ -59,16 +59,16 @@ class TaskObserver:
         use = _WRITTEN if flags & CHANGING_FLAGS or action == REMOVE else 0
         if not use and self._is_skipped(given):
             return
-        if request.source:
+        if request.source and action == REMOVE:
             is_there = os.path.lexists(request.source)
             self._add(
-                _absolute(request.given_source, request.source), _READ | _WRITTEN if is_there else _MISSED
+                absolute(request.given_source, request.source), _READ | _WRITTEN if is_there else _MISSED
             )
         if not os.access(path, os.F_OK):
             creates = flags & os.O_CREAT or request.source
             use = use | _CREATED if creates else _MISSED | _WRITTEN * (action == REMOVE)
             if creates and not os.access(os.path.dirname(path.rstrip("/")), os.F_OK):
-                self._add(os.path.dirname(_absolute(given, path)), _MISSED)
+                self._add(os.path.dirname(absolute(given, path)), _MISSED)
         elif flags & os.O_DIRECTORY:
             use = _TESTED | _BY_RELATIVE_PATH * (given[0] != "/")
         elif not self.is_full:
@@ -77,7 +77,7 @@ class TaskObserver:
             use |= 0 if request.source else _TESTED
         elif not flags & os.O_TRUNC and flags & (os.O_ACCMODE | os.O_APPEND) != os.O_WRONLY | os.O_APPEND:
             use |= _READ
-        self._add(_absolute(given, path), use)
+        self._add(absolute(given, path), use)
 
     def _is_skipped(self, path: str) -> bool:
         return path.startswith(self._skipped) and not f"{path}/".startswith(self._root) and "/../" not in path
@@ -162,7 +162,7 @@ def installation() -> tuple[str, ...]:
     return (*_INSTALLED, f"{sys.prefix}/", f"{sys.base_prefix}/")
 
 
-def _absolute(given: str, path: str) -> str:
+def absolute(given: str, path: str) -> str:
     """Return the absolute path of a call. Links stay in it, since they may lead elsewhere on the client."""
     if ".." in given or given.startswith(_VIRTUAL):
         return os.path.realpath(path)

@@ -34,8 +34,13 @@ USE: Final = 7
 TRACE: Final = 8
 """The task wants to be a tracer itself, as debuggers and leak checkers do. A thread can have only one."""
 NETWORK: Final = 9
+CHANGE: Final = 10
+"""Of a name or its attributes, for which no content is needed."""
+LOCK: Final = 11
+SIGNAL: Final = 12
+_NEW: Final = os.O_CREAT | os.O_EXCL
 CHANGING_FLAGS: Final = os.O_ACCMODE | os.O_CREAT | os.O_TRUNC
-TREE_ACTIONS: Final = (OPEN, RUN, REMOVE, LOOK, LIST, READ_LINK, USE, TRACE, NETWORK)
+TREE_ACTIONS: Final = (OPEN, RUN, REMOVE, LOOK, LIST, READ_LINK, USE, TRACE, NETWORK, CHANGE, LOCK, SIGNAL)
 ALL_ACTIONS: Final = range(9)
 """Where files have no placeholders, every use of a name has to be seen."""
 
@@ -87,10 +92,25 @@ _NUMBERS: Final[Any] = (  # on x86_64, x86, arm, and both aarch64 and riscv64
     (_Call(USE, -1, 0), 80, 12, 12, 49),  # chdir
     (_Call(USE, -1, 0, -1, os.O_CREAT | os.O_EXCL), 83, 39, 39, None),  # mkdir
     (_Call(USE, 0, 1, -1, os.O_CREAT | os.O_EXCL), 258, 296, 323, 34),  # mkdirat
-    (_Call(USE, -1, 0), 86, 9, 9, None),  # link
-    (_Call(USE, 0, 1), 265, 303, 330, 37),  # linkat
-    (_Call(USE, -1, 0), 90, 15, 15, None),  # chmod
-    (_Call(USE, 0, 1), 268, 306, 333, 53),  # fchmodat
+    (_Call(USE, -1, 0, name="link"), 86, 9, 9, None),
+    (_Call(USE, 0, 1, name="link"), 265, 303, 330, 37),
+    (_Call(USE, -1, 0, name="chmod"), 90, 15, 15, None),
+    (_Call(USE, 0, 1, name="chmod"), 268, 306, 333, 53),
+    (_Call(CHANGE, 0, 1), *[452] * 4),  # fchmodat2
+    (_Call(CHANGE, -1, 1, -1, _NEW), 88, 83, 83, None),  # symlink
+    (_Call(CHANGE, 1, 2, -1, _NEW), 266, 304, 331, 36),  # symlinkat
+    (_Call(CHANGE, -1, 0, -1, _NEW), 133, 14, 14, None),  # mknod
+    (_Call(CHANGE, 0, 1, -1, _NEW), 259, 297, 324, 33),  # mknodat
+    (_Call(CHANGE, 0, 1), 280, 320, 348, 88),  # utimensat
+    (_Call(CHANGE, 0, 1), None, 412, 412, None),  # utimensat_time64
+    (_Call(CHANGE, -1, 0), 92, 212, 212, None),  # chown
+    (_Call(CHANGE, -1, 0), 94, 198, 198, None),  # lchown
+    (_Call(CHANGE, 0, 1), 260, 298, 325, 54),  # fchownat
+    (_Call(CHANGE, -1, 0), 188, 226, 226, 5),  # setxattr
+    (_Call(CHANGE, -1, 0), 197, 235, 235, 14),  # removexattr
+    (_Call(LOCK, 0, -1), 73, 143, 143, 32),  # flock
+    (_Call(LOCK, 0, -1, name="fcntl"), 72, 221, 221, 25),
+    (_Call(SIGNAL, -1, -1), 62, 37, 37, 129),  # kill
     (_Call(TRACE, -1, -1), 101, 26, 26, 117),  # ptrace
     (_Call(TRACE, -1, -1, name="clone"), 56, 120, 120, 220),
     (_Call(NETWORK, -1, -1, name="socket"), 41, 359, 281, 198),
@@ -118,6 +138,9 @@ _ALLOW, _STOP, _UNKNOWN = 0x7FFF0000, 0x7FF00000, 0x00050000 | errno.ENOSYS
 _SPEC_ALLOW, _CLONE_UNTRACED, _SYS_CONNECT = 4, 0x800000, 3
 _PR_CAPBSET_DROP, _PR_SET_NO_NEW_PRIVS, _PR_GET_NO_NEW_PRIVS, _PR_SET_PTRACER = 24, 38, 39, 0x59616D61
 _AT_FDCWD, _AT_NOFOLLOW, _AT_EMPTY_PATH = -100, 0x100, 0x1000
+_SET_LOCK: Final = (6, 7, 13, 14, 37, 38)
+"""F_SETLK and F_SETLKW, also with offsets of 64 bits and for open file descriptions."""
+_LOCK_EX, _F_WRLCK, _O_TMPFILE = 2, 1, 0x400000
 _IS_64_BITS: Final = 0x80000000
 _PAGE_BYTES: Final = 4096
 _RED_ZONE: Final = 128
@@ -173,7 +196,8 @@ def filter_code(actions: Container[int], is_strict: bool = True) -> bytes:
         count, rules = len(calls), [(_LOAD, 0, 0, 0)]
         for number, call in calls.items():
             if exemption := _exemption(call):
-                rules += [(_IS_EQUAL, 0, 4, number), (_LOAD, 0, 0, 16 + 8 * max(call.at_flags, 0)), exemption]
+                at = 1 if call.name == "fcntl" else max(call.at_flags, 0)
+                rules += [(_IS_EQUAL, 0, 3 + len(exemption), number), (_LOAD, 0, 0, 16 + 8 * at), *exemption]
                 rules += [(_RETURN, 0, 0, _ALLOW), (_RETURN, 0, 0, _STOP)]
         if is_strict:
             rules += [(_IS_AT_LEAST, count + 3, 0, _X32), (_IS_EQUAL, count + 2, 0, _IO_URING_SETUP)]
@@ -183,13 +207,15 @@ def filter_code(actions: Container[int], is_strict: bool = True) -> bytes:
     return b"".join([struct.pack("<HBBI", *row) for row in [*rows, (_RETURN, 0, 0, _UNKNOWN)]])
 
 
-def _exemption(call: _Call) -> tuple[int, int, int, int] | None:
-    """Return a test of a call's flags or first argument, which skips one row if the call is to stop."""
+def _exemption(call: _Call) -> list[tuple[int, int, int, int]]:
+    """Return tests of one argument of a call, which skip the row behind them if the call is to stop."""
     if call.at_flags >= 0:  # C libraries use it for `fstat` too, which has no path
-        return (_HAS_BITS, 0, 1, _AT_EMPTY_PATH)
+        return [(_HAS_BITS, 0, 1, _AT_EMPTY_PATH)]
+    if call.name == "fcntl":
+        return [(_IS_EQUAL, len(_SET_LOCK) - at, 0, command) for at, command in enumerate(_SET_LOCK)]
     if call.name == "clone":
-        return (_HAS_BITS, 1, 0, _CLONE_UNTRACED)
-    return (_IS_AT_LEAST, 0, 1, _SYS_CONNECT + 1) if call.name == "socketcall" else None
+        return [(_HAS_BITS, 1, 0, _CLONE_UNTRACED)]
+    return [(_IS_AT_LEAST, 0, 1, _SYS_CONNECT + 1)] if call.name == "socketcall" else []
 
 
 def may_gain_privileges() -> bool:
@@ -299,6 +325,7 @@ class Request:
 
     given_source = source = ""
     changed: dict[int, int] | None = None
+    _peer: tuple[str, int | None] | None = None
 
     def __init__(
         self, pid: int, machine: int, stack: int, call: _Call, arguments: list[int], given: bytes
@@ -314,6 +341,59 @@ class Request:
         self.flags = call.fixed_flags if call.flags < 0 else arguments[call.flags]
         if call.name == "openat2":
             self.flags = int.from_bytes(_memory().read(pid, self.flags, 8), "little")
+
+    @classmethod
+    def of_python(
+        cls,
+        action: int,
+        path: str,
+        flags: int = 0,
+        source: str = "",
+        is_private: bool = False,
+        peer: tuple[str, int | None] | None = None,
+    ) -> Request:
+        """Return a call that no tracer has stopped, given absolute paths."""
+        mode = 0o600 if is_private else 0o666
+        request = cls(0, _IS_64_BITS, 0, _Call(action, -1, 0, -1, flags), [0, mode], b"")
+        request.given = request.path = path
+        request.given_source = request.source = source
+        request._peer = peer
+        return request
+
+    @property
+    def is_change(self) -> bool:
+        """Whether it may create, change or remove something that has a name."""
+        is_write = self.flags & CHANGING_FLAGS and not self.flags & _O_TMPFILE
+        return bool(is_write) or self.action in (REMOVE, CHANGE) or self._call.name == "chmod"
+
+    @property
+    def makes_folder(self) -> bool:
+        """Whether it is ``mkdir``."""
+        return self.action == USE and self.flags == _NEW
+
+    @property
+    def is_private(self) -> bool:
+        """Whether only the owner may use what it creates, as with ``mkstemp`` and ``mkdtemp``."""
+        mode = self.arguments[max(self._call.path, self._call.flags) + 1]
+        return self.action != CHANGE and not mode & 0o077
+
+    def new_link(self) -> Request | None:
+        """Return the creation of the second name, if it makes a hard link."""
+        if self._call.name != "link":
+            return None
+        at = 2 * self._call.path + 1
+        path = self._path(at - 1 if at > 1 else -1, _memory().text(self.pid, self.arguments[at]))[1]
+        return Request.of_python(CHANGE, os.path.realpath(path), _NEW, os.path.realpath(self.path))
+
+    def locks_exclusively(self) -> bool:
+        """Return whether a `LOCK` call asks for a lock that no other process may share."""
+        if self._call.name == "fcntl":
+            return _memory().read(self.pid, self.arguments[2], 1)[0] == _F_WRLCK
+        return not self.pid or bool(self.arguments[1] & _LOCK_EX)
+
+    def signalled(self) -> int:
+        """Return the process or group that a `SIGNAL` call means."""
+        return abs(ctypes.c_int(self.arguments[0]).value)
 
     @property
     def follows_links(self) -> bool:
@@ -331,15 +411,34 @@ class Request:
 
     def reaches_network(self) -> bool:
         """Return whether a `NETWORK` call connects by IP, or makes a socket that can send unconnected."""
-        name, (first, second) = self._call.name, self.arguments[:2]
-        if name == "socketcall":
-            name = {1: "socket", _SYS_CONNECT: "connect"}.get(first, "")
-            first, second = struct.unpack("<II", _memory().read(self.pid, second, 8))
+        if self._peer is not None:
+            return self._peer[1] is not None
+        name, first, second, _ = self._socket_call()
         if name == "connect":
             first = int.from_bytes(_memory().read(self.pid, second, 2), "little")
         elif not name or second & 0xF == socket.SOCK_STREAM:
             return False
         return first not in (socket.AF_UNSPEC, socket.AF_UNIX, socket.AF_NETLINK)
+
+    def peer(self) -> tuple[str, int | None]:
+        """Return the host and port to which a `NETWORK` call connects, a socket's path and None, or ""."""
+        if self._peer is not None:
+            return self._peer
+        name, _, address, size = self._socket_call()
+        data = _memory().read(self.pid, address, min(size, 128)) if name == "connect" else b""
+        family, data = int.from_bytes(data[:2], "little"), data.ljust(24, b"\0")
+        if family in (socket.AF_INET, socket.AF_INET6):
+            host = data[4:8] if family == socket.AF_INET else data[8:24]
+            return socket.inet_ntop(family, host), int.from_bytes(data[2:4], "big")
+        path = data[2:].lstrip(b"\0").partition(b"\0")[0]
+        return os.fsdecode(path) if family == socket.AF_UNIX else "", None
+
+    def _socket_call(self) -> tuple[str, int, int, int]:
+        name, (first, second, third) = self._call.name, self.arguments[:3]
+        if name == "socketcall":
+            name = {1: "socket", _SYS_CONNECT: "connect"}.get(first, "")
+            first, second, third = struct.unpack("<III", _memory().read(self.pid, second, 12))
+        return name, first, second, third
 
     def redirect(self, path: str) -> None:
         """Let a call other than `RUN` use another absolute path when it goes on."""

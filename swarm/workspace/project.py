@@ -22,6 +22,7 @@ from swarm.trees.selection import Selection, mentions_of
 from swarm.trees.walk import listed
 from swarm.wire.facts import digest_of
 from swarm.workspace.capture import Capture, Rules, entry_of, is_unlisted
+from swarm.workspace.errors import CHANGED
 from swarm.workspace.folder_orders import ORDERS
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import (
@@ -440,7 +441,7 @@ class Workspace:
             if state := self._why_kept(name, entry):
                 return WITHHELD[state]
             recipe = self.source.recipe(name, self._path_of(name), size, mtime_ns, stamp)
-        return recipe or "it has changed since the work was submitted"
+        return recipe or CHANGED
 
     def preserve(self, path: Path) -> None:
         """Keep the version of a file that tasks may still ask for; call this before changing the file."""

@@ -22,6 +22,8 @@ CHUNKS: Final = "chunks"
 The answer is the records of those chunks that are still there, or the arguments of `ask_peer`."""
 WRITES: Final = "writes"
 """Brings a piece of the packed directory with what a function wrote."""
+EXISTING: Final = "existing"
+"""Asks with a folder's inode and some names in it. The answer has a byte for each: 1 if it exists now."""
 VERSION: Final = "version"
 """Asks with the job, number and folder inode of a call with inputs, and the digest of the node's manifest.
 The answer is a manifest with what earlier calls wrote, that digest, or nothing if the call's own will do."""

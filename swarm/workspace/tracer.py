@@ -19,7 +19,7 @@ from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import Final, NamedTuple, TypeVar, final
 
-from swarm.workspace.opens import LOOK, NETWORK, Request, call_of, given_path, only_reads
+from swarm.workspace.opens import CHANGE, LOOK, NETWORK, Request, call_of, given_path, only_reads
 
 T = TypeVar("T")
 
@@ -171,7 +171,11 @@ class Tracer:
             request = Request(pid, machine, stack, call, arguments, given)
         except OSError as error:
             # The kernel refuses a bad pointer too, and a LOOK reads no content.
-            if error.errno in (errno.EFAULT, errno.EIO, errno.ESRCH) or call.action in (LOOK, NETWORK):
+            if error.errno in (errno.EFAULT, errno.EIO, errno.ESRCH) or call.action in (
+                LOOK,
+                NETWORK,
+                CHANGE,
+            ):
                 return None, None
             request = None
         while not self.lock.acquire(True, _POLL_S):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import threading
+from collections.abc import Iterable
 from pathlib import Path
 from typing import IO, Final, cast, final
 
@@ -21,8 +22,8 @@ class IncomingWrites:
         error: why they cannot be staged; nothing of them is left then.
     """
 
-    def __init__(self, root: Path) -> None:
-        self.staged: Final = Staged(root)
+    def __init__(self, root: Path, apart: Iterable[Path] = ()) -> None:
+        self.staged: Final = Staged(root, apart)
         self.is_complete = False
         self.error: Exception | None = None
         self._piece, self._received, self._first_hash = io.BytesIO(), 0, 0
@@ -50,6 +51,12 @@ class IncomingWrites:
                     self._is_unpacking = True
                 self._changed.notify_all()
             self._changed.wait_for(lambda: not (self._is_unpacking and self._is_reading))
+
+    def whole(self) -> Staged:
+        """Return the files, or raise why not all of them are staged."""
+        if not self.is_complete:
+            raise self.error or ValueError("only a part of them has arrived")
+        return self.staged
 
     def discard(self) -> None:
         """Remove what was not committed, and take no more."""

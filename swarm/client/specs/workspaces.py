@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, final
 from weakref import WeakKeyDictionary
 
 from swarm.client.console.stderr import say
+from swarm.client.specs.held_writes import HeldWrites, holder
 from swarm.client.specs.incoming_writes import IncomingWrites
 from swarm.client.specs.parts import Data
 from swarm.client.specs.source_files import SourceFile
@@ -25,7 +26,7 @@ from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX
 from swarm.workspace.manifest import AHEAD, Entry, Manifest
 from swarm.workspace.packs import chunks_in, pack_start, record_of, split_digests
 from swarm.workspace.project import Workspace
-from swarm.workspace.source import CHUNKS, RECIPES, VERSION, WRITES
+from swarm.workspace.source import CHUNKS, EXISTING, RECIPES, VERSION, WRITES
 
 if TYPE_CHECKING:
     from swarm.trees.results import ResultWriter
@@ -63,7 +64,8 @@ class SessionFiles:
         peers: Callable[[], list[Any]] = list,
     ) -> None:
         handlers.update({RECIPES: self._recipes, CHUNKS: self._chunks, WRITES: self._take_writes})
-        handlers[VERSION] = self._version
+        handlers.update({VERSION: self._version, EXISTING: self._existing})
+        self._holders_of_writes: dict[tuple[str, int], HeldWrites] = {}
         self._held_packs, self._peers = held_packs, peers
         self._holders: dict[bytes, tuple[str, str, int]] = {}  # node, place and size, by digest of a request
         self._packs: WeakKeyDictionary[Workspace, dict[object, Data]] = WeakKeyDictionary()
@@ -118,6 +120,8 @@ class SessionFiles:
         Its future is held, or the mesh would not tell how it has ended.
         """
         self._awaited[job, task] = (workspace, future, sources, version)
+        if (held := holder.get()) is not None:
+            self._holders_of_writes[job, task] = held
         self._is_open.setdefault(job, True)
 
     def on_ended(
@@ -130,6 +134,7 @@ class SessionFiles:
         """
         with self._merging:
             awaited, arrived = self._awaited.pop((job, task), None), self._arrived.pop((job, task), {})
+            held = self._holders_of_writes.pop((job, task), None)
             if awaited is None or not (arrived or self._unsaved):
                 return self._unsaved.get((job, task))
             # A new leader knows the node of a result, and only the number of the task's last attempt.
@@ -140,7 +145,11 @@ class SessionFiles:
                 if not is_done and own and own[-1][2] and arrived[own[-1]].error:
                     return arrived[own[-1]].error
                 if error is None and (fitting := [one for one in own if one[2] == is_done]):
-                    self._commit(awaited[0], arrived[fitting[-1]], label, f"{job}.{task}")
+                    if held is None:
+                        self._commit(awaited[0], arrived[fitting[-1]], label, f"{job}.{task}")
+                    elif is_done and not held.is_discarded:
+                        held.hold(arrived[fitting[-1]].whole())
+                        del arrived[fitting[-1]]
             except Exception as raised:
                 error = raised
                 if not is_done:  # the task's own error matters more
@@ -166,9 +175,7 @@ class SessionFiles:
         return next((self._unsaved[job, one] for one in tasks if (job, one) in self._unsaved), None)
 
     def _commit(self, workspace: Workspace, incoming: IncomingWrites, label: str, key: str) -> None:
-        if not incoming.is_complete:
-            raise incoming.error or ValueError("only a part of them has arrived")
-        staged = incoming.staged
+        staged = incoming.whole()
         names, originals = [one.name for one in staged.entries()], staged.originals
         whole = [
             one for one in names if one in originals and originals[one].change not in (APPENDED, CLAIMED)
@@ -191,12 +198,14 @@ class SessionFiles:
         job, task, attempt, node, is_done, call, offset, size, piece = fields
         key, run = (job, task), (attempt, node, is_done, call)
         with self._merging:
-            if (workspace := self._workspace_for(key, run)) is None:
+            held = self._holders_of_writes.get(key)
+            if (workspace := self._workspace_for(key, run)) is None or (held and held.is_discarded):
                 return b""
+            apart = [workspace.source.folder.parent, default_home(), workspace.root.parent] if held else []
             arrived = self._arrived.setdefault(key, {})
             if run in arrived and not offset and arrived[run].is_restarted_by(piece):
                 arrived.pop(run).discard()
-            incoming = arrived[run] = arrived.get(run) or IncomingWrites(workspace.root)
+            incoming = arrived[run] = arrived.get(run) or IncomingWrites(workspace.root, apart)
         incoming.feed(offset, size, piece)
         try:
             if incoming.error is not None:
@@ -251,6 +260,14 @@ class SessionFiles:
             entries = _overlaid(version.entries, workspace.refresh(), written)
         packed = b"" if entries == version.entries else version._replace(entries=entries).packed()
         return bytes(known) if digest_of(packed) == known else packed
+
+    def _existing(self, payload: bytes) -> bytes:
+        fields: Any = unpack_untrusted(payload)
+        roots = {one.root for one in list(self._packs) if one.header.inode == fields[0]}
+        names = [Path(os.fsdecode(name)) for name in fields[1]]
+        if any([name.anchor or ".." in name.parts for name in names]):
+            raise ConfigError("a name leads out of the workspace")
+        return bytes([any([os.path.lexists(root / name) for root in roots]) for name in names])
 
     def _recipes(self, payload: bytes) -> bytes:
         fields: Any = unpack_untrusted(payload)

@@ -15,6 +15,8 @@ if TYPE_CHECKING:
     from types import FrameType
     from typing import Any
 
+_IMPORTERS = ("_frozen_importlib_external", "importlib._bootstrap_external", "importlib.metadata")
+
 
 class _Entries:
     """What `os.scandir` returns."""
@@ -50,6 +52,12 @@ class _Ordered:
         return self.__name__
 
     def __call__(self, path: Any = None) -> Any:
+        caller = sys._getframe().f_back  # noqa: SLF001 - documented
+        if caller and caller.f_globals.get("__name__") in _IMPORTERS and isinstance(path, str):
+            if self.__name__ == "listdir":
+                return self.__wrapped__(
+                    f"{path or '.'}/././."
+                )  # by this `swarm.workspace.confinement` knows it
         found = self.__wrapped__(path)
         try:
             status = os.stat("." if path is None else path)

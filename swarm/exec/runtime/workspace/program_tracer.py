@@ -29,7 +29,7 @@ from swarm.workspace.tracer_process import fork_server, receive, send
 T = TypeVar("T")
 
 _CURE: Final = f"to send it, add --with {PLACEHOLDER}"
-_ACTIONS: Final = {*opens.TREE_ACTIONS} - {opens.NETWORK}
+_ACTIONS: Final = {*opens.TREE_ACTIONS} - {opens.NETWORK, opens.CHANGE, opens.LOCK, opens.SIGNAL}
 
 
 @final

@@ -13,11 +13,13 @@ import glob
 import importlib
 import io
 import os
+import signal
 import socket
+import threading
 import time
 from functools import partial
 from pathlib import Path
-from typing import IO, Final, final
+from typing import IO, TYPE_CHECKING, Final, final
 
 from swarm.core.errors import SwarmError
 from swarm.exec.ipc.cached_files import cache_if_pack, mark_used
@@ -38,20 +40,34 @@ from swarm.trees.originals import CLAIMED, Original, pack_originals
 from swarm.wire.codec import pack
 from swarm.wire.facts import digest_of
 from swarm.workspace.cache import ContentCache
-from swarm.workspace.errors import ClientGone, ClientRefused, FileUnavailable
+from swarm.workspace.errors import (
+    CHANGED,
+    ClientGone,
+    ClientRefused,
+    FileUnavailable,
+    NeedsPrivileges,
+    Outdated,
+    Refused,
+)
 from swarm.workspace.gate import Gate
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import WITHHELD, Header, Manifest, manifest_untrusted
-from swarm.workspace.observations import Observations
+from swarm.workspace.observations import Footprint, Observations
 from swarm.workspace.observer import TaskObserver, installation
 from swarm.workspace.opens import Request
 from swarm.workspace.packs import LOG, manifest_in
-from swarm.workspace.source import VERSION, WRITES
+from swarm.workspace.source import EXISTING, VERSION, WRITES
 from swarm.workspace.tracer import Tracer
 from swarm.workspace.tracer_process import receive, send
 from swarm.workspace.tree import Tree
 from swarm.workspace.writes import Writes
 
+if TYPE_CHECKING:
+    from swarm.workspace.confinement import Confinement
+    from swarm.workspace.surroundings import Surroundings
+
+_STOP_INTERVAL_S: Final = 0.05
+_STOP_COUNT: Final = 100
 _PIECE_BYTES: Final = 2 * 1024 * 1024
 _LOGS_MAX: Final = 64
 
@@ -86,7 +102,12 @@ class Watcher:
         self._events, self._alarm = events, alarm
         self._node_home, self._job, self._notes = str(store.parent.resolve()), "", MissNotes()
         own = (root.with_name("environment"), root.with_name("returned"), store, store.parent / ENVIRONMENTS)
-        self._skipped = (*installation(), *[f"{one}/" for one in own])
+        self._own = tuple([f"{form}/" for one in own for form in {one, one.resolve()}])
+        self._skipped = (*installation(), *self._own)
+        self._surroundings: Surroundings | None = None
+        self._confinement: Confinement | None = None
+        self._refusal: Exception | None = None
+        self._stop_signal = 0
         self._observer = TaskObserver(self._tree.root, self._skipped)
         self._warned, self._started = "", time.time()
 
@@ -197,6 +218,37 @@ class Watcher:
         is_complete &= self._manifest.header.is_watched  # else io_uring is allowed
         return seen._replace(is_complete=is_complete), self._tree.root, self._node_home
 
+    def confine(
+        self, allows_network: bool, stop_signal: int, places: tuple[list[str], list[str], str]
+    ) -> None:
+        """Do `swarm.adapter.confinement.begin`, given the arguments of `Surroundings.begin`."""
+        from swarm.workspace.confinement import Confinement  # only pools need these
+        from swarm.workspace.surroundings import Surroundings
+
+        around = self._surroundings = self._surroundings or Surroundings(self._tree.root, self._own)
+        around.begin(*places)
+        processes = partial(process_tree, os.getppid())
+        self._confinement = Confinement(self._tree, around, allows_network, processes, self._exist_on_client)
+        self._refusal, self._stop_signal = None, stop_signal
+
+    def release(self, open_files: OpenFiles) -> Footprint | Exception:
+        """Do `swarm.adapter.confinement.end`."""
+        confinement, self._confinement = self._confinement, None
+        assert confinement is not None, "`confine` comes first"
+        self.forget_observations()
+        if written := confinement.written():
+            open_files = open_in({*process_tree(os.getppid())} - {os.getpid()}, open_files)
+        try:
+            return self._refusal or confinement.footprint(held_among(self._tree.root, written, open_files))
+        except Refused as error:
+            return error
+
+    def judge_reported(self, request: Request) -> Exception | None:
+        """Return why a call that an untraced executor is about to make must not go on."""
+        if self._confinement is not None:
+            self._judge_confined(self._confinement, request, is_traced=False)
+        return self._refusal
+
     def forget_observations(self) -> None:
         """Begin a record of misses."""
         self._observer = TaskObserver(self._tree.root, self._skipped)
@@ -282,7 +334,49 @@ class Watcher:
         finally:
             packed.unlink(missing_ok=True)
 
+    def _judge_confined(
+        self, confinement: Confinement, request: Request | None, is_traced: bool = True
+    ) -> int | None:
+        try:
+            result = self._gate.answer(request) if is_traced and request else None
+            confinement.judge(request)
+        except (SwarmError, OSError) as error:
+            if self._refusal is None:
+                self._refusal = self._as_refusal(error)
+                threading.Thread(target=self._interrupt, args=(confinement,), daemon=True).start()
+            kill_descendants(os.getppid(), [os.getpid()])
+            return -errno.EIO
+        return result
+
+    def _as_refusal(self, error: Exception) -> Exception:
+        if isinstance(error, FileUnavailable) and error.reason == CHANGED:
+            return Outdated(f"it uses {error.name!r}, which changes while it runs")
+        if isinstance(error, FileUnavailable) and error.reason in WITHHELD.values():
+            name, cure = self._tree.content.cure(error.name)
+            return Refused(f"it uses {name!r}, which is {error.reason}; {cure}")
+        is_of_task = isinstance(error, NeedsPrivileges) or (
+            isinstance(error, FileUnavailable) and not error.name
+        )
+        return Refused(str(error)) if is_of_task else error
+
+    def _interrupt(self, confinement: Confinement) -> None:
+        """End a refused task, which may catch every error and try again."""
+        executor = os.getppid()
+        for number in [*[self._stop_signal] * _STOP_COUNT, signal.SIGKILL]:
+            if self._confinement is not confinement:
+                return
+            os.kill(executor, number)
+            time.sleep(_STOP_INTERVAL_S)
+
+    def _exist_on_client(self, names: list[str]) -> list[bool]:
+        request = pack([self._manifest.header.inode, list(map(os.fsencode, names))])
+        return list(map(bool, self._ask(EXISTING, request, "a look at its files")))
+
     def _judge(self, request: Request | None) -> int | None:
+        if self._confinement is not None:
+            return self._judge_confined(self._confinement, request)
+        if self._refusal is not None and (request is None or request.pid != os.getppid()):
+            return -errno.EIO  # a thread of the refused task
         try:
             result = self._gate.answer(request)
         except (SwarmError, OSError) as error:

@@ -1,0 +1,215 @@
+"""The files of a task whose submitter decides whether they count."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import shutil
+import stat
+import threading
+from collections.abc import Container, Iterator
+from contextvars import ContextVar
+from pathlib import Path
+from typing import Final, final
+
+from swarm.formats.file_names import IS_WINDOWS, allowed_name
+from swarm.trees.originals import APPENDED, CLAIMED, DELETED, Original
+from swarm.trees.staging import Staged, naming
+from swarm.trees.walk import Entry
+from swarm.trees.writer import TreeWriter, append_once
+from swarm.workspace.errors import Outdated, Refused
+from swarm.workspace.project import Workspace
+
+holder: Final[ContextVar[HeldWrites | None]] = ContextVar("holder", default=None)
+
+
+@contextlib.contextmanager
+def holding_writes() -> Iterator[HeldWrites]:
+    """Keep the files of the one task that the block submits staged when its future ends."""
+    token = holder.set(writes := HeldWrites())
+    try:
+        yield writes
+    finally:
+        holder.reset(token)
+
+
+@final
+class HeldWrites:
+    """What a task has written, once its future has a result; safe in any thread.
+
+    Attributes:
+        is_discarded: whether they are gone, or will be dropped when they arrive.
+    """
+
+    def __init__(self) -> None:
+        self.is_discarded = False
+        self._staged: Staged | None = None
+        self._entries: dict[str, Entry] = {}
+        self._originals: dict[str, Original] = {}
+        self._lock = threading.RLock()
+
+    def hold(self, staged: Staged) -> None:
+        """Take over what has arrived; ValueError if a link leads out of the folder."""
+        with self._lock:
+            self._staged, self._entries = staged, {one.name: one for one in staged.entries()}
+            self._originals = {name: one for name, one in staged.originals.items() if one.change != CLAIMED}
+            if self.is_discarded:
+                self.discard()
+
+    def files(self) -> dict[str, tuple[Path, bool]]:
+        """Return by name where each regular file is staged, and whether that has only appended bytes."""
+        with self._lock:
+            return {
+                name: (one.path, self._is(name, APPENDED))
+                for name, one in self._entries.items()
+                if one.is_file
+            }
+
+    def names(self) -> set[str]:
+        """Return all that the task has made, changed or deleted."""
+        return {*self._entries, *self._originals}
+
+    def discard(self) -> None:
+        """Remove the staged files; harmless at any time."""
+        with self._lock:
+            self.is_discarded, self._entries, self._originals = True, {}, {}
+            if self._staged is not None:
+                self._staged.discard()
+
+    def commit(self, workspace: Workspace, unconditional: Container[str]) -> None:
+        """Put the files in place. Each name must be as the task found it, unless it is `unconditional`.
+
+        Raises:
+            Outdated: one is not. Nothing has changed.
+            Refused: the disk lacks the space or forbids a change. Nothing has changed.
+            OSError: only some files may be saved.
+        """
+        with self._lock:
+            if self.is_discarded:
+                raise Outdated("its files were discarded")
+            if not self.names():
+                return
+            root = workspace.root
+            try:
+                for name in self.names():
+                    self._check(root, name, name in unconditional)
+                self._check_space(root)
+                own = [
+                    one for one in self._entries if not (self._is(one, APPENDED) and (root / one).exists())
+                ]
+                rest = self._claim(root, unconditional)
+            except OSError as error:
+                raise Refused(f"its files cannot be saved: {error}") from None
+            try:
+                self._apply(root, rest)
+            finally:
+                workspace.note_returned(own)
+                self.discard()
+
+    def _is(self, name: str, change: int) -> bool:
+        return name in self._originals and self._originals[name].change == change
+
+    def _check(self, root: Path, name: str, is_unconditional: bool) -> None:
+        path, entry, original = root / name, self._entries.get(name), self._originals.get(name)
+        is_there, is_folder = os.path.lexists(path), path.is_dir() and not path.is_symlink()
+        if entry is not None and entry.is_folder and original is None:
+            is_valid = not is_there or (is_unconditional and path.is_dir())
+            if is_there and is_valid:
+                return
+        elif is_folder:
+            inside = [f"{name}/{one.name}" for one in path.iterdir()]
+            is_valid = self._is(name, DELETED) and all([self._is(one, DELETED) for one in inside])
+        elif path.is_symlink():
+            is_valid = self._is(name, DELETED)
+        elif is_unconditional:
+            is_valid = not is_there or path.is_file()
+        else:
+            is_valid = original.is_at(path) if original and not self._is(name, APPENDED) else not is_there
+        if not is_valid:
+            raise _outdated(name)
+        is_barred = any([one.exists() and not os.access(one, os.W_OK) for one in (path, path.parent)])
+        if is_barred or (IS_WINDOWS and allowed_name(path.name) != path.name):
+            raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), name)
+        if entry is not None and not self._is(name, APPENDED) and path.is_file() and path.stat().st_nlink > 1:
+            raise Refused(f"it writes {name!r}, which is a hard link")
+
+    def _check_space(self, root: Path) -> None:
+        """Staging has taken the space for all but appends, which are copied."""
+        parts = [one for one in self._entries.values() if self._is(one.name, APPENDED)]
+        size = sum([one.status.st_size for one in parts])
+        for part in parts:
+            if (root / part.name).exists() and shutil.disk_usage(part.path.parent).free < size:
+                raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC), part.name)
+
+    def _claim(self, root: Path, unconditional: Container[str]) -> list[Entry]:
+        """Make the folders, and the files that no other process may make first; return the other entries."""
+        rest: list[Entry] = []
+        retyped = tuple([f"{name}/" for name in self._entries if self._is(name, DELETED)])
+        with contextlib.ExitStack() as undo:
+            for name, entry in self._entries.items():
+                path, is_new = root / name, name not in self._originals or self._is(name, APPENDED)
+                try:
+                    if f"{name}/".startswith(retyped):
+                        rest.append(entry)
+                    elif entry.is_folder:
+                        path.mkdir(entry.status.st_mode & 0o777 | stat.S_IRWXU)
+                        undo.callback(_remove_if_empty, path)
+                    elif entry.is_file and is_new and name not in unconditional:
+                        _create(entry.path, path)
+                        undo.callback(path.unlink)
+                    else:
+                        rest.append(entry)
+                except FileExistsError:
+                    if name not in unconditional:
+                        raise _outdated(name) from None
+            undo.pop_all()
+        return rest
+
+    def _apply(self, root: Path, entries: list[Entry]) -> None:
+        writer = TreeWriter(root)
+        deleted = sorted([name for name in self._originals if self._is(name, DELETED)], reverse=True)
+        for entry in entries:
+            try:
+                if self._is(entry.name, DELETED):  # it takes the place of another kind of file
+                    for name in [one for one in deleted if f"{one}/".startswith(f"{entry.name}/")]:
+                        _remove(root / name)
+                        deleted.remove(name)
+                if entry.is_folder:
+                    writer.folder(entry.name, entry.status.st_mode & 0o777)
+                elif self._is(entry.name, APPENDED):
+                    (root / entry.name).touch(entry.status.st_mode & 0o777)
+                    append_once(entry.path, 0, root / entry.name, lambda: None)
+                else:
+                    writer.put(entry.path, entry.name)
+            except OSError as error:
+                raise naming(error, root / entry.name) from None
+        for name in deleted:
+            _remove(root / name)
+
+
+def _outdated(name: str) -> Outdated:
+    return Outdated(f"it uses {name!r}, which changes while it runs")
+
+
+def _create(staged: Path, target: Path) -> None:
+    """Give a file a name; FileExistsError if that is taken."""
+    try:
+        os.link(staged, target)
+    except (OSError, AttributeError):  # FAT and Android have no hard links
+        target.touch(exist_ok=False)
+        shutil.move(staged, target)
+    else:
+        staged.unlink()
+
+
+def _remove(path: Path) -> None:
+    if path.is_dir() and not path.is_symlink():
+        path.rmdir()
+    else:
+        path.unlink(missing_ok=True)
+
+
+def _remove_if_empty(folder: Path) -> None:
+    with contextlib.suppress(OSError):
+        folder.rmdir()

@@ -1,0 +1,151 @@
+"""What a confined task may do outside its workspace, and what the client has to confirm of that."""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Iterable, Iterator
+from typing import Final, final
+
+from swarm.workspace.findings import ABSENT, Finding, state_at
+from swarm.workspace.observer import installation
+from swarm.workspace.opens import LIST, OPEN, REMOVE, RUN, Request
+
+_SYSTEM: Final = (
+    *("/dev/", "/proc/", "/sys/", "/var/lib/", "/nix/", "/snap/"),
+    *("/System/", "/Library/", "/private/etc/", "/system/", "/apex/"),
+)
+_HARMLESS_DEVICES: Final = (
+    *(
+        "/dev/null/",
+        "/dev/zero/",
+        "/dev/full/",
+        "/dev/urandom/",
+        "/dev/tty/",
+        "/dev/pt",
+        "/dev/std",
+        "/dev/fd/",
+    ),
+    *("/dev/nvidia", "/dev/dri/", "/dev/kfd/"),
+)
+_SHARED_MEMORY: Final = "/dev/shm"  # noqa: S108 - only compared
+
+
+@final
+class Surroundings:
+    """The node around the tree at `root`, for all tasks of an executor.
+
+    Args:
+        root: without links.
+        own: the folders that swarm keeps for the executor, each with a final slash.
+
+    Attributes:
+        temporary: the temporary files and folders that the tasks have made.
+    """
+
+    def __init__(self, root: str, own: tuple[str, ...]) -> None:
+        self.temporary: set[str] = set()
+        self._root, self._home = root, os.path.expanduser("~").rstrip("/")
+        caches = [f"{self._home}/.cache", f"{self._home}/Library/Caches", "/var/cache"]
+        caches += filter(None, [os.environ.get("XDG_CACHE_HOME")])
+        self._writable = (*own, *_HARMLESS_DEVICES, *_prefixes(caches))
+        self._found: dict[str, bytes] = {}
+        self._lacked: set[str] = set()
+        self._given: object = None
+        self.begin([], [], "/tmp")  # noqa: S108 - until a task tells
+
+    def begin(self, libraries: list[str], programs: list[str], temporary: str) -> None:
+        """Begin a task, given its `sys.path`, its search path and its temporary folder."""
+        self._found, self._lacked = {}, set()
+        self.temporary = set(filter(os.path.lexists, self.temporary))
+        if self._given != (libraries, programs, temporary):
+            self._given, self._programs, self._scratch = (libraries, programs, temporary), programs, temporary
+            self._scratches = _prefixes([temporary, "/tmp", "/var/tmp"])  # noqa: S108 - only compared
+            beside = [
+                f"{os.path.dirname(one)}/{last}" for one in programs for last in ("lib", "libexec", "share")
+            ]
+            places = _prefixes([*libraries, *programs, *beside])
+            apart = [
+                one
+                for one in places
+                if not f"{self._home}/".startswith(one) and not self._root.startswith(one)
+            ]
+            self._installed = (*installation(), *_SYSTEM, *apart)
+
+    def is_own(self, path: str) -> bool:
+        """Return whether a path is temporary, in a cache or swarm's, so that nobody waits for its changes."""
+        return f"{path}/".startswith(self._writable) or path.startswith(tuple(self.temporary))
+
+    def allows_change(self, path: str, request: Request) -> bool:
+        """Return whether a call may create, change or remove something."""
+        folder, is_there = os.path.dirname(path), os.path.lexists(path)
+        if self.is_own(path) or (path.startswith("/proc/") and path[6].isdigit()):
+            return True
+        if request.flags & os.O_EXCL and not is_there:
+            if folder == _SHARED_MEMORY or (request.is_private and f"{folder}/" in self._scratches):
+                self.temporary.add(path)
+                return True
+        if request.makes_folder and path.startswith(f"{self._home}/."):
+            return True
+        fails = (
+            is_there
+            if request.makes_folder
+            else request.action == REMOVE and not (is_there or request.source)
+        )
+        return fails and self.allows_look(path, request)
+
+    def allows_look(self, path: str, request: Request) -> bool:
+        """Return whether a call may read, list or test something, and record what it finds."""
+        if self.is_own(path):
+            return True
+        folder, name = os.path.split(path)
+        if folder in self._programs and not os.path.exists(path):
+            self._lacked.add(name)
+        if f"{path}/".startswith(self._installed) and not path.startswith(f"{_SHARED_MEMORY}/"):
+            return True
+        is_setting = path.startswith(f"{self._home}/.") and not self._root.startswith(f"{path}/")
+        if request.action == LIST:
+            return is_setting
+        if os.path.isdir(path):
+            above = (self._root, *self._scratches, *self._installed, *self._writable)
+            if any([one.startswith(f"{path.rstrip('/')}/") for one in above]):
+                return True
+        elif request.action in (OPEN, RUN) and os.path.exists(path) and not is_setting:
+            return False
+        if path not in self._found:
+            self._found[path] = state_at(path)
+        return True
+
+    def shown(self, path: str) -> str:
+        """Return a path as the user knows it."""
+        return (
+            os.path.relpath(path, self._root)
+            if f"{path}/".startswith(f"{os.path.dirname(self._root)}/")
+            else path
+        )
+
+    def findings(self) -> Iterator[Finding]:
+        """Yield what the task has found, for each path of the client that it may have meant."""
+        for name in sorted(self._lacked):
+            if not self._which(name):
+                yield Finding("program", name, ABSENT)
+        for path, state in self._found.items():
+            anchor = os.path.dirname(path)
+            while not os.path.lexists(anchor):
+                anchor = os.path.dirname(anchor)
+            if state == ABSENT and self._root.startswith(f"{anchor}/"):
+                yield Finding("root", os.path.relpath(path, self._root), state)
+            if path.startswith(f"{self._home}/"):
+                yield Finding("home", os.path.relpath(path, self._home), state)
+            elif state == ABSENT and path.startswith(f"{self._scratch}/"):
+                yield Finding("temporary", os.path.relpath(path, self._scratch), state)
+            if not path.startswith(f"{self._home}/."):
+                yield Finding("root", path, state)
+
+    def _which(self, name: str) -> str | None:
+        return shutil.which(name, path=os.pathsep.join(self._programs))
+
+
+def _prefixes(folders: Iterable[str]) -> tuple[str, ...]:
+    forms = {form for one in folders if os.path.isabs(one) for form in (one, os.path.realpath(one))}
+    return tuple([f"{one.rstrip('/')}/" for one in forms])
