@@ -111,11 +111,14 @@ class Household(boards.Boards):
             self.close()
             raise
 
+    def _repack(self, skip: set[str]) -> list[Path]:
+        return repack_installed(self._offered, skip)
+
     def _set_up_laptop(self, version: str, packages) -> None:
         self.work.mkdir()
         self._offered.mkdir()
         others = {normalized(found.name) for found in importlib.metadata.distributions()} - {PROJECT}
-        builds = {describe(path): path for path in repack_installed(self._offered, skip=others)}
+        builds = {describe(path): path for path in self._repack(others)}
         (build,) = choose(builds, this_platform()._replace(python=version))
         venv = self.client.folder / "venv"
         make_environment([builds[build]], venv, python_of(version), version)

@@ -225,6 +225,7 @@ class Lab:
         self._tag = f"sl{os.getpid():x}{next(_numbers)}"
         self._core = f"{self._tag}c"
         self._ends: list[str] = []
+        self._delay_line: subprocess.Popen[bytes] | None = None
         self.hosts: list[NamespaceHost] = []
         ip("netns", "add", self._core)
         try:
@@ -316,6 +317,14 @@ class Lab:
             ip(*tc, "qdisc", "add", "dev", end, "ingress")
             ip(*tc, "filter", "add", "dev", end, "ingress", "protocol", "all", *detour)
 
+    def delay(self, host: NamespaceHost, seconds: float) -> None:
+        """Delay what one host sends and receives, in each direction; once."""
+        self.separate([host])
+        script = Path(__file__).with_name("delay_line.py")
+        command = ["ip", "netns", "exec", self._core, sys.executable, "-I", script, str(seconds)]
+        self._delay_line = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        assert self._delay_line.stdout.readline(), "a delay needs /dev/net/tun"
+
     def shared_bytes(self) -> int:
         """Return how much has crossed the channel of :meth:`share`, headers included."""
         command = ["tc", "-n", self._core, "-s", "-j", "qdisc", "show", "dev", "channel"]
@@ -333,6 +342,8 @@ class Lab:
         """Kill the nodes, then take the network apart."""
         with ThreadPoolExecutor(max_workers=8) as pool:
             list(pool.map(_close_quietly, self.hosts))
+        if self._delay_line is not None:
+            self._delay_line.communicate()
         # A namespace that is deleted frees its interfaces late: the bridge's ends go first, by name.
         for end in self._ends:
             with contextlib.suppress(subprocess.SubprocessError):
