@@ -56,7 +56,6 @@ MOVED: Final = {
     "swarm.compat.marcopolo": "swarm.registry.marcopolo",
     "swarm.compat.multiprocessing.executor": "swarm.pools.executor",
     "swarm.compat.multiprocessing.pool": "swarm.pools.pool",
-    "swarm.compat.multiprocessing.worker": "swarm.pools.worker.task",
     "swarm.compat.rain.__main__": "swarm.cli.rain.__main__",
     "swarm.compat.rain.cluster.cli": "swarm.cli.rain.command",
     "swarm.compat.rain.cluster.events_api": "swarm.cli.rain.events_api",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Final
 
 from swarm.client.inference.settings import OF_THIS_COMPUTER, looks_secret
@@ -36,9 +36,9 @@ def files_as_submitted() -> dict[str, str]:
     return {AS_SUBMITTED_VARIABLE: "1"}
 
 
-def portable_variables() -> dict[str, str]:
-    """Return the variables of this process, except those that describe this computer."""
-    return {name: text for name, text in os.environ.items() if not re.fullmatch(OF_THIS_COMPUTER, name)}
+def portable_variables(variables: Mapping[str, str] = os.environ) -> dict[str, str]:
+    """Return the variables of this process or the given ones, except those that describe this computer."""
+    return {name: text for name, text in variables.items() if not re.fullmatch(OF_THIS_COMPUTER, name)}
 
 
 def is_secret(name: str, value: str) -> bool:

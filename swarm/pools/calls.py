@@ -1,11 +1,23 @@
-"""Running a chunk of calls, in a worker on the mesh or on this computer."""
+"""Running calls, in a real worker or on a node. Every worker imports this, so it loads little."""
 
 from __future__ import annotations
 
+import itertools
 import time
-import traceback
 from collections.abc import Callable, Sequence
-from typing import Any, NamedTuple
+from typing import Any, Final, TypeAlias
+
+from swarm.pools.sharing import digest_of
+
+MAP, STARMAP, ARGUMENTS, KEYWORDS = range(4)
+"""What an item is: the argument of `Pool.map`, those of `starmap` or of an executor, or (args, kwargs)."""
+PieceResult: TypeAlias = tuple[list[Any], int, float, float, float]
+"""The values, how many calls they stand for, their wall and CPU seconds, and `Chunk.piece_min_s`."""
+
+_PICKLING_SHARE: Final = 0.005
+_SHORT_CHUNK_S: Final = 0.5
+initializer_errors: Final[list[Exception]] = []
+"""In a real worker: the package or program that its initializer has lacked."""
 
 
 class NeedsClient(BaseException):
@@ -21,49 +33,59 @@ class Conflict(NeedsClient):
 
 
 class NeedsRerun(NeedsClient):
-    """A chunk must start again on the mesh.
+    """A batch must start again, with the settings of the packages that the argument lists."""
 
-    Its argument lists the packages whose settings it lacked. With none, it lacked a newer workspace.
+
+def is_lack(error: BaseException) -> bool:
+    """Return whether an error, perhaps from a worker, is for lack of a package or a program."""
+    if isinstance(error, FileNotFoundError):
+        import traceback
+
+        return ", in _execute_child\n" in "".join(traceback.format_exception(error))
+    return isinstance(error, ModuleNotFoundError) or vars(error).get("returncode") == 127
+
+
+def run_calls(style: int, function: Callable[..., Any], items: Sequence[Any]) -> list[Any]:
+    """Return the value of each call. As in the standard `Pool`, a StopIteration ends the list early."""
+    if style == KEYWORDS:
+        return [function(*args, **kwargs) for args, kwargs in items]
+    if style == ARGUMENTS:
+        return [function(*args) for args in items]
+    return list(map(function, items) if style == MAP else itertools.starmap(function, items))
+
+
+def run_until(
+    style: int, function: Callable[..., Any], items: Sequence[Any], deadline: float
+) -> tuple[list[Any], int]:
+    """Run calls until a time of `time.perf_counter`; return their values, and how many items were taken."""
+    values, count = list[Any](), 0
+    while len(values) == count < len(items) and not (count and time.perf_counter() > deadline):
+        run = items[count : count + 1 + count // 8]
+        values += run_calls(style, function, run)
+        count += len(run)
+    return values, count
+
+
+def run_piece(style: int, calls: tuple[Any, Sequence[Any]], count: int, budget_s: float) -> PieceResult:
+    """Run so many calls of a function and its items in a real worker.
+
+    Further items are the rest of a chunk whose calls may share objects. They run too if those have changed,
+    or if this is the chunk's first call and the others are quick. Without them, calls end after `budget_s`,
+    unless that is 0.
     """
-
-
-class Outcome(NamedTuple):
-    """What the first calls of a chunk have given.
-
-    Attributes:
-        values: one for each call that ran.
-        errors: the exception and the text of its traceback, by the position of each call that raised.
-        seconds: their run time.
-    """
-
-    values: list[Any]
-    errors: dict[int, tuple[BaseException, str]]
-    seconds: float
-
-
-def call(function: Callable[..., Any], args: Sequence[Any], kwargs: dict[str, Any]) -> Any:
-    """Return ``function(*args, **kwargs)``."""
-    return function(*args, **kwargs)
-
-
-def run_calls(function: Callable[..., Any], is_star: bool, items: Sequence[Any], budget_s: float) -> Outcome:
-    """Call a function with one item after the other, until the time is up; `is_star` unpacks each item."""
-    values: list[Any] = []
-    errors: dict[int, tuple[BaseException, str]] = {}
-    clock = time.perf_counter
-    began_s = clock()
-    deadline_s = began_s + budget_s
-    for item in items:
-        try:
-            values.append(function(*item) if is_star else function(item))
-        except NeedsClient:
-            raise
-        except BaseException as error:
-            frames = error.__traceback__
-            while frames is not None and frames.tb_frame.f_globals is globals():
-                frames = frames.tb_next
-            errors[len(values)] = error, "".join(traceback.format_exception(type(error), error, frames))
-            values.append(None)
-        if clock() > deadline_s:
-            break
-    return Outcome(values, errors, clock() - began_s)
+    if initializer_errors:
+        raise initializer_errors[0]
+    (function, items), piece_min_s, before = calls, 0.0, None
+    if rest := items[count:]:
+        began_cpu_s, before = time.process_time(), digest_of((function, rest))
+        piece_min_s = (time.process_time() - began_cpu_s) / _PICKLING_SHARE
+    began_s, began_cpu_s = time.perf_counter(), time.process_time()
+    if budget_s and not rest:
+        values, count = run_until(style, function, items, began_s + budget_s)
+    else:
+        values = run_calls(style, function, items[:count])
+    if rest and len(values) == count:
+        is_quick = budget_s and (time.perf_counter() - began_s) * len(rest) < max(_SHORT_CHUNK_S, piece_min_s)
+        if is_quick or before is None or before != digest_of((function, rest)):
+            values, count = values + run_calls(style, function, rest), len(items)
+    return values, count, time.perf_counter() - began_s, time.process_time() - began_cpu_s, piece_min_s

@@ -1,57 +1,45 @@
-"""The thread of a pool: starts chunks as workers have room, delivers results, and runs the callbacks.
+"""Drives the scheduler of one pool, and gives its real workers their pieces.
 
-Chunks go to the mesh until one needs the user's computer. From then on they all go to the real pool.
+Local results are handled in the real pool's own thread, so that no worker waits for another thread to wake.
+The dispatcher's thread plans and commits. Whatever may wait for the mesh is in `swarm.pools.offload`.
 """
 
 from __future__ import annotations
 
-import contextlib
+import atexit
 import io
 import itertools
 import math
 import os
-import pickle
 import sys
 import threading
-from collections import Counter, defaultdict, deque
-from collections.abc import Callable, Iterable, Sequence
-from concurrent.futures import CancelledError
-from dataclasses import dataclass, field
+import time
+from collections import deque
+from collections.abc import Callable
 from functools import partial
-from importlib import import_module
 from queue import Empty, SimpleQueue
-from typing import Any, Final, final
+from typing import TYPE_CHECKING, Any, Final, final
 
-import swarm
-from swarm.adapter import release_slot
-from swarm.pools.calls import NeedsClient, Outcome
-from swarm.pools.remote import Remote
-from swarm.pools.session import current_session, say
-from swarm.pools.snapshot.standby import Standby
-from swarm.pools.work import BUDGET_S, Pace, Work
-from swarm.pools.worker.output import AHEAD_S, Output, show
+from swarm.pools import summary
+from swarm.pools.calls import is_lack
+from swarm.pools.core.policy import PIECE_S
+from swarm.pools.core.scheduler import CONNECT, DELIVER, RUN, Scheduler
+from swarm.pools.core.state import Chunk, Piece
+from swarm.pools.options import Placement, may_spread
+from swarm.pools.sharing import is_immutable, is_stateless
+from swarm.pools.work import Work
 
-_CHUNKS_PER_SLOT: Final = 6
-"""The leader gives a slow node work only if it sees enough of it."""
-_RUNNING_BYTES_MAX: Final = 64 * 1024 * 1024
-_STOP_S: Final = 5.0
+if TYPE_CHECKING:
+    from swarm.pools.offload import Offload
+    from swarm.pools.snapshot.standby import Standby
+
+_BUDGET_S: Final = 4 * PIECE_S
 _START_S: Final = 60.0
-_QUIET_S: Final = 15.0
-_STALE_MAX: Final = 5
-"""So often a chunk starts again for a folder that another has made; a hidden one never reaches it."""
-
-
-@dataclass(eq=False)
-class _Chunk:
-    work: Work
-    start: int
-    items: Sequence[Any]
-    size_bytes: int = 0
-    node: str = ""
-    stale_count: int = 0
-    future: swarm.Future[Any] | None = None
-    unsubscribe: Callable[[], object] = tuple
-    shown: Output = field(default_factory=list)
+_IMPORT_S: Final = 5.0
+_PROGRESS_AFTER_S: Final = 3.0
+_PROGRESS_S: Final = 0.5
+dispatchers: Final[set[Dispatcher]] = set()
+"""Those whose threads run."""
 
 
 @final
@@ -59,313 +47,283 @@ class Dispatcher:
     """Runs the work of one pool, and holds the pool only while it has some. Any thread may call its methods.
 
     Args:
-        standby, tasks_max: as for `Remote`.
-        limit: how many calls may run at once on the mesh, 0 for any number.
-        local_count: how many workers the real pool has.
-        traceback: makes the cause of a call's error from the text of its traceback.
+        standby: has the program's globals. Without it, each call brings those of the script, as in joblib.
+        workers, limit: as for `Backlog`.
+        tasks_max: after so many chunks a worker is replaced; 0 for never.
+
+    Attributes:
+        redirected: the streams that workers have in place of the standard ones, by descriptor.
+        on_tick: is called a few times a second while there is work.
+        on_taken: is called with the work that leaves the queue.
+        cancellation: what all further calls raise.
+        has_started: is set once a worker is ready.
+        committing: is held while a batch takes effect.
     """
 
     def __init__(
-        self,
-        standby: Standby | None,
-        limit: int,
-        local_count: int,
-        tasks_max: int,
-        traceback: Callable[[str], BaseException],
+        self, standby: Standby | None, placement: Placement, workers: int, limit: int, tasks_max: int
     ) -> None:
-        self._standby, self._limit, self._local_count, self._traceback = (
-            standby,
-            limit,
-            local_count,
-            traceback,
-        )
-        self._events: SimpleQueue[Callable[[], object]] = SimpleQueue()
-        self._queue: deque[Work] = deque()
-        self._running: set[_Chunk] = set()
-        self._feeding: set[Work] = set()
-        self._paces: defaultdict[str, Pace] = defaultdict(Pace)
-        self._on_end: list[Callable[[], object]] = []
-        self._is_local = self._is_closed = self._is_stopped = False
-        self._cancellation: BaseException | None = None
-        self._remote: Remote | None = None
-        self._slots: list[str] = []
-        self._has_started = threading.Event()
-        streams = (
-            [(1, sys.stdout, sys.__stdout__), (2, sys.stderr, sys.__stderr__)]
-            if standby and standby.is_forked
-            else []
-        )
-        self._redirected = {
-            number: now or io.StringIO() for number, now, first in streams if now is not first
+        self.standby, self.placement, self.tasks_max = standby, placement, tasks_max
+        self.scheduler: Final = Scheduler(summary.account, workers, limit, *placement)
+        if tasks_max:
+            self.scheduler.pieces_max = 1
+        self.folder, self.environ = os.getcwd(), dict(os.environ)
+        streams = [(1, sys.stdout, sys.__stdout__), (2, sys.stderr, sys.__stderr__)]
+        self.redirected = {
+            number: now or io.StringIO()
+            for number, now, first in streams
+            if standby and standby.is_forked and now is not first
         }
-        self.thread: Final = threading.Thread(target=self._run, name="swarm pool", daemon=True)
-        try:
-            if (session := current_session()) is None:
-                raise NeedsClient("")
-            self._remote, self._slots = Remote(session, standby, tasks_max, limit == 1), session.slots()
-            self._remote.workspace.refresh()
-            self.thread.start()
-        except (NeedsClient, swarm.SwarmError, OSError, RuntimeError) as reason:
-            self._remote = None
-            self._go_local(reason)
-            return
-        session.stops.add(self.stop)
-        if 0 < limit < len(self._slots):
-            session.why_one_node = f"the pool is limited to {limit} at a time, which --workers overrides"
+        self.on_tick: Callable[[], object] = tuple
+        self.on_taken: Callable[[Work], object] = id
+        self.cancellation: BaseException | None = None
+        self.is_stopped = False
+        self.has_started, self._has_ended = threading.Event(), threading.Event()
+        self._lock, self._starting, self.committing = threading.RLock(), threading.Lock(), threading.RLock()
+        self._starts: deque[Piece] = deque()
+        self._events: SimpleQueue[Callable[[], object]] = SimpleQueue()
+        self._on_end: list[Callable[[], object]] = []
+        self._offload: Offload | None = None
+        self._wake_at, self._shown_at = math.inf, 0.0
+        self._thread = threading.Thread(target=self._run, name="swarm pool", daemon=True)
+        dispatchers.add(self)
+        self._thread.start()
+        summary.reasons[summary.TOO_SHORT] = (
+            "too few seconds of calls were waiting; --remote uses the nodes anyway"
+        )
+        if standby is not None:
+            standby.has_sibling, standby.is_serial = workers > 1, limit == 1
+            if placement.is_remote and standby.has_initializer:  # which may be all that the workers are to do
+                self.apply(self.scheduler.connect)
 
-    def is_bypassed(self) -> bool:
-        """Return whether new calls should go straight to the real pool."""
-        return self._is_local and (self._remote is None or (not self._queue and self._events.empty()))
+    def add(self, name: str, works: list[Work]) -> None:
+        """Run chunks of a function."""
+        chunks = []
+        for work in works:
+            is_splittable = len(work.items) > 1 and not (work.frozen or self.tasks_max)
+            is_independent = is_splittable and is_stateless(work.function) and is_immutable(work.items)
+            chunks.append(Chunk(work, len(work.items), is_independent, is_splittable))
+        self.apply(self.scheduler.add, name, chunks)
 
-    def add(self, work: Work, items: Sequence[Any]) -> None:
-        """Run calls that see the files as they are now."""
-        assert self._remote is not None, "else it is bypassed"
-        with contextlib.suppress(swarm.SwarmError):  # the thread meets it again
-            work.version = self._remote.workspace.refresh()
-        self._events.put(partial(self._add, work, 0, items))
-        release_slot()
+    def apply(self, handler: Callable[..., None], *args: Any) -> None:
+        """Give the scheduler an input and the time, and carry out the effects."""
+        scheduler, later = self.scheduler, []
+        with self._lock:
+            if self.is_stopped and handler in (
+                scheduler.add,
+                scheduler.on_local_result,
+                scheduler.on_local_error,
+            ):
+                return
+            handler(*args, time.monotonic())
+            effects, scheduler.effects = scheduler.effects, []
+            for kind, subject in effects:
+                if kind == RUN:
+                    self._starts.append(subject)
+                elif kind == DELIVER:
+                    later.append(subject)
+                elif kind == CONNECT:
+                    self.post(self._connect)
+                elif self._offload is not None:
+                    self._offload.handle(kind, subject)
+            if scheduler.wake_at < self._wake_at:
+                self._wake_at = scheduler.wake_at
+                self.post(tuple)
+        # One thread at a time starts pieces, which keeps their order.
+        while self._starts and self._starting.acquire(False):
+            try:
+                while self._starts:
+                    self._start(self._starts.popleft())
+            finally:
+                self._starting.release()
+        for chunk in later:
+            results, chunk.results = chunk.results, []
+            is_one = len(results) == 1 or isinstance(results[-1], BaseException)
+            chunk.calls.deliver(results[-1] if is_one else list(itertools.chain.from_iterable(results)))
+        if self._on_end and later and not scheduler.open_count:
+            self.post(tuple)
 
-    def feed(
-        self, work: Work, items: Iterable[Any], on_end: Callable[[int, Exception | None], object]
-    ) -> None:
-        """Run calls for items that may be slow to come; `on_end` gets their number and any error."""
-        self._events.put(partial(self._feeding.add, work))
-        threading.Thread(
-            target=self._feed, args=(work, items, on_end), name="swarm imap", daemon=True
-        ).start()
-        release_slot()
+    def post(self, function: Callable[..., object], *args: Any) -> None:
+        """Have the dispatcher's thread call a function, and then plan. The garbage collector may call this."""
+        self._events.put(partial(function, *args))
 
     def wait_for_start(self, timeout_s: float | None) -> None:
-        """Come before a wait with a timeout, which does not allow for the start of remote workers."""
-        if timeout_s and timeout_s > 0 and threading.current_thread() is not self.thread:
-            self._has_started.wait(_START_S)
-            self._has_started.set()
+        """Come before a wait with a timeout, if no local worker is to take the calls meanwhile."""
+        if timeout_s and timeout_s > 0 and threading.current_thread() is not self._thread:
+            self.has_started.wait(_START_S)
+            self.has_started.set()
 
     def close(self, then: Callable[[], object] = tuple) -> None:
         """End after all work, and then call a function. The garbage collector may call this."""
         self._on_end.append(then)
-        self._events.put(partial(setattr, self, "_is_closed", True))
+        self.post(tuple)
 
     def stop(self) -> None:
-        """Kill the running calls, and drop the others."""
-        self._is_stopped = True
-        self._events.put(tuple)
-        self.join(_STOP_S)
+        """Drop all calls that have not taken effect."""
+        if not may_spread():  # in a fork, where another thread may have held the locks
+            return
+        with self.committing:
+            was_stopped, self.is_stopped = self.is_stopped, True
+        if not was_stopped:
+            self._starts.clear()
+            self.apply(self.scheduler.stop)
+            self.has_started.set()
+            self._show_progress()
+            if self.scheduler.is_limited:
+                limit = self.scheduler.backlog.limit
+                summary.reasons[summary.LIMIT] = (
+                    f"a pool was limited to {limit} at a time, which --workers all lifts"
+                )
+            if self.standby is not None:
+                self.standby.close()
+            self.close()
 
-    def join(self, timeout_s: float | None = None) -> None:
-        """Wait for the end, except in a callback."""
-        if self.thread.is_alive() and threading.current_thread() is not self.thread:
-            self.thread.join(timeout_s)
-
-    def _feed(self, work: Work, items: Iterable[Any], on_end: Callable[..., object]) -> None:
-        count, error, has_room = 0, None, threading.Event()
-        work.has_room = has_room
-        try:
-            source, size = iter(items), work.fixed_size or 1
-            while not self._is_stopped and (run := list(itertools.islice(source, size))):
-                self._events.put(partial(self._add, work, count, run))
-                count += len(run)
-                while count - work.taken_count > 2 * self._width() * work.size_max() and not self._is_stopped:
-                    has_room.wait(AHEAD_S)
-                    has_room.clear()
-        except Exception as raised:
-            error = raised
-        self._events.put(partial(on_end, count, error))
-        self._events.put(partial(self._feeding.discard, work))
+    def join(self) -> None:
+        """Wait until the work is done or dropped, except in a callback."""
+        if threading.current_thread() is not self._thread and self._thread.is_alive():
+            self._has_ended.wait()
 
     def _run(self) -> None:
-        assert self._remote is not None, "else there is no thread"
+        scheduler = self.scheduler
         try:
-            self._remote.start()
-        except BaseException as reason:
-            self._go_local(reason)
-        try:
-            while not self._is_stopped and (
-                not self._is_closed or self._queue or self._running or self._feeding
-            ):
+            while not self._has_ended.is_set() or scheduler.backlog.batches:
                 self._step()
+                if self._on_end and (
+                    self.is_stopped or not (scheduler.open_count or scheduler.has_sources())
+                ):
+                    self.stop()
+                    self.on_tick = tuple
+                    while self._on_end:
+                        self._on_end.pop()()
+                    self._has_ended.set()
         finally:
-            self._has_started.set()
-            if self._standby is not None:
-                self._standby.release(to_work=False)
-            self._remote.close(cancel=bool(self._running))
-            self._remote.session.stops.discard(self.stop)
-            self._queue.clear()
-            self._running.clear()
-            while self._on_end:
-                self._on_end.pop()()
+            self._has_ended.set()
+            dispatchers.discard(self)
+            if self._offload is not None:
+                self._offload.close()
+            self._offload, self.on_taken = None, id  # without cycles, its pipes close with the pool
 
     def _step(self) -> None:
-        events = []
-        try:  # nodes may join while calls wait
-            events.append(self._events.get(timeout=_QUIET_S if self._running else None))
+        wait_s = max(self._wake_at - time.monotonic(), 0.0)
+        try:
+            events = [self._events.get(timeout=wait_s if wait_s < math.inf else None)]
         except Empty:
-            if not self._has_started.is_set():
-                say("a pool is waiting for its first worker; `swarm jobs` shows why")
-        for event in events + [self._events.get() for _ in range(self._events.qsize())]:
+            events = []
+        events += [self._events.get() for _ in range(self._events.qsize())]
+        for event in [*events, self.on_tick, partial(self.apply, self._plan), self._show_progress]:
             try:
-                if not self._is_stopped:
-                    event()
+                event()
             except BaseException:  # of a callback, which must not strand the other calls
                 sys.excepthook(*sys.exc_info())
-        while self._queue and not self._is_stopped and self._has_room(work := self._queue[0]):
-            claim, work.claim = work.claim, None
-            if claim is None or claim():
-                self._start(_Chunk(work, *work.take(self._width())))
-            else:
-                work.waiting.clear()
-            if not work.waiting:
-                self._queue.popleft()
 
-    def _add(self, work: Work, start: int, items: Sequence[Any], is_back: bool = False) -> None:
-        if items:
-            if not work.waiting:
-                (self._queue.appendleft if is_back else self._queue.append)(work)
-            work.pace = self._paces[work.name]
-            work.add(start, items, is_back)
+    def _plan(self, now: float) -> None:
+        self.scheduler.plan(now)
+        self._wake_at = self.scheduler.wake_at
 
-    def _width(self) -> int:
-        return self._local_count if self._is_local else min(len(self._slots), self._limit or sys.maxsize)
-
-    def _has_room(self, work: Work) -> bool:
-        if not self._is_local and self._remote is not None:
-            with contextlib.suppress(swarm.SwarmError, TimeoutError):  # the running calls will tell
-                self._slots = self._remote.session.slots() or self._slots
-        width, count = self._width(), len(self._running)
-        if count < width or (not self._is_local and width < len(self._slots)):
-            return count < width
-        # A call that has left can no longer be cancelled, and the first chunks only measure.
-        depth = min(2 + work.pace.count // (4 * width if work.claim else width), _CHUNKS_PER_SLOT)
-        return count < depth * width and sum([one.size_bytes for one in self._running]) < _RUNNING_BYTES_MAX
-
-    def _start(self, chunk: _Chunk) -> None:
-        work = chunk.work
-        self._running.add(chunk)
-        budget_s = math.inf if work.fixed_size else BUDGET_S
-        if not self._is_local and self._cancellation is None:
+    def _connect(self) -> None:
+        def run() -> None:
             try:
-                self._send(chunk, budget_s)
-            except BaseException as reason:
-                self._go_local(reason)
-            else:
-                return
+                from swarm.pools.offload import Offload  # it loads the client
 
-        def done(outcome: Outcome | BaseException) -> None:
-            self._events.put(partial(self._finish, chunk, outcome))
+                self._offload = offload = Offload(self)
+                offload.watch_nodes()
+            except BaseException as error:
+                give_up(error)
 
+        def give_up(error: BaseException) -> None:
+            summary.say_obstacle(error, "a pool")
+            self.post(self.apply, self.scheduler.recall)
+            if self.standby is not None:
+                self.standby.release()
+
+        summary.reasons[summary.NOT_READY] = "the work was done before a node was ready"
         try:
-            if self._cancellation is not None:
-                raise self._cancellation
-            work.run_locally((work.function, work.is_star, chunk.items, budget_s), done)
-        except Exception as error:
-            done(error)
+            threading.Thread(target=run, name="swarm nodes", daemon=True).start()
+        except RuntimeError as error:  # Python 3.12 starts none while it exits
+            give_up(error)
 
-    def _send(self, chunk: _Chunk, budget_s: float) -> None:
-        work, remote = chunk.work, self._remote
-        assert remote is not None, "else there is no thread"
-        is_first = work.pickled is None
-        work.pickled = work.pickled or remote.dump(work.function, is_first)
-        items = remote.dump(chunk.items, is_first)
-        chunk.size_bytes = len(items.data) + sum(map(len, items.buffers))
-        if 0 < self._limit < len(self._slots):  # the same few workers, since they have state
-            free = Counter(self._slots[: self._limit]) - Counter([one.node for one in self._running])
-            chunk.node = next(iter(free), "")
-        chunk.future = remote.submit(
-            work.pickled,
-            items,
-            work.is_star,
-            budget_s,
-            work.version,
-            name=work.name,
-            prefer=chunk.node and f"node={chunk.node}",
-            expected_s=float(f"{round(work.pace.call_s() * len(chunk.items), 2):.1g}"),  # few values
-        )
-        chunk.unsubscribe = chunk.future.subscribe(
-            lambda item: self._events.put(partial(self._show, chunk, item[0]))
-        )
-        chunk.future.add_waker(lambda _: self._events.put(partial(self._receive, chunk)))
-
-    def _show(self, chunk: _Chunk, piece: bytes) -> None:
-        self._has_started.set()
-        if chunk in self._running:
-            chunk.shown.append(pickle.loads(piece))
-            show(chunk.shown[-1:], self._redirected)
-
-    def _receive(self, chunk: _Chunk) -> None:
-        future, chunk.future = chunk.future, None
-        assert future is not None and self._remote is not None, "it was sent"  # noqa: PT018 - no test
-        chunk.unsubscribe()
-        chunk.unsubscribe = tuple
-        reply = None
-        try:
-            reply = future.result()
-            if reply.refusal:
-                raise NeedsClient(reply.refusal)
-            if reply.lacked is not None:
-                self._supply(chunk, reply.lacked, self._remote)
-                self._start(chunk)
-                return
-        except BaseException as error:
-            self._recover(chunk, error, self._remote, is_saved=reply is None and future.ran is not None)
-            return
-        show(reply.output, self._redirected, chunk.shown)
-        chunk.size_bytes += len(reply.data) + sum(map(len, reply.buffers))
-        try:
-            outcome: Outcome | Exception = self._remote.outcome_of(reply)
-        except BaseException as error:
-            outcome = import_module("concurrent.futures.process").BrokenProcessPool(
-                f"a result cannot be loaded: {error!r}"
-            )
-        self._finish(chunk, outcome)
-
-    def _recover(self, chunk: _Chunk, error: BaseException, remote: Remote, is_saved: bool) -> None:
-        """Run a chunk that the mesh has not completed on this computer, unless that would be wrong."""
-        is_cancelled = isinstance(error, (swarm.TaskCancelled, CancelledError))
-        if is_cancelled and not remote.has_expired():  # by `swarm cancel`
-            self._cancellation = error
-            self._finish(chunk, error)
-        elif isinstance(error, swarm.TaskFailed) and error.failure_code == "commit_failed":
-            self._finish(chunk, error)  # some of its files may be in place
-        elif is_saved and remote.workspace.has_edits:  # only its large result was lost
-            self._finish(chunk, error)
+    def _start(self, piece: Piece) -> None:
+        chunk, backlog = piece.chunk, self.scheduler.backlog
+        work: Work = chunk.calls
+        self.on_taken(work)
+        if self.placement.is_remote:
+            self.has_started.set()
+            if self.standby is not None:
+                self.standby.release()
+        if chunk.is_independent:  # a lone worker keeps the order of its calls by returning none
+            end, has_budget = piece.start + piece.count, backlog.workers > 1 or bool(backlog.nodes)
         else:
-            self._go_local(
-                NeedsClient("it was out of the mesh's reach for too long") if is_cancelled else error
+            end, has_budget = (
+                chunk.size,
+                piece.count < chunk.size
+                and not (piece.start or piece.function.costs.local.count or backlog.nodes),
             )
-            self._start(chunk)
+        calls = work.frozen or (work.function, work.items[piece.start : end])
+        try:
+            if not work.is_wanted() or self.cancellation is not None:
+                raise self.cancellation or InterruptedError
+            work.run_locally(
+                (work.style, calls, piece.count, _BUDGET_S * has_budget), partial(self._on_local, piece)
+            )
+        except Exception as error:
+            self.post(self._on_local, piece, error)
 
-    def _supply(self, chunk: _Chunk, packages: list[str], remote: Remote) -> None:
-        """Provide what a chunk has lacked, also for those that follow; see `NeedsRerun`."""
-        if packages:
-            remote.add_packages(set(packages))
+    def _on_local(self, piece: Piece, result: Any) -> None:
+        if isinstance(result, BaseException):
+            self.apply(self.scheduler.on_local_error, piece, result, is_lack(result))
             return
-        chunk.stale_count += 1
-        if chunk.stale_count > _STALE_MAX:
-            raise NeedsClient("it makes a folder that this computer has, and the workspace lacks")
-        version = remote.workspace.refresh()
-        for work in (chunk.work, *self._queue):
-            work.version = work.version and version
+        values, count, run_s, cpu_s, piece.chunk.piece_min_s = result
+        if piece.check is not None and (offload := self._offload) is not None:
+            offload.keep_local_result(piece.check, values[: piece.count])
+        count = count if len(values) == count else piece.chunk.size - piece.start
+        self.apply(self.scheduler.on_local_result, piece, count, run_s, cpu_s, values)
 
-    def _finish(self, chunk: _Chunk, outcome: Outcome | BaseException) -> None:
-        work, items, chunk.items = chunk.work, chunk.items, ()
-        self._running.discard(chunk)
-        self._has_started.set()
-        if isinstance(outcome, BaseException):
-            work.deliver(chunk.start, [None] * len(items), dict.fromkeys(range(len(items)), outcome))
+    def _show_progress(self) -> None:
+        scheduler, now = self.scheduler, time.monotonic()
+        is_long = scheduler.open_count and now - scheduler.backlog.round_at >= _PROGRESS_AFTER_S
+        if now >= self._shown_at + _PROGRESS_S if is_long else self._shown_at:
+            from swarm.pools.progress import hide_progress, show_progress  # short programs do without
+
+            self._shown_at = now if is_long else 0.0
+            with self._lock:
+                total, left_s = scheduler.total_count(), scheduler.policy.finish_s(now)
+                nodes = sorted({one.node.name for one in scheduler.backlog.batches.values() if one.pieces})
+            if is_long:
+                show_progress(
+                    scheduler.done_count, total, left_s if total and scheduler.done_count else None, nodes
+                )
+            else:
+                hide_progress()
+
+
+@atexit.register
+def stop_all() -> None:
+    """Drop the calls of all pools, as the end of the program does."""
+    for dispatcher in list(dispatchers):
+        dispatcher.stop()
+
+
+def _is_importing(thread: threading.Thread) -> bool:
+    frame = sys._current_frames().get(thread.ident or 0)
+    while frame is not None and not frame.f_code.co_filename.startswith("<frozen importlib"):
+        frame = frame.f_back
+    return frame is not None
+
+
+def _wait_for_imports() -> None:
+    """Come before a fork, whose child would wait for ever for a module that a thread of ours was importing."""
+    deadline, own = time.monotonic() + _IMPORT_S, threading.current_thread()
+    while summary.NOT_READY in summary.reasons and time.monotonic() < deadline:
+        if not any(
+            [
+                _is_importing(one)
+                for one in threading.enumerate()
+                if one.name.startswith("swarm") and one is not own
+            ]
+        ):
             return
-        count = len(outcome.values)
-        work.pace.add(count, outcome.seconds, chunk.size_bytes)
-        self._add(work, chunk.start + count, items[count:], is_back=True)
-        for error, text in outcome.errors.values():
-            error.__cause__ = self._traceback(f'\n"""\n{text}"""')
-        work.deliver(chunk.start, outcome.values, {at: error for at, (error, _) in outcome.errors.items()})
+        time.sleep(0.005)
 
-    def _go_local(self, reason: BaseException) -> None:
-        if not self._is_local and not self._is_stopped:
-            self._is_local = True
-            self._has_started.set()
-            if str(reason):
-                place = "the script's node" if "SWARM_JOB" in os.environ else "this computer"
-                say(f"a pool runs on {place}: {' '.join(str(reason).split())[:400]}")
-            if self._standby is not None:
-                self._standby.release(to_work=True)
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(before=_wait_for_imports)

@@ -1,4 +1,4 @@
-"""`concurrent.futures.ProcessPoolExecutor` on the mesh."""
+"""`concurrent.futures.ProcessPoolExecutor` with nodes as further workers."""
 
 from __future__ import annotations
 
@@ -10,16 +10,17 @@ from collections.abc import Callable
 from concurrent.futures import Future, InvalidStateError
 from functools import partial
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
-from swarm.pools.calls import call, run_calls
-from swarm.pools.session import limit_for, may_spread
+from swarm.pools.calls import ARGUMENTS, KEYWORDS, run_piece
+from swarm.pools.dispatcher import Dispatcher
+from swarm.pools.options import ON_MESH, Placement, limit_for, may_spread, options
 from swarm.pools.snapshot.standby import Standby, stand_by
-from swarm.pools.work import Done, Promise, Work, name_of, pass_on
+from swarm.pools.work import Done, Work, name_of, pass_on
 
-if TYPE_CHECKING:
-    from swarm.pools.dispatcher import Dispatcher
-
+import_module(
+    "concurrent.futures.thread"
+)  # the client needs it, and it cannot be imported while Python exits
 standard: Any = import_module("concurrent.futures.process")
 _Standard: Any = standard.ProcessPoolExecutor
 _dispatchers: Final[weakref.WeakSet[Dispatcher]] = weakref.WeakSet()
@@ -35,56 +36,60 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
         super().__init__(max_workers, *args, **kwargs)
         self.__limit = limit_for(max_workers)
         self.__dispatcher: Dispatcher | None = None
-        self.__futures: weakref.WeakSet[Future[Any]] = weakref.WeakSet()
-        self.__lock, self.__is_shut_down = threading.RLock(), False
+        self.__futures: dict[Future[Any], bool | None] = {}  # unfinished ones, and the answer to their claim
+        self.__lock, self.__claiming, self.__delivering = (
+            threading.RLock(),
+            threading.Lock(),
+            threading.RLock(),
+        )
+        self.__is_shut_down = False
 
     def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         with self.__lock:
             if self.__is_shut_down and not self._broken:
                 raise RuntimeError("cannot schedule new futures after shutdown")
-            if is_first := self.__dispatcher is None and may_spread():
+            if is_first := self.__dispatcher is None and may_spread() and not standard._global_shutdown:
                 self.__start()
-            dispatcher = self.__dispatcher
-            if (
-                dispatcher is None
-                or dispatcher.is_bypassed()
-                or self._broken
-                or not dispatcher.thread.is_alive()
-            ):
-                return super().submit(fn, *args, **kwargs)
-            if isinstance(fn, partial) and fn.func is standard._process_chunk:  # from `map`
-                fn = function = fn.args[0]
-                items, promise = args[0], Promise(len(args[0]), dispatcher.wait_for_start)
-            else:
-                function, items, promise = (
-                    partial(call, fn),
-                    [(args, kwargs)],
-                    Promise(None, dispatcher.wait_for_start),
-                )
-            work = Work(name_of(fn), function, True, promise.deliver, self.__run_locally)
-            work.claim = promise.future.set_running_or_notify_cancel
-            if is_first and work.claim():  # as in the standard executor, whose worker is free
-                work.claim = None
-            work.fixed_size = len(items) if self._max_tasks_per_child else 0
-            self.__futures.add(promise.future)
-            dispatcher.add(work, items)
-            return promise.future
+        if (dispatcher := self.__dispatcher) is None or dispatcher.is_stopped or self._broken:
+            return super().submit(fn, *args, **kwargs)
+        future: Future[Any] = _RemoteFuture(dispatcher) if dispatcher.placement.is_remote else Future()
+        items: Any = [(args, kwargs) if kwargs else args]
+        if is_chunk := isinstance(fn, partial) and fn.func is standard._process_chunk:  # from `map`
+            fn, items = fn.args[0], args[0]  # type: ignore[attr-defined]  # it is a partial
+        work = Work(
+            KEYWORDS if kwargs else ARGUMENTS,
+            fn,
+            items,
+            partial(self.__deliver, future, is_chunk),
+            self.__run_locally,
+        )
+        work.claim, self.__futures[future] = partial(self.__claim, future), None
+        if is_first:  # as in the standard executor, whose worker is free
+            work.claim()
+        dispatcher.add(name_of(fn), [work])
+        return future
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         with self.__lock:
             self.__is_shut_down = True
         for future in list(self.__futures) if cancel_futures else ():
             future.cancel()
-        if (dispatcher := self.__dispatcher) is not None and dispatcher.thread.is_alive():
-            if not wait or threading.current_thread() is dispatcher.thread:
-                dispatcher.close(partial(super().shutdown, True, cancel_futures=cancel_futures))
+        if (dispatcher := self.__dispatcher) is not None and not dispatcher.is_stopped:
+            is_interrupted = isinstance(sys.exception(), KeyboardInterrupt)
+            if is_interrupted and dispatcher.placement.is_remote:  # real workers would have got it too
+                self.__abort(KeyboardInterrupt())
+            elif (is_interrupted or cancel_futures) and not dispatcher.placement.is_remote:
+                dispatcher.apply(dispatcher.scheduler.recall)
+            if self.__futures and (not wait or threading.current_thread() is self._executor_manager_thread):
+                dispatcher.close(partial(super().shutdown, True))
                 return
             dispatcher.close()
-            if isinstance(sys.exception(), KeyboardInterrupt):  # real workers would have got it too
-                self.__abort(KeyboardInterrupt())
-                cancel_futures = True
+        if dispatcher is not None and wait:
             dispatcher.join()
         super().shutdown(wait, cancel_futures=cancel_futures)
+
+    def _placement(self) -> Placement:
+        return ON_MESH
 
     def _force_shutdown(self, operation: str) -> Any:
         """Do `terminate_workers` and `kill_workers` of Python 3.14."""
@@ -95,31 +100,66 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
         if self.__dispatcher is not None:
             self.__dispatcher.stop()
         for future in list(self.__futures):
-            with contextlib.suppress(InvalidStateError):
-                future.set_exception(error)
+            self.__deliver(future, False, error)
 
     def __start(self) -> None:
         """Start the real workers, which the standard executor also does for its first call."""
-        standby = Standby(self._mp_context, self._initializer, self._initargs)
+        placement = self._placement()
+        standby = Standby(self._mp_context, self._initializer, self._initargs, placement.is_remote)
         self._initializer, self._initargs = stand_by, standby.initargs
-        for _ in range(min(self._max_workers, 2)):  # it may start one for each call
+        if standby.is_forked:  # before any thread of ours
+            self._start_executor_manager_thread()
+        for _ in range(min(self._max_workers, 2) if placement.is_remote else 0):  # it may start one for each
             super().submit(int)
         standby.processes = list(self._processes.values())
-        try:
-            from swarm.pools.dispatcher import Dispatcher  # while they start
-
-            tasks_max = self._max_tasks_per_child or 0
-            self.__dispatcher = Dispatcher(
-                standby, self.__limit, self._max_workers, tasks_max, standard._RemoteTraceback
-            )
-        except BaseException:  # Ctrl-C; Python waits for the workers when it exits
-            standby.release(to_work=True)
-            raise
+        self.__dispatcher = Dispatcher(
+            standby, placement, self._max_workers, self.__limit, self._max_tasks_per_child or 0
+        )
         _dispatchers.add(self.__dispatcher)
         weakref.finalize(self, self.__dispatcher.close)
 
+    def __claim(self, future: Future[Any]) -> bool:
+        with self.__claiming:
+            if (answer := self.__futures.get(future, False)) is None:
+                answer = self.__futures[future] = future.set_running_or_notify_cancel()
+            return answer
+
+    def __deliver(self, future: Future[Any], is_chunk: bool, values: Any) -> None:
+        is_wanted = self.__claim(future)
+        self.__futures.pop(future, None)
+        with self.__delivering, contextlib.suppress(InvalidStateError):  # callbacks run one at a time
+            if is_wanted and isinstance(values, BaseException):
+                future.set_exception(values)
+            elif is_wanted:
+                future.set_result(values if is_chunk else values[0])
+
     def __run_locally(self, arguments: tuple[Any, ...], done: Done) -> None:
-        super().submit(run_calls, *arguments).add_done_callback(partial(pass_on, done))
+        if self._broken:  # this may be its thread, which then holds the lock that `submit` takes
+            raise standard.BrokenProcessPool(self._broken)
+        super().submit(run_piece, *arguments).add_done_callback(partial(self.__on_local, done))
+
+    def __on_local(self, done: Done, future: Future[Any]) -> None:
+        if self._broken and not future.cancelled() and (error := future.exception()) is not None:
+            self.__abort(error)
+        pass_on(done, future)
+
+
+class LocalFirstExecutor(ProcessPoolExecutor):
+    """What `concurrent.futures.ProcessPoolExecutor` is under `swarm python`."""
+
+    def _placement(self) -> Placement:
+        return options.placement()
+
+
+class _RemoteFuture(Future[Any]):
+    def __init__(self, dispatcher: Dispatcher) -> None:
+        super().__init__()
+        self._dispatcher = dispatcher
+
+    def result(self, timeout: float | None = None) -> Any:
+        if not self.done():
+            self._dispatcher.wait_for_start(timeout)
+        return super().result(timeout)
 
 
 def _finish_all() -> None:

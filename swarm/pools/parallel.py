@@ -1,117 +1,186 @@
-"""joblib's default backend on the mesh, by the same rules as the other pools."""
+"""joblib's default backend with nodes as further workers."""
 
 from __future__ import annotations
 
 import operator
-import threading
+import time
 from collections.abc import Callable
 from concurrent.futures import Future
 from functools import partial
 from importlib import import_module
-from typing import TYPE_CHECKING, Any
+from queue import SimpleQueue
+from typing import Any, Final
 
-from joblib.parallel import AutoBatchingMixin, FallbackToBackend, ParallelBackendBase
+from joblib.parallel import FallbackToBackend
 
-from swarm.pools.calls import run_calls
-from swarm.pools.session import current_session, limit_for, may_spread, say
-from swarm.pools.work import Done, Promise, Work, name_of, pass_on
-
-if TYPE_CHECKING:
-    from swarm.pools.dispatcher import Dispatcher
+from swarm.pools import summary
+from swarm.pools.calls import ARGUMENTS, run_piece
+from swarm.pools.core.policy import TICK_S
+from swarm.pools.dispatcher import Dispatcher
+from swarm.pools.options import limit_for, may_spread, options
+from swarm.pools.sharing import added_bytes
+from swarm.pools.work import Done, Work, name_of, pass_on
 
 _Loky: Any = import_module("joblib.parallel").LokyBackend
+_AHEAD_S: Final = 20.0
+_AHEAD_BYTES: Final = 128 * 1024 * 1024
+_AHEAD_MAX: Final = 256
+_BATCH_MIN_S: Final = 0.02
+"""Below this, joblib is still making its batches larger."""
 
 
-class PoolBackend(AutoBatchingMixin, ParallelBackendBase):  # type: ignore[misc]  # joblib has no stubs
-    """Takes the place of "loky", which it keeps for the calls that need this computer."""
+class PoolBackend(_Loky):  # type: ignore[misc]  # joblib has no stubs
+    """Takes the place of "loky" under `swarm python`, and gives each `Parallel` a backend of its own."""
 
-    supports_retrieve_callback = supports_inner_max_num_threads = True
+    def __init__(self, **settings: Any) -> None:
+        super().__init__(**settings)
+        self._settings = settings
 
-    def __init__(self, **options: Any) -> None:
-        super().__init__(nesting_level=options.get("nesting_level"))
-        self._options = options
-        self.parallel: Any = None
-        self._dispatcher: Dispatcher | None = None
-        self._local: Any = None
-        self._lock = threading.Lock()
+    def configure(self, n_jobs: int = 1, parallel: Any = None, **settings: Any) -> int:
+        """Raise FallbackToBackend with that backend."""
+        own = {
+            **self._settings,
+            "nesting_level": self.nesting_level,
+            "inner_max_num_threads": self.inner_max_num_threads,
+        }
+        if n_jobs in (None, 1) or not may_spread() or not (self.in_main_thread() or self.nesting_level == 0):
+            raise FallbackToBackend(_Loky(**own))
+        if (self._settings | settings).get("initializer"):
+            summary.reasons[summary.OBSTACLE] = "joblib's `initializer` is not spread"
+            raise FallbackToBackend(_Loky(**own))
+        is_inline = self.effective_n_jobs(n_jobs) == 1 and not getattr(parallel, "return_generator", False)
+        raise FallbackToBackend((InlineBackend if is_inline else ProcessBackend)(**own))
+
+
+class ProcessBackend(_Loky):  # type: ignore[misc]  # as above
+    """Runs the batches of one `Parallel` in loky's workers and on nodes."""
+
+    _dispatcher: Dispatcher | None = None
+    _count = _limit = _ahead_count = _batch_bytes = 0
+    _last: Any = None
+    _is_reading = False
+    _read_at = 0.0
 
     def effective_n_jobs(self, n_jobs: int | None) -> int:
-        """Return how many batches run at once."""
-        count: int = self._loky().effective_n_jobs(n_jobs)
-        if n_jobs in (None, 1) or not may_spread() or (session := current_session()) is None:
-            return count
-        return max(_limit(n_jobs) or len(session.slots()), 2)  # with 1, joblib uses no backend
+        """Return how many batches joblib prepares at once. With 1 it would use no backend."""
+        return max(int(super().effective_n_jobs(n_jobs)), 2)
 
-    def configure(self, n_jobs: int = 1, parallel: Any = None, **options: Any) -> int:
-        """Prepare for the calls of a `Parallel`, and return how many batches run at once."""
-        if n_jobs in (None, 1) or not may_spread() or current_session() is None:
-            raise FallbackToBackend(self._loky())
-        if (self._options | options).get("initializer"):
-            say("a pool runs on this computer: joblib's `initializer` is not spread")
-            raise FallbackToBackend(self._loky())
-        if parallel is not self.parallel:
-            # `parallel_config` gives one backend to every Parallel inside it, and they may run at once.
-            own = PoolBackend(**{**self._options, "nesting_level": self.nesting_level})
-            own.parallel = parallel
-            raise FallbackToBackend(own)
-        self._limit, self._local_options = _limit(n_jobs), options
-        self._local_count = max(self._loky().effective_n_jobs(n_jobs), 2)
-        return self.effective_n_jobs(n_jobs)
+    def configure(self, n_jobs: int = 1, parallel: Any = None, **settings: Any) -> int:
+        """Prepare for the calls of a `Parallel`, and return how many batches it prepares at once."""
+        self._count, self._limit = super().effective_n_jobs(n_jobs), limit_for(n_jobs if n_jobs > 0 else None)
+        return int(super().configure(n_jobs, parallel, **settings))
+
+    def start_call(self) -> None:
+        """Begin with joblib's own `pre_dispatch`."""
+        self._ahead_count, self._read_at = 0, time.monotonic() + TICK_S
 
     def submit(self, func: Any, callback: Callable[[Future[Any]], object]) -> Any:
         """Have a batch run, and `callback` called with its future when it has ended."""
-        from swarm.pools.dispatcher import Dispatcher  # many programs only import joblib
-
-        if self._dispatcher is None:
-            traceback = import_module("joblib.externals.loky.process_executor")._RemoteTraceback
-            self._dispatcher = Dispatcher(None, self._limit, self._local_count, 0, traceback)
-        if self._dispatcher.is_bypassed():
-            return self._submit_locally(func, callback)
-        promise = Promise(None, self._dispatcher.wait_for_start)
-        promise.future.add_done_callback(callback)
-        work = Work(name_of(func.items[0][0]), operator.call, False, promise.deliver, self._run_locally)
-        self._dispatcher.add(work, [func])
-        return promise.future
+        if (dispatcher := self._dispatcher) is None:
+            dispatcher = self._dispatcher = Dispatcher(None, options.placement(), self._count, self._limit, 0)
+            dispatcher.on_tick = partial(self._on_tick, dispatcher)
+        future, self._last = Future[Any](), func
+        future.add_done_callback(callback)
+        work = Work(ARGUMENTS, operator.call, [(func,)], partial(self._deliver, future), self._run_locally)
+        dispatcher.add(name_of(func.items[0][0]), [work])
+        return future
 
     apply_async = submit  # its name before joblib 1.5
 
-    def retrieve_result_callback(self, out: Future[Any]) -> Any:
-        """Return the results of a batch that has ended, or raise its error."""
-        return out.result()
+    def batch_completed(self, batch_size: int, duration: float) -> None:
+        """Size the next batches as if none had waited behind those that were read ahead."""
+        super().batch_completed(batch_size, duration / (1 + self._ahead_count / (2 * max(self._count, 2))))
 
     def abort_everything(self, ensure_ready: bool = True) -> None:
         """Kill the running calls."""
-        if self._local is not None:
-            self._local.abort_everything(ensure_ready=False)
-        self.terminate()
+        self._stop()
+        super().abort_everything(ensure_ready)
 
     def terminate(self) -> None:
-        """End the job; the executors stay for the next `Parallel`."""
-        if self._dispatcher is not None:
-            self._dispatcher.stop()
-        if self._local is not None:
-            self._local.terminate()
-        self._dispatcher = self._local = None
-        self.reset_batch_stats()
+        """End the job; all workers stay for the next `Parallel`."""
+        self._stop()
+        super().terminate()
 
-    def _loky(self) -> Any:
-        threads = getattr(self, "inner_max_num_threads", None) or self._options.get("inner_max_num_threads")
-        return _Loky(
-            **{**self._options, "nesting_level": self.nesting_level, "inner_max_num_threads": threads}
-        )
+    def _stop(self) -> None:
+        dispatcher, self._dispatcher, self._last = self._dispatcher, None, None
+        self._is_reading = False
+        if dispatcher is not None:
+            dispatcher.stop()
 
-    def _submit_locally(
-        self, function: Callable[[], object], callback: Callable[[Future[Any]], object]
-    ) -> Any:
-        with self._lock:
-            if self._local is None:
-                self._local = self._loky()
-                self._local.configure(self._local_count, self.parallel, **self._local_options)
-        return (getattr(self._local, "submit", None) or self._local.apply_async)(function, callback)
+    def _deliver(self, future: Future[Any], values: Any) -> None:
+        if isinstance(values, BaseException):
+            future.set_exception(values)
+        else:
+            future.set_result(values[0])
 
     def _run_locally(self, arguments: tuple[Any, ...], done: Done) -> None:
-        self._submit_locally(partial(run_calls, *arguments), partial(pass_on, done))
+        self._workers.submit(run_piece, *arguments).add_done_callback(partial(pass_on, done))
+
+    def _on_tick(self, dispatcher: Dispatcher) -> None:
+        """Read further than joblib's default, which would leave no batch for a node."""
+        parallel, scheduler, last = self.parallel, dispatcher.scheduler, self._last
+        if last is None or time.monotonic() < self._read_at:
+            return
+        self._read_at = time.monotonic() + TICK_S
+        if (is_reading := parallel._original_iterator is not None) != self._is_reading:
+            self._is_reading = is_reading
+            dispatcher.apply(scheduler.on_source, name_of(last.items[0][0]), None, is_reading)
+        if is_reading and str(parallel.pre_dispatch).replace(" ", "") == "2*n_jobs":
+            slots = sum([node.slots for node in list(scheduler.backlog.nodes.values())])
+            batch_s = summary.account.costs[name_of(last.items[0][0])].local.value or 1.0
+            wanted = min(int(_AHEAD_S * self._count / batch_s), _AHEAD_MAX) + 4 * slots
+            if batch_s >= _BATCH_MIN_S or slots:
+                self._read_ahead(min(wanted, 2 * self._ahead_count + 16), last)
+
+    def _read_ahead(self, wanted: int, last: Any) -> None:
+        parallel = self.parallel
+        with parallel._lock:
+            while (
+                self._ahead_count < wanted
+                and parallel._original_iterator is not None
+                and self._last is not None
+            ):
+                if self._ahead_count * self._batch_bytes > _AHEAD_BYTES:
+                    return
+                self._ahead_count += 1
+                parallel.dispatch_next()
+                if self._ahead_count.bit_count() == 1 and (new := self._last) is not None:  # a sample
+                    self._batch_bytes = added_bytes(last.items, new.items)
 
 
-def _limit(n_jobs: int | None) -> int:
-    return limit_for(n_jobs if n_jobs and n_jobs > 0 else None)
+class InlineBackend(ProcessBackend):
+    """On one core joblib runs the calls in the program's own thread, and so do the local ones here."""
+
+    supports_retrieve_callback = False
+    _workers = None
+
+    def configure(self, n_jobs: int = 1, parallel: Any = None, **_settings: Any) -> int:
+        """Start no process."""
+        self.parallel, self._count, self._limit = parallel, 1, limit_for(None)
+        self._calls: SimpleQueue[Callable[[], object]] = SimpleQueue()
+        return self.effective_n_jobs(n_jobs)
+
+    def retrieve_result(self, out: Future[Any], timeout: float | None = None) -> Any:
+        """Run local calls until a batch has ended, and return its results."""
+        while not out.done():
+            self._calls.get()()
+        return out.result()
+
+    def abort_everything(self, ensure_ready: bool = True) -> None:
+        """Drop the calls."""
+        self._stop()
+        self._calls = SimpleQueue()
+
+    def _deliver(self, future: Future[Any], values: Any) -> None:
+        super()._deliver(future, values)
+        self._calls.put(tuple)
+
+    def _run_locally(self, arguments: tuple[Any, ...], done: Done) -> None:
+        def run() -> None:
+            try:
+                result: object = run_piece(*arguments)
+            except Exception as error:
+                result = error
+            done(result)
+
+        self._calls.put(run)

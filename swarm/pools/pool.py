@@ -1,4 +1,4 @@
-"""`multiprocessing.Pool` on the mesh."""
+"""`multiprocessing.Pool` with nodes as further workers."""
 
 from __future__ import annotations
 
@@ -7,18 +7,18 @@ import math
 import multiprocessing
 import threading
 import weakref
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sized
 from functools import partial
 from importlib import import_module
-from typing import TYPE_CHECKING, Any
+from typing import Any, final
 
-from swarm.pools.calls import call, run_calls
-from swarm.pools.session import limit_for, may_spread
+from swarm.pools.calls import ARGUMENTS, KEYWORDS, MAP, STARMAP, run_piece
+from swarm.pools.dispatcher import Dispatcher
+from swarm.pools.feeder import PIPE_BYTES, Feeder
+from swarm.pools.options import ON_MESH, Placement, limit_for, may_spread, options
+from swarm.pools.sharing import is_immutable, is_stateless
 from swarm.pools.snapshot.standby import Standby, stand_by
-from swarm.pools.work import Deliver, Done, Work, name_of
-
-if TYPE_CHECKING:
-    from swarm.pools.dispatcher import Dispatcher
+from swarm.pools.work import Done, Work, name_of
 
 standard: Any = import_module("multiprocessing.pool")
 _Standard: Any = standard.Pool
@@ -27,8 +27,8 @@ _Standard: Any = standard.Pool
 class Pool(_Standard):  # type: ignore[misc]  # its protected members have no stubs
     """A `multiprocessing.Pool` whose calls run on the mesh, with the files of the current folder.
 
-    It uses the innermost open mesh, else the one that :func:`swarm.connect` reaches. Without a mesh, or when
-    its calls need this computer, it says why and is the standard pool. Arguments and errors are the same.
+    It uses the innermost open mesh, else the one that :func:`swarm.connect` reaches. Calls that no node can
+    run go to the standard pool's workers, and a line says why. Arguments and errors are the standard pool's.
 
     Args:
         processes: None, or about the number of local cores, is the whole mesh. Another number is a limit.
@@ -50,36 +50,48 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
         ):
             _Standard.__init__(self, processes, initializer, initargs, maxtasksperchild, context)
             return
-        self._state = standard.INIT
-        standby = Standby(context or multiprocessing.get_context(), initializer, initargs)
+        self._state, placement = standard.INIT, self._placement()
+        standby = Standby(
+            context or multiprocessing.get_context(), initializer, initargs, placement.is_remote
+        )
+        self.__workers = workers = _Workers(self.Process, maxtasksperchild)  # type: ignore[has-type]
+        self.Process = workers.new_process
         super().__init__(processes, stand_by, standby.initargs, maxtasksperchild, context)
         standby.processes = list(self._pool)
-        from swarm.pools.dispatcher import Dispatcher  # while the workers start
-
         self._dispatcher = Dispatcher(
-            standby, limit_for(processes), self._processes, maxtasksperchild or 0, standard.RemoteTraceback
+            standby, placement, self._processes, limit_for(processes), maxtasksperchild or 0
         )
+        self._dispatcher.on_tick = partial(workers.report_deaths, self._dispatcher)
+        self.__feeder, self.__delivering = Feeder(self._dispatcher), threading.RLock()
         weakref.finalize(self, self._dispatcher.close)
 
     def apply_async(
         self, func: Any, args: Any = (), kwds: Any = None, callback: Any = None, error_callback: Any = None
     ) -> Any:
-        if (dispatcher := self._spreading()) is None:
+        if (dispatcher := self._dispatcher) is None:
             return super().apply_async(func, args, kwds or {}, callback, error_callback)
-        result = _ApplyResult(self, callback, error_callback)
-        work = Work(name_of(func), partial(call, func), True, partial(_set_each, result), self._run_locally)
-        dispatcher.add(work, [(args, kwds or {})])
+        self._check_running()
+        result = (_ApplyResult if dispatcher.placement.is_remote else standard.ApplyResult)(
+            self, callback, error_callback
+        )
+        work = self.__work(KEYWORDS if kwds else ARGUMENTS, func, [(args, kwds) if kwds else args], result, 0)
+        will_wait = dispatcher.placement.is_remote or dispatcher.scheduler.open_count >= self._processes
+        if will_wait and self.__feeder.has_room() and not (is_stateless(func) and is_immutable(work.items)):
+            work.freeze()
+            self.__feeder.add(name_of(func), work)
+        else:
+            dispatcher.add(name_of(func), [work])
         return result
 
     def imap(self, func: Any, iterable: Any, chunksize: int = 1, **more: Any) -> Any:
-        if more or chunksize < 1 or (dispatcher := self._spreading()) is None:
-            return super().imap(func, iterable, chunksize, **more)
-        return self._stream(dispatcher, standard.IMapIterator(self), func, iterable, chunksize)
+        if more or chunksize < 1 or self._dispatcher is None:
+            return self.__standard().imap(func, iterable, chunksize, **more)
+        return self.__stream(standard.IMapIterator, func, iterable, chunksize)
 
     def imap_unordered(self, func: Any, iterable: Any, chunksize: int = 1, **more: Any) -> Any:
-        if more or chunksize < 1 or (dispatcher := self._spreading()) is None:
-            return super().imap_unordered(func, iterable, chunksize, **more)
-        return self._stream(dispatcher, standard.IMapUnorderedIterator(self), func, iterable, chunksize)
+        if more or chunksize < 1 or self._dispatcher is None:
+            return self.__standard().imap_unordered(func, iterable, chunksize, **more)
+        return self.__stream(standard.IMapUnorderedIterator, func, iterable, chunksize)
 
     def close(self) -> None:
         super().close()
@@ -91,10 +103,8 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
             self._dispatcher.stop()
         super().terminate()
 
-    def join(self) -> None:
-        super().join()
-        if self._dispatcher is not None:
-            self._dispatcher.join()
+    def _placement(self) -> Placement:
+        return ON_MESH
 
     def _map_async(
         self,
@@ -105,75 +115,125 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
         callback: Any = None,
         error_callback: Any = None,
     ) -> Any:
-        if (chunksize is not None and chunksize < 1) or (dispatcher := self._spreading()) is None:
+        if (chunksize is not None and chunksize < 1) or (dispatcher := self._dispatcher) is None:
             return super()._map_async(func, iterable, mapper, chunksize, callback, error_callback)
-        items = iterable if type(iterable) is range else list(iterable)
-        result = _MapResult(self, min(len(items), 1), len(items), callback, error_callback)
-        chunksize = chunksize or math.ceil(len(items) / (4 * self._processes))
-        work = self._work(func, mapper is standard.starmapstar, partial(_set_slice, result), chunksize)
-        dispatcher.add(work, items)
+        self._check_running()
+        items = iterable if isinstance(iterable, Sized) else list(iterable)
+        size = len(items) and (chunksize or math.ceil(len(items) / (4 * self._processes)))
+        result = _MapResult(self, size, len(items), callback, error_callback)
+        works = self.__chunks(STARMAP if mapper is standard.starmapstar else MAP, func, items, size, result)
+        if _is_in_memory(items):
+            dispatcher.add(name_of(func), list(works))
+        else:
+            self.__feeder.feed(name_of(func), works, len(items))
         return result
 
-    def _stream(self, dispatcher: Dispatcher, result: Any, func: Any, iterable: Any, chunksize: int) -> Any:
-        work = self._work(func, False, partial(_set_each, result), chunksize)
-        work.stream_size = chunksize
-        if type(iterable) in (list, tuple, range):
-            result._set_length(len(iterable))
-            dispatcher.add(work, iterable[:])
-        else:
-            dispatcher.feed(work, iterable, partial(_end_stream, result))
-        return result if chunksize == 1 else _in_chunks(result, chunksize)
+    def __standard(self) -> Any:
+        if self._dispatcher is not None and self._dispatcher.standby is not None:
+            self._dispatcher.standby.release()
+        return super()
 
-    def _work(self, func: Any, is_star: bool, deliver: Deliver, chunksize: int) -> Work:
-        fixed_size = chunksize if self._maxtasksperchild else 0  # which counts chunks
-        return Work(name_of(func), func, is_star, deliver, self._run_locally, fixed_size=fixed_size)
+    def __stream(self, kind: type, func: Any, iterable: Any, size: int) -> Any:
+        self._check_running()
+        result = kind(self)
+        works = self.__chunks(MAP if size > 1 else ARGUMENTS, func, iterable, size, result)
+        self.__feeder.feed(name_of(func), works, len(iterable) if _is_in_memory(iterable) else None)
+        return result if size == 1 else (item for chunk in result for item in chunk)
 
-    def _spreading(self) -> Dispatcher | None:
-        super()._check_running()
-        return None if self._dispatcher is None or self._dispatcher.is_bypassed() else self._dispatcher
+    def __chunks(self, style: int, func: Any, iterable: Any, size: int, result: Any) -> Iterator[Work]:
+        count, is_lazy, is_stream = 0, not _is_in_memory(iterable), not isinstance(result, _MapResult)
+        try:
+            source = zip(iterable) if style == ARGUMENTS else iter(iterable)
+            while items := tuple(itertools.islice(source, size)):
+                work = self.__work(style, func, items, result, count)
+                if is_lazy and is_stream:  # a generator may yield the same buffer again
+                    work.freeze()
+                    work.frozen = None if is_immutable(items) else work.frozen
+                elif is_lazy:
+                    work.size_bytes = PIPE_BYTES * len(items)
+                yield work
+                count += 1
+        except Exception as error:
+            yield self.__work(ARGUMENTS, standard._helper_reraises_exception, [(error,)], result, count)
+            count += 1
+        if is_stream:
+            result._set_length(count)
 
-    def _check_running(self) -> None:
-        # What was accepted before `close` may still turn out to need the real workers.
-        if self._dispatcher is None or threading.current_thread() is not self._dispatcher.thread:
-            super()._check_running()
+    def __work(self, style: int, func: Any, items: Any, result: Any, at: int) -> Work:
+        return Work(style, func, items, partial(self.__deliver, result, at, style), self.__run_locally)
 
-    def _run_locally(self, arguments: tuple[Any, ...], done: Done) -> None:
-        super().apply_async(run_calls, arguments, {}, done, done)
+    def __deliver(self, result: Any, at: int, style: int, values: Any) -> None:
+        with self.__delivering:  # the standard pool has one thread for results and callbacks
+            if isinstance(values, BaseException):
+                result._set(at, (False, values))
+            else:
+                result._set(at, (True, values if style in (MAP, STARMAP) else values[0]))
+
+    def __run_locally(self, arguments: tuple[Any, ...], done: Done) -> None:
+        job = next(standard.job_counter)
+        self._cache[job] = _PieceResult(self._cache, self.__workers, done)
+        self._taskqueue.put(([(job, job, run_piece, arguments, {})], None))
+
+
+class LocalFirstPool(Pool):
+    """What `multiprocessing.Pool` makes under `swarm python`."""
+
+    def _placement(self) -> Placement:
+        return options.placement()
+
+
+@final
+class _Workers:
+    """Counts the workers that have died with a piece, which the standard pool replaces without a word."""
+
+    def __init__(self, new_process: Callable[..., Any], tasks_max: int | None) -> None:
+        self._new_process, self._tasks_max = new_process, tasks_max or math.inf
+        self._alive: list[Any] = []
+        self.result_count = self._ended_count = self._failed_count = 0
+
+    def new_process(self, *args: Any, **kwargs: Any) -> Any:
+        for process in [one for one in self._alive if one.exitcode is not None]:
+            self._alive.remove(process)
+            self._ended_count += 1
+            self._failed_count += process.exitcode != 0
+        self._alive.append(self._new_process(*args, **kwargs))
+        return self._alive[-1]
+
+    def report_deaths(self, dispatcher: Dispatcher) -> None:
+        if self._ended_count:
+            count = max(self._failed_count, self._ended_count - int(self.result_count / self._tasks_max))
+            dispatcher.apply(dispatcher.scheduler.on_workers_replaced, count)
+
+
+@final
+class _PieceResult:
+    """Takes the place of an `ApplyResult`, at a fraction of its cost."""
+
+    def __init__(self, cache: dict[int, Any], workers: _Workers, done: Done) -> None:
+        self._cache, self._workers, self._done = cache, workers, done
+
+    def _set(self, job: int, outcome: tuple[bool, Any]) -> None:
+        del self._cache[job]
+        self._workers.result_count += 1
+        self._done(outcome[1])
 
 
 class _ApplyResult(standard.ApplyResult):  # type: ignore[misc]  # as for `Pool`
     def wait(self, timeout: float | None = None) -> None:
-        if (pool := self._pool) is not None and not self.ready():
+        if (pool := self._pool) is not None and pool._dispatcher.placement.is_remote and not self.ready():
             pool._dispatcher.wait_for_start(timeout)
         super().wait(timeout)
 
 
 class _MapResult(_ApplyResult, standard.MapResult):  # type: ignore[misc]  # likewise
-    pass
+    _failed_at = math.inf
+
+    def _set(self, at: int, outcome: tuple[bool, Any]) -> None:
+        if not outcome[0] and at < self._failed_at:  # a detour over a node must not change the error
+            self._failed_at, self._success = at, True
+        super()._set(at, outcome)
 
 
-def _set_each(result: Any, start: int, values: list[Any], errors: dict[int, BaseException]) -> None:
-    for at, value in enumerate(values):
-        result._set(start + at, (at not in errors, errors.get(at, value)))
-
-
-def _set_slice(result: Any, start: int, values: list[Any], errors: dict[int, BaseException]) -> None:
-    """Fill in a `MapResult` whose chunks have one item, without a call for each."""
-    result._number_left -= len(values) - 1
-    if result._success:
-        result._value[start : start + len(values)] = values
-    if errors and start < getattr(result, "_failed_at", math.inf):  # the first item's error, not the quickest
-        result._failed_at, result._success = start, True
-    result._set(start, (False, errors[min(errors)]) if errors else (True, values[:1]))
-
-
-def _end_stream(result: Any, count: int, error: Exception | None) -> None:
-    if error is not None:
-        result._set(count, (False, error))
-    result._set_length(count + (error is not None))
-
-
-def _in_chunks(results: Iterator[Any], size: int) -> Iterator[Any]:
-    """Yield results as the standard pool does with a `chunksize`: an error takes the place of its chunk."""
-    while chunk := list(itertools.islice(results, size)):
-        yield from chunk
+def _is_in_memory(items: Any) -> bool:
+    """Return whether an iterable has all its items already, so that reading ahead costs nothing."""
+    return isinstance(items, Sized) and (type(items).__module__ == "builtins" or hasattr(items, "__array__"))

@@ -10,13 +10,13 @@ from typing import Any
 
 def adapt(module: Any, settings: dict[str, Any]) -> None:
     """Replace the public names of a module that was just imported; `settings` are fields of `Options`."""
-    from swarm.pools.session import options
+    from swarm.pools.options import options
 
     vars(options).update(settings)
     if module.__name__ == "multiprocessing.pool":
-        module.Pool = _own("pool").Pool
+        module.Pool = _own("pool").LocalFirstPool
     elif module.__name__ == "concurrent.futures.process":
-        module.ProcessPoolExecutor = _own("executor").ProcessPoolExecutor
+        module.ProcessPoolExecutor = _own("executor").LocalFirstExecutor
     elif module.__name__ == "joblib":
         module.register_parallel_backend("loky", _own("parallel").PoolBackend)
     elif module.__name__ == "dask" and module.config.get("scheduler", None) is None:
@@ -31,9 +31,14 @@ def _own(name: str) -> Any:
 def _dask_scheduler() -> Any:
     import swarm
     from swarm.adapter.files import can_use_workspace
-    from swarm.pools.session import current_session, options
+    from swarm.pools.options import options
+    from swarm.pools.session import current_session
+    from swarm.pools.summary import say
 
-    if (session := current_session()) is None:
+    try:
+        session = current_session()
+    except swarm.SwarmError as error:
+        say(f"running on this computer only: {error}")
         return importlib.import_module("dask.threaded").get
     if session.mesh.is_private:  # else the program has opened one
         mesh = swarm.connect(
@@ -45,7 +50,8 @@ def _dask_scheduler() -> Any:
 
 def _compute(graph: Any, keys: Any, **options: Any) -> Any:
     from swarm.errors import SerializationError
-    from swarm.pools.session import may_spread, say
+    from swarm.pools.options import may_spread
+    from swarm.pools.summary import say
 
     try:
         if may_spread():

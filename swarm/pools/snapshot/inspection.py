@@ -1,4 +1,4 @@
-"""What a pickle needs of the user's computer: shared state, paths and environment variables."""
+"""What a pickle needs of the user's computer: shared state and environment variables."""
 
 from __future__ import annotations
 
@@ -11,17 +11,14 @@ from typing import Any, Final, NamedTuple, final
 
 from swarm.pools.calls import NeedsClient
 
-_PATH_IN_PICKLE: Final = re.compile(rb"\x8c(.)(?=[/~.\\]|[A-Z]:[/\\])", re.DOTALL)
-_PATH_IN_COMMAND: Final = re.compile(r"(?:^|[\s=<>'\"])((?:/|~/|\.\./)[^\s'\";|&<>]+)")
 _SEARCHED_BYTES: Final = 64 * 1024
 """So much of a pickle is searched for the names of variables, besides all its code."""
 _SHARED_MEMORY: Final = "multiprocessing.shared_memory"
 
 
 class Mentions(NamedTuple):
-    """The texts that may be paths, those that may name variables, and whether bytecode is written."""
+    """The texts that may name variables, and whether bytecode is written."""
 
-    paths: set[str]
     words: set[str]
     writes_bytecode: bool
 
@@ -32,7 +29,6 @@ class Inspector:
 
     def __init__(self) -> None:
         self._texts: set[str] = set()
-        self._files: set[object] = set()
         self._plain: set[type] = set()
         self._writes_bytecode = False
 
@@ -55,17 +51,10 @@ class Inspector:
 
     def mentions(self, data: bytes) -> Mentions:
         """Return what the pickle that was just written mentions."""
-        paths = {
-            data[match.end() : end].decode(errors="replace")
-            for match in _PATH_IN_PICKLE.finditer(data)
-            if data[(end := match.end() + match[1][0]) : end + 1] == b"\x94"
-        }
         texts, self._texts = self._texts, set()
-        for text in [text for text in texts if "\n" not in text]:
-            paths.update(_PATH_IN_COMMAND.findall(text), [text] * text.startswith(("/", "~", ".")))
         words = set(re.findall(r"\w+", " ".join(texts)))
         words.update(map(bytes.decode, re.findall(rb"\x8c.(\w+)\x94", data[:_SEARCHED_BYTES], re.DOTALL)))
-        return Mentions(paths - self._files, words, self._writes_bytecode)
+        return Mentions(words, self._writes_bytecode)
 
     def _read_definition(self, item: Any) -> None:
         is_module = isinstance(item, ModuleType)
@@ -73,13 +62,10 @@ class Inspector:
         if home == _SHARED_MEMORY:
             raise NeedsClient("it uses shared memory")
         self._writes_bytecode |= home in ("compileall", "py_compile")
-        variables = vars(item) if is_module else item.__globals__ if type(item) is FunctionType else {}
-        self._files.update([variables.get("__file__"), *variables.get("__path__", ())])
 
     def _read_code(self, code: CodeType) -> None:
         if not {"shared_memory", _SHARED_MEMORY}.isdisjoint(code.co_names):
             raise NeedsClient("it uses shared memory")
-        self._files.add(code.co_filename)
         constants = list(code.co_consts)
         for constant in constants:
             if isinstance(constant, str):

@@ -1,4 +1,4 @@
-"""What a real worker pickles for the nodes: the program's definitions, and its libraries' settings."""
+"""What a spare process pickles for the nodes: the program's definitions, and its libraries' settings."""
 
 from __future__ import annotations
 
@@ -21,6 +21,7 @@ class Layers(NamedTuple):
 
     Attributes:
         unchecked, digest: see `Libraries`.
+        earlier: replace the layers so far, which needs new workers.
     """
 
     pickles: list[bytes]
@@ -29,6 +30,7 @@ class Layers(NamedTuple):
     state: ProcessState
     unchecked: frozenset[str]
     digest: bytes
+    earlier: list[bytes] | None = None
 
 
 def packages_in(pickled: bytes) -> set[str]:
@@ -54,7 +56,6 @@ class LayerWriter:
         mentions, self._initializer = self._inspector.mentions(pickles[0]), None
         while settings := self._libraries.take(packages_in(pickles[-1]).union(packages)):
             pickles.append(self._layer_of(settings))
-            # Libraries remember paths of this computer in caches. A node notices if a call uses one.
             mentions.words.update(self._inspector.mentions(b"").words)
         if not self._is_forked and (fresh := sorted(self._writer.variables.union(names) - self._compared)):
             self._compared.update(fresh)

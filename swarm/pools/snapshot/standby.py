@@ -1,72 +1,100 @@
-"""The real workers of a pool, which wait before their initializer while its calls run on the mesh.
+"""Spare processes that keep a pool's globals and libraries exactly as the start method leaves them.
 
-They have the program's globals and libraries exactly as the start method leaves them. One of them pickles
-what the nodes need of those, and a second tells it which values the two share. If the pool turns
-out to need this computer, they go on as if nothing had happened.
+The first two real workers each fork one before their initializer. One spare pickles what the nodes need, and
+the other tells it which values the two share. Windows has no fork, so there they start as workers do.
 """
 
 from __future__ import annotations
 
+import contextlib
 import multiprocessing
 import os
 import signal
+import sys
 from collections.abc import Callable, Iterable
 from multiprocessing.connection import wait
 from typing import TYPE_CHECKING, Any, Final, final
 
-from swarm.pools.calls import NeedsClient
+from swarm.pools.calls import NeedsClient, initializer_errors, is_lack
 
 if TYPE_CHECKING:
     from swarm.adapter.workers import Name
     from swarm.pools.snapshot.layers import Layers
 
+_ANSWER_S: Final = 300.0
+
 
 @final
 class Standby:
-    """The pool's end of the workers that run :func:`stand_by`.
+    """The pool's end of the workers that run :func:`stand_by`, and of their spares.
+
+    Args:
+        on_demand: the workers wait before their initializer until they are released.
 
     Attributes:
         initargs: the arguments of that function.
-        processes: those workers, for the pool to fill in.
+        processes: the first workers, for the pool to fill in.
+        has_sibling: whether there is a second one, likewise.
         is_serial: whether the pool has one worker on the mesh too.
     """
 
-    def __init__(self, context: Any, initializer: Callable[..., object] | None, initargs: Any) -> None:
+    def __init__(
+        self, context: Any, initializer: Callable[..., object] | None, initargs: Any, on_demand: bool
+    ) -> None:
         self._lines, lines = zip(context.Pipe(), context.Pipe(), strict=True)
         (start, self._start), (self._ended, self._end) = context.Pipe(False), context.Pipe(False)
-        posts = [(context.Lock(), line) for line in lines]
         self.is_forked: Final = context.get_start_method() == "fork"
-        self.initargs: Final = (posts, start, self._ended, self.is_forked, initializer, initargs)
         self.has_initializer: Final = _is_for_nodes(initializer)
         self.processes: list[Any] = []
-        self.is_serial = False
-        self._is_released = False
+        self.has_sibling = self.is_serial = self._is_closed = self._is_refused = False
+        self._is_waiting = on_demand
+        posts = [(context.Lock(), line) for line in lines if hasattr(os, "fork")]
+        shared = self._ended, self.is_forked, initializer, initargs
+        self.initargs: Final = (posts, start if on_demand else None, *shared)
+        for at, line in enumerate(() if posts else lines):
+            context.Process(target=_serve, args=(at, line, *shared), daemon=True).start()
 
-    def layers(self, names: Iterable[Name], packages: Iterable[str]) -> Layers:
-        """Return the next layers, with some definitions and the settings of packages; raises NeedsClient."""
+    def layers(
+        self, names: Iterable[Name], packages: Iterable[str], accept: Callable[[Any, str], None]
+    ) -> Layers:
+        """Return the next layers, with some definitions and the settings of packages; raises NeedsClient.
+
+        `accept` is given their mentions and Pythons, and may refuse them by raising.
+        """
         from swarm.pools.snapshot.libraries.settings import REFERENCE, reference_of
 
-        answer = self._ask(0, (sorted(names), sorted(packages)))
+        was_refused, self._is_refused = self._is_refused, True
+        answer = self._ask(0, (sorted(names), sorted(packages), was_refused))
         while type(answer) is tuple:
             topic, subject = answer
             if topic == REFERENCE:
                 answer = self._ask(0, reference_of(*subject))
-            elif len(self.processes) > 1:
+            elif self.has_sibling:
                 answer = self._ask(0, self._ask(1, subject))
             else:  # many workers on the mesh must not all draw the numbers of the only real one
                 answer = self._ask(0, None if self.is_serial else [""] * len(subject[1]))
+        accept(answer.mentions, answer.python)
+        self._is_refused = False
         return answer  # type: ignore[no-any-return]
 
-    def release(self, to_work: bool) -> None:
-        """Let the workers go on, with their initializer if they are `to_work`; only the first time counts."""
-        if not self._is_released:
-            self._is_released = True
-            (self._start if to_work else self._end).send_bytes(b".")
+    def release(self) -> None:
+        """Let workers that start on demand go on to their initializer."""
+        if self._is_waiting:
+            self._is_waiting = False
+            self._start.send_bytes(b".")
 
-    def _ask(self, worker: int, request: object) -> Any:
-        (line := self._lines[worker]).send(request)
-        if line not in wait([line, self._ended, *[one.sentinel for one in self.processes]]):
-            raise NeedsClient("")  # the real pool tells why a worker has ended
+    def close(self) -> None:
+        """End the spares. Workers that still wait go on without their initializer."""
+        if not self._is_closed:
+            self._is_closed = True
+            self._end.send_bytes(b".")
+
+    def _ask(self, spare: int, request: object) -> Any:
+        (line := self._lines[spare]).send(request)
+        sentinels = [one.sentinel for one in self.processes if self._is_waiting]
+        if line not in (ready := wait([line, self._ended, *sentinels], _ANSWER_S)):
+            # The real pool tells why a worker has ended.
+            raise NeedsClient("" if ready else "the process that keeps its globals does not answer")
         if isinstance(answer := line.recv(), NeedsClient):
             raise answer
         return answer
@@ -74,33 +102,64 @@ class Standby:
 
 def stand_by(posts: Any, start: Any, end: Any, is_forked: bool, initializer: Any, initargs: Any) -> None:
     """Be the initializer of a real worker. Nobody reads `start` and `end`, so later workers see them too."""
-    parent: Any = multiprocessing.parent_process()
-    signals = [start, end, parent.sentinel]
-    handler = signal.signal(signal.SIGINT, signal.SIG_IGN)  # the program gets it too, and decides
+    for at, (lock, line) in enumerate(posts):
+        if lock.acquire(False):
+            _fork_spare(at, line, end, is_forked, initializer, initargs)
+            break
+    if start is not None:
+        parent: Any = multiprocessing.parent_process()
+        handler = signal.signal(signal.SIGINT, signal.SIG_IGN)  # the program gets it too, and decides
+        ready = wait([start, end, parent.sentinel])
+        signal.signal(signal.SIGINT, handler)
+        if parent.sentinel in ready:
+            os._exit(1)
+        if start not in ready:
+            return
+    try:
+        if initializer is not None:
+            initializer(*initargs)
+    except Exception as error:
+        if not is_lack(error):
+            raise
+        initializer_errors.append(error)
+
+
+def _fork_spare(at: int, line: Any, end: Any, *rest: Any) -> None:
+    generator = sys.modules.get("random")
+    state = generator.getstate() if generator else None
+    try:
+        if os.fork():
+            return
+    except OSError as error:
+        line.send(NeedsClient(f"no process can keep its globals: {error.strerror}"))
+        return
+    try:
+        if generator:  # a fork seeds it anew
+            generator.setstate(state)
+        # Whoever waits for the worker's pipes to close must not wait for this process.
+        null = os.open(os.devnull, os.O_RDWR)
+        for number in set(map(int, os.listdir("/dev/fd"))) - {line.fileno(), end.fileno()}:
+            os.dup2(null, number)
+        _serve(at, line, end, *rest)
+    finally:
+        os._exit(0)
+
+
+def _serve(at: int, line: Any, end: Any, is_forked: bool, initializer: Any, initargs: Any) -> None:
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)
 
     def receive(line: Any) -> Any:
-        if wait([line, *signals]) != [line]:
+        if wait([line, end]) != [line]:
             raise EOFError
         return line.recv()
 
-    try:
-        if posts[0][0].acquire(False):
-            _write_layers(
-                posts[0][1],
-                receive,
-                is_forked,
-                (initializer, initargs) if _is_for_nodes(initializer) else None,
-            )
-        elif posts[1][0].acquire(False):
-            _compare(posts[1][1], receive)
-    except EOFError:
-        pass
-    ready = wait(signals)
-    signal.signal(signal.SIGINT, handler)
-    if parent.sentinel in ready:
-        os._exit(1)
-    if end not in ready and initializer is not None:
-        initializer(*initargs)
+    with contextlib.suppress(EOFError, ConnectionError):
+        if at:
+            _compare(line, receive)
+        _write_layers(
+            line, receive, is_forked, (initializer, initargs) if _is_for_nodes(initializer) else None
+        )
 
 
 def _is_for_nodes(initializer: Any) -> bool:
@@ -110,18 +169,24 @@ def _is_for_nodes(initializer: Any) -> bool:
 
 
 def _write_layers(line: Any, receive: Callable[[Any], Any], is_forked: bool, initializer: object) -> None:
-    from swarm.pools.snapshot.layers import LayerWriter  # the other workers do not need it
-
     def ask(topic: str, subject: object) -> Callable[[], Any]:
         line.send((topic, subject))
         return lambda: receive(line)
 
-    writer = None
+    writer, requests = None, list[Any]()
     while True:
-        names, packages = receive(line)
+        names, packages, was_refused = receive(line)
+        if was_refused:  # layers share one memo, so all are written again without that one
+            writer, requests = None, requests[:-1]
+        requests.append((names, packages))
         try:
-            writer = writer or LayerWriter(ask, initializer, is_forked)
-            line.send(writer.write(names, packages))
+            from swarm.pools.snapshot.layers import LayerWriter  # most spares are never asked
+
+            earlier = []
+            if writer is None:
+                writer = LayerWriter(ask, initializer, is_forked)
+                earlier = [one for request in requests[:-1] for one in writer.write(*request).pickles]
+            line.send(writer.write(names, packages)._replace(earlier=earlier))
         except NeedsClient as reason:
             line.send(reason)
         except EOFError:

@@ -36,7 +36,7 @@ def digests_of(names: Sequence[Name]) -> list[str]:
     digests = [""] * len(names)
     for at, name in enumerate(names):
         with contextlib.suppress(Exception):  # the layer tells why it cannot be pickled
-            pickled = dump_named(_data_of(_value_of(name)))
+            pickled = dump_named(data_of(_value_of(name)))
             digests[at] = hashlib.blake2b(b"".join([pickled.data, *pickled.buffers])).hexdigest()
     return digests
 
@@ -57,7 +57,7 @@ def _value_of(name: Name) -> Any:
     return vars(sys.modules[name[0]])[name[1]]
 
 
-def _data_of(value: Any) -> Any:
+def data_of(value: Any) -> Any:
     """Return what a definition holds besides code, since it is pickled by name."""
     if isinstance(value, FunctionType):
         return value.__defaults__, value.__kwdefaults__

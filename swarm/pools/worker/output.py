@@ -1,4 +1,4 @@
-"""What the calls of a chunk print and log. It travels with their results, and ahead if they take long."""
+"""What the calls of a batch print and log. It is shown when the batch is committed."""
 
 from __future__ import annotations
 
@@ -7,21 +7,16 @@ import ctypes
 import io
 import logging
 import os
-import pickle
 import sys
 import tempfile
 import threading
-import time
 from collections.abc import Iterator
-from typing import Any, Final, TypeAlias, final
+from typing import Any, TypeAlias, final
 
-from swarm.adapter import emit_item
 from swarm.adapter.workers import paths_for_client
 
 Output: TypeAlias = list[tuple[int, Any]]
 """Bytes for the descriptor 1 or 2, or 0 and the fields of a log record."""
-
-AHEAD_S: Final = 1.0
 
 
 @final
@@ -35,9 +30,7 @@ class Capture(logging.Handler):
         self._flush_c_streams = ctypes.CDLL(None).fflush
         self._offsets = {1: 0, 2: 0}
         self._output: Output = []
-        self._told_count, self._due_s = 0, 0.0
-        self._is_on, self._collecting = threading.Event(), threading.RLock()
-        threading.Thread(target=self._send_ahead, name="swarm pool output", daemon=True).start()
+        self._collecting = threading.RLock()
 
     @contextlib.contextmanager
     def capturing(self) -> Iterator[Output]:
@@ -48,8 +41,7 @@ class Capture(logging.Handler):
                 self._offsets[number] = file.truncate(file.seek(0))
             os.dup2(file.fileno(), number)
         sys.stdout, sys.stderr = self._streams
-        self._output, self._told_count, self._due_s = [], 0, time.monotonic() + AHEAD_S
-        self._is_on.set()
+        self._output = []
         try:
             yield self._output
         finally:
@@ -63,14 +55,7 @@ class Capture(logging.Handler):
                 os.dup2(copy, number)
                 os.close(copy)
             with self._collecting:
-                self._is_on.clear()
                 self._collect()
-
-    def announce(self) -> None:
-        """Tell the client that this worker is ready, by empty output."""
-        with self._collecting:
-            self._output.append((1, b""))
-            self._tell()
 
     def emit(self, record: logging.LogRecord) -> None:
         """Keep a record for the program's own handlers."""
@@ -94,37 +79,19 @@ class Capture(logging.Handler):
                 self._offsets[number] += len(data)
                 self._output.append((number, paths_for_client(data, is_pickle=False)))
 
-    def _send_ahead(self) -> None:
-        while self._is_on.wait():
-            time.sleep(AHEAD_S / 2)
-            with self._collecting:
-                if self._is_on.is_set() and time.monotonic() >= self._due_s:
-                    self._collect()
-                    self._tell()
 
-    def _tell(self) -> None:
-        for piece in self._output[self._told_count :]:
-            emit_item(self._told_count, paths_for_client(pickle.dumps(piece, 5)))
-            self._told_count += 1
-
-
-def show(output: Output, redirected: dict[int, Any], shown: Output | tuple[()] = ()) -> None:
-    """Write output as a worker of this process would, except as much of each stream as was `shown` ahead.
+def show(output: Output, redirected: dict[int, Any]) -> None:
+    """Write output as a worker of this process would.
 
     `redirected` has the streams that a forked worker would have in place of the standard ones.
     """
-    skipped = [0, 0, 0]
-    for number, content in shown:
-        skipped[number] += len(content) if number else 1
     for number, content in output:
-        skip = skipped[number]
-        skipped[number] = max(skip - (len(content) if number else 1), 0)
         if number in redirected:
             with contextlib.suppress(OSError, ValueError):
                 if not isinstance(redirected[number], io.StringIO):  # of which it would fill its own copy
-                    redirected[number].write(content[skip:].decode(errors="replace"))
+                    redirected[number].write(content.decode(errors="replace"))
         elif number:
             with contextlib.suppress(OSError), open(number, "wb", closefd=False) as stream:
-                stream.write(content[skip:])
-        elif not skip:
+                stream.write(content)
+        else:
             logging.getLogger(content["name"]).handle(logging.makeLogRecord(content))

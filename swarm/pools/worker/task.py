@@ -1,4 +1,7 @@
-"""An executor as the worker of a pool. It serves one program, and one pool if that has an initializer."""
+"""An executor as the worker of a pool. It serves one program, and one pool if that has an initializer.
+
+It ends when a batch that has changed its state does not count. Otherwise it stays warm.
+"""
 
 from __future__ import annotations
 
@@ -8,191 +11,286 @@ import multiprocessing
 import os
 import pickle
 import sys
+import time
+from collections import deque
+from collections.abc import Sequence
 from pathlib import Path
-from types import ModuleType
 from typing import Any, Final, NamedTuple, final
 
-import swarm
 from swarm.adapter import workers
-from swarm.pools.calls import NeedsClient, NeedsRerun, Outcome, run_calls
+from swarm.pools.calls import Conflict, NeedsClient, NeedsRerun, UnfitNode, run_calls, run_until
+from swarm.pools.core.scheduler import AGAIN, CHANGED, CONFLICT, NEEDS_CLIENT, RAISED, UNFIT_NODE
+from swarm.pools.sharing import digest_of
 from swarm.pools.snapshot.inspection import Inspector
 from swarm.pools.snapshot.libraries.settings import Settings
 from swarm.pools.snapshot.process_state import apply_filters, enter_state
 from swarm.pools.snapshot.worker_values import Unseeded
-from swarm.pools.worker.guard import Guard
-from swarm.pools.worker.misses import checking_misses
-from swarm.pools.worker.new_folders import claim
 from swarm.pools.worker.output import Capture, Output
+from swarm.pools.worker.state import PackageWatch, globals_digest
+from swarm.pools.worker.transaction import Transaction
 
 _POOLS_MAX: Final = 2
 """Whose state an executor keeps: it is not told when a pool ends."""
 
 
 class Order(NamedTuple):
-    """How to run a chunk.
+    """How to run a batch.
 
     Attributes:
-        pool, number: count the program's pools, and the pool's chunks.
-        is_serial: whether the pool runs one chunk at a time.
-        tasks_max: after so many chunks the process ends; 0 for never.
+        pool, number: count the program's pools, and the pool's batches.
+        discarded: the latest batches of this node that did not count.
+        is_serial: the program has asked for one worker, so each call may rely on the state of the last.
+        is_trial: it will not count.
+        budget_s: after so long the remaining calls are handed back. With 0 they are only loaded.
+        tasks_max: after so many batches the process ends; 0 for never.
         unchecked: the packages that the program has loaded and whose settings are not sent yet, with spaces.
-        root: the client's folder, in hexadecimal so that it is not translated.
-        layer_count, function_count: how many of the task's parts are layers, and belong to the function.
+        bits: the client's word size.
+        layer_count: how many of the task's parts are layers.
     """
 
     pool: int
     number: int
+    discarded: list[int]
+    is_checked: bool
     is_serial: bool
-    is_star: bool
+    is_trial: bool
     budget_s: float
     tasks_max: int
     variables: dict[str, str]
     unchecked: str
-    root: str
+    bits: int
     layer_count: int
-    function_count: int
 
 
 class Reply(NamedTuple):
-    """From which node a chunk returns, and either its pickled `Outcome` and output, or why it did not run.
+    """What a batch has given, or why it does not count.
 
     Attributes:
-        refusal: why it needs the client.
+        results: the pickle and the buffers of the values of each piece that has begun.
+        record: of the transaction.
+        previous: the last batch that had changed this worker, 0 for none.
+        cause: as for `Scheduler.on_failed`.
         lacked: the argument of `NeedsRerun`.
     """
 
-    node: str
-    data: bytes
-    buffers: list[bytes]
-    output: Output
-    bytecode: dict[str, bytes]
-    refusal: str = ""
+    results: Sequence[tuple[bytes, ...]] = ()
+    seconds: float = 0.0
+    output: Output = []  # noqa: RUF012 - it is never changed
+    record: Any = None
+    previous: int = 0
+    cause: int | None = None
+    reason: str = ""
     lacked: list[str] | None = None
+
+
+class _Raised(NeedsClient):
+    """A call has raised, so it runs at home."""
+
+
+class _Changed(NeedsClient):
+    """Calls have changed an object that the rest of their chunk shares."""
+
+
+def cause_of(reason: BaseException) -> int:
+    """Return the scheduler's cause for a `NeedsClient`."""
+    causes = {UnfitNode: UNFIT_NODE, Conflict: CONFLICT, _Raised: RAISED, _Changed: CHANGED}
+    return next((cause for kind, cause in causes.items() if isinstance(reason, kind)), NEEDS_CLIENT)
 
 
 @final
 class _Worker:
-    """The state of one pool in this process."""
+    """The state of one pool in this process.
+
+    Attributes:
+        changed_by: the latest batches that have changed it.
+        is_changed: whether the last one has, or may have.
+        has_initialized: whether the last one has run the initializer.
+    """
 
     def __init__(self, state: bytes, number: int) -> None:
         self._state = pickle.loads(workers.paths_for_task(state))
         self._root = os.getcwd()
         enter_state(self._state, self._root)
         os.environ["PATH"] = workers.path_with_own_python()
-        self._folder = self._state.folder
-        self._image = workers.Image()
+        self._folder, self._image = self._state.folder, workers.Image()
         self._variables: dict[str, str] = {}
-        self.task_count, self.has_other_python = 0, self._state.minor != sys.version_info.minor
+        self._initializers: list[Any] = []
+        self._own_modules: tuple[int, list[Any]] = (0, [])
+        self.changed_by: deque[int] = deque(maxlen=256)
+        self.task_count, self.is_changed, self.has_initialized = 0, False, False
         process: Any = multiprocessing.current_process()
         process.name, process._identity = f"MeshPoolWorker-{number}", (number,)
 
-    def prepare(self, order: Order) -> None:
+    def prepare(
+        self, order: Order, layers: Sequence[Any], capture: Capture, transaction: Transaction
+    ) -> None:
+        self.is_changed, self.has_initialized, image = True, False, self._image
         os.chdir(self._folder)
         os.environ.update(order.variables.items() - self._variables.items())
         self._variables = order.variables
         if self._state.umask is not None:
             os.umask(self._state.umask)
-
-    def run(self, order: Order, parts: tuple[Any, ...], capture: Capture, guard: Guard) -> Outcome:
-        if self._state.levels and not self.task_count:
+        if self._state.levels and not image.layer_count:
             logging.root.addHandler(capture)
-        image = self._image if order.layer_count else workers.Image()  # joblib's calls bring their globals
         sys.modules.update(image.modules)
         workers.enter_image(image)
-        layers, middle = (
-            parts[image.layer_count : order.layer_count],
-            order.layer_count + order.function_count,
-        )
-        values = [image.add_layer(workers.paths_for_task(_content(layer))) for layer in layers]
+        values = [
+            image.add_layer(workers.paths_for_task(_content(one))) for one in layers[image.layer_count :]
+        ]
         sys.modules.update(image.modules)
         for settings in [one for one in values if isinstance(one, Settings)]:
-            settings.apply(image, guard.without_effects)
+            settings.apply(image, transaction.without_effects)
             workers.discard_writes()
         for unseeded in [one for one in values if isinstance(one, Unseeded)]:
             unseeded.apply()
-        unchecked = frozenset(order.unchecked.split())
-        with (
-            checking_misses(self._root, bytes.fromhex(order.root), guard.temporary),
-            guard.watching(unchecked),
-        ):
-            apply_filters(self._state)
-            for initializer, initargs in [one for one in values if type(one) is tuple]:
-                initializer(*initargs)
-                if _has_finalizers():
-                    raise NeedsClient("its initializer leaves work for the end of the worker")
-            function, items = [
-                image.load(workers.paths_for_task(data), buffers)
-                for data, *buffers in (parts[order.layer_count : middle], parts[middle:])
-            ]
-            apply_filters(self._state)
-            guard.check_packages()
-            if not self.task_count:
-                capture.announce()
-            outcome = run_calls(function, order.is_star, items, order.budget_s)
+        self._initializers += [one for one in values if type(one) is tuple]
+        self.is_changed = False
+
+    def run(self, order: Order, pieces: list[tuple[Any, ...]], parts: Sequence[bytes]) -> Reply:
+        apply_filters(self._state)
+        if order.budget_s and self._initializers:
+            self._initialize()
+        first = self._load(pieces[0], parts)
+        apply_filters(self._state)
+        if not order.budget_s:
+            return Reply()
+        results, before, began_s = list[tuple[bytes, ...]](), self._digest(order), time.perf_counter()
+        try:
+            for piece in pieces:
+                function, items, shared = self._load(piece, parts) if results else first
+                values = _run_piece(order, piece, function, items, shared, began_s + order.budget_s)
+                results.append(_dumped(values, not order.layer_count))
+                if time.perf_counter() > began_s + order.budget_s:
+                    break
+            seconds = time.perf_counter() - began_s
+        finally:
+            self.is_changed = before is None or before != self._digest(order) or self._folder != os.getcwd()
+        if order.is_serial and self.is_changed:
+            raise NeedsClient(
+                "its pool has one worker, whose state the calls may change; --workers all lifts that"
+            )
         self._folder = os.getcwd()
         self.task_count += 1
-        return outcome
+        return Reply(results, seconds, previous=self.changed_by[-1] if self.changed_by else 0)
+
+    def _initialize(self) -> None:
+        self.has_initialized = True
+        initializer, initargs = self._initializers.pop()
+        initializer(*initargs)
+        registry = getattr(sys.modules.get("multiprocessing.util"), "_finalizer_registry", ())
+        if any([priority is not None for priority, _ in registry]):
+            raise NeedsClient("its initializer leaves work for the end of the worker")
+
+    def _load(self, piece: tuple[Any, ...], parts: Sequence[bytes]) -> tuple[Any, Sequence[Any], Any]:
+        image = self._image
+        if not image.layer_count:  # joblib's calls bring their globals
+            workers.enter_image(image := workers.Image())
+
+        def load(references: list[bytes | int]) -> Any:
+            data, *buffers = [parts[one] if isinstance(one, int) else one for one in references]
+            return image.load(workers.paths_for_task(data), buffers)
+
+        function, items, shared = load(piece[3])
+        return load(piece[2]) if piece[2] else function, items, shared
+
+    def _digest(self, order: Order) -> int | None:
+        if self._own_modules[0] != len(sys.modules):
+            files = [
+                (one, getattr(one, "__dict__", {}).get("__file__")) for one in list(sys.modules.values())
+            ]
+            self._own_modules = (
+                len(sys.modules),
+                [one for one, file in files if str(file).startswith(f"{self._root}/")],
+            )
+        return globals_digest(
+            [*self._image.namespaces.modules.values(), *self._own_modules[1]], order.is_serial
+        )
+
+
+def _run_piece(
+    order: Order, piece: tuple[Any, ...], function: Any, items: Sequence[Any], shared: Any, deadline: float
+) -> list[Any]:
+    style, is_independent, *_ = piece
+    before = None if shared is None else digest_of((function, shared))
+    try:
+        if is_independent:
+            values, count = run_until(style, function, items, deadline)
+        else:
+            values, count = run_calls(style, function, items), len(items)
+    except (NeedsClient, ImportError, MemoryError):
+        raise
+    except BaseException as error:
+        if not order.is_trial:
+            raise _Raised from None
+        return [f"raises {error!r}"] * len(items)  # which differs from any local value
+    if len(values) < count:
+        raise _Raised
+    if shared is not None and (before is None or before != digest_of((function, shared))):
+        raise _Changed
+    return values
 
 
 _workers: Final[dict[int, _Worker]] = {}
 
 
 @functools.cache
-def _tools() -> tuple[Capture, Guard]:
-    return Capture(), Guard(os.getcwd())
-
-
-def _has_finalizers() -> bool:
-    registry = getattr(sys.modules.get("multiprocessing.util"), "_finalizer_registry", ())
-    return any([priority is not None for priority, _ in registry])
+def _tools() -> tuple[Capture, Transaction, PackageWatch]:
+    return Capture(), Transaction(os.getcwd()), PackageWatch()
 
 
 def _content(part: bytes | str | Path) -> bytes:
     return part if isinstance(part, bytes) else Path(part).read_bytes()
 
 
-def run_chunk(fields: tuple[Any, ...], state: bytes, *parts: Any) -> Reply:
-    """Be the task of a chunk, given its `Order`, the `ProcessState`, layers, function and items."""
-    order, (capture, guard), node = Order(*fields), _tools(), swarm.this_task().node
+def run_batch(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: bytes, *parts: Any) -> Reply:
+    """Be the task of a batch, given its `Order`, its pieces, the `ProcessState`, and layers and pickles.
+
+    A piece has its style, whether its calls are independent, the pickle of its function if that is apart, and
+    that of (function, items, shared objects). A pickle is a list of bytes, or of positions behind the layers.
+    """
+    order, (capture, transaction, packages), worker = Order(*fields), _tools(), None
     try:
-        worker = _workers.pop(order.pool) if order.pool in _workers else _Worker(state, order.number)
-        _workers[order.pool] = worker
+        worker = _workers[order.pool] = _workers.pop(order.pool, None) or _Worker(state, order.number)
         if len(_workers) > _POOLS_MAX:
             del _workers[next(iter(_workers))]
-        worker.prepare(order)
+        if not set(order.discarded).isdisjoint(worker.changed_by):
+            workers.retire_executor()
+            return Reply(cause=AGAIN)
         with capture.capturing() as output:
-            outcome = worker.run(order, parts, capture, guard)
-        for error, _ in outcome.errors.values():
-            if _is_fault_of_node(error) or (
-                worker.has_other_python and type(error) in (TypeError, AttributeError)
+            worker.prepare(order, parts[: order.layer_count], capture, transaction)
+            with (
+                transaction.running(order.is_checked, order.bits),
+                packages.watching(order.unchecked.split()),
             ):
-                raise error
-        pickled = _dumped(outcome, not order.layer_count)
-        guard.check_result(pickled.data)
-        if not order.is_serial:
-            claim(order.pool, order.number, guard.root, guard.folders)
+                reply = worker.run(order, pieces, parts[order.layer_count :])
+        record = transaction.record(b"".join([one[0] for one in reply.results]))
     except BaseException as error:
-        _workers.pop(order.pool, None)
         workers.discard_writes()
+        if (
+            worker is None
+            or worker.is_changed
+            or worker.has_initialized
+            or not isinstance(error, _Raised | NeedsRerun)
+        ):
+            workers.retire_executor()
         if isinstance(error, NeedsRerun):
-            return Reply(node, b"", [], [], {}, "", error.args[0])
-        reason = str(error) if isinstance(error, NeedsClient) else f"it fails on {node} with {error!r}"
-        return Reply(node, b"", [], [], {}, reason)
-    if worker.task_count == order.tasks_max:
-        workers.retire_executor()
-    return Reply(node, pickled.data, pickled.buffers, output, guard.take_bytecode())
-
-
-def _is_fault_of_node(error: BaseException) -> bool:
-    """Return whether an error may come from this node's memory, packages or version of Python."""
-    is_of_module = isinstance(error, AttributeError) and (
-        isinstance(error.obj, ModuleType) or "main__'" in str(error)
+            return Reply(lacked=error.args[0])
+        reason = error if isinstance(error, NeedsClient) else UnfitNode(f"it fails there with {error!r}")
+        return Reply(cause=cause_of(reason), reason=str(reason))
+    # What an initializer has written or printed belongs to its worker's first batch that counts.
+    is_changed = (
+        worker.is_changed or record.holds_files or (worker.has_initialized and (output or record.has_writes))
     )
-    return is_of_module or isinstance(error, ImportError | MemoryError)
+    if is_changed:
+        worker.changed_by.append(order.number)
+    if (is_changed and order.is_trial) or 0 < order.tasks_max <= worker.task_count:
+        workers.retire_executor()
+    return reply._replace(output=output, record=record)
 
 
-def _dumped(outcome: Outcome, script_by_value: bool) -> workers.Pickled:
+def _dumped(values: list[Any], script_by_value: bool) -> tuple[bytes, ...]:
     try:
-        return workers.dump_named(outcome, Inspector(), script_by_value=script_by_value)
+        pickled = workers.dump_named(values, Inspector(), script_by_value=script_by_value)
     except Exception as error:
         raise NeedsClient(f"a result cannot be sent: {error}") from None
+    return pickled.data, *pickled.buffers

@@ -9,6 +9,7 @@ from __future__ import annotations
 import importlib
 import os
 import sys
+import time
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -67,9 +68,28 @@ def _name_the_flag(module: Any) -> None:
     kind.__init__ = construct_and_tell
 
 
+def _say_last_line(pid: int, began_s: float) -> None:
+    if os.getpid() != pid:
+        return
+    seconds, summary = time.monotonic() - began_s, sys.modules.get("swarm.pools.summary")
+    verdict = summary.verdict(seconds) if summary else ""
+    if not verdict and "swarm.client.mesh" not in sys.modules:  # else Dask, Ray or the program used the mesh
+        verdict = (
+            ", all on this computer: swarm spreads only the calls of a Pool, ProcessPoolExecutor or joblib"
+        )
+    try:
+        sys.stdout.flush()
+        os.write(2, f"swarm: {seconds:.{int(seconds < 10)}f} s{verdict}\n".encode())
+    except (OSError, ValueError, AttributeError):
+        return
+
+
 def _spread(text: str) -> None:
+    import atexit
     import json
 
+    if "SWARM_JOB" not in os.environ:  # `swarm submit` has its own line
+        atexit.register(_say_last_line, os.getpid(), time.monotonic())
     settings = {**json.loads(text), "root": os.getcwd(), "environ": dict(os.environ)}
     sys.path += [one for one in settings.pop("libraries", ()) if one not in sys.path]
     sys.path.insert(0, os.path.normpath(f"{_FOLDER}/../../../compat/ray/toplevel"))

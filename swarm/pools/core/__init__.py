@@ -1,0 +1,1 @@
+"""The decisions of a pool, as a pure state machine."""

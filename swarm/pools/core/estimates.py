@@ -1,0 +1,91 @@
+"""What the calls of a function have cost, here and on the nodes. All pools of a program share it."""
+
+from __future__ import annotations
+
+import math
+from collections import defaultdict
+from typing import Final, final
+
+_MEASURED_S: Final = 0.3
+"""Shorter samples of a node mostly measure cold caches."""
+
+
+@final
+class Mean:
+    """An amount for each call, 0 before the first. Each sample multiplies the earlier weights by `decay`."""
+
+    def __init__(self, decay: float) -> None:
+        self.count, self.value = 0, 0.0
+        self._decay, self._weight, self._sum = decay, 0.0, 0.0
+
+    def add(self, count: int, amount: float) -> None:
+        """Add the total of some calls."""
+        decay = self._decay if self.count > 1 else 0.1  # the first call may have imported packages
+        self.count += count
+        self._weight, self._sum = decay * self._weight + count, decay * self._sum + max(amount, 1e-9)
+        self.value = self._sum / self._weight
+
+
+@final
+class Overhead:
+    """Seconds for each batch, which is the least that one has cost, and further seconds for each call."""
+
+    def __init__(self) -> None:
+        self._least_s, self.per_call = math.inf, Mean(0.6)
+
+    def add(self, count: int, seconds: float, is_overlapped: bool = False) -> None:
+        """Add a batch. If it `is_overlapped`, another one has hidden its fixed cost."""
+        if not is_overlapped:
+            self._least_s = min(self._least_s, max(seconds, 0.0))
+        self.per_call.add(count, seconds - (0.0 if is_overlapped else self._least_s))
+
+    def of(self, count: int) -> float:
+        """Return the seconds for a batch of so many calls."""
+        return (self._least_s if self._least_s < math.inf else 0.0) + count * self.per_call.value
+
+
+@final
+class NodeCosts:
+    """One function on one node.
+
+    Attributes:
+        run: seconds of its calls.
+        reference: what a local call took meanwhile, since later calls may be longer or shorter.
+        overhead: all other time until a reply has arrived, transfers on a shared link included.
+        retry_at: when a node that seems not to pay is measured again.
+    """
+
+    def __init__(self) -> None:
+        self.run, self.reference, self.overhead = Mean(0.8), Mean(0.8), Overhead()
+        self.total_s = self.retry_at = 0.0
+
+    def is_measured(self) -> bool:
+        """Return whether decisions can rest on the samples."""
+        return self.total_s >= _MEASURED_S
+
+
+@final
+class Costs:
+    """One function.
+
+    Attributes:
+        local: seconds of a call on this computer.
+        client: CPU seconds that this computer spends on a remote batch.
+        size_bytes: what a remote call transfers.
+        longest_s: the longest local call.
+    """
+
+    def __init__(self) -> None:
+        self.local, self.client, self.size_bytes = Mean(0.9), Overhead(), Mean(0.6)
+        self.nodes: defaultdict[str, NodeCosts] = defaultdict(NodeCosts)
+        self.longest_s = 0.0
+
+    def call_s(self, node: str) -> float:
+        """Return the seconds that one more call adds to a batch on a node, 0 if that is unknown."""
+        costs = self.nodes[node]
+        trend = self.local.value / costs.reference.value if costs.reference.count else 1.0
+        return costs.run.value * trend + costs.overhead.per_call.value
+
+    def batch_s(self, node: str, count: int) -> float:
+        """Return the seconds from sending a batch to an idle node until its reply."""
+        return self.nodes[node].overhead.of(0) + count * self.call_s(node)

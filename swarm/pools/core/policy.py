@@ -1,0 +1,192 @@
+"""What pays: when to connect, how many calls a worker gets, and when a batch is taken back.
+
+Nothing here changes the backlog, and no answer of the program depends on it. Times are in seconds.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Final, final
+
+from swarm.pools.core.account import ROUND_MIN_S, Account
+from swarm.pools.core.state import RUNNING, Backlog, Batch, Function, Node, Piece
+
+PIECE_S: Final = 0.5
+"""How long a piece should take a local worker, and the least for a batch before the end of a round."""
+TICK_S: Final = 0.25
+_BATCH_MAX_S: Final = 5.0
+_BATCH_BYTES: Final = 4 * 1024 * 1024
+_SHORT_S: Final = 0.05
+"""About what a task costs: the least work for a batch, and the most that waits in the real pool's pipe."""
+_PREFETCH_MAX: Final = 64
+_GROWTH: Final = 32
+_WORTH_S: Final = 3.0
+_WORTH_CPU_S: Final = 12.0
+"""Connecting costs about a twentieth of this."""
+_SETTLED_S: Final = 0.5
+_LONG_S: Final = 2.0
+"""A shorter silence of the real pool may be the start of its workers."""
+_ATTEMPT_SHARE: Final = 0.05
+_COST_SHARE: Final = 0.4
+_FASTER: Final = 1.2
+_LATE_SHARE: Final = 0.3
+_OVERDUE: Final = 4
+_OVERDUE_MIN_S: Final = 5.0
+
+
+@final
+class Policy:
+    """The estimates for one pool."""
+
+    def __init__(self, backlog: Backlog, account: Account) -> None:
+        self._backlog, self._account = backlog, account
+
+    def local_s(self, function: Function, now: float) -> float:
+        """Return the time of a local call; for calls that take longer than expected, the time so far."""
+        backlog, known = self._backlog, function.costs.local
+        oldest, silent_s = next(iter(backlog.local), None), now - backlog.progress_at
+        if oldest is not None and silent_s >= _LONG_S and (oldest.function is function or not known.count):
+            return max(known.value, silent_s / oldest.count)
+        return known.value
+
+    def waiting_s(self, now: float) -> float:
+        """Return how long the local workers would need for the calls that nodes could take."""
+        backlog = self._backlog
+        functions = [one for one in backlog.functions.values() if not one.is_local]
+        work_s = sum([(one.queue.count + one.unseen_count) * self.local_s(one, now) for one in functions])
+        return work_s and work_s / backlog.workers + self._unseen_s(now)
+
+    def is_worth_offloading(self, now: float) -> bool:
+        """Return whether to connect. A program is expected to go on for as long as it has run."""
+        account, waiting_s = self._account, self.waiting_s(now)
+        round_s = now - self._backlog.round_at
+        return (
+            waiting_s > 0
+            and round_s + waiting_s >= ROUND_MIN_S
+            and round_s + account.rounds_s >= _SETTLED_S
+            and waiting_s + account.rounds_s >= max(_WORTH_S, _WORTH_CPU_S / account.cores)
+            and self._can_afford_attempt(now)
+        )
+
+    def finish_s(self, now: float) -> float:
+        """Return how long all workers together need for the known calls."""
+        backlog, total_s = self._backlog, 0.0
+        for function in backlog.functions.values():
+            count: float = function.queue.count + function.unseen_count
+            local_s = self.local_s(function, now)
+            for piece in backlog.local:
+                if piece.function is function and local_s:
+                    count += max(piece.count - (now - piece.started_at) / local_s, 0)
+            for batch in backlog.batches.values():
+                if batch.function is function and batch.state == RUNNING and batch.due_at > now:
+                    call_s = function.costs.call_s(batch.node.name)
+                    count += min(batch.count, (batch.due_at - now) / call_s) if call_s else 0
+            rate = self._rate(function, now)
+            total_s += count / rate if rate else 0.0
+        return total_s
+
+    def prefetch_count(self, function: Function, count: int) -> int:
+        """Return how many pieces of so many calls may wait in the real pool, so that it is never idle."""
+        backlog, piece_s = self._backlog, function.costs.local.value * count
+        if backlog.nodes and (backlog.limit or function.queue.count < 4 * count * backlog.workers):
+            return 0
+        if not piece_s or piece_s > _LONG_S or function.is_remote or 0 < backlog.limit < backlog.workers:
+            return 0
+        return min(1 + int(backlog.workers * _SHORT_S / piece_s), _PREFETCH_MAX)
+
+    def local_count(self, piece: Piece, now: float) -> int:
+        """Return how many calls of a piece a local worker takes."""
+        known = piece.function.costs.local
+        if piece.count == 1 or piece.function.is_local or piece.check is not None:
+            return piece.count
+        if not known.count:
+            return 1
+        target_s = min(PIECE_S, max(self.finish_s(now) / 3, _SHORT_S)) if self._backlog.nodes else PIECE_S
+        return max(int(max(target_s, piece.chunk.piece_min_s) / known.value), 1)
+
+    def free_at(self, node: Node, now: float) -> float:
+        """Return when a node could start one more batch."""
+        ends = sorted([one.due_at for one in node.running])
+        return now if len(ends) < node.slots else max(ends[-node.slots], now)
+
+    def remote_count(self, function: Function, node: Node, now: float) -> int:
+        """Return how many calls a node should be given now, 0 if that does not pay."""
+        costs, own = function.costs, function.costs.nodes[node.name]
+        is_idle, call_s, local_s = (
+            len(node.running) < node.slots,
+            costs.call_s(node.name),
+            self.local_s(function, now),
+        )
+        if not own.run.count:
+            return int(is_idle)
+        most = max(min(_GROWTH * own.run.count, int(_BATCH_BYTES / max(costs.size_bytes.value, 1))), 1)
+        finish_s = self.finish_s(now) + self._unseen_s(now)
+        target_s = min(max(finish_s / 16, PIECE_S), _BATCH_MAX_S)
+        if function.is_remote:
+            share = function.queue.count / (2 * sum([one.slots for one in self._backlog.nodes.values()]))
+            return min(most, math.ceil(share), math.ceil(target_s / call_s)) if is_idle or share >= 1 else 0
+        lead_s = self.free_at(node, now) - now + own.overhead.of(0)
+        # A slow node needs longer batches to be worth the client's time.
+        target_s = max(target_s, min(20 * costs.client.of(0) * call_s / (local_s or call_s), _BATCH_MAX_S))
+        count = min(int(min(target_s, 0.9 * finish_s - lead_s) / call_s), most, function.queue.count)
+        if count < 1:  # a single call is compared with the time at which the last one would end here
+            rate = self._rate(function, now)
+            count = int(lead_s + call_s <= finish_s + local_s - (1 / rate if rate else 0.0))
+        saved_s = count * local_s * min(self._account.cores / self._backlog.workers, 1.0)
+        if count and costs.client.of(count) <= _COST_SHARE * saved_s:
+            return count
+        is_due = not own.is_measured() or (now >= own.retry_at and self._can_afford_attempt(now))
+        return min(most, math.ceil(_SHORT_S / (local_s or 1))) if is_due and not node.running else 0
+
+    def is_within_limit(self, function: Function, node: Node, now: float) -> bool:
+        """Return whether a node may have one of a limited pool's places."""
+        backlog, count = self._backlog, self._backlog.remote_count()
+        if len(node.running) >= node.slots or count + len(backlog.local) >= backlog.limit:
+            return False
+        if function.is_remote or count < backlog.limit - backlog.workers:
+            return True
+        local_s = self.local_s(function, now)
+        calls = math.ceil(PIECE_S / (local_s or 1))
+        return _FASTER * function.costs.batch_s(node.name, calls) < calls * local_s
+
+    def awaited_until(self, batch: Batch, idle_count: int, now: float) -> float:
+        """Return until when idle local workers wait for a batch, and do not run its calls."""
+        function, local_s = batch.function, self.local_s(batch.function, now)
+        rerun_s = math.ceil(batch.count / idle_count) * local_s
+        spans = [(batch.started_at, batch.due_at)] if batch.state == RUNNING else []
+        if (check := function.checks.get(batch.node.kind)) is not None and check.sample is not None:
+            spans.append((check.started_at, check.due_at))
+            began = check.sample.started_at
+            spans.append((began, began + check.count * local_s))
+        if not spans:
+            return math.inf  # it only waits for earlier calls of its chunk
+        began, due = max(spans, key=lambda span: span[1])
+        return now if due - now > rerun_s else due + _LATE_SHARE * min(due - began, rerun_s)
+
+    def is_overdue(self, batch: Batch, now: float) -> bool:
+        """Return whether a running batch is given up, although local workers have other calls."""
+        costs = batch.function.costs
+        if not batch.pieces and not batch.is_trial:  # killing it would cost the node a warm worker
+            return abs(batch.due_at - now) > max(batch.node.start_s, _LONG_S)
+        if batch.is_trial or batch.function.is_remote:
+            return False
+        local_s = max(self.local_s(batch.function, now), costs.longest_s)
+        expected_s = max(batch.due_at - batch.started_at or _OVERDUE * local_s, local_s)
+        return now > batch.started_at + _OVERDUE * expected_s + _OVERDUE_MIN_S
+
+    def _rate(self, function: Function, now: float) -> float:
+        """Return the calls a second of all measured workers."""
+        backlog, local_s = self._backlog, self.local_s(function, now)
+        nodes = [one for one in backlog.nodes_for(function, now) if one.name in function.warm]
+        times = [local_s] * (0 if function.is_remote and nodes else backlog.workers)
+        for node in nodes:
+            times += [function.costs.call_s(node.name)] * node.slots
+        return sum([1 / one for one in sorted(filter(None, times))[: backlog.limit or None]])
+
+    def _unseen_s(self, now: float) -> float:
+        return now - self._backlog.round_at if self._backlog.source_count else 0.0
+
+    def _can_afford_attempt(self, now: float) -> bool:
+        account = self._account
+        run_s = account.rounds_s + now - self._backlog.round_at + self.waiting_s(now)
+        return account.spent_s - account.remote_s <= _ATTEMPT_SHARE * run_s * account.cores

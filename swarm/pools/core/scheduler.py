@@ -1,0 +1,606 @@
+"""Shares the calls of one pool between its real workers and the nodes. It has no clock, thread or file.
+
+A *chunk* is what the standard pool would give a worker. It is cut into *pieces*, which wait in the program's
+order. A local worker runs a piece directly. A node runs a *batch* of pieces as a transaction::
+
+                    RUN                on_local_result
+        waiting ----------> local ------------------------------------> finished --> DELIVER
+          |  ^                                                             ^
+     SEND |  | DISCARD (taken back, lost, refused, in conflict)            | on_committed
+          v  |                                       COMMIT                |
+         RUNNING ---- on_reply ----> HELD -----------------------> COMMITTING
+
+A *trial* is a batch that owns no piece and never counts: it warms a worker, or is the *check* of a kind of
+node, whose call a local worker also runs.
+
+Invariants:
+
+I1. Each unfinished call is in exactly one queue, local piece or batch, so it takes effect once. A local piece
+    is never taken away. The exception is a call that fails here for lack of a package or program.
+I2. A batch is committed only if its kind of node is trusted, all earlier calls of its chunks have taken
+    effect, and its worker has no state from a batch that was discarded.
+I3. Calls that share a mutable object take effect in order. Once one has changed it, the rest of its chunk
+    runs on the same copy.
+I4. A local worker is idle beside a batch only until that is due, unless the function `is_remote`.
+I5. Without nodes, the calls of a chunk run one after the other, as in the standard pool.
+
+The driver calls :meth:`Scheduler.plan` after inputs from the mesh and at `wake_at`, and drains `effects`.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import defaultdict
+from typing import Any, Final, final
+
+from swarm.pools.core.account import Account, Tally
+from swarm.pools.core.policy import TICK_S, Policy
+from swarm.pools.core.state import (
+    COMMITTING,
+    ENDED,
+    HELD,
+    RUNNING,
+    Backlog,
+    Batch,
+    Chunk,
+    Function,
+    Node,
+    Piece,
+    Queue,
+)
+
+RUN, DELIVER, CONNECT, SEND, COMPARE, COMMIT, DISCARD = range(7)
+"""Effects. The first has a piece, the second a chunk, the third nothing, and the others a batch."""
+AGAIN, LOST, CONFLICT, RAISED, CHANGED, UNFIT_NODE, UNFIT_KIND, NEEDS_CLIENT = range(8)
+"""Why a batch does not count. With CHANGED, its calls have changed an object that later ones share."""
+
+_FAILURES_MAX: Final = 2
+_CONFLICTS_MAX: Final = 16
+_HELD_MAX: Final = 128
+_RETRY_MAX_S: Final = 30.0
+_SLEEP_S: Final = 10.0
+
+
+@final
+class Scheduler:
+    """See the module's text. `now` is in seconds, and `workers` and `limit` are those of `Backlog`.
+
+    Attributes:
+        open_count: chunks that are not delivered.
+        added_count, done_count: calls.
+        is_offloading: whether CONNECT was asked for.
+        is_limited: whether the limit has kept a node idle.
+        pieces_max: of a batch.
+    """
+
+    def __init__(self, account: Account, workers: int, limit: int, is_remote: bool, is_checked: bool) -> None:
+        self.backlog: Final = Backlog(workers, limit)
+        self.policy: Final = Policy(self.backlog, account)
+        self.effects: list[tuple[int, Any]] = []
+        self.open_count = self.added_count = self.done_count = 0
+        self.is_offloading = self.is_limited = False
+        self.wake_at, self.pieces_max = math.inf, 1024
+        self._account, self._is_remote, self._is_checked = account, is_remote, is_checked
+        self._tallies: defaultdict[str, Tally] = defaultdict(Tally)
+        self._chunk_count = self._round_start = self._batch_count = self._split_count = self._dead_count = 0
+        self._knows_nodes = self._is_recalled = False
+        self._woke_at, self._source_count = -math.inf, 0
+
+    # The program and its real pool
+
+    def function(self, name: str, is_lacking: bool = False) -> Function:
+        """Return the record of a function, or of those of its calls for which this computer is lacking."""
+        found = self.backlog.functions.get((name, is_lacking))
+        if found is None:
+            is_remote, is_checked = self._is_remote or is_lacking, self._is_checked and not is_lacking
+            found = Function(name, self._account.costs[name], is_remote, is_checked)
+            found.is_local, self.backlog.functions[name, is_lacking] = self._is_recalled, found
+        return found
+
+    def add(self, name: str, chunks: list[Chunk], now: float) -> None:
+        """Add chunks of a function."""
+        function = self.function(name)
+        if not self.open_count:
+            self.backlog.round_at, self._round_start = now, self._chunk_count
+            self.wake_at = min(self.wake_at, now + TICK_S)
+        for chunk in chunks:
+            chunk.number = self._chunk_count = self._chunk_count + 1
+            self.open_count += 1
+            self.added_count += chunk.size
+            if function.unseen_count:
+                function.unseen_count = max(function.unseen_count - chunk.size, 0)
+            function.queue.append(Piece(function, chunk, 0, chunk.size))
+        if function.is_remote or self.backlog.nodes:
+            self.wake_at = min(self.wake_at, now)
+        self._fill_local(now)
+
+    def on_source(self, name: str, count: int | None, is_open: bool, now: float) -> None:
+        """Handle the start of an iterable with so many calls, if known, or its end with so many unread."""
+        sign, function = 1 if is_open else -1, self.function(name)
+        function.unseen_count = max(function.unseen_count + sign * (count or 0), 0)
+        self.backlog.source_count += sign * (count is None)
+        self._source_count += sign
+        self._fill_local(now)
+
+    def has_sources(self) -> bool:
+        """Return whether an iterable is still being read."""
+        return self._source_count > 0
+
+    def total_count(self) -> int | None:
+        """Return how many calls the pool has had and is known to get, None if an iterable has more."""
+        unseen = [one.unseen_count for one in list(self.backlog.functions.values())]
+        return None if self.backlog.source_count and self.open_count else self.added_count + sum(unseen)
+
+    def on_local_result(
+        self, piece: Piece, count: int, run_s: float, cpu_s: float, result: Any, now: float
+    ) -> None:
+        """Handle the result of the first calls of a piece, or of the whole rest of its chunk."""
+        function = piece.function
+        self._end_local(piece, now)
+        tally = self._tallies[function.name]
+        if piece.started_at < self._woke_at:
+            run_s = count * function.costs.local.value or cpu_s
+        function.costs.local.add(count, run_s)
+        function.costs.longest_s = max(function.costs.longest_s, run_s / count)
+        tally.local_count += count
+        tally.local_s += run_s
+        tally.cpu_s += cpu_s
+        if (check := piece.check) is not None and check.is_check():
+            check.has_local_result = True
+            self._compare(check)
+        if count < piece.count:
+            self._requeue(Piece(function, piece.chunk, piece.start + count, piece.count - count))
+        self._finish(piece, count, result, now)
+        self._after_local(now)
+
+    def on_local_error(self, piece: Piece, error: Any, is_lack: bool, now: float) -> None:
+        """Handle the error of a piece, which ends its chunk unless it `is_lack` of a package or program."""
+        self._end_local(piece, now)
+        self._abandon_check(piece, now)
+        if is_lack and piece.error is None:
+            piece.function, piece.error = self.function(piece.function.name, True), error
+            self.wake_at = now
+            self._requeue(piece)
+        else:
+            self._finish(piece, piece.chunk.size - piece.start, error, now)
+        self._after_local(now)
+
+    def on_workers_replaced(self, count: int, now: float) -> None:
+        """Handle that so many local workers have died in all. The standard pool never ends their calls."""
+        self._dead_count = count
+        self._fill_local(now)
+
+    def recall(self, now: float) -> None:
+        """Run all present and future calls on this computer."""
+        self._is_recalled = True
+        for function in self.backlog.functions.values():
+            function.is_local = True
+        self._drop_unsuitable(now)
+        self._fill_local(now)
+
+    def stop(self, now: float) -> None:
+        """Drop all calls. Batches may go on for a while, since they warm workers for later pools."""
+        for batch in list(self.backlog.batches.values()):
+            batch.pieces, batch.is_trial = [], not batch.count
+            if batch.state == HELD or batch.function.is_remote or not self._is_checked:
+                self._drop(batch, now)
+        self._end_round(now)
+        self.backlog.functions.clear()
+        self.backlog.home.pieces.clear()
+        self.backlog.local.clear()
+        self.open_count = 0
+
+    # The mesh
+
+    def connect(self, now: float) -> None:
+        """Ask for the nodes, once."""
+        if not self.is_offloading:
+            self.is_offloading, self.wake_at = True, min(self.wake_at, now + TICK_S)
+            self.effects.append((CONNECT, None))
+
+    def on_nodes(self, rows: list[tuple[str, str, int]], now: float) -> None:
+        """Handle the name, kind and slots of each node that takes calls; none if the mesh is out of reach."""
+        before, self._knows_nodes = dict(self.backlog.nodes), True
+        self.backlog.nodes.clear()
+        for name, kind, slots in rows:
+            node = before[name] if name in before and before[name].kind == kind else Node(name, kind, slots)
+            node.slots, self.backlog.nodes[name] = slots, node
+        for function in self.backlog.functions.values():
+            function.warm.intersection_update(self.backlog.nodes)
+        self._drop_unsuitable(now)
+
+    def on_reply(self, batch: Batch, counts: list[int], run_s: float, previous: int, now: float) -> None:
+        """Handle that a node has run so many calls of each of the first pieces of a batch."""
+        if batch.state != RUNNING:
+            return
+        self._measure(batch, sum(counts), run_s, now)
+        self._free_slot(batch, now)
+        batch.state, batch.previous, batch.run_s, batch.due_at = HELD, previous, run_s, now
+        batch.function.warm.add(batch.node.name)
+        batch.node.loss_count = 0
+        for piece, count in zip(batch.pieces, counts + [0] * len(batch.pieces), strict=False):
+            if count < piece.count:
+                rest = Piece(piece.function, piece.chunk, piece.start + count, piece.count - count)
+                rest.error, piece.count = piece.error, count
+                self._requeue(rest)
+        del batch.pieces[len(counts) :]
+        if batch.is_check():
+            self._compare(batch)
+        elif not batch.pieces:
+            self._drop(batch, now)
+
+    def on_cost(self, batch: Batch, cpu_s: float, size_bytes: int, _now: float) -> None:
+        """Handle what a batch has cost this computer, and has transferred."""
+        self._account.spent_s += cpu_s
+        if batch.count and not batch.is_trial:
+            batch.function.costs.client.add(batch.count, cpu_s)
+        if batch.count:
+            batch.function.costs.size_bytes.add(batch.count, size_bytes)
+
+    def on_failed(self, batch: Batch, cause: int, now: float) -> None:
+        """Handle a batch that has had no effect, and will have none."""
+        if batch.state == ENDED:
+            return
+        function, node, pieces = batch.function, batch.node, batch.pieces
+        for piece in pieces:
+            piece.failure_count += {RAISED: _FAILURES_MAX, CONFLICT: 1}.get(cause, 0)
+        if cause == LOST and now >= node.paused_until:
+            node.paused_until = now + min(2.0 ** min(node.loss_count, 8) - 1, _RETRY_MAX_S)
+            node.loss_count += 1
+        function.conflict_count += cause == CONFLICT
+        function.is_local |= (
+            cause == NEEDS_CLIENT or function.conflict_count > _CONFLICTS_MAX + function.commit_count
+        )
+        function.changes_shared |= cause == CHANGED
+        if cause in (UNFIT_NODE, UNFIT_KIND):
+            function.unfit.add(node.name if cause == UNFIT_NODE else node.kind)
+        self._drop(batch, now)
+        self._drop_unsuitable(now)
+        if function.is_local and self.backlog.limit == 1:  # other functions may rely on the state it leaves
+            self.recall(now)
+        for piece in pieces[-1:] if cause == CHANGED else ():  # only the last can be followed in its chunk
+            self._cut_off(piece.chunk, piece.start, now)
+            piece.count = piece.chunk.size - piece.start
+            self._requeue(piece)
+
+    def on_cancelled(self, batch: Batch, pieces: list[Piece], now: float) -> None:
+        """Handle that the program has cancelled the chunks of some pieces of a batch."""
+        pieces = [one for one in pieces if one in batch.pieces]
+        batch.pieces = [one for one in batch.pieces if one not in pieces]
+        batch.node.discarded.append(batch.number)
+        self._drop(batch, now)
+        for piece in pieces:
+            self._finish(piece, piece.chunk.size - piece.start, [], now)
+
+    def on_agreed(self, batch: Batch, now: float) -> None:
+        """Handle a check that has passed."""
+        if batch.is_check():
+            batch.function.trusted.add(batch.node.kind)
+            self._drop(batch, now)
+
+    def repeat(self, batch: Batch, now: float) -> None:
+        """Have the node run a check again."""
+        if batch.is_check():
+            self._send(batch, now)
+
+    def on_committed(self, batch: Batch, results: list[Any], now: float) -> None:
+        """Handle a batch that has taken effect, given a result or an error for each piece."""
+        pieces, batch.pieces, batch.state = batch.pieces, [], ENDED
+        self.backlog.batches.pop(batch.number, None)
+        tally = self._tallies[batch.function.name]
+        tally.remote_count += sum([piece.count for piece in pieces])
+        tally.remote_s += batch.run_s
+        batch.function.commit_count += 1
+        self._account.nodes.add(batch.node.name)
+        for piece, result in zip(pieces, results, strict=False):
+            count = piece.chunk.size - piece.start if isinstance(result, Exception) else piece.count
+            self._finish(piece, count, result, now)
+
+    def plan(self, now: float) -> None:
+        """Commit, send and take back what is due."""
+        backlog, policy = self.backlog, self.policy
+        self._notice_sleep(now)
+        self.wake_at = now + TICK_S if self.open_count or backlog.batches else math.inf
+        if not self.is_offloading and self.open_count:
+            is_needed = any([one.is_remote and one.queue.count for one in backlog.functions.values()])
+            if not self._is_recalled and (is_needed or policy.is_worth_offloading(now)):
+                self.connect(now)
+        for batch in list(backlog.batches.values()):
+            if batch.state == RUNNING and policy.is_overdue(batch, now):
+                self._drop(batch, now)
+            elif batch.state == HELD and batch.pieces:
+                self._consider_commit(batch, now)
+        if not backlog.limit:
+            self._fill_local(now)
+        self._fill_nodes(now)
+        self._fill_local(now)
+        while self._take_back(now):
+            self._fill_local(now)
+
+    # Local workers
+
+    def _idle_count(self) -> int:
+        backlog = self.backlog
+        places = backlog.workers
+        if backlog.limit:
+            places = min(places, backlog.limit - (backlog.remote_count() if backlog.batches else 0))
+        return places + self._dead_count - len(backlog.local)
+
+    def _may_start(self, piece: Piece) -> bool:
+        chunk = piece.chunk
+        return piece.start == chunk.frontier or (
+            chunk.is_independent
+            and bool(self.backlog.nodes)
+            and not piece.function.is_local
+            and not piece.function.is_remote
+        )
+
+    def _next_local(self, now: float) -> tuple[Queue, Piece] | None:
+        backlog, found = self.backlog, None
+        queues = [backlog.home]
+        for function in backlog.functions.values():
+            if (
+                not function.is_remote
+                or function.is_local
+                or (self._knows_nodes and not backlog.nodes_for(function, now))
+            ):
+                queues.append(function.queue)
+        for queue in queues:
+            for piece in queue.pieces:
+                if self._may_start(piece):
+                    if found is None or piece.order() < found[1].order():
+                        found = queue, piece
+                    break
+        return found if found is None or backlog.limit != 1 or self._is_first(found[1]) else None
+
+    def _is_first(self, piece: Piece) -> bool:
+        queues = [self.backlog.home, *[one.queue for one in self.backlog.functions.values()]]
+        return all([one.pieces[0].order() >= piece.order() for one in queues if one.pieces])
+
+    def _fill_local(self, now: float) -> None:
+        backlog, policy = self.backlog, self.policy
+        while (found := self._next_local(now)) is not None:
+            queue, piece = found
+            if (idle_count := self._idle_count()) <= 0:
+                is_split = self._split_count or policy.local_count(piece, now) < piece.count
+                if is_split or -idle_count >= policy.prefetch_count(piece.function, piece.count):
+                    return
+            piece = queue.take(piece, policy.local_count(piece, now))
+            if piece.error is not None:  # the nodes have had their try
+                self._finish(piece, piece.chunk.size - piece.start, piece.error, now)
+                continue
+            if not backlog.local:
+                backlog.progress_at = now
+            piece.started_at, backlog.local[piece] = now, None
+            self._split_count += piece.count < piece.chunk.size
+            self.effects.append((RUN, piece))
+
+    def _end_local(self, piece: Piece, now: float) -> None:
+        self._notice_sleep(now)
+        del self.backlog.local[piece]
+        self._split_count -= piece.count < piece.chunk.size
+        self.backlog.progress_at = now
+
+    def _after_local(self, now: float) -> None:
+        if self.backlog.nodes and self.backlog.limit:  # a faster node may want the place
+            self._fill_nodes(now)
+        self._fill_local(now)
+        if self.backlog.batches and (self._split_count or self._idle_count() > 0):
+            self.wake_at = now
+
+    def _take_back(self, now: float) -> bool:
+        backlog = self.backlog
+        idle_count = (
+            min(backlog.workers, backlog.limit or backlog.workers) + self._dead_count - len(backlog.local)
+        )
+        for batch in sorted(backlog.batches.values(), key=lambda one: -one.due_at) if idle_count > 0 else ():
+            if (
+                batch.state != COMMITTING
+                and not batch.function.is_remote
+                and any(map(self._may_start, batch.pieces))
+            ):
+                if (until := self.policy.awaited_until(batch, idle_count, now)) > now:
+                    self.wake_at = min(self.wake_at, until)
+                    continue
+                if batch in batch.node.running[: batch.node.slots] and self._is_checked:
+                    self._disown(batch)
+                else:
+                    self._drop(batch, now)
+                return True
+        return False
+
+    # Nodes
+
+    def _fill_nodes(self, now: float) -> None:
+        backlog = self.backlog
+        functions = [one for one in backlog.functions.values() if one.queue.count and not one.is_local]
+        for function in sorted(functions, key=lambda one: one.queue.pieces[0].order()):
+            nodes = sorted(backlog.nodes_for(function, now), key=lambda one: function.costs.call_s(one.name))
+            for depth in (1, 2):  # the second batch of a slot hides the round trip
+                for node in nodes:
+                    while len(node.running) < depth * node.slots and function.queue.count:
+                        if not self._offer(function, node, now):
+                            break
+
+    def _offer(self, function: Function, node: Node, now: float) -> bool:
+        """Send a node the batch that it needs next; return whether there was one."""
+        backlog, first = self.backlog, function.queue.pieces[0]
+        is_busy = len(node.running) >= node.slots
+        if node.name not in function.warm:
+            if is_busy or any([one.function is function for one in node.running]):
+                return False
+            return self._try(function, node, first, 0, now) is not None
+        if backlog.limit == 1 and not self._is_first(first):
+            return False
+        if not function.trusts(node) and node.kind not in function.checks:
+            if not is_busy:
+                backlog.home.insert(piece := function.queue.take(first, 1))
+                piece.check = function.checks[node.kind] = self._try(function, node, piece, piece.count, now)
+                piece.check.sample = piece
+            return not is_busy
+        if backlog.limit and not (function.is_remote or function.costs.nodes[node.name].run.count):
+            if not node.running:  # it must not take the place of a local worker that may be faster
+                self._try(function, node, first, 1, now)
+            return False
+        if backlog.limit and not (function.trusts(node) and self.policy.is_within_limit(function, node, now)):
+            self.is_limited |= not is_busy and function.trusts(node)
+            return False
+        held_count = len([one for one in backlog.batches.values() if one.state == HELD])
+        is_next = first.start == first.chunk.frontier and function.is_remote and function.trusts(node)
+        count = self.policy.remote_count(function, node, now) if held_count < _HELD_MAX or is_next else 0
+        if pieces := self._take_pieces(function, count):
+            batch = self._new_batch(function, node, [(one.chunk, one.start, one.count) for one in pieces])
+            batch.pieces = pieces
+            self._send(batch, now)
+        return bool(pieces)
+
+    def _take_pieces(self, function: Function, count: int) -> list[Piece]:
+        """Take about so many calls. Only the first piece can wait for others, so no batches deadlock."""
+        queue, pieces = function.queue, list[Piece]()
+        while count > 0 and queue.pieces and len(pieces) < self.pieces_max:
+            piece = queue.pieces[0]
+            is_whole = piece.count <= count or (piece.chunk.is_independent and piece.is_splittable())
+            if pieces and (
+                piece.start or not is_whole or (self.backlog.limit == 1 and not self._is_first(piece))
+            ):
+                break
+            # A local worker can enter a chunk with shared objects only at its frontier.
+            from_end = not (piece.chunk.is_independent or function.is_remote or self.backlog.limit == 1)
+            pieces.append(piece := queue.take(piece, count, from_end))
+            count = count - piece.count if piece.start + piece.count == piece.chunk.size else 0
+        return pieces
+
+    def _try(self, function: Function, node: Node, piece: Piece, count: int, now: float) -> Batch:
+        batch = self._new_batch(function, node, [(piece.chunk, piece.start, count)])
+        batch.is_trial = True
+        self._send(batch, now)
+        return batch
+
+    def _new_batch(self, function: Function, node: Node, calls: list[tuple[Chunk, int, int]]) -> Batch:
+        self._batch_count += 1
+        batch = self.backlog.batches[self._batch_count] = Batch(self._batch_count, function, node, calls)
+        return batch
+
+    def _send(self, batch: Batch, now: float) -> None:
+        node = batch.node
+        batch.state, batch.is_overlapped = RUNNING, len(node.running) >= node.slots
+        batch.started_at = self.policy.free_at(node, now)
+        batch.due_at = batch.started_at + batch.function.costs.batch_s(node.name, batch.count)
+        node.running.append(batch)
+        self.effects.append((SEND, batch))
+
+    def _free_slot(self, batch: Batch, now: float) -> None:
+        node = batch.node
+        if node.running.index(batch) < node.slots < len(node.running):
+            after = node.running[node.slots]
+            after.started_at, after.due_at = now, now + after.function.costs.batch_s(node.name, after.count)
+        node.running.remove(batch)
+
+    def _measure(self, batch: Batch, count: int, run_s: float, now: float) -> None:
+        costs, seconds = batch.function.costs, max(now - batch.started_at, run_s)
+        if batch.started_at < self._woke_at:
+            return
+        if not count:
+            batch.node.start_s = min(max(batch.node.start_s, seconds), _RETRY_MAX_S)
+            return
+        own = costs.nodes[batch.node.name]
+        own.run.add(count, run_s)
+        if costs.local.count:
+            own.reference.add(count, count * costs.local.value)
+        own.overhead.add(count, seconds - run_s, batch.is_overlapped)
+        own.total_s += 0.0 if batch.is_trial else seconds
+        own.retry_at = now + min(3 * seconds + 1, _RETRY_MAX_S)
+
+    def _notice_sleep(self, now: float) -> None:
+        """Keep what has run while this computer slept out of the estimates."""
+        if now > self.wake_at + _SLEEP_S:
+            self._woke_at = self.wake_at = self.backlog.progress_at = now
+
+    def _compare(self, check: Batch) -> None:
+        if check.state == HELD and check.has_local_result:
+            self.effects.append((COMPARE, check))
+
+    def _abandon_check(self, piece: Piece, now: float) -> None:
+        if piece.check is not None:
+            self._drop(piece.check, now)
+            piece.check = None
+
+    def _consider_commit(self, batch: Batch, now: float) -> None:
+        first, before = batch.pieces[0], self.backlog.batches.get(batch.previous)
+        if batch.previous in batch.node.discarded:
+            self._drop(batch, now)
+        elif batch.function.trusts(batch.node) and first.start == first.chunk.frontier:
+            if before is None or before.state == HELD:
+                batch.state = COMMITTING
+                self.effects.append((COMMIT, batch))
+
+    def _disown(self, batch: Batch) -> None:
+        pieces, batch.pieces = batch.pieces, []
+        if pieces:
+            batch.node.discarded.append(batch.number)
+        for piece in reversed(pieces):
+            self._requeue(piece)
+
+    def _drop(self, batch: Batch, now: float) -> None:
+        if self.backlog.batches.pop(batch.number, None) is None:
+            return
+        if batch.state == RUNNING:
+            self._free_slot(batch, now)
+        batch.state, batch.sample, function = ENDED, None, batch.function
+        self._disown(batch)
+        self.effects.append((DISCARD, batch))
+        if batch.is_check():
+            del function.checks[batch.node.kind]
+            for other in [] if function.trusts(batch.node) else list(self.backlog.batches.values()):
+                if other.function is function and other.node.kind == batch.node.kind and other.pieces:
+                    self._drop(other, now)  # there may be no other call left to check with
+
+    def _drop_unsuitable(self, now: float) -> None:
+        for batch in list(self.backlog.batches.values()):
+            is_lost = self.backlog.nodes.get(batch.node.name) is not batch.node and (
+                batch.state == RUNNING or batch.is_trial
+            )
+            if batch.state != COMMITTING and (is_lost or not batch.function.suits(batch.node, math.inf)):
+                self._drop(batch, now)
+
+    # Chunks
+
+    def _requeue(self, piece: Piece) -> None:
+        if piece.start < piece.chunk.end:
+            (self.backlog.home if piece.failure_count >= _FAILURES_MAX else piece.function.queue).insert(
+                piece
+            )
+
+    def _cut_off(self, chunk: Chunk, start: int, now: float) -> None:
+        """Remove the calls of a chunk from a position on, except those that a local worker has."""
+        for batch in list(self.backlog.batches.values()):
+            if any([one.chunk is chunk and one.start >= start for one in batch.pieces]):
+                self._drop(batch, now)
+        for queue in (self.backlog.home, *[one.queue for one in self.backlog.functions.values()]):
+            for piece in queue.take_from(chunk, start):
+                self._abandon_check(piece, now)
+
+    def _finish(self, piece: Piece, count: int, result: Any, now: float) -> None:
+        chunk = piece.chunk
+        if piece.start >= chunk.end:  # it was running when an earlier call failed
+            return
+        if count > piece.count:
+            chunk.end = piece.start + 1
+            self._cut_off(chunk, chunk.end, now)
+        chunk.ahead[piece.start] = (piece.start + count, result)
+        self.done_count -= chunk.frontier
+        while chunk.frontier in chunk.ahead:
+            chunk.frontier, result = chunk.ahead.pop(chunk.frontier)
+            chunk.results.append(result)
+        self.done_count += chunk.frontier
+        if chunk.frontier == chunk.size:
+            self.effects.append((DELIVER, chunk))
+            self.open_count -= 1
+            if not self.open_count:
+                self._end_round(now)
+
+    def _end_round(self, now: float) -> None:
+        if self._tallies:
+            workers = min(self.backlog.workers, self._chunk_count - self._round_start)
+            self._account.add_round(now - self.backlog.round_at, workers, self._tallies)
+            self._tallies.clear()

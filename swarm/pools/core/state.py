@@ -1,0 +1,224 @@
+"""The records of the scheduler: functions, their chunks and pieces, nodes and batches."""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import Any, Final, final
+
+from swarm.pools.core.estimates import Costs
+
+RUNNING, HELD, COMMITTING, ENDED = range(4)
+"""The states of a batch."""
+
+
+@final
+class Chunk:
+    """The calls that the standard pool would give a worker at once, and that end at the first error.
+
+    Attributes:
+        calls: the driver's.
+        is_independent: whether the calls share no mutable object.
+        frontier: the position up to which all calls have taken effect.
+        results: the driver's results up to there.
+        ahead: the ends and results of finished pieces beyond it, by their starts.
+        piece_min_s: a shorter local piece is not worth pickling the chunk again.
+    """
+
+    __slots__ = (
+        *("ahead", "calls", "end", "frontier", "is_independent", "is_splittable", "number"),
+        *("piece_min_s", "results", "size"),
+    )
+
+    def __init__(self, calls: Any, size: int, is_independent: bool, is_splittable: bool) -> None:
+        self.calls, self.is_independent, self.is_splittable = calls, is_independent, is_splittable
+        self.size = self.end = size
+        self.number, self.frontier, self.piece_min_s = 0, 0, 0.0
+        self.results: list[Any] = []
+        self.ahead: dict[int, tuple[int, Any]] = {}
+
+
+@final
+class Piece:
+    """Consecutive calls of a chunk.
+
+    Attributes:
+        check: the batch with which its local result is compared.
+        error: what it has raised here for lack of a package or program.
+    """
+
+    __slots__ = ("check", "chunk", "count", "error", "failure_count", "function", "start", "started_at")
+
+    def __init__(self, function: Function, chunk: Chunk, start: int, count: int) -> None:
+        self.function, self.chunk, self.start, self.count = function, chunk, start, count
+        self.failure_count, self.started_at = 0, 0.0
+        self.check: Batch | None = None
+        self.error: object = None
+
+    def order(self) -> tuple[int, int]:
+        """Return its place among all calls of the pool."""
+        return self.chunk.number, self.start
+
+    def is_splittable(self) -> bool:
+        """Return whether it may be cut."""
+        return self.chunk.is_splittable and (self.chunk.is_independent or not self.function.changes_shared)
+
+
+@final
+class Queue:
+    """Waiting pieces in the program's order; `count` is the number of their calls."""
+
+    def __init__(self) -> None:
+        self.pieces: Final[deque[Piece]] = deque()
+        self.count = 0
+
+    def append(self, piece: Piece) -> None:
+        """Add the latest piece."""
+        self.pieces.append(piece)
+        self.count += piece.count
+
+    def insert(self, piece: Piece) -> None:
+        """Put a piece back in its place."""
+        later = (at for at, one in enumerate(self.pieces) if one.order() > piece.order())
+        is_last = not self.pieces or self.pieces[-1].order() < piece.order()
+        self.pieces.insert(len(self.pieces) if is_last else next(later), piece)
+        self.count += piece.count
+
+    def take(self, piece: Piece, count: int, from_end: bool = False) -> Piece:
+        """Remove and return so many calls of a piece, or all if it cannot be split."""
+        if count >= piece.count or not piece.is_splittable():
+            self.pieces.remove(piece)
+            self.count -= piece.count
+            return piece
+        piece.count -= count
+        self.count -= count
+        part = Piece(piece.function, piece.chunk, piece.start + piece.count * from_end, count)
+        part.failure_count, part.error = piece.failure_count, piece.error
+        piece.start += 0 if from_end else count
+        return part
+
+    def take_from(self, chunk: Chunk, start: int) -> list[Piece]:
+        """Remove and return the pieces of a chunk from a position on."""
+        found = []
+        for piece in self.pieces:
+            if piece.chunk.number > chunk.number:
+                break
+            if piece.chunk is chunk and piece.start >= start:
+                found.append(piece)
+        return [self.take(piece, piece.count) for piece in found]
+
+
+@final
+class Function:
+    """One function in one pool.
+
+    Attributes:
+        is_remote: local workers run only what no node can.
+        is_checked: a kind of node counts only once it is `trusted`.
+        is_local: no node may run it; `unfit` has the single nodes and kinds that may not.
+        changes_shared: its calls change objects that they share.
+        warm: the nodes that have loaded it.
+        checks: those in progress, by kind.
+        unseen_count: calls that an iterable is known to have left.
+    """
+
+    def __init__(self, name: str, costs: Costs, is_remote: bool, is_checked: bool) -> None:
+        self.name, self.costs, self.is_remote, self.is_checked = name, costs, is_remote, is_checked
+        self.queue: Final = Queue()
+        self.is_local = self.changes_shared = False
+        self.unfit: Final[set[str]] = set()
+        self.warm: Final[set[str]] = set()
+        self.trusted: Final[set[str]] = set()
+        self.checks: Final[dict[str, Batch]] = {}
+        self.unseen_count = self.conflict_count = self.commit_count = 0
+
+    def suits(self, node: Node, now: float) -> bool:
+        """Return whether a node may be given its calls."""
+        is_unfit = self.is_local or node.name in self.unfit or node.kind in self.unfit
+        return not is_unfit and now >= node.paused_until
+
+    def trusts(self, node: Node) -> bool:
+        """Return whether a node's results may be committed."""
+        return not self.is_checked or node.kind in self.trusted
+
+
+@final
+class Node:
+    """A node as one pool uses it.
+
+    Attributes:
+        kind: its platform and Python.
+        running: its unanswered batches, of which the first `slots` have started.
+        discarded: the numbers of its latest batches that did not count.
+        start_s: how long a new worker took to start.
+    """
+
+    def __init__(self, name: str, kind: str, slots: int) -> None:
+        self.name, self.kind, self.slots = name, kind, slots
+        self.running: Final[list[Batch]] = []
+        self.discarded: Final[deque[int]] = deque(maxlen=256)
+        self.start_s = self.paused_until = 0.0
+        self.loss_count = 0
+
+
+@final
+class Batch:
+    """One task on a node.
+
+    Attributes:
+        calls: the chunk, start and count of each run of calls. A count of 0 only loads the function.
+        pieces: those that it owns. A check has none, nor has a batch that was taken back.
+        sample: the piece that a local worker runs for this check.
+        previous: the number of the batch whose state its worker had.
+    """
+
+    def __init__(
+        self, number: int, function: Function, node: Node, calls: list[tuple[Chunk, int, int]]
+    ) -> None:
+        self.number, self.function, self.node, self.calls = number, function, node, calls
+        self.count = sum([count for _, _, count in calls])
+        self.pieces: list[Piece] = []
+        self.sample: Piece | None = None
+        self.state, self.previous = RUNNING, 0
+        self.is_trial = self.is_overlapped = self.has_local_result = False
+        self.started_at = self.due_at = self.run_s = 0.0
+
+    def is_check(self) -> bool:
+        """Return whether a kind of node waits for it."""
+        return self.function.checks.get(self.node.kind) is self
+
+
+@final
+class Backlog:
+    """Where the unfinished calls of a pool are, and who can run them.
+
+    Args:
+        workers: of the real pool.
+        limit: how many calls may run at once, 0 for any number.
+
+    Attributes:
+        home: pieces that only a local worker may run.
+        local: those that the real pool has, the oldest first.
+        batches: all that have not ended, by number.
+        source_count: iterables that may have any number of further calls.
+        progress_at: when the real pool last finished a piece, or ceased to be idle.
+        round_at: when the present round began.
+    """
+
+    def __init__(self, workers: int, limit: int) -> None:
+        self.workers, self.limit = workers, limit
+        self.functions: Final[dict[tuple[str, bool], Function]] = {}
+        self.home: Final = Queue()
+        self.local: Final[dict[Piece, None]] = {}
+        self.batches: Final[dict[int, Batch]] = {}
+        self.nodes: Final[dict[str, Node]] = {}
+        self.source_count = 0
+        self.progress_at = self.round_at = 0.0
+
+    def nodes_for(self, function: Function, now: float) -> list[Node]:
+        """Return the nodes that may be given calls of a function."""
+        return [node for node in self.nodes.values() if function.suits(node, now)]
+
+    def remote_count(self) -> int:
+        """Return how many batches count towards the limit."""
+        owners = [one for one in self.batches.values() if one.pieces]
+        return len([one for one in owners if one.state == RUNNING or self.limit == 1])

@@ -1,0 +1,318 @@
+"""Carries out the scheduler's effects on the mesh, in threads for which no local worker waits."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import pickle
+import threading
+import time
+from collections.abc import Callable
+from concurrent.futures import CancelledError
+from functools import partial
+from queue import SimpleQueue
+from typing import Any, Final, final
+
+import swarm
+from swarm.adapter import release_slot
+from swarm.adapter.files import holding_writes
+from swarm.errors import ConnectFailed, ConnectionLost, LocalProtocolError
+from swarm.pools import summary
+from swarm.pools.calls import NeedsClient, UnfitNode
+from swarm.pools.checks import Check
+from swarm.pools.commit import Committer, why_failed
+from swarm.pools.core import scheduler as core
+from swarm.pools.core.state import ENDED, Batch
+from swarm.pools.dispatcher import Dispatcher
+from swarm.pools.options import ON_MESH
+from swarm.pools.remote import Payload, Remote
+from swarm.pools.session import NODES_AGE_S, Session, current_session
+from swarm.pools.worker.output import show
+from swarm.pools.worker.task import Reply, cause_of
+
+_TASK_CPU_S: Final = 0.008
+_BYTES_PER_CPU_S: Final = 50e6
+"""What the session's threads and this computer's node spend, which no clock here can tell apart."""
+
+
+@final
+class _Attempt:
+    """What belongs to a batch besides the scheduler's record."""
+
+    def __init__(self) -> None:
+        self.payload: Payload | None = None
+        self.check: Check | None = None
+        self.values: list[list[Any]] = []
+        self.reply = Reply()
+        self.cpu_s = 0.0
+        self.future: Any = None
+        self.writes: Any = None
+        self.version: Any = None
+
+    def discard(self) -> None:
+        if self.writes is not None:
+            self.writes.discard()
+        if self.future is not None:
+            with contextlib.suppress(swarm.SwarmError):
+                self.future.cancel()
+
+
+@final
+class Offload:
+    """The nodes of one pool."""
+
+    _session: Session
+    _remote: Remote
+    _committer: Committer
+
+    def __init__(self, pool: Dispatcher) -> None:
+        self._pool, self._scheduler = pool, pool.scheduler
+        self._attempts: dict[Batch, _Attempt] = {}
+        self._sends: SimpleQueue[Callable[[], object] | None] = SimpleQueue()
+        self._is_closed = threading.Event()
+        self._version: Any = None
+        self._version_for: object = None
+        self._conflict_count = 0
+
+    def watch_nodes(self) -> None:
+        """Connect, and tell the scheduler of the nodes until the pool ends; raises NeedsClient."""
+        pool, is_prepared = self._pool, False
+        release_slot()
+        while not pool.is_stopped or self._attempts:
+            if (rows := self._rows()) and not is_prepared and not pool.is_stopped:
+                is_prepared, self._remote = True, Remote(pool)
+                self._committer = Committer(self._remote.workspace)
+                threading.Thread(target=self._keep_sending, name="swarm send", daemon=True).start()
+                summary.account.spent_s += time.thread_time()
+            if is_prepared:
+                self._remote.report()
+            if not rows and pool.standby is not None:
+                pool.standby.release()
+            pool.post(pool.apply, self._scheduler.on_nodes, rows)
+            self._is_closed.wait(NODES_AGE_S)
+        self.close()
+
+    def handle(self, effect: int, batch: Batch) -> None:
+        """Begin an effect, under the dispatcher's lock."""
+        attempt = self._attempts.setdefault(batch, _Attempt())
+        if effect == core.SEND:
+            if batch.is_check() and attempt.check is None:
+                attempt.check = Check(self._remote.workspace.root)
+                with contextlib.suppress(swarm.SwarmError):  # before the local call can write
+                    attempt.version = self._remote.workspace.refresh()
+            self._sends.put(partial(self._send, batch, attempt))
+        elif effect == core.DISCARD:
+            self._attempts.pop(batch).discard()
+        else:
+            self._pool.post(self._compare if effect == core.COMPARE else self._commit, batch, attempt)
+
+    def keep_local_result(self, batch: Batch, values: list[Any]) -> None:
+        """Keep the local side of a check."""
+        if (attempt := self._attempts.get(batch)) is not None and attempt.check is not None:
+            attempt.check.keep_local(values)
+
+    def close(self) -> None:
+        """End the threads and the job, without waiting."""
+        self._is_closed.set()
+        self._sends.put(None)
+
+    def _rows(self) -> list[tuple[str, str, int]]:
+        try:
+            self._session = current_session()
+            nodes = self._session.nodes(with_own=self._pool.placement == ON_MESH)
+        except (swarm.SwarmError, NeedsClient, OSError) as error:
+            if not self._pool.is_stopped:
+                summary.reasons[summary.NO_MESH] = str(error) or "the mesh does not answer"
+                if self._pool.placement.is_remote:
+                    summary.say(f"running on this computer only: {summary.reasons[summary.NO_MESH]}")
+            return []
+        summary.reasons.pop(summary.NO_MESH, None)
+        return [
+            (
+                one["name"],
+                f"{one['platform']} {one['arch']} with Python {one['python']}",
+                math.ceil(one["slots"]),
+            )
+            for one in nodes
+        ]
+
+    def _keep_sending(self) -> None:
+        while (send := self._sends.get()) is not None:
+            self._session.endings.add(self._end_job)
+            send()
+            del send
+        self._end_job()
+        self._session.endings.discard(self._end_job)
+
+    def _end_job(self) -> None:
+        for attempt in list(self._attempts.values()):
+            attempt.discard()
+        self._remote.close()
+
+    def _send(self, batch: Batch, attempt: _Attempt) -> None:
+        if batch.state == ENDED or self._pool.is_stopped:
+            self._fail(batch, core.AGAIN)
+            return
+        if self._pool.placement != (False, True) and not self._claim(batch):
+            return
+        began_s = time.thread_time()
+        for piece in list(batch.pieces):
+            self._pool.on_taken(piece.chunk.calls)
+            if piece.error is not None:
+                summary.say(
+                    f"{_name_of(batch)} fails here with {piece.error!r}, so nodes run it again, unchecked"
+                )
+        try:
+            attempt.payload = attempt.payload or self._remote.payload(batch)
+            is_fresh = attempt.check is not None and attempt.check.needs_new_process()
+            version = attempt.version or self._current_version()
+            with holding_writes() as attempt.writes:
+                attempt.future = self._remote.submit(self._session, batch, attempt.payload, version, is_fresh)
+        except BaseException as error:
+            self._on_error(batch, error, self._remote.job)
+            return
+        attempt.cpu_s = time.thread_time() - began_s
+        arguments = batch, attempt, self._remote.job
+        receiver = threading.Thread(target=self._receive, args=arguments, name="swarm reply", daemon=True)
+        receiver.start()
+        if batch not in self._attempts:
+            attempt.discard()
+
+    def _claim(self, batch: Batch) -> bool:
+        """Return whether the program still wants all calls of a batch, which is dropped otherwise."""
+        if cancelled := [one for one in list(batch.pieces) if not one.chunk.calls.is_wanted()]:
+            self._pool.post(self._pool.apply, self._scheduler.on_cancelled, batch, cancelled)
+        return not cancelled
+
+    def _current_version(self) -> Any:
+        """Return one that is as new as the latest calls and conflicts. A commit notices later changes."""
+        scheduler = self._scheduler
+        key = (
+            scheduler.added_count,
+            self._conflict_count,
+            scheduler.backlog.limit == 1 and scheduler.done_count,
+        )
+        if key != self._version_for:
+            self._version, self._version_for = self._remote.workspace.refresh(), key
+        return self._version
+
+    def _receive(self, batch: Batch, attempt: _Attempt, job: Any) -> None:
+        pool = self._pool
+        try:
+            reply = attempt.reply = attempt.future.result()
+            if reply.lacked:
+                self._sends.put(partial(self._add_packages, batch, reply.lacked))
+                return
+            if reply.cause is not None:
+                self._fail(batch, reply.cause, reply.reason)
+                return
+            self._committer.screen(reply.record, attempt.writes)
+            attempt.values = [_loaded(*one) for one in reply.results]
+        except BaseException as error:
+            self._on_error(batch, error, job)
+            return
+        parts = [
+            *(attempt.payload.parts if attempt.payload else ()),
+            *[one for result in reply.results for one in result],
+        ]
+        size_bytes = sum(map(len, parts)) + reply.record.size_bytes
+        cpu_s = attempt.cpu_s + time.thread_time() + _TASK_CPU_S + size_bytes / _BYTES_PER_CPU_S
+        attempt.payload, attempt.future = attempt.check and attempt.payload, None
+        pool.has_started.set()
+        if batch.count:
+            summary.reasons[summary.TOO_SLOW] = (
+                "each call served to check a node; --unchecked skips that"
+                if pool.placement.is_remote
+                else "no node returned calls sooner than this computer ran them; nodes need more or longer calls"
+            )
+        pool.apply(self._scheduler.on_cost, batch, cpu_s, size_bytes)
+        counts = list(map(len, attempt.values))
+        pool.post(pool.apply, self._scheduler.on_reply, batch, counts, reply.seconds, reply.previous)
+
+    def _add_packages(self, batch: Batch, packages: list[str]) -> None:
+        try:
+            self._remote.add_packages(set(packages))
+        except BaseException as error:
+            self._on_error(batch, error, None)
+        else:
+            self._fail(batch, core.AGAIN)
+
+    def _compare(self, batch: Batch, attempt: _Attempt) -> None:
+        if (check := attempt.check) is None or not batch.is_check():
+            return
+        try:
+            is_settled = check.add_run(attempt.values[0], attempt.writes.files())
+        except Exception as error:
+            self._fail(batch, core.NEEDS_CLIENT, f"its results cannot be compared: {error}")
+            return
+        attempt.discard()
+        if not is_settled:
+            self._pool.apply(self._scheduler.repeat, batch)
+        elif found := [one for one in check.found if not one.is_binary]:
+            self._fail(batch, core.UNFIT_KIND, f"{found[0]}; --unchecked accepts that")
+        else:
+            for one in check.found[:1]:
+                summary.say(f"{_name_of(batch)} encodes a file differently on {batch.node.kind}: {one}")
+            self._pool.apply(self._scheduler.on_agreed, batch)
+
+    def _commit(self, batch: Batch, attempt: _Attempt) -> None:
+        pool, results = self._pool, list[Any](attempt.values)
+        if not self._claim(batch):
+            return
+        with pool.committing:
+            if pool.is_stopped or batch.state == ENDED:
+                self._fail(batch, core.AGAIN)
+                return
+            try:
+                self._committer.commit(
+                    attempt.reply.record, attempt.writes, self._scheduler.backlog.limit == 1
+                )
+            except NeedsClient as reason:
+                self._fail(batch, cause_of(reason), reason)
+                return
+            except Exception as error:  # some files may be in place, so nothing runs again
+                results = [error] * len(results)
+        self._attempts.pop(batch, attempt).discard()
+        try:
+            show(attempt.reply.output, pool.redirected)
+        finally:
+            pool.apply(self._scheduler.on_committed, batch, results)
+
+    def _on_error(self, batch: Batch, error: BaseException, job: Any) -> None:
+        if batch.state == ENDED:
+            return
+        is_lost = isinstance(error, ConnectionLost | ConnectFailed | LocalProtocolError | TimeoutError)
+        if is_lost or self._pool.is_stopped or (job is not None and job.has_expired):
+            self._fail(batch, core.LOST)
+        elif isinstance(error, swarm.TaskCancelled | CancelledError):  # by `swarm cancel`
+            self._pool.cancellation = error if self._pool.placement.is_remote else None
+            summary.reasons[summary.OBSTACLE] = "its job was cancelled"
+            self._pool.post(self._pool.apply, self._scheduler.recall)
+        else:
+            reason = error if isinstance(error, NeedsClient) else why_failed(error)
+            self._fail(batch, cause_of(reason), reason)
+
+    def _fail(self, batch: Batch, cause: int, reason: object = "") -> None:
+        self._conflict_count += cause in (core.CONFLICT, core.RAISED)
+
+        def fail(now: float) -> None:
+            is_news = batch.state != ENDED and not batch.function.is_local and not self._pool.is_stopped
+            self._scheduler.on_failed(batch, cause, now)
+            nodes = {core.UNFIT_NODE: batch.node.name, core.UNFIT_KIND: batch.node.kind}.get(cause, "")
+            if is_news and (nodes or batch.function.is_local):
+                summary.say_obstacle(reason, _name_of(batch), nodes)
+            if cause == core.CONFLICT:
+                summary.reasons.setdefault(summary.OBSTACLE, str(reason))
+
+        self._pool.post(self._pool.apply, fail)
+
+
+def _name_of(batch: Batch) -> str:
+    return repr(batch.function.name.partition(":")[2])
+
+
+def _loaded(data: bytes, *buffers: bytes) -> Any:
+    try:
+        return pickle.loads(data, buffers=map(bytearray, buffers))
+    except BaseException as error:
+        raise UnfitNode(f"its result cannot be loaded: {error!r}") from None
