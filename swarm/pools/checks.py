@@ -45,7 +45,7 @@ class Check:
         return self._run_count == _RUNS_MAX - 1
 
     def add_run(self, values: list[Any], staged: dict[str, tuple[Path, bool]]) -> bool:
-        """Compare a run of the node, given its files and which are appends; return whether that settles it."""
+        """Compare a run of the node, given its files and which are appends; True if that settles it."""
         remote, local = dict[str, bytes](), dict[str, bytes]()
         for name, (path, is_append) in staged.items():
             remote[name] = _end_of(path)

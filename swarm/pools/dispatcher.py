@@ -144,7 +144,7 @@ class Dispatcher:
             self.post(tuple)
 
     def post(self, function: Callable[..., object], *args: Any) -> None:
-        """Have the dispatcher's thread call a function, and then plan. The garbage collector may call this."""
+        """Have the dispatcher's thread call a function, and plan. The garbage collector may call this."""
         self._events.put(partial(function, *args))
 
     def wait_for_start(self, timeout_s: float | None) -> None:
@@ -311,7 +311,7 @@ def _is_importing(thread: threading.Thread) -> bool:
 
 
 def _wait_for_imports() -> None:
-    """Come before a fork, whose child would wait for ever for a module that a thread of ours was importing."""
+    """Come before a fork, whose child would wait for ever for a module that our threads were importing."""
     deadline, own = time.monotonic() + _IMPORT_S, threading.current_thread()
     while summary.NOT_READY in summary.reasons and time.monotonic() < deadline:
         if not any(

@@ -30,6 +30,7 @@ from swarm.pools.session import NODES_AGE_S, Session, current_session
 from swarm.pools.worker.output import show
 from swarm.pools.worker.task import Reply, cause_of
 
+_AWAY_S: Final = 60.0
 _TASK_CPU_S: Final = 0.008
 _BYTES_PER_CPU_S: Final = 50e6
 """What the session's threads and this computer's node spend, which no clock here can tell apart."""
@@ -72,7 +73,7 @@ class Offload:
         self._is_closed = threading.Event()
         self._version: Any = None
         self._version_for: object = None
-        self._conflict_count = 0
+        self._conflict_count, self._heard_at, self._away_at = 0, math.inf, 0.0
 
     def watch_nodes(self) -> None:
         """Connect, and tell the scheduler of the nodes until the pool ends; raises NeedsClient."""
@@ -127,6 +128,8 @@ class Offload:
                     summary.say(f"running on this computer only: {summary.reasons[summary.NO_MESH]}")
             return []
         summary.reasons.pop(summary.NO_MESH, None)
+        self._was_away()
+        self._heard_at = time.time()
         return [
             (
                 one["name"],
@@ -159,9 +162,7 @@ class Offload:
         for piece in list(batch.pieces):
             self._pool.on_taken(piece.chunk.calls)
             if piece.error is not None:
-                summary.say(
-                    f"{_name_of(batch)} fails here with {piece.error!r}, so nodes run it again, unchecked"
-                )
+                summary.say(f"{_name_of(batch)} fails here with {piece.error!r}, so nodes get one try")
         try:
             attempt.payload = attempt.payload or self._remote.payload(batch)
             is_fresh = attempt.check is not None and attempt.check.needs_new_process()
@@ -223,7 +224,7 @@ class Offload:
             summary.reasons[summary.TOO_SLOW] = (
                 "each call served to check a node; --unchecked skips that"
                 if pool.placement.is_remote
-                else "no node returned calls sooner than this computer ran them; nodes need more or longer calls"
+                else "no node would have returned its calls in time; nodes need more or longer calls"
             )
         pool.apply(self._scheduler.on_cost, batch, cpu_s, size_bytes)
         counts = list(map(len, attempt.values))
@@ -247,7 +248,10 @@ class Offload:
             return
         attempt.discard()
         if not is_settled:
-            self._pool.apply(self._scheduler.repeat, batch)
+            # A time in whole seconds must not look repeatable.
+            repeat = self._pool.apply, self._scheduler.repeat, batch
+            timer = threading.Timer(float(check.needs_new_process()), self._pool.post, repeat)
+            timer.start()
         elif found := [one for one in check.found if not one.is_binary]:
             self._fail(batch, core.UNFIT_KIND, f"{found[0]}; --unchecked accepts that")
         else:
@@ -282,15 +286,25 @@ class Offload:
         if batch.state == ENDED:
             return
         is_lost = isinstance(error, ConnectionLost | ConnectFailed | LocalProtocolError | TimeoutError)
-        if is_lost or self._pool.is_stopped or (job is not None and job.has_expired):
+        is_cancelled = isinstance(error, swarm.TaskCancelled | CancelledError)
+        if is_cancelled and job is not None:  # a new leader does not know that a job had expired
+            is_lost = job.has_expired or job is not self._remote.job or self._was_away()
+        if is_lost or self._pool.is_stopped:
+            self._sends.put(lambda: self._remote.close() if job is self._remote.job else None)
             self._fail(batch, core.LOST)
-        elif isinstance(error, swarm.TaskCancelled | CancelledError):  # by `swarm cancel`
+        elif is_cancelled:  # by `swarm cancel`
             self._pool.cancellation = error if self._pool.placement.is_remote else None
             summary.reasons[summary.OBSTACLE] = "its job was cancelled"
             self._pool.post(self._pool.apply, self._scheduler.recall)
         else:
             reason = error if isinstance(error, NeedsClient) else why_failed(error)
             self._fail(batch, cause_of(reason), reason)
+
+    def _was_away(self) -> bool:
+        """Return whether the mesh was lately out of reach, by a clock that goes on during sleep."""
+        if time.time() - self._heard_at > 2 * NODES_AGE_S:
+            self._away_at = time.time()
+        return time.time() - self._away_at < _AWAY_S
 
     def _fail(self, batch: Batch, cause: int, reason: object = "") -> None:
         self._conflict_count += cause in (core.CONFLICT, core.RAISED)

@@ -132,9 +132,14 @@ class Remote:
             bits=sys.maxsize.bit_length() + 1,
             layer_count=len(self._layers),
         )
-        chosen = {"name": name.partition(":")[2], "tags": [f"node={node.name}"], "python": python}
+        chosen: dict[str, Any] = {
+            "name": name.partition(":")[2],
+            "tags": [f"node={node.name}"],
+            "python": python,
+        }
         chosen["environment"] = self._environment(session, name, str(batch.number) * is_fresh)
         chosen = {key: value for key, value in chosen.items() if value}
+        chosen["retries"] = 0
         arguments = (tuple(order), payload.pieces, *self._stored, *payload.parts)
         with with_version(self.workspace, version):
             return job.submit(task_of(run_batch, arguments, {}, chosen))
@@ -145,17 +150,17 @@ class Remote:
             job.report_items(self._pool.scheduler.done_count, self._pool.scheduler.total_count())
 
     def close(self) -> None:
-        """End the job, whose tasks have ended or are cancelled; any thread may call it."""
+        """End the job and its tasks; any thread may call it."""
         with self._closing, contextlib.suppress(swarm.SwarmError):
             self.report()
             if (job := self.job) is not None:
                 self.job = None
-                job.close()
+                job.close(cancel=True)
 
     def _open(self, session: Session) -> OpenJob:
         job = self.job
         if job is None or job.has_expired or session is not self._session:
-            job = session.mesh.open_job(f"{Path(sys.argv[0]).name} pool", in_order=True)
+            job = session.mesh.open_job(f"{Path(sys.argv[0]).name} pool", in_order=True, auxiliary=True)
             path = [one for one in self._state.path if Path(one).is_relative_to(self.workspace.root)]
             self._stored = [job.put(pickle.dumps(self._state._replace(path=path), 5))]
             self.job, self._session, self._environments = job, session, {}

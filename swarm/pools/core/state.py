@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 from collections import deque
 from typing import Any, Final, final
 
@@ -216,7 +217,11 @@ class Backlog:
 
     def nodes_for(self, function: Function, now: float) -> list[Node]:
         """Return the nodes that may be given calls of a function."""
-        return [node for node in self.nodes.values() if function.suits(node, now)]
+        nodes = [node for node in self.nodes.values() if function.suits(node, now)]
+        if self.limit and function.is_remote:  # always the same few, which are the fastest
+            starts = itertools.accumulate([node.slots for node in nodes], initial=0)
+            return [node for node, start in zip(nodes, starts, strict=False) if start < self.limit]
+        return nodes
 
     def remote_count(self) -> int:
         """Return how many batches count towards the limit."""

@@ -22,7 +22,9 @@ from tests.mesh_processes import wait_for
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
 
 SWARM = [sys.executable, "-m", "swarm"]
-STAYS, RAN = "a pool runs on this computer", "swarm: ran on"
+STAYS, RAN = " runs on this computer: ", "% of the work"
+ON_MESH = ["--remote", "--unchecked"]
+"""Without checks, even a single call runs on a node, and no local run can hide a wrong one."""
 
 
 @pytest.fixture(scope="module")
@@ -66,21 +68,23 @@ class Rig:
         paths = [path for path in self.folder.rglob("*") if path.is_file() and path.suffix != ".pyc"]
         return {path: sorted(path.read_bytes().splitlines()) for path in paths}
 
-    def compare(self, source):
-        """Assert the outcome of a local run, and return standard error."""
+    def compare(self, source, *modes):
+        """Assert the outcome of a local run with each list of options, and return the last standard error."""
         (*right, errors), files = self.run([sys.executable, "job.py", "--workers"], source), self.files()
         assert "Traceback" not in errors, errors
-        *seen, errors = self.run([*SWARM, "python", "job.py", "--workers"], source)
-        assert (seen, self.files()) == (right, files), errors
+        for mode in modes or [ON_MESH]:
+            *seen, errors = self.run([*SWARM, "python", *mode, "job.py", "--workers"], source)
+            assert (seen, self.files()) == (right, files), f"{mode}: {errors}"
+            assert "Traceback" not in errors, errors
         return errors
 
 
 @pytest.mark.parametrize("name", SPREAD)
 def test_a_program_gives_the_local_answer_from_the_nodes(rig, name):
-    errors = rig.compare(SPREAD[name])
+    one_worker = ["--workers=1"] * (name == "globals")  # else a lone worker with state stays here
+    errors = rig.compare(SPREAD[name], [], ["--remote"], ON_MESH + one_worker)
     assert RAN in errors, errors
     assert STAYS not in errors, errors
-    assert "Traceback" not in errors, errors
 
 
 def test_pools_that_need_this_computer_stay_right_and_say_why(rig):
@@ -119,14 +123,14 @@ def test_options_send_hidden_files_and_secrets_and_limit_the_workers(rig):
         def work(_): return Path(".env").read_text(), os.environ["API_TOKEN"], os.getpid()
         with fork.Pool() as pool: print([row[:2] for row in set(pool.map(work, range(30)))])
     """
-    options = ["--same-python", "--with", ".env", "--env=API_TOKEN", "--workers", "1"]
+    options = [*ON_MESH, "--same-python", "--with", ".env", "--env=API_TOKEN", "--workers", "1"]
     _, output, errors = rig.run([*SWARM, "python", *options, "-c", HEAD + textwrap.dedent(source)])
     assert (output, STAYS in errors) == ("[('hidden\\n', 'x')]\n", False), errors
 
 
 def test_without_a_mesh_the_program_runs_here(rig, tmp_path):
     source = "with fork.Pool() as pool: print(pool.map(abs, [-1]))"
-    code, output, errors = rig.run([*SWARM, "python", "-m", "job"], source, SWARM_HOME=str(tmp_path))
+    code, output, errors = rig.run([*SWARM, "python", "--remote", "-m", "job"], source, SWARM_HOME=str(tmp_path))
     assert (code, output, errors.count("on this computer only")) == (0, "[1]\n", 1), errors
 
 
@@ -138,24 +142,20 @@ def test_without_a_mesh_the_program_runs_here(rig, tmp_path):
         ("ProcessPoolExecutor(mp_context=fork)", signal.SIGINT),
     ],
 )
-def test_output_is_live_and_an_interrupt_ends_the_calls(rig, pool, number):
+def test_an_interrupt_ends_the_calls(rig, pool, number):
     source = f"""
-        def work(_):
-            print("started")
-            time.sleep(600)
-        with {pool} as pool: list(pool.map(work, range(9)))
+        def work(n):
+            print("ended")
+            time.sleep(600 * n)
+        with {pool} as pool: list(pool.map(work, range(9), chunksize=1))
     """
-    with rig.start([*SWARM, "python", "job.py"], source) as process:
+    with rig.start([*SWARM, "python", *ON_MESH, "job.py"], source) as process:
         try:
-            assert process.stdout.readline() == "started\n"
+            assert process.stdout.readline() == "ended\n"
         finally:
             os.killpg(process.pid, number)
-        process.communicate(timeout=60)
+        assert not process.communicate(timeout=60)[0]
     assert process.returncode == -number
-    if number == signal.SIGTERM:  # the mesh would wait a minute for the client to return
-        for job in rig.mesh.jobs():
-            if "job.py" in job["name"] and job["state"] == "running":
-                rig.mesh.call("cancel", {"job": job["job"]}, 60)
     wait_for(lambda: all(job["state"] != "running" for job in rig.mesh.jobs() if "job.py" in job["name"]))
 
 
@@ -221,13 +221,15 @@ def test_an_initializer_that_fails_breaks_the_calls_of_a_mesh_executor(rig):
 
 @pytest.mark.cpython
 @pytest.mark.parametrize("suite", ["pool", "executor"])
-def test_cpythons_own_tests_pass(tmp_path, suite):
-    with mesh_apart(tmp_path, cores=3) as mesh:  # they count on five calls at once
+@pytest.mark.parametrize("mode", [[], ["--remote"]], ids=["default", "remote"])
+def test_cpythons_own_tests_pass(tmp_path, suite, mode):
+    with mesh_apart(tmp_path, cores=6) as mesh:  # they count on five calls at once
         rig = Rig(mesh, tmp_path / "project")
         code, output, errors = rig.run(
-            [*SWARM, "python", Path(__file__).with_name("cpython_pools.py"), suite]
+            [*SWARM, "python", *mode, Path(__file__).with_name("cpython_pools.py"), suite]
         )
     if code == 77:
         pytest.skip("this Python was installed without these tests")
     print(output, errors)
-    assert (code, RAN in errors) == (0, True)
+    assert code == 0
+    assert RAN in errors or not mode

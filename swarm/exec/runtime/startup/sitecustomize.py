@@ -86,11 +86,11 @@ def _say_last_line(pid: int, began_s: float) -> None:
 
 def _spread(text: str) -> None:
     import atexit
-    import json
 
     if "SWARM_JOB" not in os.environ:  # `swarm submit` has its own line
         atexit.register(_say_last_line, os.getpid(), time.monotonic())
-    settings = {**json.loads(text), "root": os.getcwd(), "environ": dict(os.environ)}
+    given = importlib.import_module("json").loads(text) if text != "{}" else {}
+    settings = {**given, "root": os.getcwd(), "environ": dict(os.environ)}
     sys.path += [one for one in settings.pop("libraries", ()) if one not in sys.path]
     sys.path.insert(0, os.path.normpath(f"{_FOLDER}/../../../compat/ray/toplevel"))
     _AfterImport(
