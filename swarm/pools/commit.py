@@ -53,7 +53,7 @@ class Committer:
         stale |= {
             name for name in footprint.transient - record.ensured if os.path.lexists(root / name)
         } - names
-        updated = footprint.seen.read & names
+        updated = (footprint.seen.read & names) - footprint.seen.listed.keys()
         if not is_serial:
             if shared := (updated & self._updated) | (updated & stale):
                 raise NeedsClient(f"several calls update {min(shared)!r}")

@@ -13,15 +13,18 @@ from collections.abc import Callable, Collection
 from typing import Final, final
 
 from swarm.workspace.errors import Outdated, Refused
+from swarm.workspace.folder_orders import ORDERS
 from swarm.workspace.manifest import Entry
 from swarm.workspace.observations import Footprint
 from swarm.workspace.observer import TaskObserver, absolute
-from swarm.workspace.opens import CHANGE, LIST, LOCK, NETWORK, OPEN, REMOVE, SIGNAL, Request
+from swarm.workspace.opens import CHANGE, LIST, LOCK, NETWORK, OPEN, REMOVE, RUN, SIGNAL, Request
 from swarm.workspace.surroundings import Surroundings
 from swarm.workspace.tree import Tree
 
 _BY_IMPORTER: Final = "/././."
 """Ends the path of a folder that Python's importer lists; `swarm.exec.runtime.listing_order` adds it."""
+_PYTHON_STARTED: Final = f"/{os.path.dirname(ORDERS)}/sitecustomize.py"
+"""A new Python looks at this file before it runs any code of the task."""
 _NAME_SERVICES: Final = (
     *("/run/nscd/", "/run/systemd/userdb/", "/run/systemd/resolve/", "/run/avahi-daemon/"),
     *("/lib/sss/", "/dev/socket/"),
@@ -64,6 +67,9 @@ class Confinement:
         self._looks: Counter[str] = Counter()
         self._polled: set[str] = set()
         self._importers: set[int] = set()
+        self._early: dict[
+            int, set[str]
+        ] = {}  # the listings of each program, which may be a Python that starts
         self._poll_due_s = time.monotonic() + _POLL_S
 
     def judge(self, request: Request | None) -> None:
@@ -84,19 +90,16 @@ class Confinement:
                     self._judge_path(os.path.realpath(request.path), request)
             elif link := request.new_link():
                 self._judge_path(link.path, link)
-            elif request.given.endswith(_BY_IMPORTER):
-                self._importers.add(request.pid)
             elif request.given:
-                self._importers.discard(request.pid)
-                self._judge_path(
-                    absolute(request.path if request.changed else request.given, request.path), request
-                )
+                self._judge_named(request)
 
     def footprint(self, held: Collection[str]) -> Footprint:
         """Return what the task has done, given which of :meth:`written` it keeps open."""
         for name, before in self._in_place.items():
             if (after := _version(self._root + name)) != before and after[0] == before[0] and after[1]:
                 raise Refused(f"it updates {name!r} in place")
+        for pid in self._early:
+            self._note_listings(pid)
         gone = {name for name in self._claims if not os.path.lexists(self._root + name)}
         empty = {name for name in self._locked if not _version(self._root + name)[1]}
         if locks := empty | (gone & self._markers):
@@ -167,6 +170,19 @@ class Confinement:
         elif not self._around.is_own(path):
             raise Refused(f"it locks the file {name!r}")
 
+    def _judge_named(self, request: Request) -> None:
+        if request.given.endswith(_BY_IMPORTER):
+            self._importers.add(request.pid)
+        elif request.given.endswith(_PYTHON_STARTED):
+            self._early.pop(request.pid, None)
+        else:
+            if request.action == RUN:
+                self._note_listings(request.pid)
+            self._importers.discard(request.pid)
+            self._judge_path(
+                absolute(request.path if request.changed else request.given, request.path), request
+            )
+
     def _judge_path(self, path: str, request: Request) -> None:
         if "/__pycache__" in path:
             return
@@ -189,7 +205,9 @@ class Confinement:
             self._note_change(name, path, request)
         elif name not in self._sizes:
             self._note_look(name)
-        if not is_own or request.action == LIST:
+        if request.action == LIST and request.pid in self._early:
+            self._early[request.pid].add(path)
+        elif not is_own or request.action == LIST:
             is_replaced = request.action == REMOVE and request.source
             self._observer.note(
                 Request.of_python(OPEN, path, os.O_CREAT | os.O_TRUNC) if is_replaced else request
@@ -233,6 +251,11 @@ class Confinement:
                 self._produced.add(name)
         elif request.action == OPEN and flags & os.O_RDWR and not is_there:
             self._observer.note(Request.of_python(OPEN, path))
+
+    def _note_listings(self, pid: int) -> None:
+        for path in self._early.get(pid, ()):
+            self._observer.note(Request.of_python(LIST, path))
+        self._early[pid] = set()
 
     def _note_look(self, name: str) -> None:
         self._looks[name] += 1

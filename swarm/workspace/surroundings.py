@@ -81,11 +81,13 @@ class Surroundings:
         folder, is_there = os.path.dirname(path), os.path.lexists(path)
         if self.is_own(path) or (path.startswith("/proc/") and path[6].isdigit()):
             return True
+        if request.action == OPEN and os.path.isdir(path):  # so Python reports a file without a name
+            return True
         if request.flags & os.O_EXCL and not is_there:
             if folder == _SHARED_MEMORY or (request.is_private and f"{folder}/" in self._scratches):
                 self.temporary.add(path)
                 return True
-        if request.makes_folder and path.startswith(f"{self._home}/."):
+        if request.makes_folder and self._is_setting(path):
             return True
         fails = (
             is_there
@@ -103,7 +105,7 @@ class Surroundings:
             self._lacked.add(name)
         if f"{path}/".startswith(self._installed) and not path.startswith(f"{_SHARED_MEMORY}/"):
             return True
-        is_setting = path.startswith(f"{self._home}/.") and not self._root.startswith(f"{path}/")
+        is_setting = self._is_setting(path)
         if request.action == LIST:
             return is_setting
         if os.path.isdir(path):
@@ -141,6 +143,11 @@ class Surroundings:
                 yield Finding("temporary", os.path.relpath(path, self._scratch), state)
             if not path.startswith(f"{self._home}/."):
                 yield Finding("root", path, state)
+
+    def _is_setting(self, path: str) -> bool:
+        """Return whether a path is hidden in the home folder, and is not merely near the tree."""
+        near = os.path.dirname(os.path.dirname(os.path.dirname(self._root)))
+        return path.startswith(f"{self._home}/.") and not f"{path}/".startswith(f"{near}/")
 
     def _which(self, name: str) -> str | None:
         return shutil.which(name, path=os.pathsep.join(self._programs))

@@ -32,7 +32,7 @@ _READS_CODE: Final = (
     "linecache",
     "zipimport",
 )
-_OWN_PACKAGES: Final = ("swarm", "msgpack", "cryptography", "_cffi_backend")
+_OWN_PACKAGES: Final = ("swarm", "msgpack", "cryptography", "_cffi_backend", "bcrypt")
 _BITS: Final = 8 * struct.calcsize("P")
 
 
