@@ -7,6 +7,7 @@ import logging
 import os
 import re
 import shlex
+import shutil
 import socket
 import subprocess
 import sys
@@ -141,6 +142,10 @@ def test_a_traced_call_shows_its_stack_and_goes_on_after_a_pause(laptop, tmp_pat
 
 @pytest.mark.parametrize("redirection", [">>", ">"])
 def test_a_log_that_a_child_keeps_open_loses_no_line(laptop, redirection):
+    check_log_of_child(redirection)
+
+
+def check_log_of_child(redirection, **options):
     def log(number):
         if not hasattr(sys, "logger"):
             loop = f"while read n; do echo $n >&3; echo; done 3{redirection} $$.log"
@@ -148,7 +153,7 @@ def test_a_log_that_a_child_keeps_open_loses_no_line(laptop, redirection):
         sys.logger.stdin.write(b"%d\n" % number)
         sys.logger.stdout.readline()
 
-    with swarm.connect(workspace=True) as mesh:
+    with swarm.connect(workspace=True, **options) as mesh:
         for number in range(6):
             mesh.submit(log, number).result()
     assert sorted(line for one in Path().glob("*.log") for line in one.read_text().split()) == [*"012345"]
@@ -190,3 +195,8 @@ def test_termux_starts_programs_and_a_log_needs_no_list_of_descriptors(host, tmp
         assert gzip.decompress(mesh.submit(swarm.program(["gzip", "-c", "a"])).result()) == b"content"
         assert not any(mesh.submit(log, number).result() for number in range(3))
     assert Path("log").read_text() == "0\n1\n2\n"
+    for redirection in [">>", ">"] * bool(shutil.which("lsof")):  # as on a Mac
+        variables = {"SWARM_WATCH_OPENS": "0", "CASE": redirection}
+        check_log_of_child(redirection, home=node.home.root, environment={"env_vars": variables})
+        for path in Path().glob("*.log"):
+            path.unlink()

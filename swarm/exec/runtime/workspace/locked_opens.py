@@ -25,6 +25,9 @@ MISSES = "missed"
 """If it exists, it gets each path that was not found, since the client's disk may find it in another case."""
 TREE = "tree"
 """If it exists, it is a link to the folder in which opens to write are logged."""
+STARTED = "started"
+"""Exists once Python has started a process, which may keep files open."""
+_STARTS = ("subprocess.Popen", "os.system", "os.posix_spawn", "os.fork", "os.forkpty")
 _WRITES = "written"
 
 
@@ -73,6 +76,9 @@ def _log_writes(log: str, root: str) -> None:
     def on_event(event: str, args: tuple[Any, ...]) -> None:
         if event == "open" and args[2] & os.O_ACCMODE:
             note(args[0], args[2] & (os.O_APPEND | os.O_TRUNC) == os.O_APPEND)
+        elif event in _STARTS:
+            with contextlib.suppress(OSError):
+                os.mkdir(f"{os.path.dirname(log)}/{STARTED}")  # noqa: PTH102
         elif event == "os.truncate" or (event in ("os.remove", "os.rename") and args[-1] == -1):  # no dir_fd
             note(args[1] if event == "os.rename" else args[0], False)
 

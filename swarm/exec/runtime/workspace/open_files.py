@@ -8,6 +8,7 @@ import fcntl
 import os
 import socket
 import stat
+import subprocess
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Final, TypeAlias
@@ -40,6 +41,31 @@ def open_in(processes: Iterable[int], known: OpenFiles) -> OpenFiles:
                         words = Path(f"/proc/{pid}/fdinfo/{link.name}").read_bytes().split()
                         _add(found, status, int(words[words.index(b"flags:") + 1], 8))
     return found
+
+
+def open_in_group(known: OpenFiles) -> OpenFiles:
+    """Do the same for this process's group, by `lsof`: macOS has that, and no /proc. It takes a while."""
+    found, fields, text = dict(known), dict[str, str](), ""
+    with contextlib.suppress(OSError):
+        command = ["lsof", "-nPw", "-g", str(os.getpgrp()), "-F", "faGDi"]
+        variables = {"PATH": os.pathsep.join([*os.get_exec_path(), "/usr/sbin"])}
+        text = subprocess.run(command, capture_output=True, text=True, check=False, env=variables).stdout
+    for line in [*text.split(), "f"]:
+        if line[0] == "f":  # it begins the next file
+            if fields.get("a") in ("w", "u") and fields.keys() >= {"D", "i"}:
+                key, flags = (int(fields["D"], 16), int(fields["i"])), fields.get("G", "0").partition(";")[0]
+                found[key] = bool(int(flags, 16) & os.O_APPEND) and found.get(key, True)
+            fields = {}
+        fields[line[0]] = line[1:]
+    return found
+
+
+def has_proc() -> bool:
+    """Return whether /proc lists the descriptors of processes."""
+    try:
+        return any(Path("/proc/self/fd").iterdir())
+    except OSError:
+        return False
 
 
 def _add(files: OpenFiles, status: os.stat_result, flags: int) -> None:

@@ -34,7 +34,7 @@ from swarm.exec.isolation.usage import process_tree
 from swarm.exec.runtime import client_requests
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.workspace import locked_opens
-from swarm.exec.runtime.workspace.open_files import OpenFiles, held_among, open_in
+from swarm.exec.runtime.workspace.open_files import OpenFiles, has_proc, held_among, open_in, open_in_group
 from swarm.serialization.folders.directories import pack_directory
 from swarm.trees.originals import CLAIMED, Original, pack_originals
 from swarm.wire.codec import pack
@@ -237,7 +237,7 @@ class Watcher:
         assert confinement is not None, "`confine` comes first"
         self.forget_observations()
         if written := confinement.written():
-            open_files = open_in({*process_tree(os.getppid())} - {os.getpid()}, open_files)
+            open_files = self._with_those_of_children(open_files)
         try:
             return self._refusal or confinement.footprint(held_among(self._tree.root, written, open_files))
         except Refused as error:
@@ -295,7 +295,7 @@ class Watcher:
         tree, is_in_place = self._tree, self._manifest.header.is_in_place
         changes, was_held = tree.take_changes(), tree.held
         if is_in_place and (changes or was_held):  # a helper that a call has started may serve the next
-            open_files = open_in({*process_tree(os.getppid())[1:]} - {os.getpid()}, open_files)
+            open_files = self._with_those_of_children(open_files)
         held = held_among(tree.root, [*changes, *was_held], open_files)
         tree.held = {*held} & {*changes, *was_held}
         appends = {**self._take_untraced_appends(), **self._gate.appends, **held}
@@ -313,6 +313,15 @@ class Watcher:
             self._gate.appends.clear()
             self._gate.claims.clear()
         return writes.originals, writes.warnings
+
+    def _with_those_of_children(self, files: OpenFiles) -> OpenFiles:
+        has_children = (
+            self._tree.is_locked
+            and (Path(self._tree.root).parent / locked_opens.FOLDER / locked_opens.STARTED).exists()
+        )
+        if has_children and not has_proc():
+            return open_in_group(files)
+        return open_in({*process_tree(os.getppid())} - {os.getpid()}, files)
 
     def _take_untraced_appends(self) -> dict[str, bool]:
         """Return for each name that Python has only appended to whether no other code had resized it."""
