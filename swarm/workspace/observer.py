@@ -39,6 +39,11 @@ class TaskObserver:
         self._uses: dict[str, int] = {}
         self._uses_network, self._is_complete = False, True
 
+    @property
+    def is_empty(self) -> bool:
+        """Whether no path is recorded."""
+        return not self._uses
+
     def note(self, request: Request | None) -> None:
         """Record a call that is about to go on; None stands for one that is unreadable."""
         try:

@@ -133,7 +133,7 @@ _SECCOMP: Final = {
 
 _IO_URING_SETUP: Final = 425
 _X32: Final = 0x40000000
-_LOAD, _IS_EQUAL, _IS_AT_LEAST, _HAS_BITS, _RETURN = 0x20, 0x15, 0x35, 0x45, 0x06
+_LOAD, _IS_EQUAL, _IS_AT_LEAST, _HAS_BITS, _AND, _RETURN = 0x20, 0x15, 0x35, 0x45, 0x54, 0x06
 _ALLOW, _STOP, _UNKNOWN = 0x7FFF0000, 0x7FF00000, 0x00050000 | errno.ENOSYS
 _SPEC_ALLOW, _CLONE_UNTRACED, _SYS_CONNECT = 4, 0x800000, 3
 _PR_CAPBSET_DROP, _PR_SET_NO_NEW_PRIVS, _PR_GET_NO_NEW_PRIVS, _PR_SET_PTRACER = 24, 38, 39, 0x59616D61
@@ -170,17 +170,21 @@ def allow_tracer(pid: int) -> None:
     _prctl(_PR_SET_PTRACER, pid)
 
 
-def install_filter(actions: Container[int] = TREE_ACTIONS, is_strict: bool = True) -> None:
+def install_filter(
+    actions: Container[int] = TREE_ACTIONS, is_strict: bool = True, quiet_site: int = -1
+) -> None:
     """Stop this thread, which must have a tracer, and all that it starts at some kinds of system calls.
 
     Args:
         actions: those kinds.
         is_strict: refuse io_uring, which opens files unseen.
+        quiet_site: the address of an instruction whose plain reading `openat` is not stopped. Each process
+            loads a library elsewhere, so only the place within a page is compared.
 
     Raises:
         OSError: this node cannot; `strerror` says why.
     """
-    code = filter_code(actions, is_strict)
+    code = filter_code(actions, is_strict, quiet_site)
     text = ctypes.create_string_buffer(code, len(code))
     program = struct.pack("HP", len(code) // 8, ctypes.addressof(text))
     _prctl(_PR_SET_NO_NEW_PRIVS, 1)
@@ -188,7 +192,7 @@ def install_filter(actions: Container[int] = TREE_ACTIONS, is_strict: bool = Tru
         raise OSError(ctypes.get_errno(), f"seccomp is refused: {os.strerror(ctypes.get_errno())}")
 
 
-def filter_code(actions: Container[int], is_strict: bool = True) -> bytes:
+def filter_code(actions: Container[int], is_strict: bool = True, quiet_site: int = -1) -> bytes:
     """Return the filter as the kernel takes it."""
     rows = [(_LOAD, 0, 0, 4)]
     for machine, known in _CALLS.items():
@@ -198,6 +202,11 @@ def filter_code(actions: Container[int], is_strict: bool = True) -> bytes:
             if exemption := _exemption(call):
                 at = 1 if call.name == "fcntl" else max(call.at_flags, 0)
                 rules += [(_IS_EQUAL, 0, 3 + len(exemption), number), (_LOAD, 0, 0, 16 + 8 * at), *exemption]
+                rules += [(_RETURN, 0, 0, _ALLOW), (_RETURN, 0, 0, _STOP)]
+            elif quiet_site >= 0 and call == _Call(OPEN, 0, 1, 2):
+                rules += [(_IS_EQUAL, 0, 8, number), (_LOAD, 0, 0, 8), (_AND, 0, 0, _PAGE_BYTES - 1)]
+                rules += [(_IS_EQUAL, 0, 4, quiet_site % _PAGE_BYTES), (_LOAD, 0, 0, 32)]
+                rules += [(_HAS_BITS, 2, 0, CHANGING_FLAGS | os.O_DIRECTORY), (_HAS_BITS, 0, 1, os.O_CLOEXEC)]
                 rules += [(_RETURN, 0, 0, _ALLOW), (_RETURN, 0, 0, _STOP)]
         if is_strict:
             rules += [(_IS_AT_LEAST, count + 3, 0, _X32), (_IS_EQUAL, count + 2, 0, _IO_URING_SETUP)]
@@ -441,7 +450,7 @@ class Request:
         return name, first, second, third
 
     def redirect(self, path: str) -> None:
-        """Let a call other than `RUN` use another absolute path when it goes on."""
+        """Let a call use another absolute path when it goes on."""
         short = path
         if len(os.fsencode(path)) > _PATH_BYTES_MAX:
             folder = os.open(os.path.dirname(path), os.O_PATH)

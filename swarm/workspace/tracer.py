@@ -19,7 +19,7 @@ from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import Final, NamedTuple, TypeVar, final
 
-from swarm.workspace.opens import CHANGE, LOOK, NETWORK, Request, call_of, given_path, only_reads
+from swarm.workspace.opens import CHANGE, LOOK, NETWORK, RUN, Request, call_of, given_path, only_reads
 
 T = TypeVar("T")
 
@@ -30,7 +30,7 @@ _OPTIONS: Final = 0x1 | 0x2 | 0x4 | 0x8 | 0x80 | 0x100000
 _EVENT_SECCOMP, _EVENT_STOP, _CALL_ENDED = 7, 128, signal.SIGTRAP | 0x80
 _OWN_TRACEES: Final = 0x40000000 | 0x20000000
 """__WALL and __WNOTHREAD."""
-_INFO: Final = struct.Struct("=4xI8xQQ6Q")
+_INFO: Final = struct.Struct("=4xIQQQ6Q")
 _POLL_S: Final = 0.02
 
 
@@ -71,11 +71,12 @@ class Tracer:
 
     Attributes:
         lock: is held while `judge` runs, which it does in a thread of its own.
+        site: the address from which the call that is judged was made.
     """
 
     def __init__(self, judge: Callable[[Request | None], int | None]) -> None:
         self.lock: Final = threading.Lock()
-        self._judge, self._thread = judge, 0
+        self._judge, self._thread, self.site = judge, 0, 0
         self._ptrace = ctypes.PyDLL(None, use_errno=True).ptrace
         self._ptrace.argtypes = (ctypes.c_int, ctypes.c_int, ctypes.c_void_p, ctypes.c_void_p)
         self._info = ctypes.create_string_buffer(_INFO.size)
@@ -150,14 +151,17 @@ class Tracer:
             if ctypes.get_errno() != errno.ESRCH:
                 raise OSError(ctypes.get_errno(), "ptrace does not show system calls")
             return
-        machine, stack, number, *arguments = _INFO.unpack(self._info)
+        machine, self.site, stack, number, *arguments = _INFO.unpack(self._info)
         request, result = self._verdict(pid, machine, stack, number, arguments)
         # Skipping a call differs between machines and kernels. With these arguments it fails on all.
         changed = {0: -1, 1: -1, 2: -1} if result is not None else request and request.changed
         if changed:
-            self._altered[pid] = _Altered(machine, {at: arguments[at] for at in changed}, result, request)
             self._set_registers(pid, machine, changed)
-        self._ptrace(_SYSCALL if changed else _CONT, pid, 0, 0)
+            if result is not None or (
+                request and request.action != RUN
+            ):  # a new program has its own registers
+                self._altered[pid] = _Altered(machine, {at: arguments[at] for at in changed}, result, request)
+        self._ptrace(_SYSCALL if pid in self._altered else _CONT, pid, 0, 0)
 
     def _verdict(
         self, pid: int, machine: int, stack: int, number: int, arguments: list[int]

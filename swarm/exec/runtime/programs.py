@@ -477,6 +477,7 @@ class _Run:
                 spawn = partial(
                     subprocess.Popen,
                     argv,
+                    executable=None if is_shell or not tracer else _located(argv[0], environment),
                     cwd=folder,
                     env=environment,
                     shell=is_shell,
@@ -582,6 +583,16 @@ class _Run:
                 self._tail[1] = (self._tail[1] + data)[-TAIL_SIZE_MAX:]
                 self._stream(1, data)
         return size
+
+
+def _located(program: str, environment: dict[str, str] | None) -> str | None:
+    """Return where PATH has a program, if that is plain: a traced search would stop at each folder."""
+    for folder in () if "/" in program else (environment or os.environ).get("PATH", "").split(os.pathsep):
+        if not folder.startswith("/"):
+            break
+        if os.access(path := f"{folder}/{program}", os.X_OK) and not os.access(f"{path}/", os.F_OK):
+            return path
+    return None
 
 
 def verdict(label: str, status: int) -> str:
