@@ -179,7 +179,7 @@ class NotedWorld:
     def drop_object(self, name: ObjectName) -> None:
         self.done.append(("drop", name))
 
-    def spawn_executor(self, executor: int) -> None:
+    def spawn_executor(self, executor: int, is_own: bool) -> None:
         self.done.append(("spawn", executor))
 
     def run_tasks(self, effect: RunTasks) -> None:

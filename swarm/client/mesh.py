@@ -311,7 +311,7 @@ class Mesh:
             SerializationError: something in it cannot travel.
         """
         job = new_job(self, name, is_session=False, on_error=on_error, priority=priority)
-        keep, job.builder.is_detached = list(keep), id is not None
+        keep, job.builder.is_detached, job.is_graph = list(keep), id is not None, True
         job.builder.is_named, self.following.may_leave = id is not None, True
         if id is None and not self._jobs.script:  # else its id follows from its content, on any mesh
             self.allow_groups(job)

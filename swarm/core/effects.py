@@ -520,15 +520,19 @@ class ExecutorTask(Record):
 
 @final
 class SpawnExecutor(Effect):
-    """Start executor number `executor`; answered by `on_executor_ready` or `on_executor_exit`."""
+    """Start executor number `executor`; answered by `on_executor_ready` or `on_executor_exit`.
 
-    __slots__ = ("executor",)
+    One that `is_own` runs what a user of this machine waits for, at normal priority.
+    """
 
-    def __init__(self, executor: int) -> None:
+    __slots__ = ("executor", "is_own")
+
+    def __init__(self, executor: int, is_own: bool = False) -> None:
         self.executor: Final = executor
+        self.is_own: Final = is_own
 
     def fields(self) -> tuple[object, ...]:
-        return (self.executor,)
+        return (self.executor, self.is_own)
 
 
 @final

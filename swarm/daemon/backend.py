@@ -232,9 +232,9 @@ class MeshWorld:
         """Delete an object of the own store, and what was noted about it."""
         self._kept.drop(name)
 
-    def spawn_executor(self, executor: int) -> None:
+    def spawn_executor(self, executor: int, is_own: bool) -> None:
         """Begin to start an executor."""
-        self._pool.spawn_nowait(executor)
+        self._pool.spawn_nowait(executor, is_own)
 
     def run_tasks(self, effect: RunTasks) -> None:
         """Queue tasks for an executor."""

@@ -64,7 +64,7 @@ class World(Protocol):
         """Delete an object of the own store."""
         ...
 
-    def spawn_executor(self, executor: int) -> None:
+    def spawn_executor(self, executor: int, is_own: bool) -> None:
         """Begin to start an executor."""
         ...
 

@@ -430,7 +430,7 @@ class Driver:
         """Perform what concerns executors, and what is rare."""
         match effect:
             case SpawnExecutor():
-                world.spawn_executor(effect.executor)
+                world.spawn_executor(effect.executor, effect.is_own)
             case RecallTasks():
                 world.recall_tasks(effect)
             case AnswerClaim():

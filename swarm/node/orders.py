@@ -70,6 +70,7 @@ def obey(
         assignments = body.take_list()
         core.stores_results = body.has_more() and body.take_bool()
         core.batch_pause_s = body.take_number() if body.has_more() else 0.0
+        core.lifecycle.own_jobs = body.take_ids(JOB_ID_SIZE) if body.has_more() else []
         return _assign(core, records, leader, assignments, now)
     if kind == OBJECT_GIVE:
         _take_given(core, body.take_list(), now)

@@ -54,6 +54,8 @@ READS_MAX: Final = 32
 LENT: Final = "lent"
 AVOID: Final = "avoid"
 """In the meta of part 0: the ids of the nodes on the submitter's machine, if others are preferred."""
+HOME: Final = "home"
+"""Likewise the ids of those nodes, if the submitter waits for the job."""
 TASKS_MAX: Final = 2_000_000
 """Of a job at a time; a session goes on beyond that as its checkpoints forget tasks."""
 

@@ -70,6 +70,7 @@ def retry_command(
             opened.wait_accepted(job)
             show_detached(opened, job, as_json)
             return 0
+        job.is_awaited = True
         delivery.prepare()
         terminal = Terminal(lambda task: printable(job.task_name(task)), (2,) if total > 1 else (), as_json)
         delivery.default = default_folder(job.job)

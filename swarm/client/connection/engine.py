@@ -49,7 +49,7 @@ from swarm.net.streams.activity import Activity
 from swarm.net.streams.compression import Compression
 from swarm.net.streams.websocket import WebSocket
 from swarm.net.transfer.batches import BATCH_BYTES_MAX
-from swarm.wire.job_part import AVOID
+from swarm.wire.job_part import AVOID, HOME
 from swarm.wire.levels import LEVEL_0_4
 from swarm.wire.processes import META_KEY
 
@@ -219,10 +219,17 @@ class Engine:
     def add_job(self, job: ClientJob, with_output: bool = False) -> None:
         """Send a job's parts from now on, and follow it from the first one (trio thread)."""
         if self._takes(job):
+            self._name_home(job)
             self._unwatched[job.job] = with_output
             if self._was_urgent:  # during the present bunch, perhaps for a task of this job
                 self._is_urgent = True
             self._work.ring()
+
+    def _name_home(self, job: ClientJob) -> None:
+        """Name this host's nodes in a job that is awaited here. What a task submits inherits them instead."""
+        is_attached = (job.is_graph or not job.is_lasting()) and not job.is_named
+        if is_attached and "parent" not in job.meta and (nodes := self._loans.local_nodes()):
+            job.meta[HOME] = nodes
 
     def address(self) -> Address:
         """Return where the node is that it is attached to."""

@@ -129,6 +129,7 @@ class ClientJob(FutureSource):
         standstill: says on stderr why it stands still.
         left_out: says there which nodes cannot run its tasks.
         is_awaited: whether this client stays until it has ended, although it is no session.
+        is_graph: whether a program has submitted it whole, and may or may not wait for it.
         is_named: whether its id follows from its content.
         writes: what merges the files of its functions, and its short id; None until one may write.
         checkpoint_part: the number of the part with its last checkpoint, -1 for none.
@@ -149,7 +150,7 @@ class ClientJob(FutureSource):
         self.builder.settings = getattr(owner, "shell_settings", None)
         self.builder.expect_writes = self._expect_writes
         self.writes: tuple[SessionFiles, str] | None = None
-        self.is_awaited = self.is_named = False
+        self.is_awaited = self.is_graph = self.is_named = False
         self.builder.signer = owner.signing_key and owner.signing_key.job_signer()
         self.builder.snapshots.with_log_levels = owner.shows_output
         self.shared: Final[dict[tuple[int, int], Future[Any]]] = {}

@@ -20,7 +20,13 @@ from swarm.daemon.policy.rules import Rules
 from swarm.daemon.sensors import readings
 from swarm.daemon.sensors.host import is_there
 from swarm.exec.ipc.variables import PRIORITY_VARIABLE
-from swarm.exec.isolation.usage import process_names, process_tree, system_ticks, user_ticks
+from swarm.exec.isolation.usage import (
+    at_normal_priority,
+    process_names,
+    process_tree,
+    system_ticks,
+    user_ticks,
+)
 
 PATIENCE_S: Final = 30.0
 """Between two readings while they could stop nothing: some start processes, or look at all there are."""
@@ -137,8 +143,9 @@ class UseSensors:
         """
         pids = process_tree(self._tasks_root(), proc=readings.PROCESS_FOLDER)
         ticks = system_ticks(pids, readings.PROCESS_FOLDER)
-        if os.environ.get(PRIORITY_VARIABLE) == "normal":
-            ticks += user_ticks(pids, readings.PROCESS_FOLDER)
+        if os.environ.get(PRIORITY_VARIABLE) != "normal":  # the fork server's children are of both kinds
+            pids = at_normal_priority(pids[1:], readings.PROCESS_FOLDER)
+        ticks += user_ticks(pids, readings.PROCESS_FOLDER)
         self._own_ticks += max(0, ticks - self._own_said)
         self._own_said = ticks
         return self._own_ticks

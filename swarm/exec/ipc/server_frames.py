@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 SPAWN: Final = 1
-"""[executor, generation, store, home, control group] to the server, with DESCRIPTOR_COUNT descriptors;
+"""[executor, generation, store, home, control group, own?] to the server, with DESCRIPTOR_COUNT descriptors;
 [] from it when it has received them"""
 KILL: Final = 2
 """[generation] to the server"""

@@ -60,9 +60,14 @@ def lower_priority() -> list[str]:
             done.append("sched_idle")
     if _set_io_idle():
         done.append("ionice")
-    if _write("/proc/self/oom_score_adj", str(OOM_SCORE)):
+    if yield_memory():
         done.append("oom")
     return done
+
+
+def yield_memory() -> bool:
+    """Have this process, and all it will start, killed first when memory runs out; True if it will be."""
+    return _write("/proc/self/oom_score_adj", str(OOM_SCORE))
 
 
 def lower_session_priority() -> bool:

@@ -173,6 +173,11 @@ def user_ticks(pids: list[int], proc: Path = PROC) -> int:
     return _ticks(pids, proc, (11, 13))
 
 
+def at_normal_priority(pids: list[int], proc: Path = PROC) -> list[int]:
+    """Return those of the processes whose nice value is 0."""
+    return [pid for pid in pids if _stat_fields(pid, proc)[16:17] == ["0"]]
+
+
 def _ticks(pids: list[int], proc: Path, positions: tuple[int, ...]) -> int:
     ticks = 0
     for pid in pids:

@@ -38,7 +38,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.resources import whole_cores
 from swarm.exec.ipc.server_frames import ENDED, FREEZE, HOLD, KILL, PREPARE, SPAWN, TERMINATE, THROTTLE
 from swarm.exec.isolation.killing import kill_marked, reason_of_end
-from swarm.exec.isolation.limits import NONE, Limits, output_offence
+from swarm.exec.isolation.limits import ISOLATED, NONE, Limits, output_offence
 from swarm.exec.isolation.limits import VARIABLE as LIMITS_VARIABLE
 from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.isolation.usage import can_measure
@@ -153,8 +153,11 @@ class ExecutorPool:
 
     # What the node asks
 
-    def spawn_nowait(self, executor: int) -> None:
-        """Start executor number `executor`, which must not be running; tasks may be given at once."""
+    def spawn_nowait(self, executor: int, is_own: bool = False) -> None:
+        """Start executor number `executor`, which must not be running; tasks may be given at once.
+
+        One that `is_own` has normal priority. A node that isolates its tasks takes nobody's word for that.
+        """
         assert self._nursery is not None, "the pool is not running"
         assert executor not in self._links, f"executor {executor} is running"
         self._generation += 1
@@ -174,6 +177,7 @@ class ExecutorPool:
             link.group = self._groups.make(home.name, self._limits)
         group = "" if link.group is None else str(link.group.place)
         order = [SPAWN, executor, link.generation, str(self._store), str(home), group]
+        order.append(is_own and self._limits.sandbox != ISOLATED)
         self._order(order, link.take_child_ends())
         self._server_wanted.set()
         self._nursery.start_soon(self._serve_link, link)

@@ -90,7 +90,8 @@ class ForkServer:
         self._killed: dict[int, str] = {}
         """why, if the node gives no reason of its own, by process id"""
         self._descriptors: deque[int] = deque()
-        self._is_prepared = False
+        self._is_prepared = self._is_session_low = False
+        self._is_dedicated = os.environ.get(PRIORITY_VARIABLE) == "normal"
         self._freezer = Freezer(lambda: list(self._executors))
 
     def serve(self) -> None:
@@ -123,7 +124,7 @@ class ForkServer:
 
     def _obey(self, frame: list[Any]) -> None:
         if frame[0] == SPAWN:
-            self._spawn(*frame[1:6])
+            self._spawn(*frame[1:7])
         elif frame[0] == PREPARE:
             self._prepare(frame[1])
             self._tell([PREPARE])
@@ -149,11 +150,14 @@ class ForkServer:
             with contextlib.suppress(OSError):
                 os.kill(pid, signal.SIGTERM)
 
-    def _spawn(self, executor: int, generation: int, store: str, home: str, group: str) -> None:
+    def _spawn(self, executor: int, generation: int, store: str, home: str, group: str, is_own: bool) -> None:
         descriptors = [self._descriptors.popleft() for _ in range(DESCRIPTOR_COUNT)]
         self._tell([SPAWN])
         self._prepare()
         preload_if_wanted()
+        is_own = is_own and not self._is_dedicated
+        if not (is_own or self._is_dedicated or self._is_session_low):  # no sooner: it slows this process too
+            self._is_session_low = priority.lower_session_priority()
         server = os.getpid()
         try:
             pid = os.fork()
@@ -161,12 +165,13 @@ class ForkServer:
             self._tell([ENDED, generation, 0, f"could not be started: {error}"])
             pid = -1
         if pid == 0:
-            self._become_executor(server, descriptors, executor, store, home, group)
+            self._become_executor(server, descriptors, executor, store, home, group, is_own)
         for descriptor in descriptors:
             os.close(descriptor)
         if pid > 0:
-            with contextlib.suppress(OSError):
-                os.setpgid(pid, pid)
+            if not is_own:  # the leader of a group cannot begin a session
+                with contextlib.suppress(OSError):
+                    os.setpgid(pid, pid)
             self._executors[pid] = generation
 
     def _prepare(self, modules: Sequence[str] = ()) -> None:
@@ -181,7 +186,14 @@ class ForkServer:
         gc.freeze()
 
     def _become_executor(
-        self, server: int, descriptors: list[int], executor: int, store: str, home: str, group: str
+        self,
+        server: int,
+        descriptors: list[int],
+        executor: int,
+        store: str,
+        home: str,
+        group: str,
+        is_own: bool,
     ) -> None:
         """Turn this fresh copy of the server into an executor; never returns."""
         code = 1
@@ -190,16 +202,13 @@ class ForkServer:
             signal.signal(signal.SIGINT, signal.default_int_handler)
             for number in (signal.SIGCHLD, signal.SIGTERM, signal.SIGHUP):
                 signal.signal(number, signal.SIG_DFL)
-            with contextlib.suppress(OSError):
-                os.setpgid(0, 0)
+            self._set_priority(is_own)
             priority.die_with_parent()
             for own in (self._control, self._wakeup, self._alarm):
                 own.close()
             for descriptor in self._descriptors:
                 os.close(descriptor)
             if os.getppid() == server:  # else the server ended before it could be our bane
-                if os.environ.get(PRIORITY_VARIABLE) != "normal":
-                    priority.lower_priority()
                 if group:
                     with contextlib.suppress(OSError):  # then the watchdog does alone
                         Path(group, "cgroup.procs").write_text("0", encoding="ascii")
@@ -212,6 +221,17 @@ class ForkServer:
             sys.excepthook(*sys.exc_info())
         finally:
             os._exit(code)
+
+    def _set_priority(self, is_own: bool) -> None:
+        """Give a new executor its process group and its priority."""
+        if is_own:
+            os.setsid()  # the server's session may have the lowest weight
+            priority.yield_memory()
+            return
+        with contextlib.suppress(OSError):
+            os.setpgid(0, 0)
+        if not self._is_dedicated:
+            priority.lower_priority()
 
     def _execute(self, descriptors: list[int], executor: int, store: str, home: str) -> NoReturn:
         for descriptor in descriptors:
@@ -289,8 +309,6 @@ def main(descriptor: int) -> None:
     gc.disable()
     environment = dict(os.environ)
     priority.set_process_name("swarm-fork")
-    if os.environ.get(PRIORITY_VARIABLE) != "normal":
-        priority.lower_session_priority()
     priority.adopt_orphans()
     ForkServer(socket.socket(fileno=descriptor), wakeup, alarm, _take_settings(), environment).serve()
 

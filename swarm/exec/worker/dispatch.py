@@ -40,7 +40,7 @@ from swarm.exec.worker.config import ExecConfig
 from swarm.exec.worker.pipeline import Durations, fair_share
 from swarm.exec.worker.runs import Runs
 from swarm.exec.worker.slots import PROCESS_LANE, WORK_LANE, Lane, Slots
-from swarm.exec.worker.states import Executor, ExecutorState, Run, RunState
+from swarm.exec.worker.states import OWN, Executor, ExecutorState, Run, RunState
 from swarm.wire.facts import Output, digest_of_inputs
 from swarm.wire.messages import KIND_COMPARISON
 from swarm.wire.orders import Assignment, InputRef
@@ -466,7 +466,8 @@ class Dispatcher:
                 self._make_room(lane, run, count)
                 return
             self.spawn_count += 1
-            self._effects.append(SpawnExecutor(executor.number))
+            executor.is_own = run.environment.startswith(OWN)
+            self._effects.append(SpawnExecutor(executor.number, executor.is_own))
 
     def _make_room(self, lane: Lane, first: Run, most: int) -> None:
         """Kill idle executors of other environments where they keep ready runs from having one."""

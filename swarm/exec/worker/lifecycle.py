@@ -35,6 +35,7 @@ class Lifecycle:
     Attributes:
         completions, returned: what has ended or was given back since the last report.
         ended: recent completions, for repeated assignments.
+        own_jobs: the jobs among the next assignments whose submitters wait on this machine.
         wall_offset_s: Unix time less the node's; without it completions carry no times.
     """
 
@@ -68,6 +69,7 @@ class Lifecycle:
         self.returned: list[AttemptKey] = []
         self.ended: Final = EndedAttempts(config.ended_count_max, config.ended_bytes_max)
         self.wall_offset_s = 0.0
+        self.own_jobs: list[JobId] = []
 
     def admit(self, assignment: Assignment, now: float) -> None:
         """Make a run of an assignment, unless it is a duplicate or cannot run here."""
@@ -95,7 +97,7 @@ class Lifecycle:
             self.give_back(key)
             return
         self._order += 1
-        run = Run(self._order, assignment, width)
+        run = Run(self._order, assignment, width, job in self.own_jobs)
         run.input_count = input_count
         self._runs.add(run)
         if assignment.pin:

@@ -170,7 +170,7 @@ class Slots:
         while idle:
             executor = self.executors[idle[0]]
             if executor.state is ExecutorState.IDLE:
-                if executor.environment == environment and (not executor.is_fresh or not environment):
+                if executor.serves(environment) and (not executor.is_fresh or not environment):
                     return executor
                 return self._search_idle(lane, environment)
             heapq.heappop(idle)
@@ -180,12 +180,11 @@ class Slots:
         fresh: Executor | None = None
         for number in sorted(lane.idle):
             executor = self.executors[number]
-            if executor.state is not ExecutorState.IDLE:
+            if executor.state is not ExecutorState.IDLE or not executor.serves(environment):
                 continue
-            if executor.is_fresh:
-                fresh = fresh or executor
-            elif executor.environment == environment:
+            if not executor.is_fresh:
                 return executor
+            fresh = fresh or executor
         return fresh
 
     def misfits(self, lane: Lane, environment: bytes) -> list[Executor]:
@@ -194,7 +193,7 @@ class Slots:
         for number in lane.idle:
             executor = self.executors[number]
             is_idle = executor.state is ExecutorState.IDLE
-            if is_idle and not executor.is_fresh and executor.environment != environment:
+            if is_idle and not executor.serves(environment):
                 found.append((executor.idle_since, number))
         return [self.executors[number] for _, number in sorted(found)]
 

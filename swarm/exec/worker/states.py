@@ -38,6 +38,9 @@ from swarm.exec.worker.output_quota import TextRoom
 from swarm.wire.messages import KIND_PROCESS, KIND_PYTHON
 from swarm.wire.orders import Assignment, without_attachment
 
+OWN: Final = b"own "
+"""Begins the environment of runs at normal priority. A process cannot regain a priority that it gave up."""
+
 
 class RunState(Enum):
     """Where a run stands; see the table above."""
@@ -108,13 +111,14 @@ class Run:
         "width",
     )
 
-    def __init__(self, order: int, assignment: Assignment, width: int) -> None:
+    def __init__(self, order: int, assignment: Assignment, width: int, is_own: bool = False) -> None:
         self.order: Final = order
         self.assignment: Final = assignment
         self.width: Final = width
         self.is_process: Final = assignment.kind == KIND_PROCESS
         alone = f"run {order}".encode() if assignment.resources or self.is_process else b""
-        self.environment: Final = alone or without_attachment(assignment.environment)
+        environment = alone or without_attachment(assignment.environment)
+        self.environment: Final = OWN + environment if is_own else environment
         names: list[ObjectName] = []
         job = assignment.job
         function = assignment.function
@@ -169,7 +173,8 @@ class Executor:
         depth: how many of those it is to hold.
         has_ghosts: nothing more may be added.
         recall_count: recalls that were ordered and not answered.
-        is_fresh: it has run nothing, and may serve any environment.
+        is_fresh: it has run nothing, and may serve any environment of its priority.
+        is_own: it has normal priority.
         environment: of all the runs that it was given.
         begun: what it began last and has not ended; when it goes, files may be left of that.
         process: the long-lived one that it has begun, which may still print while it is DYING.
@@ -186,6 +191,7 @@ class Executor:
         "head_since",
         "idle_since",
         "is_fresh",
+        "is_own",
         "is_thirsty",
         "is_tiny",
         "job",
@@ -230,4 +236,11 @@ class Executor:
         self.has_ghosts = False
         self.recall_count = 0
         self.is_fresh = True
+        self.is_own = False
         self.environment = b""
+
+    def serves(self, environment: bytes) -> bool:
+        """Return whether it may be given a run of this environment."""
+        return (
+            self.is_own == environment.startswith(OWN) if self.is_fresh else self.environment == environment
+        )

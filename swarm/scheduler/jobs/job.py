@@ -55,7 +55,7 @@ from swarm.scheduler.records.failure_details import FailureDetails
 from swarm.scheduler.records.job_facts import Holding
 from swarm.wire.checkpoint import Checkpoint, Scope
 from swarm.wire.facts import Completion, Failure, Output
-from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec, data_output_untrusted
+from swarm.wire.job_part import HOME, JobPart, TaskOptions, TaskSpec, data_output_untrusted
 from swarm.wire.messages import ENCODING_GROUP, ERROR_CANCELLED, KIND_DATA, KIND_GROUP
 
 VERDICT_DONE: Final = "done"
@@ -107,7 +107,8 @@ class Job:
         has_brought: whether some of its data was put into the stores of nodes, and may be out of reach.
         has_pinned: whether some of its tasks are pinned to a node.
         lent: the data that its client can send again -> whether it is due for replicas.
-        has_lender: whether that client is there.
+        home, is_attached: the nodes on its submitter's machine, and whether the submitter still waits there.
+        has_lender: whether the client that lends is there.
         lost_with: the nodes that were lost with the last copy of some data.
         left_at_part: how many parts it had when its last client hung up, -1 if none has or it is a session.
         passed_by, calls: those of its record.
@@ -186,6 +187,8 @@ class Job:
         self.lent: Final[dict[int, bool]] = {}
         self.lost_with: Final[dict[NodeId, bool]] = {}
         self.has_lender, self.left_at_part = False, -1
+        self.home: dict[NodeId, bool] = {}
+        self.is_attached = False
         self.passed_by: dict[int, list[NodeId]] = {}
         self.calls = BorrowedCalls()
         self.stubs: dict[int, bool] = {}
@@ -464,7 +467,9 @@ class Job:
         self.is_in_order = meta.get("in_order") is True
         self.life, self.caller = life_of(meta), caller_of(meta)
         self.fails_whole = meta.get("on_error", "continue" if self.is_session else "fail") == "fail"
-        owner = meta.get("owner")
+        owner, home = meta.get("owner"), meta.get(HOME)
+        if isinstance(home, list):
+            self.home = {node: True for node in home if isinstance(node, bytes)}
         self.owner = owner if isinstance(owner, bytes) and owner != self.job else b""
         retry_of, shift = meta.get("retry_of"), meta.get("shift")
         if isinstance(retry_of, bytes) and isinstance(shift, int):
@@ -477,6 +482,8 @@ class Job:
         parent = jobs.get(self.parent)
         if parent is not None and parent.meta:
             self.account, self.parent_priority = parent.account, parent.priority + parent.parent_priority
+            if parent.is_attached and self.is_session:
+                self.home = parent.home
             if not parent.parent:
                 self.parent = b""
 

@@ -99,6 +99,9 @@ from swarm.wire.messages import (
 )
 from swarm.wire.task_checkpoints import checkpoint_row_untrusted
 
+WATCH_DELAY_S: Final = 2.0
+"""A client's subscription may arrive so long after its job."""
+
 
 class Scheduler:
     """The leader's view of all jobs; see the module's text.
@@ -530,6 +533,7 @@ class Scheduler:
         if self._records.has_fresh():
             self.custody.want_spread(now)
         jobs = self._live_jobs()
+        self._note_attached(jobs, now)
         self._components.validator.begin_pass(self.jobs, now)
         self.dispatcher.stores_results = self._records.budget.stores_results()
         self.dispatcher.place(jobs, now)
@@ -568,6 +572,12 @@ class Scheduler:
             else:
                 live.append(job)
         return live
+
+    def _note_attached(self, jobs: list[Job], now: float) -> None:
+        for job in jobs:
+            if job.home:
+                is_new = job.started_at >= 0 and now < job.started_at + WATCH_DELAY_S
+                job.is_attached = is_new or len(self.watches.watchers(job.job)) > 0
 
     def _catch_up(self, now: float) -> None:
         """Apply the votes, held reports and intents that have arrived since the last pass."""

@@ -50,7 +50,7 @@ from swarm.scheduler.workers import CUT_S, Worker, nearest_miss
 from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import AVOID, TaskOptions
-from swarm.wire.levels import LEVEL_0_4, LEVEL_0_5
+from swarm.wire.levels import LEVEL_0_4, LEVEL_0_5, LEVEL_0_6
 from swarm.wire.messages import (
     ASSIGN,
     CANCEL_ATTEMPTS,
@@ -105,6 +105,7 @@ class Dispatcher:
         self.stores_results = False  # see ASSIGN
         self._fitting: dict[TaskOptions, list[Worker]] = {}
         self._assign: dict[NodeId, list[object]] = {}
+        self._own: Final[dict[NodeId, dict[JobId, bool]]] = {}  # see ASSIGN
         self._bring: dict[NodeId, list[object]] = {}
         self._cancel: dict[NodeId, list[object]] = {}
         self._release: dict[NodeId, list[object]] = {}
@@ -481,6 +482,8 @@ class Dispatcher:
         if len(order.payload) >= REFERRED_BYTES_MIN and _keeps_payload(job, task, worker):
             refer_to_payload(row, task.part, order.payload)
         self._assign.setdefault(worker.node, []).append(row)
+        if job.is_attached and worker.node in job.home:
+            self._own.setdefault(worker.node, {})[job.job] = True
 
     def give_comparison(self, job: Job, task: Task, worker: Worker, votes: list[Vote]) -> int:
         """Order a node to compare two results of a task; return the number of that attempt."""
@@ -647,8 +650,11 @@ class Dispatcher:
             is_told = (self.stores_results or pause_s > 0) and self.workers[node].level >= LEVEL_0_5
             for batch in cut_rows(rows):
                 body: list[object] = [batch, self.stores_results, pause_s] if is_told else [batch]
+                if node in self._own and self.workers[node].level >= LEVEL_0_6:
+                    body = [batch, self.stores_results, pause_s, list(self._own[node])]
                 effects.append(Message(node, ASSIGN, body))
         self._assign.clear()
+        self._own.clear()
         for node, rows in self.planner.fetcher.orders.items():
             effects.extend([Message(node, OBJECT_WANTED, [batch, True]) for batch in cut_rows(rows)])
         self.planner.fetcher.orders.clear()

@@ -21,7 +21,7 @@ from swarm.scheduler.placement.left_out import program_of
 from swarm.scheduler.placement.locality import is_preferred
 from swarm.scheduler.workers import Worker
 from swarm.wire.job_part import TaskOptions
-from swarm.wire.messages import KIND_DATA, KIND_GROUP, KIND_PROCESS
+from swarm.wire.messages import KIND_DATA, KIND_GROUP, KIND_PROCESS, KIND_SCRIPT
 from swarm.wire.orders import Assignment, InputRef
 from swarm.wire.task_checkpoints import TaskCheckpoint
 
@@ -34,6 +34,8 @@ ROUND_TRIP_S: Final = 0.001
 """What an order and its report take, unless the node is the leader's own."""
 TIE_S: Final = 0.00001
 """A smaller gain, as from a few bytes of input, does not take a task to a wider node."""
+ALIKE: Final = 0.7
+"""A node with this share of another's speed may be its equal: their benchmarks are no more exact."""
 AHEAD_MOVE_S: Final = 0.02
 """What copying finished inputs may cost a task that follows another one: the round trip it is spared."""
 
@@ -140,6 +142,9 @@ def _earliest(
 ) -> Worker | None:
     """Return the node with room that would finish a task first, None when none has room."""
     options = task.spec.options
+    if task.spec.kind == KIND_SCRIPT and not options.cpus:
+        roomy = [one for one in workers if one.has_room(options, 0.0, False, config)]
+        return _least_loaded(job, [one for one in roomy if not one.why_unfit(options)])
     estimate_s = estimates.task_s(task)
     is_known = estimates.is_measured(task)
     # For longer tasks it would only break the tie that keeps wide nodes free for wide tasks.
@@ -164,6 +169,20 @@ def _earliest(
         if best is None or (worker.cores < best.cores if is_tie else finish < best_finish):
             best = worker
             best_finish = finish
+    return best
+
+
+def _least_loaded(job: Job, workers: list[Worker]) -> Worker | None:
+    """Return the node for a script. It reserves no core, since it may only wait, but it may well use one."""
+    fastest = max([one.speed / (1.0 + one.reluctance) for one in workers], default=0.0)
+    best: Worker | None = None
+    best_order = (0.0, False, 0.0)
+    for worker in workers:
+        speed = worker.speed / (1.0 + worker.reluctance)
+        load = 1.0 + (worker.scripts + worker.process_cpus + min(worker.cpus, worker.slots)) / worker.cores
+        order = (load / (fastest if speed >= ALIKE * fastest else speed), worker.node not in job.home, -speed)
+        if best is None or order < best_order:
+            best, best_order = worker, order
     return best
 
 

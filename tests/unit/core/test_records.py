@@ -64,7 +64,7 @@ EXAMPLES: list[tuple[type[Record], tuple[Any, ...]]] = [
         effects.ExecutorTask,
         (7, b"j", 1, 2, 3, "t", None, b"p", [VALUE], 1, 0, 0.5, 9, b"e", (("gpu", (0,)),), b"r", b"s"),
     ),
-    (effects.SpawnExecutor, (1,)),
+    (effects.SpawnExecutor, (1, True)),
     (effects.RunTasks, (1, [TASK])),
     (effects.RecallTasks, (1, [7])),
     (effects.AnswerClaim, (1, ["gpio:4"], "job")),

@@ -468,7 +468,7 @@ def test_a_clock_that_goes_back_is_not_followed(tmp_path: Path) -> None:
 def test_effects_that_cause_inputs_get_another_turn(tmp_path: Path) -> None:
     async def scenario(bench: Bench) -> None:
         class Echo(NotedWorld):
-            def spawn_executor(self, executor: int) -> None:
+            def spawn_executor(self, executor: int, is_own: bool) -> None:
                 bench.node.effects.append(packet(7))
                 bench.driver.on_executor_exit(executor, "no descriptors", "")
 
