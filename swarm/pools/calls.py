@@ -79,7 +79,7 @@ def run_piece(style: int, calls: tuple[Any, Sequence[Any]], count: int, budget_s
     if rest := items[count:]:
         began_cpu_s, before = time.process_time(), digest_of((function, rest))
         piece_min_s = (time.process_time() - began_cpu_s) / _PICKLING_SHARE
-    began_s, began_cpu_s = time.perf_counter(), time.process_time()
+    began_cpu_s, began_s = time.process_time(), time.perf_counter()
     if budget_s and not rest:
         values, count = run_until(style, function, items, began_s + budget_s)
     else:

@@ -11,6 +11,7 @@ import io
 import itertools
 import math
 import os
+import signal
 import sys
 import threading
 import time
@@ -222,6 +223,9 @@ class Dispatcher:
 
     def _connect(self) -> None:
         def run() -> None:
+            # The mesh's threads inherit this. If one took Ctrl-C, a waiting main thread would not wake.
+            if hasattr(signal, "pthread_sigmask"):
+                signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals() - {signal.SIGCHLD})
             try:
                 from swarm.pools.offload import Offload  # it loads the client
 

@@ -226,7 +226,7 @@ class Offload:
                 if pool.placement.is_remote
                 else "no node would have returned its calls in time; nodes need more or longer calls"
             )
-        pool.apply(self._scheduler.on_cost, batch, cpu_s, size_bytes)
+        pool.post(pool.apply, self._scheduler.on_cost, batch, cpu_s, size_bytes)
         counts = list(map(len, attempt.values))
         pool.post(pool.apply, self._scheduler.on_reply, batch, counts, reply.seconds, reply.previous)
 

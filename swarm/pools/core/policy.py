@@ -18,7 +18,8 @@ _BATCH_MAX_S: Final = 5.0
 _BATCH_BYTES: Final = 4 * 1024 * 1024
 _SHORT_S: Final = 0.05
 """About what a task costs: the least work for a batch, and the most that waits in the real pool's pipe."""
-_PREFETCH_MAX: Final = 64
+_PREFETCH_MAX: Final = 256
+_CHUNK_MIN_S: Final = 0.001
 _GROWTH: Final = 32
 _WORTH_S: Final = 3.0
 _WORTH_CPU_S: Final = 12.0
@@ -52,7 +53,9 @@ class Policy:
     def waiting_s(self, now: float) -> float:
         """Return how long the local workers would need for the calls that nodes could take."""
         backlog = self._backlog
-        functions = [one for one in backlog.functions.values() if not one.is_local]
+        functions = [
+            one for one in backlog.functions.values() if not one.is_local and self._is_long(one, now)
+        ]
         work_s = sum([(one.queue.count + one.unseen_count) * self.local_s(one, now) for one in functions])
         return work_s and work_s / backlog.workers + self._unseen_s(now)
 
@@ -92,7 +95,9 @@ class Policy:
             return 0
         if not piece_s or piece_s > _LONG_S or function.is_remote or 0 < backlog.limit < backlog.workers:
             return 0
-        return min(1 + int(backlog.workers * _SHORT_S / piece_s), _PREFETCH_MAX)
+        return min(
+            1 + int(backlog.workers * _SHORT_S / piece_s), _PREFETCH_MAX, 1 + function.costs.local.count // 4
+        )
 
     def local_count(self, piece: Piece, now: float) -> int:
         """Return how many calls of a piece a local worker takes."""
@@ -153,15 +158,29 @@ class Policy:
         """Return until when idle local workers wait for a batch, and do not run its calls."""
         function, local_s = batch.function, self.local_s(batch.function, now)
         rerun_s = math.ceil(batch.count / idle_count) * local_s
-        spans = [(batch.started_at, batch.due_at)] if batch.state == RUNNING else []
-        if (check := function.checks.get(batch.node.kind)) is not None and check.sample is not None:
-            spans.append((check.started_at, check.due_at))
+        check = function.checks.get(batch.node.kind)
+        spans = [(one.started_at, one.due_at) for one in (batch, check) if one and one.state == RUNNING]
+        if check is not None and check.sample is not None and not check.has_local_result:
             began = check.sample.started_at
             spans.append((began, began + check.count * local_s))
-        if not spans:
-            return math.inf  # it only waits for earlier calls of its chunk
-        began, due = max(spans, key=lambda span: span[1])
-        return now if due - now > rerun_s else due + _LATE_SHARE * min(due - began, rerun_s)
+        ends = [due + _LATE_SHARE * min(due - began, rerun_s) for began, due in spans]
+        # Without any, it only waits for earlier calls of its chunk.
+        return now if max(ends, default=now) - now > rerun_s else min(ends, default=math.inf)
+
+    def has_faster_node(self, batch: Batch, now: float) -> bool:
+        """Return whether a node that has nothing left to do would finish a running batch much sooner."""
+        function, costs = batch.function, batch.function.costs
+        if function.queue.count or function.is_remote or self._backlog.limit:
+            return False
+        own_s = costs.call_s(batch.node.name) or (now - batch.started_at) / batch.count
+        return any(
+            [
+                0 < _FASTER * costs.call_s(node.name) < min(own_s, _FASTER * self.local_s(function, now))
+                and _FASTER * costs.batch_s(node.name, batch.count) < abs(batch.due_at - now)
+                for node in self._backlog.nodes_for(function, now)
+                if len(node.running) < node.slots
+            ]
+        )
 
     def is_overdue(self, batch: Batch, now: float) -> bool:
         """Return whether a running batch is given up, although local workers have other calls."""
@@ -173,6 +192,11 @@ class Policy:
         local_s = max(self.local_s(batch.function, now), costs.longest_s)
         expected_s = max(batch.due_at - batch.started_at or _OVERDUE * local_s, local_s)
         return now > batch.started_at + _OVERDUE * expected_s + _OVERDUE_MIN_S
+
+    def _is_long(self, function: Function, now: float) -> bool:
+        """Return whether a chunk takes longer than this computer needs to send it."""
+        size = function.queue.pieces[0].chunk.size if function.queue.pieces else 1
+        return size * self.local_s(function, now) >= _CHUNK_MIN_S
 
     def _rate(self, function: Function, now: float) -> float:
         """Return the calls a second of all measured workers."""

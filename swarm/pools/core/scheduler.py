@@ -84,7 +84,7 @@ class Scheduler:
         self._tallies: defaultdict[str, Tally] = defaultdict(Tally)
         self._chunk_count = self._round_start = self._batch_count = self._split_count = self._dead_count = 0
         self._knows_nodes = self._is_recalled = False
-        self._woke_at, self._source_count = -math.inf, 0
+        self._woke_at, self._source_count, self._refill_count = -math.inf, 0, math.inf
 
     # The program and its real pool
 
@@ -112,7 +112,8 @@ class Scheduler:
             function.queue.append(Piece(function, chunk, 0, chunk.size))
         if function.is_remote or self.backlog.nodes:
             self.wake_at = min(self.wake_at, now)
-        self._fill_local(now)
+        if len(self.backlog.local) <= self._refill_count:
+            self._fill_local(now)
 
     def on_source(self, name: str, count: int | None, is_open: bool, now: float) -> None:
         """Handle the start of an iterable with so many calls, if known, or its end with so many unread."""
@@ -308,6 +309,8 @@ class Scheduler:
         for batch in list(backlog.batches.values()):
             if batch.state == RUNNING and policy.is_overdue(batch, now):
                 self._drop(batch, now)
+            elif batch.state == RUNNING and batch.pieces and policy.has_faster_node(batch, now):
+                self._release(batch, now)
             elif batch.state == HELD and batch.pieces:
                 self._consider_commit(batch, now)
         if not backlog.limit:
@@ -363,8 +366,18 @@ class Scheduler:
             queue, piece = found
             if (idle_count := self._idle_count()) <= 0:
                 is_split = self._split_count or policy.local_count(piece, now) < piece.count
-                if is_split or -idle_count >= policy.prefetch_count(piece.function, piece.count):
+                if -idle_count >= (
+                    most := 0 if is_split else policy.prefetch_count(piece.function, piece.count)
+                ):
+                    # Refilling in bursts spares the real pool's threads a switch for each piece.
+                    self._refill_count = backlog.workers + self._dead_count + most // 2
                     return
+            elif (
+                backlog.batches
+                and piece.function.queue.count <= backlog.workers
+                and self._take_back(now, piece)
+            ):
+                continue  # the last calls start in the program's order, as they would without nodes
             piece = queue.take(piece, policy.local_count(piece, now))
             if piece.error is not None:  # the nodes have had their try
                 self._finish(piece, piece.chunk.size - piece.start, piece.error, now)
@@ -384,30 +397,39 @@ class Scheduler:
     def _after_local(self, now: float) -> None:
         if self.backlog.nodes and self.backlog.limit:  # a faster node may want the place
             self._fill_nodes(now)
-        self._fill_local(now)
+        if len(self.backlog.local) <= self._refill_count:
+            self._fill_local(now)
         if self.backlog.batches and (self._split_count or self._idle_count() > 0):
             self.wake_at = now
 
-    def _take_back(self, now: float) -> bool:
+    def _take_back(self, now: float, before: Piece | None = None) -> bool:
+        """Take one batch back for an idle local worker, if any is not worth waiting for."""
         backlog = self.backlog
         idle_count = (
             min(backlog.workers, backlog.limit or backlog.workers) + self._dead_count - len(backlog.local)
         )
-        for batch in sorted(backlog.batches.values(), key=lambda one: -one.due_at) if idle_count > 0 else ():
+        for batch in backlog.batches.values() if idle_count > 0 else ():
             if (
-                batch.state != COMMITTING
-                and not batch.function.is_remote
-                and any(map(self._may_start, batch.pieces))
+                batch.state == COMMITTING
+                or batch.function.is_remote
+                or not any(map(self._may_start, batch.pieces))
             ):
-                if (until := self.policy.awaited_until(batch, idle_count, now)) > now:
-                    self.wake_at = min(self.wake_at, until)
-                    continue
-                if batch in batch.node.running[: batch.node.slots] and self._is_checked:
-                    self._disown(batch)
-                else:
-                    self._drop(batch, now)
-                return True
+                continue
+            if before is None or (
+                batch.state == RUNNING and batch.pieces[0].order() < before.order() and batch.due_at < now
+            ):
+                if (until := self.policy.awaited_until(batch, idle_count, now)) <= now:
+                    self._release(batch, now)
+                    return True
+                self.wake_at = min(self.wake_at, until)
         return False
+
+    def _release(self, batch: Batch, now: float) -> None:
+        """Requeue the pieces of a batch. One that has started may go on, and still measures its node."""
+        if batch in batch.node.running[: batch.node.slots] and self._is_checked:
+            self._disown(batch)
+        else:
+            self._drop(batch, now)
 
     # Nodes
 
@@ -438,6 +460,11 @@ class Scheduler:
                 piece.check = function.checks[node.kind] = self._try(function, node, piece, piece.count, now)
                 piece.check.sample = piece
             return not is_busy
+        check = function.checks.get(node.kind)
+        if check is not None and check.sample is not None and first.order() < check.sample.order():
+            if function.is_remote:  # on this node it would wait for the check, which may wait for it
+                backlog.home.insert(function.queue.take(first, first.count))
+            return False
         if backlog.limit and not (function.is_remote or function.costs.nodes[node.name].run.count):
             if not node.running:  # it must not take the place of a local worker that may be faster
                 self._try(function, node, first, 1, now)
@@ -514,6 +541,7 @@ class Scheduler:
     def _notice_sleep(self, now: float) -> None:
         """Keep what has run while this computer slept out of the estimates."""
         if now > self.wake_at + _SLEEP_S:
+            self.backlog.round_at = min(self.backlog.round_at + now - self.wake_at, now)
             self._woke_at = self.wake_at = self.backlog.progress_at = now
 
     def _compare(self, check: Batch) -> None:

@@ -208,6 +208,28 @@ SPREAD = {
             return 1
         with fork.Pool() as pool: print(sum(pool.map(elect, range(6))), sorted(os.listdir())[-3:])
     """,
+    "chunks": """
+        import functools, random
+        def scale(settings, n):
+            settings["rate"] *= n
+            return settings["rate"]
+        def draw(generator, n):
+            time.sleep(0.05)
+            return n % 20 > 6 and generator.random()
+        def push(stack, n): return n > 4 and (stack.append(n) or len(stack))
+        def find(table, key): return table[key]
+        def fail(n): Path(f"{n}.ran").write_text(str(1 / (n - 3)))
+        def reused(buffer=[0]):
+            for buffer[0] in range(30): yield buffer
+        class Key: pass
+        table = {Key(): n for n in range(9)}
+        with fork.Pool(2) as pool:
+            print(pool.map(functools.partial(scale, {"rate": 10}), range(1, 30), 1))
+            print(pool.map(functools.partial(draw, random.Random(1)), range(40), 20))
+            print(pool.starmap(push, zip([[]] * 30, range(30)), 15))
+            print(pool.map(functools.partial(find, table), table), list(pool.imap(sum, reused())))
+            pool.map_async(fail, range(20), 10).wait()
+    """,
     "joblib": """
         import joblib, numpy
         class Sum(float): pass
@@ -217,6 +239,39 @@ SPREAD = {
             sums = joblib.Parallel(n_jobs=-1)(add(data, n) for n in range(20))
             print(sums, type(sums[0]) is Sum)
     """,
+}
+
+UNTIL_HELPED = """
+    import functools, itertools
+    from swarm.pools.summary import account
+    def work(table, n):
+        time.sleep(0.1)
+        with open("log", "a") as log: print(n, file=log)
+        return table["factor"] * n
+    call = functools.partial(work, {"factor": 2})
+    numbers = itertools.takewhile(lambda _: not account.nodes, itertools.count())
+    def check(run):
+        values = []
+        while some := list(itertools.islice(numbers, 30 * os.cpu_count())): values += run(some)
+        logged = sorted(map(int, Path("log").read_text().split()))
+        print(values == [2 * n for n in logged] and logged == list(range(len(values))))
+"""
+"""The start of programs that go on until a node has helped, however slow the machine is."""
+HELPED = {
+    "pools": """
+    def run(some):
+        with fork.Pool() as pool: return pool.map(call, some)
+    check(run)
+""",
+    "executor": """
+    if __name__ == "__main__":
+        with ProcessPoolExecutor(None, mp.get_context("spawn")) as pool: check(functools.partial(pool.map, call))
+""",
+    "joblib on one core": """
+    os.environ["LOKY_MAX_CPU_COUNT"] = "1"
+    import joblib
+    check(lambda some: joblib.Parallel(-1)(map(joblib.delayed(call), some)))
+""",
 }
 
 LOCAL = """

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -16,7 +17,7 @@ import pytest
 
 import swarm
 from tests.apart import mesh_apart
-from tests.e2e.compat.pool_programs import FILES, HEAD, LOCAL, LOCAL_COUNT, SPREAD
+from tests.e2e.compat.pool_programs import FILES, HEAD, HELPED, LOCAL, LOCAL_COUNT, SPREAD, UNTIL_HELPED
 from tests.mesh_processes import wait_for
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
@@ -92,6 +93,90 @@ def test_pools_that_need_this_computer_stay_right_and_say_why(rig):
     assert errors.count(STAYS) == LOCAL_COUNT, errors
 
 
+def test_a_short_program_loads_no_client_and_every_run_has_a_last_line(rig):
+    source = """
+        with fork.Pool() as pool: print(pool.map(abs, range(3)), {"trio", "swarm.client"} & set(sys.modules))
+    """
+    for program in (source, "print(1)"):
+        (line,) = rig.compare(program, []).splitlines()
+        assert "all on this computer" in line
+
+
+@pytest.mark.parametrize("name", HELPED)
+def test_nodes_join_the_local_workers_of_a_long_program(rig, name):
+    code, output, errors = rig.run([*SWARM, "python", "job.py"], UNTIL_HELPED + HELPED[name])
+    assert (code, output, "1 node did" in errors) == (0, "True\n", True), errors  # the other is our own
+
+
+def test_nothing_waits_for_a_node_that_hangs(rig):
+    source = """
+        def work(n):
+            time.sleep(600 if mp.current_process().name.startswith("Mesh") else 0.25)
+            with open("log", "a") as log: print(n, file=log)
+        with fork.Pool() as pool: pool.map(work, range(40 * os.cpu_count()))
+        print(sorted(map(int, Path("log").read_text().split())) == list(range(40 * os.cpu_count())))
+    """
+    code, output, errors = rig.run([*SWARM, "python", "job.py"], source)
+    assert (code, output, RAN in errors) == (0, "True\n", False), errors
+    wait_for(lambda: all(job["state"] != "running" for job in rig.mesh.jobs() if "job.py" in job["name"]))
+
+
+def test_a_kind_of_node_that_differs_loses_only_that_function(rig):
+    source = """
+        def is_node(): return mp.current_process().name.startswith("Mesh")
+        def value(n): return time.time() * 1e9 % 1e9, n + is_node()
+        def text(n): Path(f"{n}.txt").write_text(f"row {n + is_node()}")
+        def row(n):
+            with open("rows", "a") as rows: print(n, is_node(), file=rows)
+        def error(n): return n / (1 - is_node())
+        def varying(n): return os.getpid(), time.ctime(), os.urandom(8), n + 1 + 1e-13 * is_node()
+        with fork.Pool() as pool:
+            print([pool.map(one, range(8)) for one in (text, row, error)])
+            print([[round(row[-1]) for row in pool.map(one, range(8))] for one in (value, varying)])
+    """
+    errors = rig.compare(source, ["--remote"])
+    assert re.findall(r"swarm: '(\w+)' does not run on", errors) == ["text", "row", "error", "value"], errors
+    assert RAN in errors
+
+
+def test_a_worker_keeps_nothing_of_a_batch_that_did_not_count(rig):
+    source = """
+        seen = []
+        def work(n):
+            seen.append(n)
+            if n == 5: raise ValueError
+            return n if n < 11 else list(seen)
+        with fork.Pool() as pool:
+            for n in range(11): pool.apply_async(work, [n]).wait()
+            print(pool.apply(work, [11]))
+    """
+    assert rig.run([*SWARM, "python", "--remote", "job.py"], source)[1] == "[6, 7, 8, 9, 10, 11]\n"
+
+
+def test_nodes_get_one_try_at_what_this_computer_lacks(rig):
+    source = """
+        import subprocess
+        def work(name): return subprocess.check_output([name, "hello"])
+        def setup(): work("echo")
+        with fork.Pool() as pool:
+            print(pool.map(work, ["echo"] * 2))
+            try: pool.apply(work, ["nowhere"])
+            except FileNotFoundError as error: print(error.filename)
+        with ProcessPoolExecutor(None, fork, setup) as pool: print(pool.submit(abs, -1).result())
+    """
+    _, output, errors = rig.run([*SWARM, "python", "job.py"], source, PATH="/none")
+    assert (output, "one try" in errors) == ("[b'hello\\n', b'hello\\n']\nnowhere\n1\n", True), errors
+
+
+def test_calls_that_kill_their_workers_hold_up_no_others(rig):
+    source = """
+        with fork.Pool(2) as pool:
+            for code in (0, 1, 1): pool.apply_async(os._exit, [code])
+            print(pool.map(abs, range(9)))
+    """
+    rig.compare(source, [])
+
+
 def test_a_value_that_each_spawned_worker_makes_keeps_the_pool_here(rig):
     source = """
         OWNER = os.getpid()
@@ -130,7 +215,9 @@ def test_options_send_hidden_files_and_secrets_and_limit_the_workers(rig):
 
 def test_without_a_mesh_the_program_runs_here(rig, tmp_path):
     source = "with fork.Pool() as pool: print(pool.map(abs, [-1]))"
-    code, output, errors = rig.run([*SWARM, "python", "--remote", "-m", "job"], source, SWARM_HOME=str(tmp_path))
+    code, output, errors = rig.run(
+        [*SWARM, "python", "--remote", "-m", "job"], source, SWARM_HOME=str(tmp_path)
+    )
     assert (code, output, errors.count("on this computer only")) == (0, "[1]\n", 1), errors
 
 

@@ -1,0 +1,112 @@
+"""The scheduler of pools in seeded houses, under a virtual clock. SWARM_POOL_SEEDS sets their number."""
+
+import os
+import random
+from collections import Counter
+from dataclasses import replace
+
+import pytest
+
+from sims.pools import Faults, House, Machine, PoolSimulation, Workload, chunks_of, time_alone
+
+SEEDS = range(int(os.environ.get("SWARM_POOL_SEEDS", "1000")))
+
+
+def drawn(seed):
+    rng = random.Random(seed)
+    nodes = [
+        Machine(
+            f"n{at}",
+            rng.choice([0.05, 0.1, 0.2, 0.5, 1, 2.5]),
+            rng.choice([1, 1, 4]),
+            rng.choice("ab"),
+            rng.choice([0.3, 2, 15]),
+        )
+        for at in range(rng.randint(0, 4))
+    ]
+    house = House(
+        rng.choice([1, 1, 2, 4]), nodes, rng.choice([2.5e6, 5e6, 1e8]), rng.choice([0.01, 0.05, 0.3])
+    )
+    rounds, count, spread = rng.choice([1, 1, 3, 12]), rng.choice([3, 8, 40, 200]), rng.choice([0, 0.2, 0.8])
+    call_s = rng.choice([1, 8, 15, 40]) * house.workers / rounds / count
+    times = [[call_s * rng.uniform(1 - spread, 1 + spread) for _ in range(count)] for _ in range(rounds)]
+    workload = Workload(
+        times, rng.choice([0, 0, 10**5, 3 * 10**6]), rng.choice([0, 0, 1]), rng.random() < 0.6
+    )
+    alone_s = time_alone(workload, house.workers)
+    outages = [
+        (one.name, at := rng.uniform(0, alone_s), at + rng.choice([2, 10, 1e6]))
+        for one in nodes
+        if rng.random() < 0.2
+    ]
+    sleeps = [(rng.uniform(0, alone_s), 120.0)] * (rng.random() < 0.2)
+    return rng, house, workload, Faults(outages, sleeps, seed=seed)
+
+
+def all_calls(workload):
+    return Counter((number, at) for number, calls in enumerate(workload.rounds) for at in range(len(calls)))
+
+
+@pytest.mark.slow
+def test_a_pool_is_never_slower_than_the_client_alone():
+    slow, helped = {}, 0
+    for seed in SEEDS:
+        _, house, workload, faults = drawn(seed)
+        outcome = PoolSimulation(house, workload, faults).run()
+        assert Counter(one[:2] for one in outcome.effects) == outcome.delivered == all_calls(workload), seed
+        alone_s = time_alone(workload, house.workers)
+        chunks = chunks_of(workload, len(workload.rounds[0]), house.workers)
+        chunk_s = max(sum(calls[one.start : one.stop]) for calls in workload.rounds for one in chunks)
+        if outcome.seconds > 1.1 * alone_s + 0.3 + chunk_s * (len(faults.outages) + len(faults.sleeps)):
+            slow[seed] = outcome.seconds / alone_s
+        helped += outcome.seconds < 0.8 * alone_s
+    assert not slow
+    assert helped > len(SEEDS) / 10
+
+
+@pytest.mark.slow
+def test_each_call_takes_effect_once_whatever_goes_wrong():
+    for seed in SEEDS:
+        rng, house, workload, faults = drawn(-1 - seed)
+        count = len(workload.rounds[0])
+        changing, raising = [frozenset(rng.sample(range(count), rng.choice([0, 1, 3]))) for _ in range(2)]
+        workload = replace(
+            workload, changing=changing if not workload.is_independent else frozenset(), raising=raising
+        )
+        faults = replace(faults, conflict_rate=rng.choice([0, 0.1, 0.9]), wrong_kind=rng.choice("bc"))
+        limit = rng.choice([0, 0, 1, 2, 6])
+        print(seed)
+        outcome = PoolSimulation(house, workload, faults, limit, rng.random() < 0.4).run()
+        places = {(number, at): place for number, at, place in outcome.effects}
+        assert len(places) == len(outcome.effects)
+        assert not {one.name for one in house.nodes if one.kind == faults.wrong_kind} & set(places.values())
+        assert limit != 1 or list(places) == sorted(places)
+        turns = {call: turn for turn, call in enumerate(places)}
+        for number in range(len(workload.rounds)):
+            for chunk in chunks_of(workload, count, house.workers):
+                last = min(raising.intersection(chunk), default=chunk[-1])
+                order = [turns[number, at] for at in chunk if at <= last]
+                assert {outcome.delivered[number, at] for at in chunk} == {int(last not in raising)}
+                assert not any(places.get((number, at)) for at in chunk if at > last or at in raising)
+                if not workload.is_independent:
+                    assert order == sorted(order)
+                    first = min(workload.changing.intersection(chunk), default=last)
+                    assert len({places[number, at] for at in range(first, last + 1)}) <= 1
+
+
+@pytest.mark.parametrize("speeds", [[0.2] * 3, [2.5], [1] * 5], ids=["hobby", "family", "rack"])
+@pytest.mark.parametrize("is_independent", [True, False])
+def test_a_bag_of_calls_uses_the_house_and_the_gain_is_told(speeds, is_independent):
+    house = House(1, [Machine(f"n{at}", speed) for at, speed in enumerate(speeds)])
+    workload = Workload([[60 * (1 + sum(speeds)) / 600] * 600], is_independent=is_independent)
+    outcome = PoolSimulation(house, workload, Faults()).run()
+    assert 60 / outcome.seconds > 0.9
+    assert outcome.account.gain(outcome.seconds) == pytest.approx(
+        time_alone(workload, 1) / outcome.seconds, 0.05
+    )
+
+
+def test_nodes_help_again_after_an_outage_and_a_sleep():
+    faults = Faults([("n", 5, 15)], [(30, 120)])
+    outcome = PoolSimulation(House(1, [Machine("n", 1)]), Workload([[0.1] * 1000]), faults).run()
+    assert [one[2] for one in outcome.effects[-200:]].count("n") > 80
