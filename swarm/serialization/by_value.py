@@ -44,6 +44,7 @@ from swarm.serialization.deferred_state import Unfinished
 from swarm.serialization.hidden_globals import overlooked_variables
 from swarm.serialization.imports import Imports
 from swarm.serialization.instances import reduce_instance
+from swarm.serialization.lazy_imports import resolve_for, resolve_variables
 from swarm.serialization.modules.needed_modules import needs_of_function
 from swarm.serialization.namespaces import code_observers, is_shared, is_special, note_class, shared_module
 from swarm.serialization.sent_modules import SENT, imported_class
@@ -165,10 +166,13 @@ class ByValuePickler(cloudpickle.Pickler):
 
     def _reduce_function(self, function: FunctionType) -> Any:
         """Return how to make a function again: as cloudpickle would, but as a part of its module."""
+        unimportable = resolve_for(function)
         function = with_readable_annotations(function)
         make, (code, first, name, defaults, _), state, *rest = self._dynamic_function_reduce(function)
         used = state[1]["__globals__"]
         used |= overlooked_variables(function, used)
+        for variable in unimportable:
+            used.pop(variable, None)
         if self._sent is not None and (imported := self._sent.globals_of(function)) is not None:
             cells = function.__closure__ and tuple([self._cells.like(cell) for cell in function.__closure__])
             state[1]["__globals__"] = {}
@@ -305,7 +309,8 @@ def fill_cached(cached: Any, state: tuple[Any, Any]) -> None:
 
 def module_state(variables: dict[str, Any]) -> dict[str, Any]:
     """Return what travels of the variables of a module."""
-    state = {key: value for key, value in variables.items() if key not in _MODULE_ONLY_HERE}
+    left_out = {*_MODULE_ONLY_HERE, *resolve_variables(variables, variables)}
+    state = {key: value for key, value in variables.items() if key not in left_out}
     if "__path__" in state:  # of a package without a file it is an object of the import system
         state["__path__"] = list(state["__path__"])
     leave_environ(state)

@@ -23,6 +23,8 @@ PYTHONS = Path(os.environ.get("SWARM_PYTHONS", "/opt/swarm-pythons"))
 CACHE = Path(os.environ.get("SWARM_HOUSEHOLD_CACHE", "/var/tmp/swarm-household"))
 REPOSITORY = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).parents[2]))
 VERSIONS = ("3.11", "3.13", "3.14")
+NEWEST = "3.15"
+"""For the tests of its new features, which need no libraries."""
 LIBRARIES = (
     "cronsim",
     "dask[array,dataframe]",
@@ -129,6 +131,8 @@ def main() -> None:
         install_python(version)
         wheels_of(runtime_requirements(), version)
         wheels_of(LIBRARIES, version)
+    install_python(NEWEST)
+    wheels_of(runtime_requirements(), NEWEST)
     for version in (VERSIONS[-1], VERSIONS[0]):
         for wheel in wheels_of(runtime_requirements(), version) + wheels_of(LIBRARIES, version):
             unpacked(wheel, version)
