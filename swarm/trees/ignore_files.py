@@ -49,8 +49,9 @@ _CLASSES: Final = {
 }
 """The character classes of POSIX, as in ``[[:digit:]]``, which git knows and pathspec does not."""
 
-_Patterns = tuple["GitIgnoreSpec", re.Pattern[str]]
-"""With the texts of which a name must have one to match any: asking each pattern takes far longer."""
+_Patterns = tuple["GitIgnoreSpec", re.Pattern[str], Callable[[str], str]]
+"""With the texts of which a name must have one to match any, since asking each pattern takes far longer, and
+with what gives a name the form in which it is matched."""
 _Rules = list[tuple[Path, _Patterns]]
 """The patterns of one source, each with the folder that they are relative to, the innermost first."""
 
@@ -279,12 +280,13 @@ def _parse(lines: Sequence[str], where: str) -> _Patterns:
 
     patterns: list[Any] = []
     texts: set[str] = set()
+    spelled = _bytewise if where.endswith(".gitignore") else composed
     for line in [line for line in lines if line.strip(" /!") and line[0] != "#"]:
-        last = composed(line).removeprefix("!").rstrip().rstrip("/").rpartition("/")[2]
+        last = spelled(line).removeprefix("!").rstrip().rstrip("/").rpartition("/")[2]
         texts.add(max(re.split(r"^[^[]*\].*|\[.*\]|[*?\s\\]", last), key=len))
         try:
             with suppress_warnings():  # of `re`, about "[["
-                parsed: Any = GitIgnoreSpec.from_lines([_exact(composed(line))]).patterns
+                parsed: Any = GitIgnoreSpec.from_lines([_exact(spelled(line))]).patterns
                 patterns += [
                     RegexPattern(_within_names(one.regex), one.include) for one in parsed if one.regex
                 ]
@@ -294,7 +296,18 @@ def _parse(lines: Sequence[str], where: str) -> _Patterns:
             raise ConfigError(
                 f"{where} has {line!r}, which is no pattern; write it as in .gitignore"
             ) from None
-    return GitIgnoreSpec(patterns), re.compile("|".join(map(re.escape, texts)))
+    return GitIgnoreSpec(patterns), re.compile("|".join(map(re.escape, texts))), spelled
+
+
+def _bytewise(name: str) -> str:
+    """Return a name with one character for each byte: in git, ``?`` and ``[...]`` match a byte."""
+    if name.isascii():
+        return name
+    return (
+        composed(name)
+        .encode(errors="replace" if os.name == "nt" else "surrogateescape")
+        .decode("ascii", "surrogateescape")
+    )
 
 
 def _within_names(regex: re.Pattern[str]) -> re.Pattern[str]:
@@ -318,10 +331,10 @@ def _exact(line: str) -> str:
 
 def _is_ignored(sources: list[list[tuple[str, _Patterns]]], name: str, is_folder: bool) -> bool:
     for rules in sources:
-        for prefix, (patterns, texts) in rules:
-            if not texts.search(composed(name)):
+        for prefix, (patterns, texts, spelled) in rules:
+            if not texts.search(spelled(name)):
                 continue
-            verdict = patterns.check_file(composed(f"{prefix}{name}/\0{'d' if is_folder else 'f'}")).include
+            verdict = patterns.check_file(spelled(f"{prefix}{name}/\0{'d' if is_folder else 'f'}")).include
             if verdict:
                 return True
             if verdict is not None:

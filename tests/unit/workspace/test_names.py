@@ -20,6 +20,7 @@ needs_git = pytest.mark.skipif(not shutil.which("git"), reason="git is not insta
 needs_inotify = pytest.mark.skipif(sys.platform != "linux", reason="only Linux reports changes")
 FILES = ["a.txt", "B.LOG", "data/c.txt", "data/d.log", "data/deep/e.txt", "src/f.txt", "src/data/é.txt"]
 SETUPS = [
+    *[f"echo '{stem}.txt' > .gitignore" for stem in ("?", "??", "é", "[é]", "[é][é]", "[!a]")],
     r"printf 'data[!-x]*\n*.txt\n!src[^]x]*' > .gitignore",
     "echo '*.txt' > .git/info/exclude; echo '!a.txt' > .gitignore",
     "mkdir -p ~/.config/git; echo '*.txt' > ~/.config/git/ignore; echo '!c.txt' > .git/info/exclude",
