@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.mesh_processes import Host, finished_well
+from tests.mesh_processes import Host, finished, finished_well
 
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[2]))
 BLOCK = re.compile(r"^```python\n(.*?)^```", re.MULTILINE | re.DOTALL)
@@ -64,3 +64,14 @@ def test_examples(member: Host, page: str) -> None:
     printed = iter(finished_well(member.spawn(member.python, "page.py"), 180).splitlines())
     for shown in SHOWN.findall(script):
         assert shown in printed, f"{page} does not print {shown}"
+
+
+def test_the_pool_of_the_readme(member: Host) -> None:
+    (block,) = [one for one in BLOCK.findall((ROOT / "README.md").read_text("utf-8")) if SKETCHES[0] in one]
+    (member.folder / "project").mkdir()
+    (member.folder / "project/primes.py").write_text(block.replace("2_000_000", "200_000"), encoding="utf-8")
+    client = {"SWARM_HOME": str(member.folder / "client")}  # its own node would get no calls
+    finished_well(member.swarm("login", member.nodes[0].ask("invite")["invitation"], environment=client))
+    line = 'cd project; exec "$0" -m swarm python --remote primes.py'
+    code, output, errors = finished(member.spawn("sh", "-c", line, member.python, environment=client), 180)
+    assert (code, output, "1 node did" in errors) == (0, "17984 primes\n", True), errors

@@ -184,9 +184,10 @@ def test_files_arrive_at_open_on_an_arm64_kernel(lab: Lab, tmp_path: Path) -> No
 
     run("map --workspace *.log -- gzip -k {}")
     assert gzip.decompress((project / "a b.log.gz").read_bytes()) == b"line\n" * 1000
-    out, err = run("python primes.py")
-    assert (out, "minimal-" in err) == ("9592 primes\n", True)
-    assert run("python read.py")[0] == f"aarch64 True True {zlib.crc32(content)}\n"
+    out, err = run("python --remote primes.py")
+    assert (out, "1 node did" in err) == ("9592 primes\n", True)
+    out, _ = run("python --remote --unchecked read.py")  # its result differs on purpose
+    assert out == f"aarch64 True True {zlib.crc32(content)}\n"
     for name in ("SIGNALS", "CHILDREN", "ODD_CALLS", "LONG_WAIT"):
         source = shlex.quote(
             "import os, tempfile; os.chdir(tempfile.mkdtemp())"
