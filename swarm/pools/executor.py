@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from swarm.pools.calls import ARGUMENTS, KEYWORDS, run_piece
 from swarm.pools.dispatcher import Dispatcher
-from swarm.pools.options import ON_MESH, Placement, limit_for, may_spread, options
+from swarm.pools.options import ON_MESH, limit_for, may_spread
 from swarm.pools.snapshot.standby import Standby, stand_by
 from swarm.pools.work import Done, Work, name_of, pass_on
 
@@ -31,6 +31,7 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
 
     _initializer: Any
     _initargs: Any
+    _placement = ON_MESH
 
     def __init__(self, max_workers: int | None = None, *args: Any, **kwargs: Any) -> None:
         super().__init__(max_workers, *args, **kwargs)
@@ -88,9 +89,6 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
             dispatcher.join()
         super().shutdown(wait, cancel_futures=cancel_futures)
 
-    def _placement(self) -> Placement:
-        return ON_MESH
-
     def _force_shutdown(self, operation: str) -> Any:
         """Do `terminate_workers` and `kill_workers` of Python 3.14."""
         self.__abort(standard.BrokenProcessPool("the workers of the pool were terminated"))
@@ -104,7 +102,7 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
 
     def __start(self) -> None:
         """Start the real workers, which the standard executor also does for its first call."""
-        placement = self._placement()
+        placement = self._placement
         standby = Standby(self._mp_context, self._initializer, self._initargs, placement.is_remote)
         self._initializer, self._initargs = stand_by, standby.initargs
         if standby.is_forked:  # before any thread of ours
@@ -142,13 +140,6 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
         if self._broken and not future.cancelled() and (error := future.exception()) is not None:
             self.__abort(error)
         pass_on(done, future)
-
-
-class LocalFirstExecutor(ProcessPoolExecutor):
-    """What `concurrent.futures.ProcessPoolExecutor` is under `swarm python`."""
-
-    def _placement(self) -> Placement:
-        return options.placement()
 
 
 class _RemoteFuture(Future[Any]):

@@ -204,10 +204,11 @@ class Offload:
             if reply.lacked:
                 self._sends.put(partial(self._add_packages, batch, reply.lacked))
                 return
+            if reply.record is not None:
+                self._committer.screen(reply.record, attempt.writes)
             if reply.cause is not None:
                 self._fail(batch, reply.cause, reply.reason)
                 return
-            self._committer.screen(reply.record, attempt.writes)
             attempt.values = [_loaded(*one) for one in reply.results]
         except BaseException as error:
             self._on_error(batch, error, job)

@@ -160,6 +160,11 @@ class InlineBackend(ProcessBackend):
         self._calls: SimpleQueue[Callable[[], object]] = SimpleQueue()
         return self.effective_n_jobs(n_jobs)
 
+    def start_call(self) -> None:
+        """Do without loky's folder for mapped arrays."""
+        super().start_call()
+        self.parallel._reducer_callback = None
+
     def retrieve_result(self, out: Future[Any], timeout: float | None = None) -> Any:
         """Run local calls until a batch has ended, and return its results."""
         while not out.done():

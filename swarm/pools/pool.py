@@ -15,7 +15,7 @@ from typing import Any, final
 from swarm.pools.calls import ARGUMENTS, KEYWORDS, MAP, STARMAP, run_piece
 from swarm.pools.dispatcher import Dispatcher
 from swarm.pools.feeder import PIPE_BYTES, Feeder
-from swarm.pools.options import ON_MESH, Placement, limit_for, may_spread, options
+from swarm.pools.options import ON_MESH, limit_for, may_spread
 from swarm.pools.sharing import is_immutable, is_stateless
 from swarm.pools.snapshot.standby import Standby, stand_by
 from swarm.pools.work import Done, Work, name_of
@@ -35,6 +35,7 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
     """
 
     _dispatcher: Dispatcher | None = None
+    _placement = ON_MESH
 
     def __init__(
         self,
@@ -50,7 +51,7 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
         ):
             _Standard.__init__(self, processes, initializer, initargs, maxtasksperchild, context)
             return
-        self._state, placement = standard.INIT, self._placement()
+        self._state, placement = standard.INIT, self._placement
         standby = Standby(
             context or multiprocessing.get_context(), initializer, initargs, placement.is_remote
         )
@@ -102,9 +103,6 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
         if self._dispatcher is not None:
             self._dispatcher.stop()
         super().terminate()
-
-    def _placement(self) -> Placement:
-        return ON_MESH
 
     def _map_async(
         self,
@@ -173,13 +171,6 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
         job = next(standard.job_counter)
         self._cache[job] = _PieceResult(self._cache, self.__workers, done)
         self._taskqueue.put(([(job, job, run_piece, arguments, {})], None))
-
-
-class LocalFirstPool(Pool):
-    """What `multiprocessing.Pool` makes under `swarm python`."""
-
-    def _placement(self) -> Placement:
-        return options.placement()
 
 
 @final

@@ -15,6 +15,7 @@ from swarm.adapter import current_mesh, make_private
 from swarm.adapter.files import Workspace, is_home
 from swarm.adapter.nodes import WORKSPACE_LEVEL, feature_level, own_node_id, why_unavailable
 from swarm.adapter.reruns import cancel_earlier_runs
+from swarm.adapter.variables import without_secrets
 from swarm.adapter.workers import own_modules
 from swarm.errors import ConnectionLost, LocalProtocolError
 from swarm.pools.calls import NeedsClient
@@ -126,6 +127,7 @@ def current_session() -> Session:
                 raise _failures[0][1]
             try:
                 mesh = make_private(swarm.connect(output=False))
+                without_secrets(mesh, {}, options.variables, "add --env {0}")
                 cancel_earlier_runs()
             except swarm.SwarmError as error:
                 _failures[:] = [(time.monotonic() + _RECONNECT_S, error)]

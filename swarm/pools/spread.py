@@ -14,13 +14,19 @@ def adapt(module: Any, settings: dict[str, Any]) -> None:
 
     vars(options).update(settings)
     if module.__name__ == "multiprocessing.pool":
-        module.Pool = _own("pool").LocalFirstPool
+        _replace(module, _own("pool").Pool, options.placement())
     elif module.__name__ == "concurrent.futures.process":
-        module.ProcessPoolExecutor = _own("executor").LocalFirstExecutor
+        _replace(module, _own("executor").ProcessPoolExecutor, options.placement())
     elif module.__name__ == "joblib":
         module.register_parallel_backend("loky", _own("parallel").PoolBackend)
     elif module.__name__ == "dask" and module.config.get("scheduler", None) is None:
         module.config.set(scheduler=_compute)
+
+
+def _replace(module: Any, kind: type, placement: object) -> None:
+    """Put a subclass there: a program that imports ours by name keeps its placement."""
+    members = {"_placement": placement, "__module__": module.__name__}
+    setattr(module, kind.__name__, type(kind.__name__, (kind,), members))
 
 
 def _own(name: str) -> Any:

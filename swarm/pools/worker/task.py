@@ -93,7 +93,7 @@ class _Changed(NeedsClient):
 
 def cause_of(reason: BaseException) -> int:
     """Return the scheduler's cause for a `NeedsClient`."""
-    causes = {UnfitNode: UNFIT_NODE, Conflict: CONFLICT, _Raised: RAISED, _Changed: CHANGED}
+    causes = {UnfitNode: UNFIT_NODE, Conflict: CONFLICT}
     return next((cause for kind, cause in causes.items() if isinstance(reason, kind)), NEEDS_CLIENT)
 
 
@@ -163,6 +163,10 @@ class _Worker:
                 if time.perf_counter() > began_s + order.budget_s:
                     break
             seconds = time.perf_counter() - began_s
+        except _Raised:  # its record may still tell why, such as a file that only the client has
+            return Reply(cause=RAISED)
+        except _Changed:
+            return Reply(cause=CHANGED)
         finally:
             self.is_changed = before is None or before != self._digest(order) or self._folder != os.getcwd()
         if order.is_serial and self.is_changed:
@@ -266,12 +270,7 @@ def run_batch(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: byt
         record = transaction.record(b"".join([one[0] for one in reply.results]))
     except BaseException as error:
         workers.discard_writes()
-        if (
-            worker is None
-            or worker.is_changed
-            or worker.has_initialized
-            or not isinstance(error, _Raised | NeedsRerun)
-        ):
+        if worker is None or worker.is_changed or worker.has_initialized or not isinstance(error, NeedsRerun):
             workers.retire_executor()
         if isinstance(error, NeedsRerun):
             return Reply(lacked=error.args[0])
@@ -281,9 +280,11 @@ def run_batch(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: byt
     is_changed = (
         worker.is_changed or record.holds_files or (worker.has_initialized and (output or record.has_writes))
     )
+    if reply.cause:
+        workers.discard_writes()
     if is_changed:
         worker.changed_by.append(order.number)
-    if (is_changed and order.is_trial) or 0 < order.tasks_max <= worker.task_count:
+    if (is_changed and (order.is_trial or reply.cause)) or 0 < order.tasks_max <= worker.task_count:
         workers.retire_executor()
     return reply._replace(output=output, record=record)
 

@@ -265,7 +265,8 @@ HELPED = {
 """,
     "executor": """
     if __name__ == "__main__":
-        with ProcessPoolExecutor(None, mp.get_context("spawn")) as pool: check(functools.partial(pool.map, call))
+        with ProcessPoolExecutor(None, mp.get_context("spawn")) as pool:
+            check(functools.partial(pool.map, call))
 """,
     "joblib on one core": """
     os.environ["LOKY_MAX_CPU_COUNT"] = "1"
@@ -298,7 +299,6 @@ LOCAL = """
     def secret(_): return os.environ.get("API_TOKEN")
     def tested(_): return (Path(__file__).parent.parent / "beside").exists()
     def in_child(name): return os.system(f"test -e .{name}")
-    def claim(_): open("claim", "x").close()
     def record(path): Path("record").write_text(path)
     def consume(): answers.put(1)
     lock, array, answers = threading.Lock(), numpy.frombuffer(fork.RawArray("d", 2)), fork.Queue()
@@ -309,7 +309,7 @@ LOCAL = """
     print(run(computed, 1), os.rmdir(*run(temporary, 1)), run(update, 1), run(secret, 1))
     Path("../beside").touch()
     Path(".DS_Store").write_text("unlisted")
-    print(run(tested, 1), run(in_child, "DS_Store"), run(claim, 1), run(record, os.path.abspath("texts")))
+    print(run(tested, 1), run(in_child, "DS_Store"), run(record, os.path.abspath("texts")))
     sqlite3.connect("db").execute("create table t (n)")
     print(run(insert, 1, 2), sqlite3.connect("db").execute("select * from t").fetchall())
     print(joblib.Parallel(n_jobs=2)([joblib.delayed(read)("../outside")]))
@@ -330,5 +330,5 @@ LOCAL = """
     yaml.lock = lock
     print(run(sees_lock, 1))
 """
-"""Each of its pools stays on the client, for a reason of its own."""
-LOCAL_COUNT = 21
+"""Its pools stay on the client, for so many different reasons."""
+LOCAL_COUNT = 19

@@ -239,9 +239,10 @@ def test_an_interrupt_ends_the_calls(rig, pool, number):
     with rig.start([*SWARM, "python", *ON_MESH, "job.py"], source) as process:
         try:
             assert process.stdout.readline() == "ended\n"
-        finally:
             os.killpg(process.pid, number)
-        assert not process.communicate(timeout=60)[0]
+            assert not process.communicate(timeout=60)[0]
+        finally:
+            process.kill()
     assert process.returncode == -number
     wait_for(lambda: all(job["state"] != "running" for job in rig.mesh.jobs() if "job.py" in job["name"]))
 
