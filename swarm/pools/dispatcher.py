@@ -6,7 +6,6 @@ The dispatcher's thread plans and commits. Whatever may wait for the mesh is in 
 
 from __future__ import annotations
 
-import atexit
 import io
 import itertools
 import math
@@ -26,6 +25,7 @@ from swarm.pools.calls import is_lack
 from swarm.pools.core.policy import PIECE_S
 from swarm.pools.core.scheduler import CONNECT, DELIVER, RUN, Scheduler
 from swarm.pools.core.state import Chunk, Piece
+from swarm.pools.driver import drivers
 from swarm.pools.options import Placement, may_spread
 from swarm.pools.sharing import is_immutable, is_stateless
 from swarm.pools.work import Work
@@ -39,8 +39,6 @@ _START_S: Final = 60.0
 _IMPORT_S: Final = 5.0
 _PROGRESS_AFTER_S: Final = 3.0
 _PROGRESS_S: Final = 0.5
-dispatchers: Final[set[Dispatcher]] = set()
-"""Those whose threads run."""
 
 
 @final
@@ -48,24 +46,18 @@ class Dispatcher:
     """Runs the work of one pool, and holds the pool only while it has some. Any thread may call its methods.
 
     Args:
-        standby: has the program's globals. Without it, each call brings those of the script, as in joblib.
+        standby, tasks_max: as for `Driver`.
         workers, limit: as for `Backlog`.
-        tasks_max: after so many chunks a worker is replaced; 0 for never.
 
     Attributes:
-        redirected: the streams that workers have in place of the standard ones, by descriptor.
         on_tick: is called a few times a second while there is work.
-        on_taken: is called with the work that leaves the queue.
-        cancellation: what all further calls raise.
-        has_started: is set once a worker is ready.
-        committing: is held while a batch takes effect.
     """
 
     def __init__(
         self, standby: Standby | None, placement: Placement, workers: int, limit: int, tasks_max: int
     ) -> None:
         self.standby, self.placement, self.tasks_max = standby, placement, tasks_max
-        self.scheduler: Final = Scheduler(summary.account, workers, limit, *placement)
+        self.scheduler = Scheduler(summary.account, workers, limit, *placement)
         if tasks_max:
             self.scheduler.pieces_max = 1
         self.folder, self.environ = os.getcwd(), dict(os.environ)
@@ -87,7 +79,7 @@ class Dispatcher:
         self._offload: Offload | None = None
         self._wake_at, self._shown_at = math.inf, 0.0
         self._thread = threading.Thread(target=self._run, name="swarm pool", daemon=True)
-        dispatchers.add(self)
+        drivers.add(self)
         self._thread.start()
         summary.reasons[summary.TOO_SHORT] = (
             "too few seconds of calls were waiting; --remote uses the nodes anyway"
@@ -199,7 +191,7 @@ class Dispatcher:
                     self._has_ended.set()
         finally:
             self._has_ended.set()
-            dispatchers.discard(self)
+            drivers.discard(self)
             if self._offload is not None:
                 self._offload.close()
             self._offload, self.on_taken = None, id  # without cycles, its pipes close with the pool
@@ -298,13 +290,6 @@ class Dispatcher:
                 )
             else:
                 hide_progress()
-
-
-@atexit.register
-def stop_all() -> None:
-    """Drop the calls of all pools, as the end of the program does."""
-    for dispatcher in list(dispatchers):
-        dispatcher.stop()
 
 
 def _is_importing(thread: threading.Thread) -> bool:

@@ -23,7 +23,7 @@ from swarm.pools.checks import Check
 from swarm.pools.commit import Committer, why_failed
 from swarm.pools.core import scheduler as core
 from swarm.pools.core.state import ENDED, Batch
-from swarm.pools.dispatcher import Dispatcher
+from swarm.pools.driver import Driver
 from swarm.pools.options import ON_MESH
 from swarm.pools.remote import Payload, Remote
 from swarm.pools.session import NODES_AGE_S, Session, current_session
@@ -66,7 +66,7 @@ class Offload:
     _remote: Remote
     _committer: Committer
 
-    def __init__(self, pool: Dispatcher) -> None:
+    def __init__(self, pool: Driver) -> None:
         self._pool, self._scheduler = pool, pool.scheduler
         self._attempts: dict[Batch, _Attempt] = {}
         self._sends: SimpleQueue[Callable[[], object] | None] = SimpleQueue()

@@ -19,7 +19,7 @@ from swarm.adapter.variables import files_as_submitted, is_secret, portable_vari
 from swarm.adapter.workers import Name, dump_named
 from swarm.pools.calls import NeedsClient, UnfitNode
 from swarm.pools.core.state import Batch
-from swarm.pools.dispatcher import Dispatcher
+from swarm.pools.driver import Driver
 from swarm.pools.options import options
 from swarm.pools.session import Session, workspace_for
 from swarm.pools.sharing import is_immutable, shared_objects
@@ -46,7 +46,7 @@ class Payload(NamedTuple):
 class Remote:
     """The workers of one pool on the mesh, for one thread. Its methods raise NeedsClient and SwarmError."""
 
-    def __init__(self, pool: Dispatcher) -> None:
+    def __init__(self, pool: Driver) -> None:
         self.workspace: Final = workspace_for(Path(pool.folder))
         self.job: OpenJob | None = None
         self._pool, self._standby, self._number = pool, pool.standby, next(_pool_numbers)

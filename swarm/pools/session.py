@@ -19,7 +19,7 @@ from swarm.adapter.variables import without_secrets
 from swarm.adapter.workers import own_modules
 from swarm.errors import ConnectionLost, LocalProtocolError
 from swarm.pools.calls import NeedsClient
-from swarm.pools.dispatcher import stop_all
+from swarm.pools.driver import stop_all
 from swarm.pools.options import may_spread, options
 
 NODES_AGE_S: Final = 2.0
