@@ -132,6 +132,8 @@ def add_to_wheel(wheel: Path, files: dict[str, str]) -> None:
                 member, status = zipfile.ZipInfo(name), path.stat()
                 member.external_attr = (0o100755 if status.st_mode & 0o100 else 0o100644) << 16
                 member.compress_type, member.file_size = zipfile.ZIP_DEFLATED, status.st_size
+                # The default level takes three times as long, for a tenth less. It is public from 3.13 on.
+                member._compresslevel = 1  # type: ignore[attr-defined]  # noqa: SLF001
                 with archive.open(member, "w") as target:
                     shutil.copyfileobj(source, target)
 

@@ -9,12 +9,14 @@ that leads to a conflict, pip's resolver picks them. Large wheels wait until the
 from __future__ import annotations
 
 import contextlib
+import contextvars
 import functools
 import re
 import shutil
 import tempfile
+import threading
 from collections.abc import Callable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, wait
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple, final
 
@@ -200,10 +202,8 @@ class Resolver:
                     new.setdefault(name, (root, requirement))
                 elif is_new and not allows(specifier, chosen[name].version):
                     return None
-            with ThreadPoolExecutor(_DOWNLOADS_MAX) as pool:
-                chosen.update(
-                    zip(new, pool.map(functools.partial(self._choose, node), new.values()), strict=True)
-                )
+            found = _in_threads([functools.partial(self._choose, node, one) for one in new.values()])
+            chosen.update(zip(new, found, strict=True))
             self._check_size(chosen, roots)
             wanted = {
                 (normalized(one.name), extra): root
@@ -396,3 +396,22 @@ def download_wheels(
     if len(errors) == len(targets):
         raise PipFailed(errors[0])
     return not errors
+
+
+def _in_threads(calls: list[Callable[[], Release]]) -> list[Release]:
+    """Run a few calls at a time. A program's exit would wait for the threads of an executor."""
+    futures, places = [Future[Release]() for _ in calls], threading.Semaphore(_DOWNLOADS_MAX)
+
+    def run(call: Callable[[], Release], future: Future[Release]) -> None:
+        with places:
+            try:
+                future.set_result(call())
+            except BaseException as error:  # noqa: BLE001 - the caller raises it
+                future.set_exception(error)
+
+    for pair in zip(calls, futures, strict=True):
+        threading.Thread(
+            target=contextvars.copy_context().run, args=(run, *pair), name="swarm wheel", daemon=True
+        ).start()
+    wait(futures)
+    return [one.result() for one in futures]

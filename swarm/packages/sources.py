@@ -16,6 +16,7 @@ from urllib.parse import unquote, urlsplit
 from swarm.core.errors import ConfigError
 from swarm.packages.active import active
 from swarm.packages.installed import Installed, add_to_wheel, header
+from swarm.packages.pacing import DOWNLOAD_S, PACKED_PER_S, package_pacer
 from swarm.packages.pip import Download, PipFailed, masked, run_pip
 from swarm.packages.platforms import Platform, normalized, own_platform
 from swarm.packages.specifiers import allows
@@ -198,6 +199,7 @@ class Sources:
             size = sum([path.stat().st_size for path in map(Path, files.values()) if path.is_file()])
             if may_defer and size // _COMPRESSION_MAX > LARGE_SIZE:
                 raise Large(file, own.metadata, size // _COMPRESSION_MAX)
+            package_pacer.get()(size / PACKED_PER_S)
             with self._doing(f"packing {own.name} ({size / 1e6:.1f} MB)"):
                 if source:
                     shutil.copy(source, folder)
@@ -244,6 +246,7 @@ class Sources:
                 refusal = Unavailable(*fields)
                 refusal.remembered_in = str(self._cache.notes)
                 raise refusal
+            package_pacer.get()(DOWNLOAD_S)
             try:
                 self._fetch(lines, platform, folder, may_defer)
             except Large as large:

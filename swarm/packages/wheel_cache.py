@@ -55,7 +55,7 @@ class WheelCache:
             return _release_in(folder)
         shutil.rmtree(folder, ignore_errors=True)
         self.folder.mkdir(0o700, parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(prefix=".", dir=self.folder) as scratch:
+        with tempfile.TemporaryDirectory(prefix=".", dir=self.folder, ignore_cleanup_errors=True) as scratch:
             (draft := Path(scratch, "draft")).mkdir()
             make(draft)
             wheel = next(draft.glob("*.whl"))

@@ -77,9 +77,9 @@ def run_piece(style: int, calls: tuple[Any, Sequence[Any]], count: int, budget_s
         raise initializer_errors[0]
     (function, items), piece_min_s, before = calls, 0.0, None
     if rest := items[count:]:
-        began_cpu_s, before = time.process_time(), digest_of((function, rest))
-        piece_min_s = (time.process_time() - began_cpu_s) / _PICKLING_SHARE
-    began_cpu_s, began_s = time.process_time(), time.perf_counter()
+        began_cpu_s, before = time.thread_time(), digest_of((function, rest))
+        piece_min_s = (time.thread_time() - began_cpu_s) / _PICKLING_SHARE
+    began_cpu_s, began_s = time.thread_time(), time.perf_counter()
     if budget_s and not rest:
         values, count = run_until(style, function, items, began_s + budget_s)
     else:
@@ -88,4 +88,4 @@ def run_piece(style: int, calls: tuple[Any, Sequence[Any]], count: int, budget_s
         is_quick = budget_s and (time.perf_counter() - began_s) * len(rest) < max(_SHORT_CHUNK_S, piece_min_s)
         if is_quick or before is None or before != digest_of((function, rest)):
             values, count = values + run_calls(style, function, rest), len(items)
-    return values, count, time.perf_counter() - began_s, time.process_time() - began_cpu_s, piece_min_s
+    return values, count, time.perf_counter() - began_s, time.thread_time() - began_cpu_s, piece_min_s

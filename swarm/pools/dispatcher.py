@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.pools import summary
 from swarm.pools.calls import is_lack
+from swarm.pools.core.account import CONNECT_CPU_S
 from swarm.pools.core.policy import PIECE_S
 from swarm.pools.core.scheduler import CONNECT, DELIVER, RUN, Scheduler
 from swarm.pools.core.state import Chunk, Piece
@@ -35,6 +36,8 @@ if TYPE_CHECKING:
     from swarm.pools.snapshot.standby import Standby
 
 _BUDGET_S: Final = 4 * PIECE_S
+_MODULE_CPU_S: Final = 0.001
+_MODULES_MIN: Final = 150
 _START_S: Final = 60.0
 _IMPORT_S: Final = 5.0
 _PROGRESS_AFTER_S: Final = 3.0
@@ -58,6 +61,8 @@ class Dispatcher:
     ) -> None:
         self.standby, self.placement, self.tasks_max = standby, placement, tasks_max
         self.scheduler = Scheduler(summary.account, workers, limit, *placement)
+        if summary.NOT_READY not in summary.reasons:  # the snapshot imports the program's packages again
+            summary.account.setup_s = CONNECT_CPU_S + _MODULE_CPU_S * max(len(sys.modules) - _MODULES_MIN, 0)
         if tasks_max:
             self.scheduler.pieces_max = 1
         self.folder, self.environ = os.getcwd(), dict(os.environ)
@@ -232,7 +237,7 @@ class Dispatcher:
             if self.standby is not None:
                 self.standby.release()
 
-        summary.reasons[summary.NOT_READY] = "the work was done before a node was ready"
+        summary.reasons.setdefault(summary.NOT_READY, "the work was done before a node was ready")
         try:
             threading.Thread(target=run, name="swarm nodes", daemon=True).start()
         except RuntimeError as error:  # Python 3.12 starts none while it exits

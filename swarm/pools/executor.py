@@ -18,9 +18,6 @@ from swarm.pools.options import ON_MESH, limit_for, may_spread
 from swarm.pools.snapshot.standby import Standby, stand_by
 from swarm.pools.work import Done, Work, name_of, pass_on
 
-import_module(
-    "concurrent.futures.thread"
-)  # the client needs it, and it cannot be imported while Python exits
 standard: Any = import_module("concurrent.futures.process")
 _Standard: Any = standard.ProcessPoolExecutor
 _dispatchers: Final[weakref.WeakSet[Dispatcher]] = weakref.WeakSet()

@@ -16,6 +16,7 @@ from typing import Any, Final, final
 import swarm
 from swarm.adapter import release_slot
 from swarm.adapter.files import holding_writes
+from swarm.adapter.nodes import package_pacer
 from swarm.errors import ConnectFailed, ConnectionLost, LocalProtocolError
 from swarm.pools import summary
 from swarm.pools.calls import NeedsClient, UnfitNode
@@ -25,6 +26,7 @@ from swarm.pools.core import scheduler as core
 from swarm.pools.core.state import ENDED, Batch
 from swarm.pools.driver import Driver
 from swarm.pools.options import ON_MESH
+from swarm.pools.package_budget import wait_until_affordable
 from swarm.pools.remote import Payload, Remote
 from swarm.pools.session import NODES_AGE_S, Session, current_session
 from swarm.pools.worker.output import show
@@ -84,7 +86,7 @@ class Offload:
                 is_prepared, self._remote = True, Remote(pool)
                 self._committer = Committer(self._remote.workspace)
                 threading.Thread(target=self._keep_sending, name="swarm send", daemon=True).start()
-                summary.account.spent_s += time.thread_time()
+                summary.account.add_setup(time.thread_time(), pool.standby is not None)
             if is_prepared:
                 self._remote.report()
             if not rows and pool.standby is not None:
@@ -142,6 +144,8 @@ class Offload:
     def _keep_sending(self) -> None:
         while (send := self._sends.get()) is not None:
             self._session.endings.add(self._end_job)
+            if self._session.mesh.is_private:  # else the program's own tasks would wait too
+                package_pacer.set(wait_until_affordable)
             send()
             del send
         self._end_job()

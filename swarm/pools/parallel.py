@@ -22,7 +22,7 @@ from swarm.pools.sharing import added_bytes
 from swarm.pools.work import Done, Work, name_of, pass_on
 
 _Loky: Any = import_module("joblib.parallel").LokyBackend
-_AHEAD_S: Final = 20.0
+_AHEAD_S: Final = 120.0
 _AHEAD_BYTES: Final = 128 * 1024 * 1024
 _AHEAD_MAX: Final = 256
 _BATCH_MIN_S: Final = 0.02
@@ -130,7 +130,7 @@ class ProcessBackend(_Loky):  # type: ignore[misc]  # as above
             batch_s = summary.account.costs[name_of(last.items[0][0])].local.value or 1.0
             wanted = min(int(_AHEAD_S * self._count / batch_s), _AHEAD_MAX) + 4 * slots
             if batch_s >= _BATCH_MIN_S or slots:
-                self._read_ahead(min(wanted, 2 * self._ahead_count + 16), last)
+                self._read_ahead(min(wanted, 4 * self._ahead_count + 32), last)
 
     def _read_ahead(self, wanted: int, last: Any) -> None:
         parallel = self.parallel

@@ -18,6 +18,7 @@ from swarm.core.errors import ConfigError
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.packages.installed import Installed
 from swarm.packages.locks import Lock, Plan, Wheel
+from swarm.packages.pacing import SENT_PER_S, package_pacer
 from swarm.packages.pip import masked
 from swarm.packages.resolver import OF_SWARM, Resolver
 from swarm.packages.sources import Unavailable
@@ -126,6 +127,8 @@ class Planning:
                 for wheel, path in self._lacking(node).items()
                 if sum([wheel_file(wheel.digest) in one.wheels for one in holders]) < COPIES
             }
+            if rare:
+                package_pacer.get()(sum([wheel.size for wheel in rare]) / SENT_PER_S)
             if rare and not is_told:
                 is_told = self._tell_sent()
             if rare and (why := send(node, rare)):

@@ -9,6 +9,9 @@ from swarm.pools.core.estimates import Costs
 
 ROUND_MIN_S: Final = 0.25
 """Nodes cannot shorten a round that takes less."""
+CONNECT_CPU_S: Final = 0.6
+_BUSY_SHARE: Final = 0.1
+"""Calls that compute for less of their time are not slowed by other threads."""
 _SAMPLE_MIN: Final = 5
 _SAMPLE_SHARE: Final = 0.05
 
@@ -31,7 +34,8 @@ class Account:
         nodes: those whose calls have counted.
         local_s, remote_s: the work on either side, both in seconds of a local worker.
         rounds_s: the duration of the past rounds that were long enough for nodes.
-        spent_s: this computer's CPU time for offloading.
+        spent_s, packages_s: this computer's CPU time for offloading, and besides that for packages.
+        setup_s: what it will cost to connect and to take the first snapshot.
         is_estimated: whether enough calls ran here to tell what the others would have taken.
     """
 
@@ -40,7 +44,12 @@ class Account:
         self.costs: defaultdict[str, Costs] = defaultdict(Costs)
         self.nodes: set[str] = set()
         self.local_s = self.remote_s = self.rounds_s = self.spent_s = self._saved_s = 0.0
-        self.is_estimated = True
+        self.packages_s = self._cpu_s = self._alone_s = 0.0
+        self.setup_s, self.is_estimated = CONNECT_CPU_S, True
+
+    def add_setup(self, cpu_s: float, has_snapshot: bool) -> None:
+        """Add the start of a pool's offloading. Other processes take the snapshot, so that is estimated."""
+        self.spent_s += cpu_s + has_snapshot * (self.setup_s - CONNECT_CPU_S / 2) / (3 if self.spent_s else 1)
 
     def add_round(self, seconds: float, workers: int, tallies: dict[str, Tally]) -> None:
         """Add a round that could have kept so many local workers busy."""
@@ -51,14 +60,17 @@ class Account:
             remote_s = one.remote_count * call_s or one.remote_s
             self.is_estimated &= local.count >= min(_SAMPLE_MIN, _SAMPLE_SHARE * one.remote_count)
             self.local_s, self.remote_s = self.local_s + one.local_s, self.remote_s + remote_s
+            self._cpu_s += one.cpu_s
             work_s += one.local_s + remote_s
             cpu_s += one.cpu_s * count / max(one.local_count, 1)
-        if any([one.remote_count for one in tallies.values()]):
-            self._saved_s += max(work_s / workers, cpu_s / self.cores) - seconds
+        is_helped = any([one.remote_count for one in tallies.values()])
+        alone_s = max(work_s / workers, cpu_s / self.cores) if is_helped else seconds
+        self._alone_s, self._saved_s = self._alone_s + alone_s, self._saved_s + alone_s - seconds
         self.rounds_s += seconds if seconds >= ROUND_MIN_S else 0.0
 
     def gain(self, seconds: float) -> float:
         """Return the estimated time on this computer alone over the program's real time."""
         # The local calls were measured while they shared the processor with the offloading.
-        slowdown = min(self.spent_s / self.cores / seconds, 0.5)
-        return max(seconds + self._saved_s, 0.0) * (1 - slowdown) / seconds
+        busy, spent_s = self._cpu_s / (self.local_s or 1.0), self.spent_s + self.packages_s
+        slowdown = min(spent_s / (spent_s + self._cpu_s), max(1 - busy, 0.0)) if busy > _BUSY_SHARE else 0.0
+        return max(seconds + self._saved_s - slowdown * self._alone_s, 0.0) / seconds

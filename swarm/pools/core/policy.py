@@ -22,8 +22,9 @@ _PREFETCH_MAX: Final = 256
 _CHUNK_MIN_S: Final = 0.001
 _GROWTH: Final = 32
 _WORTH_S: Final = 3.0
-_WORTH_CPU_S: Final = 12.0
-"""Connecting costs about a twentieth of this."""
+_SETUP_SHARE: Final = 0.06
+_LONG_RUN_S: Final = 60.0
+"""Such a run is likely to repay its packages, and may spend twice as much on them."""
 _SETTLED_S: Final = 0.5
 _LONG_S: Final = 2.0
 """A shorter silence of the real pool may be the start of its workers."""
@@ -67,9 +68,17 @@ class Policy:
             waiting_s > 0
             and round_s + waiting_s >= ROUND_MIN_S
             and round_s + account.rounds_s >= _SETTLED_S
-            and waiting_s + account.rounds_s >= max(_WORTH_S, _WORTH_CPU_S / account.cores)
+            and waiting_s + account.rounds_s >= _WORTH_S
+            and account.setup_s <= _SETUP_SHARE * self._run_s(now) * account.cores
             and self._can_afford_attempt(now)
         )
+
+    def can_afford_packages(self, cpu_s: float, now: float) -> bool:
+        """Return whether to spend so much more on packages now. What is prepared also serves later runs."""
+        account, run_s = self._account, self._run_s(now)
+        allowed_s = _ATTEMPT_SHARE * (1 + (run_s >= _LONG_RUN_S)) * run_s * account.cores + account.remote_s
+        is_needed = any([one.is_remote for one in self._backlog.functions.values()])
+        return is_needed or account.spent_s + account.packages_s + cpu_s <= allowed_s
 
     def finish_s(self, now: float) -> float:
         """Return how long all workers together need for the known calls."""
@@ -212,5 +221,9 @@ class Policy:
 
     def _can_afford_attempt(self, now: float) -> bool:
         account = self._account
-        run_s = account.rounds_s + now - self._backlog.round_at + self.waiting_s(now)
-        return account.spent_s - account.remote_s <= _ATTEMPT_SHARE * run_s * account.cores
+        return account.spent_s - account.remote_s <= _ATTEMPT_SHARE * self._run_s(now) * account.cores
+
+    def _run_s(self, now: float) -> float:
+        """Return how long the past and the known calls take this computer."""
+        round_s = now - self._backlog.round_at if self._backlog.local else 0.0
+        return self._account.rounds_s + round_s + self.waiting_s(now)

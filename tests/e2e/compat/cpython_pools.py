@@ -8,7 +8,7 @@ import unittest
 CANNOT_APPLY = {
     "test_pool_worker_lifetime": "reads the pids in the private `_pool`; ours are replaced on the nodes",
 }
-"""By the name of the test, with the reason."""
+"""With `--remote`: by the name of the test, with the reason."""
 
 
 def cases(suite):
@@ -34,8 +34,7 @@ if __name__ == "__main__":
     needed = "test._test_multiprocessing" if sys.argv[1] == "pool" else "test.test_concurrent_futures"
     if not (importlib.util.find_spec("test") and importlib.util.find_spec(needed)):
         sys.exit(77)
+    left_out = CANNOT_APPLY if "--remote" in sys.argv else {}
     names = unittest.defaultTestLoader.getTestCaseNames
-    tests = [kind(name) for kind in cases(sys.argv[1]) for name in names(kind) if name not in CANNOT_APPLY]
-    # The class shares one pool, which stays local after this test.
-    tests.sort(key=lambda test: test.id().endswith("test_map_unplicklable"))
+    tests = [kind(name) for kind in cases(sys.argv[1]) for name in names(kind) if name not in left_out]
     sys.exit(not unittest.TextTestRunner(verbosity=2).run(unittest.TestSuite(tests)).wasSuccessful())

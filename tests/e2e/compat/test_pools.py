@@ -314,7 +314,7 @@ def test_cpythons_own_tests_pass(tmp_path, suite, mode):
     with mesh_apart(tmp_path, cores=6) as mesh:  # they count on five calls at once
         rig = Rig(mesh, tmp_path / "project")
         code, output, errors = rig.run(
-            [*SWARM, "python", *mode, Path(__file__).with_name("cpython_pools.py"), suite]
+            [*SWARM, "python", *mode, Path(__file__).with_name("cpython_pools.py"), suite, *mode]
         )
     if code == 77:
         pytest.skip("this Python was installed without these tests")

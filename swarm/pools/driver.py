@@ -1,0 +1,59 @@
+"""What the mesh's side of a pool uses of its dispatcher, which loads that side only when it pays."""
+
+from __future__ import annotations
+
+import atexit
+import threading
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Final, Protocol
+
+if TYPE_CHECKING:
+    from swarm.pools.core.scheduler import Scheduler
+    from swarm.pools.options import Placement
+    from swarm.pools.snapshot.standby import Standby
+    from swarm.pools.work import Work
+
+
+class Driver(Protocol):
+    """The driver of a scheduler.
+
+    Attributes:
+        standby: has the program's globals. Without it, each call brings those of the script, as in joblib.
+        tasks_max: after so many chunks a worker is replaced; 0 for never.
+        folder, environ: those with which the real workers started.
+        redirected: the streams that workers have in place of the standard ones, by descriptor.
+        on_taken: is called with the work that leaves the queue.
+        cancellation: what all further calls raise.
+        has_started: is set once a worker is ready.
+        committing: is held while a batch takes effect.
+    """
+
+    scheduler: Scheduler
+    placement: Placement
+    standby: Standby | None
+    tasks_max: int
+    folder: str
+    environ: dict[str, str]
+    redirected: dict[int, Any]
+    on_taken: Callable[[Work], object]
+    cancellation: BaseException | None
+    is_stopped: bool
+    has_started: threading.Event
+    committing: threading.RLock
+
+    def apply(self, handler: Callable[..., None], *args: Any) -> None: ...
+
+    def post(self, function: Callable[..., object], *args: Any) -> None: ...
+
+    def stop(self) -> None: ...
+
+
+drivers: Final[set[Driver]] = set()
+"""Those whose threads run."""
+
+
+@atexit.register
+def stop_all() -> None:
+    """Drop the calls of all pools, as the end of the program does."""
+    for driver in list(drivers):
+        driver.stop()
