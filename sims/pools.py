@@ -117,7 +117,7 @@ class PoolSimulation:
         self._house, self._workload, self._faults = house, workload, faults
         self._outcome, self._random = Outcome(Account(house.workers)), random.Random(faults.seed)
         self._core = core.Scheduler(self._outcome.account, house.workers, limit, is_remote, True)
-        self._events: list[tuple[float, int, Callable[[], object]]] = []
+        self._events: list[tuple[float, int, partial[object]]] = []
         self._numbers, self._round = itertools.count(), -1
         self._now = self._slept_s = self._link_at = self._owed_s = self._progress_at = 0.0
         self._pipe: deque[Piece] = deque()

@@ -208,7 +208,8 @@ class Dispatcher:
         except Empty:
             events = []
         events += [self._events.get() for _ in range(self._events.qsize())]
-        for event in [*events, self.on_tick, partial(self.apply, self._plan), self._show_progress]:
+        events += [self.on_tick, partial(self.apply, self._plan), self._show_progress]
+        for event in events:
             try:
                 event()
             except BaseException:  # of a callback, which must not strand the other calls

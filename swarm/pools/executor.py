@@ -53,7 +53,7 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
         future: Future[Any] = _RemoteFuture(dispatcher) if dispatcher.placement.is_remote else Future()
         items: Any = [(args, kwargs) if kwargs else args]
         if is_chunk := isinstance(fn, partial) and fn.func is standard._process_chunk:  # from `map`
-            fn, items = fn.args[0], args[0]  # type: ignore[attr-defined]  # it is a partial
+            fn, items = fn.args[0], args[0]
         work = Work(
             KEYWORDS if kwargs else ARGUMENTS,
             fn,

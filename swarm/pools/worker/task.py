@@ -254,7 +254,8 @@ def run_batch(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: byt
     """
     order, (capture, transaction, packages), worker = Order(*fields), _tools(), None
     try:
-        worker = _workers[order.pool] = _workers.pop(order.pool, None) or _Worker(state, order.number)
+        worker = _workers.pop(order.pool) if order.pool in _workers else _Worker(state, order.number)
+        _workers[order.pool] = worker
         if len(_workers) > _POOLS_MAX:
             del _workers[next(iter(_workers))]
         if not set(order.discarded).isdisjoint(worker.changed_by):
