@@ -152,7 +152,7 @@ class House(Household):
         for name, host in hosts.items():
             place = self.work if host is self.client else host.folder
             scripts[name] = f'exec {shlex.join(host.prefix)} bash -c "cd {place}; $*"'
-            site = Path(host.python).parents[1] / SITE
+            site = (Path(host.python).parents[1] / SITE).resolve()
             scripts["sync"] += f'rsync -rc --exclude __pycache__ "${{1:-.}}/swarm" {site}/\n'
             scripts["sync"] += f"{host.python} -Im compileall -q {site}/swarm\n"
             again = f"swarm stop; swarm join --name {host.nodes[0].name} --cores 1"
