@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import bisect
 import heapq
 import itertools
 import math
@@ -14,6 +15,7 @@ from typing import Final, final
 
 from swarm.pools.core import scheduler as core
 from swarm.pools.core.account import Account
+from swarm.pools.core.policy import BUDGET_S
 from swarm.pools.core.state import ENDED, Batch, Chunk, Piece
 
 _CONNECT_CPU_S: Final = 0.6
@@ -186,6 +188,9 @@ class PoolSimulation:
         (number, positions), workload = piece.chunk.calls, self._workload
         calls = positions[piece.start : piece.start + piece.count]
         calls = positions[piece.start :] if workload.changing.intersection(calls) else calls
+        if workload.is_independent and (self._house.workers > 1 or self._core.backlog.nodes):
+            ends = list(itertools.accumulate(workload.rounds[number][calls.start : calls.stop]))
+            calls = calls[: bisect.bisect(ends, BUDGET_S) + 1]
         if raising := workload.raising.intersection(calls):
             calls = range(calls.start, min(raising) + 1)
         self._outcome.effects += [(number, at, "") for at in calls]

@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Any, Final, final
 from swarm.pools import summary
 from swarm.pools.calls import is_lack
 from swarm.pools.core.account import CONNECT_CPU_S
-from swarm.pools.core.policy import PIECE_S
+from swarm.pools.core.policy import BUDGET_S
 from swarm.pools.core.scheduler import CONNECT, DELIVER, RUN, Scheduler
 from swarm.pools.core.state import Chunk, Piece
 from swarm.pools.driver import drivers
@@ -35,7 +35,6 @@ if TYPE_CHECKING:
     from swarm.pools.offload import Offload
     from swarm.pools.snapshot.standby import Standby
 
-_BUDGET_S: Final = 4 * PIECE_S
 _MODULE_CPU_S: Final = 0.001
 _MODULES_MIN: Final = 150
 _START_S: Final = 60.0
@@ -265,7 +264,7 @@ class Dispatcher:
             if not work.is_wanted() or self.cancellation is not None:
                 raise self.cancellation or InterruptedError
             work.run_locally(
-                (work.style, calls, piece.count, _BUDGET_S * has_budget), partial(self._on_local, piece)
+                (work.style, calls, piece.count, BUDGET_S * has_budget), partial(self._on_local, piece)
             )
         except Exception as error:
             self.post(self._on_local, piece, error)

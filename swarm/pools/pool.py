@@ -104,6 +104,11 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
             self._dispatcher.stop()
         super().terminate()
 
+    def join(self) -> None:
+        super().join()
+        if self._dispatcher is not None:
+            self._dispatcher.join()
+
     def _map_async(
         self,
         func: Any,

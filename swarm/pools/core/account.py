@@ -18,10 +18,10 @@ _SAMPLE_SHARE: Final = 0.05
 
 @final
 class Tally:
-    """The calls of one function that have taken effect, and their seconds."""
+    """The calls of one function that have taken effect, and their seconds on a local worker."""
 
     def __init__(self) -> None:
-        self.local_count = self.remote_count = 0
+        self.remote_count = 0
         self.local_s = self.cpu_s = self.remote_s = 0.0
 
 
@@ -55,14 +55,12 @@ class Account:
         """Add a round that could have kept so many local workers busy."""
         work_s = cpu_s = 0.0
         for name, one in tallies.items():
-            local, count = self.costs[name].local, one.local_count + one.remote_count
-            call_s = one.local_s / one.local_count if one.local_count else local.value
-            remote_s = one.remote_count * call_s or one.remote_s
+            local, remote_s = self.costs[name].local, one.remote_s
             self.is_estimated &= local.count >= min(_SAMPLE_MIN, _SAMPLE_SHARE * one.remote_count)
             self.local_s, self.remote_s = self.local_s + one.local_s, self.remote_s + remote_s
             self._cpu_s += one.cpu_s
             work_s += one.local_s + remote_s
-            cpu_s += one.cpu_s * count / max(one.local_count, 1)
+            cpu_s += one.cpu_s * (1 + remote_s / (one.local_s or 1.0))
         is_helped = any([one.remote_count for one in tallies.values()])
         alone_s = max(work_s / workers, cpu_s / self.cores) if is_helped else seconds
         self._alone_s, self._saved_s = self._alone_s + alone_s, self._saved_s + alone_s - seconds

@@ -52,12 +52,14 @@ class NodeCosts:
         run: seconds of its calls.
         reference: what a local call took meanwhile, since later calls may be longer or shorter.
         overhead: all other time until a reply has arrived, transfers on a shared link included.
+        punctuality: how well its recent batches kept to their estimates, from 0 to 1.
         retry_at: when a node that seems not to pay is measured again.
     """
 
     def __init__(self) -> None:
         self.run, self.reference, self.overhead = Mean(0.8), Mean(0.8), Overhead()
         self.total_s = self.retry_at = 0.0
+        self.punctuality = 1.0
 
     def is_measured(self) -> bool:
         """Return whether decisions can rest on the samples."""
@@ -76,7 +78,7 @@ class Costs:
     """
 
     def __init__(self) -> None:
-        self.local, self.client, self.size_bytes = Mean(0.9), Overhead(), Mean(0.6)
+        self.local, self.client, self.size_bytes = Mean(0.8), Overhead(), Mean(0.6)
         self.nodes: defaultdict[str, NodeCosts] = defaultdict(NodeCosts)
         self.longest_s = 0.0
 

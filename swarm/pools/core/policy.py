@@ -13,6 +13,8 @@ from swarm.pools.core.state import RUNNING, Backlog, Batch, Function, Node, Piec
 
 PIECE_S: Final = 0.5
 """How long a piece should take a local worker, and the least for a batch before the end of a round."""
+BUDGET_S: Final = 4 * PIECE_S
+"""After so long a local worker hands back independent calls."""
 TICK_S: Final = 0.25
 _BATCH_MAX_S: Final = 5.0
 _BATCH_BYTES: Final = 4 * 1024 * 1024
@@ -132,7 +134,7 @@ class Policy:
             self.local_s(function, now),
         )
         if not own.run.count:
-            return int(is_idle)
+            return int(is_idle and (function.is_remote or local_s >= _LONG_S or not node.running))
         most = max(min(_GROWTH * own.run.count, int(_BATCH_BYTES / max(costs.size_bytes.value, 1))), 1)
         finish_s = self.finish_s(now) + self._unseen_s(now)
         target_s = min(max(finish_s / 16, PIECE_S), _BATCH_MAX_S)
@@ -174,7 +176,8 @@ class Policy:
             spans.append((began, began + check.count * local_s))
         ends = [due + _LATE_SHARE * min(due - began, rerun_s) for began, due in spans]
         # Without any, it only waits for earlier calls of its chunk.
-        return now if max(ends, default=now) - now > rerun_s else min(ends, default=math.inf)
+        worth_s = rerun_s * function.costs.nodes[batch.node.name].punctuality ** 2
+        return now if max(ends, default=now) - now > worth_s else min(ends, default=math.inf)
 
     def has_faster_node(self, batch: Batch, now: float) -> bool:
         """Return whether a node that has nothing left to do would finish a running batch much sooner."""

@@ -29,6 +29,7 @@ The driver calls :meth:`Scheduler.plan` after inputs from the mesh and at `wake_
 
 from __future__ import annotations
 
+import itertools
 import math
 from collections import defaultdict
 from typing import Any, Final, final
@@ -143,7 +144,6 @@ class Scheduler:
             run_s = count * function.costs.local.value or cpu_s
         function.costs.local.add(count, run_s)
         function.costs.longest_s = max(function.costs.longest_s, run_s / count)
-        tally.local_count += count
         tally.local_s += run_s
         tally.cpu_s += cpu_s
         if (check := piece.check) is not None and check.is_check():
@@ -215,8 +215,9 @@ class Scheduler:
         if batch.state != RUNNING:
             return
         self._measure(batch, sum(counts), run_s, now)
+        batch.state, batch.previous, batch.run_s = HELD, previous, run_s
         self._free_slot(batch, now)
-        batch.state, batch.previous, batch.run_s, batch.due_at = HELD, previous, run_s, now
+        batch.due_at = now
         batch.function.warm.add(batch.node.name)
         batch.node.loss_count = 0
         for piece, count in zip(batch.pieces, counts + [0] * len(batch.pieces), strict=False):
@@ -289,8 +290,9 @@ class Scheduler:
         pieces, batch.pieces, batch.state = batch.pieces, [], ENDED
         self.backlog.batches.pop(batch.number, None)
         tally = self._tallies[batch.function.name]
-        tally.remote_count += sum([piece.count for piece in pieces])
-        tally.remote_s += batch.run_s
+        count = sum([piece.count for piece in pieces])
+        tally.remote_count += count
+        tally.remote_s += count * batch.function.costs.local.value or batch.run_s
         batch.function.commit_count += 1
         self._account.nodes.add(batch.node.name)
         for piece, result in zip(pieces, results, strict=False):
@@ -488,11 +490,16 @@ class Scheduler:
             piece = queue.pieces[0]
             is_whole = piece.count <= count or (piece.chunk.is_independent and piece.is_splittable())
             if pieces and (
-                piece.start or not is_whole or (self.backlog.limit == 1 and not self._is_first(piece))
+                piece.start
+                or not is_whole
+                or piece.order() < pieces[0].order()
+                or (self.backlog.limit == 1 and not self._is_first(piece))
             ):
                 break
             # A local worker can enter a chunk with shared objects only at its frontier.
             from_end = not (piece.chunk.is_independent or function.is_remote or self.backlog.limit == 1)
+            if from_end and not pieces:  # so that the chunks in progress end together
+                piece = max(itertools.islice(queue.pieces, self.backlog.workers), key=lambda one: one.count)
             pieces.append(piece := queue.take(piece, count, from_end))
             count = count - piece.count if piece.start + piece.count == piece.chunk.size else 0
         return pieces
@@ -517,7 +524,10 @@ class Scheduler:
         self.effects.append((SEND, batch))
 
     def _free_slot(self, batch: Batch, now: float) -> None:
-        node = batch.node
+        node, expected_s = batch.node, batch.due_at - batch.started_at
+        if batch.count and expected_s and (batch.state == HELD or now > batch.due_at):
+            own = batch.function.costs.nodes[node.name]
+            own.punctuality = (own.punctuality + expected_s / max(now - batch.started_at, expected_s)) / 2
         if node.running.index(batch) < node.slots < len(node.running):
             after = node.running[node.slots]
             after.started_at, after.due_at = now, now + after.function.costs.batch_s(node.name, after.count)
