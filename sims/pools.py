@@ -188,7 +188,7 @@ class PoolSimulation:
         (number, positions), workload = piece.chunk.calls, self._workload
         calls = positions[piece.start : piece.start + piece.count]
         calls = positions[piece.start :] if workload.changing.intersection(calls) else calls
-        if workload.is_independent and (self._house.workers > 1 or self._core.backlog.nodes):
+        if workload.is_independent and self._core.policy.has_budget(piece):
             ends = list(itertools.accumulate(workload.rounds[number][calls.start : calls.stop]))
             calls = calls[: bisect.bisect(ends, BUDGET_S) + 1]
         if raising := workload.raising.intersection(calls):

@@ -244,21 +244,15 @@ class Dispatcher:
             give_up(error)
 
     def _start(self, piece: Piece) -> None:
-        chunk, backlog = piece.chunk, self.scheduler.backlog
+        chunk = piece.chunk
         work: Work = chunk.calls
         self.on_taken(work)
         if self.placement.is_remote:
             self.has_started.set()
             if self.standby is not None:
                 self.standby.release()
-        if chunk.is_independent:  # a lone worker keeps the order of its calls by returning none
-            end, has_budget = piece.start + piece.count, backlog.workers > 1 or bool(backlog.nodes)
-        else:
-            end, has_budget = (
-                chunk.size,
-                piece.count < chunk.size
-                and not (piece.start or piece.function.costs.local.count or backlog.nodes),
-            )
+        end = piece.start + piece.count if chunk.is_independent else chunk.size
+        has_budget = chunk.is_splittable and self.scheduler.policy.has_budget(piece)
         calls = work.frozen or (work.function, work.items[piece.start : end])
         try:
             if not work.is_wanted() or self.cancellation is not None:

@@ -8,6 +8,9 @@ from dataclasses import replace
 import pytest
 
 from sims.pools import Faults, House, Machine, PoolSimulation, Workload, chunks_of, time_alone
+from swarm.pools.core.account import Account
+from swarm.pools.core.scheduler import Scheduler
+from swarm.pools.core.state import Chunk
 
 SEEDS = range(int(os.environ.get("SWARM_POOL_SEEDS", "1000")))
 
@@ -110,3 +113,12 @@ def test_nodes_help_again_after_an_outage_and_a_sleep():
     faults = Faults([("n", 5, 15)], [(30, 120)])
     outcome = PoolSimulation(House(1, [Machine("n", 1)]), Workload([[0.1] * 1000]), faults).run()
     assert [one[2] for one in outcome.effects[-200:]].count("n") > 80
+
+
+def test_only_a_long_run_pays_for_large_packages():
+    for count, is_remote, is_granted in [(20, False, False), (200, False, True), (20, True, True)]:
+        scheduler = Scheduler(Account(1), 1, 0, is_remote, True)
+        scheduler.function("f").costs.local.add(1, 1.0)
+        scheduler.add("f", [Chunk(None, count, True, True)], 0.0)
+        assert scheduler.policy.can_afford_packages(0.1, 0.0)
+        assert scheduler.policy.can_afford_packages(5.0, 0.0) == is_granted

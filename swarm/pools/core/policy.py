@@ -120,6 +120,13 @@ class Policy:
         target_s = min(PIECE_S, max(self.finish_s(now) / 3, _SHORT_S)) if self._backlog.nodes else PIECE_S
         return max(int(max(target_s, piece.chunk.piece_min_s) / known.value), 1)
 
+    def has_budget(self, piece: Piece) -> bool:
+        """Return whether a local worker may run fewer independent calls, or more others, than a piece has."""
+        backlog, is_part = self._backlog, piece.count < piece.chunk.size
+        if piece.chunk.is_independent:  # a lone worker may have its next chunk already, and keeps the order
+            return is_part or backlog.workers > 1 or bool(backlog.nodes)
+        return is_part and not (piece.start or piece.function.costs.local.count or backlog.nodes)
+
     def free_at(self, node: Node, now: float) -> float:
         """Return when a node could start one more batch."""
         ends = sorted([one.due_at for one in node.running])
