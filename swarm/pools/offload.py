@@ -17,7 +17,7 @@ import swarm
 from swarm.adapter import release_slot
 from swarm.adapter.files import holding_writes
 from swarm.adapter.nodes import package_pacer
-from swarm.errors import ConnectFailed, ConnectionLost, LocalProtocolError
+from swarm.errors import ConnectFailed, ConnectionLost, LocalProtocolError, Refused
 from swarm.pools import summary
 from swarm.pools.calls import NeedsClient, UnfitNode
 from swarm.pools.checks import Check
@@ -130,7 +130,8 @@ class Offload:
                     summary.say(f"running on this computer only: {summary.reasons[summary.NO_MESH]}")
             return []
         summary.reasons.pop(summary.NO_MESH, None)
-        self._was_away()
+        if self._was_away() and time.time() - self._heard_at > _AWAY_S and not self._pool.is_stopped:
+            self._sends.put(self._remote.close)  # an idle pool would later take the job's end for a cancel
         self._heard_at = time.time()
         return [
             (
@@ -292,7 +293,8 @@ class Offload:
             return
         is_lost = isinstance(error, ConnectionLost | ConnectFailed | LocalProtocolError | TimeoutError)
         is_cancelled = isinstance(error, swarm.TaskCancelled | CancelledError)
-        if is_cancelled and job is not None:  # a new leader does not know that a job had expired
+        # A new leader does not know that a job had expired, and a forgotten job refuses tasks.
+        if (is_cancelled or isinstance(error, Refused)) and job is not None:
             is_lost = job.has_expired or job is not self._remote.job or self._was_away()
         if is_lost or self._pool.is_stopped:
             self._sends.put(lambda: self._remote.close() if job is self._remote.job else None)
