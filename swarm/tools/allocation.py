@@ -28,7 +28,7 @@ from swarm.tools.commands import read_some, show_output
 from swarm.tools.folders import COMMAND_VARIABLE, serve_changes, stage_changes, subfolders, why_killed
 from swarm.tools.survey import Site
 from swarm.trees.ignore_files import IgnoreRules
-from swarm.trees.originals import APPENDED, REPLACED
+from swarm.trees.originals import APPENDED, DELETED, REPLACED
 from swarm.trees.privacy import is_home
 from swarm.trees.staging import Staged, why_not_saved
 from swarm.trees.walk import listed
@@ -147,10 +147,11 @@ class Allocation:
             self._is_stopped = True
             _wait_for_all([member.agent.open(_stop_commands) for member in self.members])
 
-    def fetch(self, deletes: bool = True) -> None:
+    def fetch(self, kept: Sequence[str] = ()) -> None:
         """Stop all commands, and bring back the files of the nodes that are left.
 
-        What they have deleted is deleted here only if `deletes`, and the files of all nodes have arrived.
+        What they have deleted is deleted here only if the files of all nodes have arrived, and never in the
+        folders `kept`.
 
         Raises:
             Untraceable: see there.
@@ -170,13 +171,15 @@ class Allocation:
                 except SwarmError as error:
                     errors.append(error)
             for member, staged in changes:
-                for name, one in staged.originals.items():
+                for name, one in list(staged.originals.items()):
+                    if one.change == DELETED and any(map(Path(name).is_relative_to, kept)):
+                        del staged.originals[name]
                     # An untraced node knows only that a file has grown. Each rank may have written it anew.
                     if one.change == APPENDED and (one.size or one.mtime_ns):
                         staged.originals[name] = one._replace(change=REPLACED)
                 try:
                     node = member.site.node
-                    writer.commit(staged, node["name"], str(node["id"]), deletes=deletes and not errors)
+                    writer.commit(staged, node["name"], str(node["id"]), deletes=not errors)
                 except (OSError, ValueError) as error:
                     errors.append(StorageError(why_not_saved(error)))
         if errors:

@@ -23,7 +23,7 @@ from swarm.client.mesh import Mesh
 from swarm.core.errors import ConfigError, SwarmError
 from swarm.reservations import unreserved
 from swarm.tools.agents import NodeLost, Stream
-from swarm.tools.allocation import Allocation, Input, allocate
+from swarm.tools.allocation import Allocation, Input, Untraceable, allocate
 from swarm.tools.commands import run_command
 from swarm.tools.programs import find_program, output_of, write_script
 from swarm.tools.spark_tables import LOG_SETTING, Tables, logging_of_commits
@@ -69,14 +69,27 @@ def spark_submit(
         if free.get(site.node["id"])
     ]
     bundles = bundles or [{"cpus": int(site.node["slots"]), "node": site.node["id"]} for site in sites]
-    with allocate(mesh, sites, bundles, "PACK", say, words) as allocation:
-        names = ", ".join([member.site.node["name"] for member in allocation.members])
-        cores = sum([member.cores for member in allocation.members])
-        say(f"starting {sites[0].kind}: {cores} cores of {names}, with the driver on the first")
-        return _run_program(allocation, words, cores, say)
+    given = Input()
+
+    def attempt(is_traced: bool) -> int:
+        with allocate(mesh, sites, bundles, "PACK", say, words, is_traced) as allocation:
+            names = ", ".join([member.site.node["name"] for member in allocation.members])
+            cores = sum([member.cores for member in allocation.members])
+            say(f"starting {sites[0].kind}: {cores} cores of {names}, with the driver on the first")
+            return _run_program(allocation, words, cores, given, say)
+
+    try:
+        return attempt(is_traced=True)
+    except Untraceable as obstacle:
+        if not given.keep():
+            raise SwarmError(f"{obstacle}, so the run must start again; give its input as a file") from None
+        say(f"starting again without merging appends, as {obstacle}")
+        return attempt(is_traced=False)
 
 
-def _run_program(allocation: Allocation, words: list[str], cores: int, say: Callable[[str], object]) -> int:
+def _run_program(
+    allocation: Allocation, words: list[str], cores: int, given: Input, say: Callable[[str], object]
+) -> int:
     log = f"swarm-spark-{secrets.token_hex(8)}.log"
     tables = Tables(allocation, log, say)
     if len(allocation.members) > 1:
@@ -90,11 +103,11 @@ def _run_program(allocation: Allocation, words: list[str], cores: int, say: Call
         with contextlib.suppress(NodeLost):  # fetching says so
             if reason := tables.withdraw_incomplete():
                 report(reason)
-        with tables.removing_replaced():
-            allocation.fetch(deletes=False)  # withdrawing a table must not delete its old parts here
+        with tables.naming_stray_parts():
+            allocation.fetch(kept=tables.withdrawn)  # their old parts stay here
 
     try:
-        code = allocation.run(_start(allocation, words, cores, log), Input())
+        code = allocation.run(_start(allocation, words, cores, log), given)
     except (SwarmError, KeyboardInterrupt):
         with contextlib.suppress(SwarmError):
             fetch(say)

@@ -18,7 +18,6 @@ from typing import Final, final
 from swarm.core.errors import SwarmError
 from swarm.tools.agents import NodeLost, Stream
 from swarm.tools.allocation import Allocation
-from swarm.trees.changes import version_at
 
 LOG_SETTING: Final = "spark.swarm.commitLog"
 """Names the run's log in each node's temporary folder."""
@@ -47,13 +46,17 @@ logger.commits.appenderRef.console.level = warn
 
 @final
 class Tables:
-    """The tables of one run. Make it before Spark starts."""
+    """The tables of one run. Make it before Spark starts.
+
+    Attributes:
+        withdrawn: the folders of those that are not returned.
+    """
 
     def __init__(self, allocation: Allocation, log: str, say: Callable[[str], object]) -> None:
         self._log, self._say = log, say
         self._head, *self._others = allocation.members
         self._sent: dict[str, int] = self._head.agent.open(_files_here).result()
-        self._versions = {name: version_at(Path(name)) for name in self._sent}
+        self.withdrawn: Final[list[str]] = []
 
     def withdraw_incomplete(self) -> str:
         """After Spark has stopped: withdraw the tables of which the head lacks parts, and say why, or "".
@@ -67,10 +70,13 @@ class Tables:
                 written = member.agent.open(_written, self._log).result()
             except SwarmError as error:  # nobody knows which parts it had
                 if doubtful := head.open(_withdraw_new, self._sent).result():
+                    self.withdrawn.extend(doubtful)
                     reason = reason or f"{error}; {', '.join(doubtful)} may lack parts and is not returned"
                 continue
             for table, shown in head.open(_withdraw_lacking, written).result():
-                member.agent.open(_remove_drafts, table).result()
+                self.withdrawn.append(shown)
+                with contextlib.suppress(NodeLost):  # fetching says so
+                    member.agent.open(_remove_drafts, table).result()
                 reason = reason or (
                     f"the table {shown} is incomplete and was withdrawn, because {member.site.node['name']} "
                     f"wrote its parts to its own disk. Run on one node with `--jvm --on "
@@ -79,19 +85,15 @@ class Tables:
         return reason
 
     @contextlib.contextmanager
-    def removing_replaced(self) -> Iterator[None]:
-        """After a block has brought the files back, remove the old parts of tables that Spark overwrote."""
+    def naming_stray_parts(self) -> Iterator[None]:
+        """After a block has brought the files back, name the parts that do not belong to their new table."""
         now: dict[str, int] = {}
         with contextlib.suppress(NodeLost):  # the block says so
             now = self._head.agent.open(_files_here).result()
         yield
         for mark in [Path(name) for name, written in now.items() if written != self._sent.get(name)]:
             for path in _table_files(mark.parent) if mark.name == "_SUCCESS" else ():
-                if (name := path.as_posix()) in now:
-                    continue
-                if name in self._sent and self._versions[name] == version_at(path):
-                    path.unlink()
-                else:
+                if (name := path.as_posix()) not in now:
                     self._say(
                         f"{name} is no part of the table that Spark wrote; remove it before reading that"
                     )

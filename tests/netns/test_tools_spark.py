@@ -34,9 +34,14 @@ def test_sql_runs_on_the_nodes_that_have_java():
 
 
 WRITING = """
+print("started", flush=True)
 from pyspark.sql import SparkSession
 spark = SparkSession.builder.config("spark.scheduler.minRegisteredResourcesRatio", 1).getOrCreate()
 spark.range(0, 1000, 1, 8).write.mode("overwrite").csv("out")
+import pathlib
+pathlib.Path("stale").unlink(missing_ok=True)
+with open("log", "a") as log:
+    print("driver", file=log)
 """
 
 
@@ -52,10 +57,14 @@ def test_a_table_comes_back_whole_or_not_at_all():
         out.mkdir()
         for name, text in {"part-00000-old.csv": "-1\n", "_SUCCESS": ""}.items():
             (out / name).write_text(text)
+        (boards.work / "stale").touch()
         _, errors = boards.sh("swarm spark-submit --jvm write.py", code=1, seconds=500)
         assert "the table out is incomplete" in errors, errors
         assert sorted(path.name for path in out.iterdir()) == ["_SUCCESS", "part-00000-old.csv"]
         boards.wait_idle()
-        boards.sh("swarm spark-submit --jvm --on n0 write.py", seconds=500)
+        assert not (boards.work / "stale").exists()
+        meanwhile = "{ read line; echo user >> log; cat; }"
+        boards.sh(f"swarm spark-submit --jvm --on n0 write.py | {meanwhile}", seconds=500)
+        assert (boards.work / "log").read_text().split() == ["driver", "user", "driver"]
         rows = [int(row) for path in out.glob("part-*") for row in path.read_text().split()]
         assert sorted(rows) == list(range(1000))
