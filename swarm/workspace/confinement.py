@@ -203,7 +203,7 @@ class Confinement:
             self._markers.discard(name)
         if is_change and not (request.makes_folder and os.path.lexists(path)):
             self._note_change(name, path, request)
-        elif name not in self._sizes:
+        elif name not in self._sizes and (is_change or not os.path.isdir(path)):  # imports test folders
             self._note_look(name)
         if request.action == LIST and request.pid in self._early:
             self._early[request.pid].add(path)
