@@ -27,8 +27,10 @@ if __name__ == "__main__":
 def client_seconds(host, project, output):
     """Return the processor time of one run, from the start of Python."""
     command = ["sh", "-c", 'cd "$0" && exec "$@"', str(project), host.python, "-m", "swarm", "python"]
-    variables = {"SWARM_HOME": str(host.nodes[0].home.root), "SWARM_REMOTE": "1"}
-    seconds = finished_json(host.spawn(*command, "job.py", output, environment=variables), 300)
+    variables = {"SWARM_HOME": str(host.nodes[0].home.root)}
+    seconds = finished_json(
+        host.spawn(*command, "--remote", "--unchecked", "job.py", output, environment=variables), 300
+    )
     assert len([path.unlink() for path in list((project / output).glob("*.out"))]) == 80
     return seconds
 

@@ -270,6 +270,21 @@ def test_maps_quorums_streams_limits_and_commands(laptop):
     assert output == ["limited 1.0", *["mapped 1.0"] * 3, "commanded 1.0"]
 
 
+def test_a_package_arrives_during_the_transaction_of_a_pool(laptop):
+    install(laptop.site, "pooled")
+    source = """
+        import multiprocessing, os
+        def late(name):
+            return __import__(name.lower()).VALUE
+        if __name__ == "__main__":
+            with multiprocessing.Pool() as pool:
+                print(*set(pool.map(late, ["POOLED"] * 8, 1)))
+    """
+    (laptop.work / "job.py").write_text(textwrap.dedent(source))
+    output, errors = laptop.python("-m", "swarm", "python", "--remote", "job.py")
+    assert (output, "% of the work" in errors) == (["pooled 1.0"], True), errors
+
+
 def test_named_requirements_stay_and_other_imports_arrive(laptop):
     wheel = make_wheel(laptop.work.with_name("wheels"), "dates", "0.1", source="VALUE = 'pinned'")
     install(laptop.site, "demanding", about="Requires-Dist: dates>=1\n")

@@ -127,7 +127,7 @@ if __name__ == "__main__":
             print(flush=True)
 """
     write({"job.py": program})
-    with laptop.start("python", "job.py") as process:
+    with laptop.start("python", "--remote", "job.py") as process:
         try:
             assert all(process.stdout.readline() for _ in range(4))
             process.send_signal(signal.SIGSTOP)
@@ -135,15 +135,16 @@ if __name__ == "__main__":
         finally:
             process.send_signal(signal.SIGCONT)
         errors = process.communicate(timeout=240)[1]
-    assert process.returncode == 0, errors
+    assert (process.returncode, "% of the work" in errors) == (0, True), errors
     assert sorted(map(int, Path("log").read_text().split())) == list(range(20))
 
 
-def test_a_pool_whose_job_has_expired_goes_on_at_home(laptop):
+def test_a_pool_whose_job_has_expired_goes_on(laptop):
     program = """
 import json, multiprocessing, os, subprocess, sys, time
 def run(number):
-    time.sleep(600 * (number > 0 and "SWARM_NODE" in os.environ))
+    while number and not os.path.exists("go"):
+        time.sleep(0.1)
     with open("log", "a") as file:
         print(number, file=file)
 def ask(*words):
@@ -155,10 +156,11 @@ if __name__ == "__main__":
         # The leader would give its own reason only after a minute.
         sys.modules["swarm.client.jobs.open_job"].SESSION_EXPIRED = "cancelled"
         ask("cancel", *[one["job"] for one in json.loads(ask("jobs", "--json")) if "nap" in one["name"]])
+        open("go", "w").close()
         rest.get()
 """
     write({"nap.py": program})
-    laptop.run("python", "nap.py")
+    assert "% of the work" in laptop.run("python", "--remote", "--unchecked", "nap.py")[1]
     assert sorted(Path("log").read_text().split()) == list("012345")
 
 
@@ -170,14 +172,16 @@ def run():
         file.write("once")
     return os.urandom(3_000_000)
 def lost(*_):
+    print("lost", flush=True)
+    swarm.Mesh.fetch_blocking = fetch
     raise swarm.errors.ConnectionLost("offline")
 if __name__ == "__main__":
-    swarm.Mesh.fetch_blocking = lost
+    fetch, swarm.Mesh.fetch_blocking = swarm.Mesh.fetch_blocking, lost
     with multiprocessing.Pool() as pool:
         pool.apply(run)
 """
     write({"job.py": program})
-    assert "ConnectionLost" in laptop.run("python", "job.py", code=1)[1]
+    assert laptop.run("python", "--remote", "--unchecked", "job.py")[0] == "lost\n"
     assert Path("log").read_text() == "once"
 
 

@@ -14,7 +14,7 @@ from tests.mesh_processes import agreed_leader, finished_well, wait_for
 CHILD = """
 import multiprocessing, os
 with multiprocessing.get_context("fork").Pool() as pool:
-    print(pool.map(os.system, ["python3 -c 'import msgpack'"] * 2))
+    print(pool.map(os.system, ["printenv SWARM_NODE >/dev/null && python3 -c 'import msgpack'"] * 2))
 """
 
 
@@ -26,7 +26,7 @@ def test_python3_in_a_script_or_pool_is_not_that_of_the_nodes_system(host, tmp_p
     node.wait_ready()
     (project := tmp_path / "project").mkdir()
     (project / "job.py").write_text(CHILD)
-    for command in ("python", "submit"):
+    for command in ("python --remote --unchecked", "submit"):
         line = f"cd {project} && exec {sys.executable} -m swarm {command} job.py"
         variables = {"SWARM_HOME": str(node.home.root), "PATH": f"{tmp_path}:{os.defpath}"}
         assert finished_well(host.spawn("sh", "-c", line, environment=variables)) == "[0, 0]\n"

@@ -269,3 +269,42 @@ def test_a_record_tells_sizes_and_open_files_and_writes_can_be_discarded(batches
     writes.discard()
     writes.discard()
     assert (path.parent.exists(), Path("log").read_text()) == (False, "old\n")
+
+
+POOL = """
+import multiprocessing
+def work(n):
+    exec(sys.argv[1])
+if __name__ == "__main__":
+    with multiprocessing.Pool() as pool:
+        pool.map(work, range(6), 1)
+        pool.map(work, range(6, 12), 1)
+"""
+
+
+def test_the_calls_of_a_pool_take_effect_once(laptop):
+    code = """
+os.makedirs('out/deep', exist_ok=True)
+with tempfile.TemporaryDirectory() as folder:
+    sh(f'cat a > {folder}/x; cp {folder}/x out/deep/{n}')
+add('log', f'{n} ')
+try: n < 6 or os.mkdir(f'group{n % 3}') or add('log', 'first ')
+except FileExistsError: pass
+"""
+    write({"job.py": START + POOL, "a": "1"})
+    _, err = laptop.run("python", "--remote", "job.py", code)
+    assert "% of the work" in err, err
+    assert sorted(Path("log").read_text().split()) == sorted([*map(str, range(12)), *["first"] * 3])
+    assert state(Path("out/deep")) == dict.fromkeys(map(str, range(12)), b"1")
+
+
+@pytest.mark.parametrize("options", [[], ["--unchecked"]])
+def test_a_pool_with_a_locked_counter_stays_at_home(laptop, options):
+    code = """
+with open('lock', 'w') as lock:
+    fcntl.flock(lock, fcntl.LOCK_EX)
+    Path('count').write_text(str(int(Path('count').read_text()) + 1))
+"""
+    write({"job.py": START + POOL, "count": "0"})
+    _, err = laptop.run("python", "--remote", *options, "job.py", code)
+    assert (Path("count").read_text(), "'lock'" in err) == ("12", True), err
