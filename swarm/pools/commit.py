@@ -32,7 +32,10 @@ class Committer:
             if path := finding.difference(str(self._root)):
                 if finding.base == "program":
                     raise UnfitNode(f"a node lacks the program {finding.name!r}")
-                raise NeedsClient(f"it uses {path!r}, which is outside the workspace")
+                is_setting_of_node = finding.base == "home" and finding.name[0] == "." and finding.state
+                raise (UnfitNode if is_setting_of_node else NeedsClient)(
+                    f"it uses {path!r}, which is outside the workspace"
+                )
         for name in sorted(record.footprint.seen.missed - self._workspace.returned):
             if os.path.lexists(self._root / name):
                 for top in map(str, reversed(PurePosixPath(name, "_").parents[:-1])):

@@ -6,6 +6,7 @@ import contextlib
 import ipaddress
 import mmap
 import os
+import re
 import stat
 import time
 from collections import Counter
@@ -27,9 +28,10 @@ _PYTHON_STARTED: Final = f"/{os.path.dirname(ORDERS)}/sitecustomize.py"
 """A new Python looks at this file before it runs any code of the task."""
 _NAME_SERVICES: Final = (
     *("/run/nscd/", "/run/systemd/userdb/", "/run/systemd/resolve/", "/run/avahi-daemon/"),
-    *("/lib/sss/", "/dev/socket/"),
+    *("/run/uuidd/", "/lib/sss/", "/dev/socket/"),
 )
-"""The C library asks these sockets for users and hosts."""
+"""The C library asks these sockets for users, hosts and unique ids."""
+_OPEN_ALREADY: Final = re.compile(r"/dev/(?:std(?:in|out|err)|fd/[012])")
 _DNS_PORT: Final = 53
 _POLL_COUNT: Final = 3
 _POLL_S: Final = 2.0
@@ -80,14 +82,14 @@ class Confinement:
             if request.action == NETWORK:
                 self._judge_network(request)
             elif request.action == SIGNAL:
-                if request.signalled() not in self._processes():
+                if request.signalled() not in (0, *self._processes()):
                     raise Refused("it sends a signal to another process")
             elif request.action == LOCK:
                 if request.locks_exclusively():
                     self._judge_lock(os.path.realpath(request.path))
             elif request.action == LIST:
                 if request.pid not in self._importers:
-                    self._judge_path(os.path.realpath(request.path), request)
+                    self._judge_path(request.given or os.readlink(request.path[:-1]), request)
             elif link := request.new_link():
                 self._judge_path(link.path, link)
             elif request.given:
@@ -175,7 +177,7 @@ class Confinement:
             self._importers.add(request.pid)
         elif request.given.endswith(_PYTHON_STARTED):
             self._early.pop(request.pid, None)
-        else:
+        elif not _OPEN_ALREADY.fullmatch(request.given):
             if request.action == RUN:
                 self._note_listings(request.pid)
             self._importers.discard(request.pid)

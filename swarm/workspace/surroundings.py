@@ -86,6 +86,7 @@ class Surroundings:
         if request.flags & os.O_EXCL and not is_there:
             if folder == _SHARED_MEMORY or (request.is_private and f"{folder}/" in self._scratches):
                 self.temporary.add(path)
+                self._found.pop(path, None)
                 return True
         if request.makes_folder and self._is_setting(path):
             return True

@@ -92,11 +92,12 @@ class Tracer:
         if code := attached.result():
             raise OSError(code, f"ptrace is refused: {os.strerror(code)}")
 
-    def pass_libraries(self, *roots: str) -> None:
-        """Let reads of libraries, which are most calls, go on unjudged, except around some folders."""
+    def pass_libraries(self, *roots: str, packages: str = "/lib") -> None:
+        """Let reads of libraries and in `packages`, which are most calls, pass, except around `roots`."""
         places = {
             "/etc/",
             "/lib/",
+            f"{packages}/",
             "/usr/lib/",
             "/usr/share/",
             f"{sys.prefix}/lib/",

@@ -102,6 +102,7 @@ def batches(laptop, mesh):
         "os.rename('d', 'e'); os.remove('a'); os.mkdir('a'); os.symlink('log', 'l'); os.chmod('log', 0o700)",
         "shutil.rmtree('d'); Path('d').touch(); os.replace(tempfile.mkstemp(dir='.')[1], 'a')",
         "sh('cp a c; gzip -n c; sed -i s/2/3/ d/b; mkdir -p x/y; echo z >>log 2>/dev/null; id >/dev/stderr')",
+        "sh('timeout 0.1 sleep 99; echo $? > code')",
         "with tempfile.TemporaryDirectory() as t: shutil.copy('a', t); shutil.move(t + '/a', 'moved')",
         "c = sqlite3.connect; c('db').execute('select * from t'); c('own').execute('create table t (x)')",
         "import multiprocessing as m; m.get_context('fork').Lock(); Path('a').resolve(); add('data/new', '')",

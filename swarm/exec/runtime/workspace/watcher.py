@@ -142,7 +142,11 @@ class Watcher:
                 self._manifest = manifest_untrusted(manifest_in(file), self._first[0].entries)
             self._digest = manifest.digest
         self._gate = Gate(self._tree, self._manifest.header)
-        self._tracer.pass_libraries(self._tree.root, *self._manifest.header.roots.splitlines())
+        self._tracer.pass_libraries(
+            self._tree.root,
+            *self._manifest.header.roots.splitlines(),
+            packages=str(self._store.parent / ENVIRONMENTS),
+        )
         lacking: list[object] = []
         for digest, size in self._manifest.cached.items():
             mark_used(self._store, job, digest.hex())
