@@ -49,6 +49,7 @@ class Surroundings:
         caches = [f"{self._home}/.cache", f"{self._home}/Library/Caches", "/var/cache"]
         caches += filter(None, [os.environ.get("XDG_CACHE_HOME")])
         self._writable = (*own, *_HARMLESS_DEVICES, *_prefixes(caches))
+        self._of_shell = _prefixes([os.environ.get(name, "") for name in ("PWD", "OLDPWD")])  # it tests them
         self._found: dict[str, bytes] = {}
         self._lacked: set[str] = set()
         self._given: object = None
@@ -64,7 +65,9 @@ class Surroundings:
             beside = [
                 f"{os.path.dirname(one)}/{last}" for one in programs for last in ("lib", "libexec", "share")
             ]
-            places = _prefixes([*libraries, *programs, *beside])
+            places = _prefixes(
+                [*libraries, *programs, *beside, *os.environ.get("LD_LIBRARY_PATH", "").split(":")]
+            )
             apart = [
                 one
                 for one in places
@@ -106,11 +109,13 @@ class Surroundings:
             self._lacked.add(name)
         if f"{path}/".startswith(self._installed) and not path.startswith(f"{_SHARED_MEMORY}/"):
             return True
+        if self.is_own(os.path.realpath(path)):  # the temporary folder of a Mac is behind a link
+            return True
         is_setting = self._is_setting(path)
         if request.action == LIST:
             return is_setting
         if os.path.isdir(path):
-            above = (self._root, *self._scratches, *self._installed, *self._writable)
+            above = (self._root, *self._of_shell, *self._scratches, *self._installed, *self._writable)
             if any([one.startswith(f"{path.rstrip('/')}/") for one in above]):
                 return True
         elif request.action in (OPEN, RUN) and os.path.exists(path) and not is_setting:

@@ -188,7 +188,7 @@ class Transaction:
                 self._stop(UnfitNode("it starts a program, and the node cannot observe that"))
         elif isinstance(path := confinement.report(event, args), Exception):
             self._stop(_verdict_for(path))
-        elif self._is_checked and f"{path}/".startswith(f"{self.root}/"):
+        elif self._is_checked and (path if event == "swarm.stat" else f"{path}/").startswith(f"{self.root}/"):
             name = os.path.relpath(path, self.root)
             self._stop(UnfitNode(f"it uses {name!r}, and the node cannot observe files"))
 

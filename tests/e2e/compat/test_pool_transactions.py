@@ -202,6 +202,13 @@ def test_a_child_is_stopped_before_it_uses_a_file_outside(batches, tmp_path, lin
     assert state(tmp_path) == {"old": b"1"}
 
 
+def test_a_shell_and_common_packages_depend_on_nothing_outside(batches):
+    pytest.importorskip("sklearn")
+    assert batches.run("sh('bash -c true')")[0].footprint.outside == ()
+    for watches in "01":
+        assert batches.run("import sklearn.svm", watches=watches)[0].footprint.outside == ()
+
+
 def test_what_only_the_client_has_is_noticed(batches, tmp_path, monkeypatch):
     looks = [f"os.path.exists({name!r})" for name in (f"{tmp_path}/x", os.path.relpath(tmp_path / "x"))]
     replies = [batches.run(code) for code in (*looks, "sh('x')")]
