@@ -15,7 +15,6 @@ import pytest
 from swarm.client.specs.incoming_writes import IncomingWrites
 from swarm.errors import SwarmError
 from swarm.serialization.folders.directories import pack_directory, write_mapping
-from swarm.trees import results
 from swarm.trees.originals import APPENDED, DELETED, Original, digest_and_size
 from swarm.trees.results import ResultWriter
 from swarm.trees.returned import save_files
@@ -40,7 +39,7 @@ def test_staged_files_match_no_pattern_and_can_be_discarded(tmp_path):
 
 @pytest.mark.parametrize("in_memory", [0, 10**6])
 def test_appends_tear_no_line_of_another_writer(tmp_path, monkeypatch, in_memory):
-    monkeypatch.setattr(results, "_IN_MEMORY_BYTES_MAX", in_memory)
+    monkeypatch.setattr("swarm.trees.writer._IN_MEMORY_BYTES_MAX", in_memory)
     writer, loop = ResultWriter(tmp_path, len), "echo; until [ -e stop ]; do echo $((n+=1)) >>log; done"
     with subprocess.Popen(["sh", "-c", loop], cwd=tmp_path, stdout=subprocess.PIPE) as other:
         try:
@@ -56,7 +55,7 @@ def test_appends_tear_no_line_of_another_writer(tmp_path, monkeypatch, in_memory
 
 @pytest.mark.parametrize("in_memory", [0, 10**6])
 def test_an_append_that_does_not_fit_is_taken_back_and_nothing_is_deleted(tmp_path, monkeypatch, in_memory):
-    monkeypatch.setattr(results, "_IN_MEMORY_BYTES_MAX", in_memory)
+    monkeypatch.setattr("swarm.trees.writer._IN_MEMORY_BYTES_MAX", in_memory)
     write_mapping({"log": "", "input": ""}, tmp_path)
     os.truncate(tmp_path / "log", 10**8)
     limits = resource.getrlimit(resource.RLIMIT_FSIZE)
