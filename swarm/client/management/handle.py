@@ -78,8 +78,8 @@ class JobHandle:
         details = with_work(self._ask, job_details(self._ask, self.id))
         jobs = [details, *[job_details(self._ask, job) for job in details.get("work", {}).get("jobs", [])]]
         found = [TaskInfo.from_row(row) for job in jobs for row in job["tasks_detail"]]
-        total = details.get("chunks", details["tasks"])["total"]
-        total += details["work"]["tasks"]["total"] if "work" in details else 0
+        total = details["tasks"]["total"] + (details["work"]["tasks"]["total"] if "work" in details else 0)
+        total += sum([job["chunks"]["total"] - job["tasks"]["total"] for job in jobs if "chunks" in job])
         if len(found) < total:
             self._say(f"job {self.id} has {total} tasks, but the mesh lists only {len(found)}")
         return found
