@@ -9,6 +9,7 @@ import os
 import pytest
 
 from tests.netns import test_household
+from tests.netns.test_household_pools import compare
 from tests.netns.wine import WindowsHousehold
 
 pytestmark = pytest.mark.timeout(900)
@@ -47,6 +48,32 @@ def either(house):
 
 def test_mpi_points_to_wsl(house):
     assert "WSL" in house.sh("swarm mpirun true", code=2)[1]
+
+
+POOL = """
+import concurrent.futures, multiprocessing, os, pathlib, time, joblib
+def step(n):
+    time.sleep(0.2)
+    pathlib.Path("out", f"{n}.bin").write_bytes(pathlib.Path("data").read_bytes() * n)
+    return n * n
+if __name__ == "__main__":
+    os.mkdir("out")
+    """
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "with multiprocessing.Pool() as pool: print(pool.map(step, range(20)))",
+        "with concurrent.futures.ProcessPoolExecutor() as pool: print(list(pool.map(step, range(20))))",
+        "print(joblib.Parallel(-1)(map(joblib.delayed(step), range(20))))",
+    ],
+    ids=["Pool", "executor", "joblib"],
+)
+def test_a_pool(house, line):
+    house.write("data", "x")
+    house.write("job.py", POOL + line)
+    compare(house, "job.py")
 
 
 def contents(folder):

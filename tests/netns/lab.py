@@ -12,7 +12,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -152,17 +152,18 @@ class NamespaceHost(Host):
         try:
             super().close()
         finally:
-            self._kill_all()
+            self.signal_all(signal.SIGKILL)
         if self.root:
             with contextlib.suppress(OSError):
                 Path(f"{self.root}{self.folder}").rmdir()
 
-    def _kill_all(self) -> None:
+    def signal_all(self, number: int) -> None:
+        """Send a signal to all its processes."""
         command = ["ip", "netns", "pids", self.namespace]
         left = subprocess.run(command, check=False, capture_output=True, timeout=20, text=True)
         for pid in left.stdout.split():
             with contextlib.suppress(ProcessLookupError):
-                os.kill(int(pid), signal.SIGKILL)
+                os.kill(int(pid), number)
 
     def deafen(self) -> None:
         """Drop multicast and broadcast datagrams that come here."""
@@ -333,6 +334,17 @@ class Lab:
     def unplug(self, host: NamespaceHost) -> None:
         """Pull a host's cable: nothing comes or goes, and nobody is told."""
         ip("-n", self._core, "link", "set", self._ends[self.hosts.index(host)], "down")
+
+    @contextlib.contextmanager
+    def asleep(self, host: NamespaceHost) -> Iterator[None]:
+        """Stop a host's processes and its network during a block. Its clocks go on."""
+        host.signal_all(signal.SIGSTOP)
+        self.unplug(host)
+        try:
+            yield
+        finally:
+            self.plug(host)
+            host.signal_all(signal.SIGCONT)
 
     def plug(self, host: NamespaceHost) -> None:
         """Put a cable back that was pulled."""

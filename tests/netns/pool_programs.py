@@ -10,6 +10,31 @@ PHOTOS = """
         noise = Image.frombytes("RGB", (400, 300), random.Random(number).randbytes(360_000))
         noise.resize((1600, 1200)).save(f"photos/{number}.jpg", quality=85)
 """
+EFFECTS = """
+    import multiprocessing, os, pathlib, sys, time, uuid
+    def step(n):
+        pathlib.Path(f"out/{n}").write_text(str(n * n))
+        with open("out/rows", "a") as rows:
+            rows.write(f"{n}\\n")
+        print(f"call {n}\\n", end="", flush=True)
+        time.sleep(float(sys.argv[1]))
+        return n, f"{os.getuid()}:{uuid.uuid4()}"
+    if __name__ == "__main__":
+        os.mkdir("out")
+        with multiprocessing.Pool() as pool, open(f"{os.getcwd()}.remote", "ab", 0) as remote:
+            for first in range(0, 150 * int(sys.argv[2]), 150):
+                total = 0
+                for n, user in pool.imap_unordered(step, range(first, first + 150)):
+                    total += int(pathlib.Path(f"out/{n}").read_text())
+                    remote.write(b"" if user.startswith(f"{os.getuid()}:") else b".")
+                print("round", total, flush=True)
+                if os.path.exists("../stop"):
+                    break
+"""
+"""Takes a call's seconds and the most rounds. Beside its folder, it writes a byte for each result of a board.
+
+The user's id tells those apart, and passes the check of results because it is part of a word that varies.
+"""
 PROGRAMS = {
     "thumbnails": """
         from concurrent.futures import ProcessPoolExecutor
@@ -76,15 +101,17 @@ PROGRAMS = {
             csv.register_dialect("bars", delimiter="|"), urllib.parse.quote("a b"), string.Template("$a")
             decimal.getcontext().prec, ImageFile.LOAD_TRUNCATED_IMAGES = 4, True
             np.random.seed(1), np.set_printoptions(precision=2), Image.open("photos/0.jpg").load()
-        def look():
+        def look(_):
             found = mimetypes.guess_type("a.own"), calendar.firstweekday(), csv.get_dialect("bars").delimiter
+            state = np.random.get_state()  # each call draws the same, whichever worker it is on
             drawn = str(scipy.stats.norm.rvs(size=2))
+            np.random.set_state(state)
             return found, decimal.Decimal(1) / 3, ImageFile.LOAD_TRUNCATED_IMAGES, drawn
         configure()
         if __name__ == "__main__":
             for method in ("fork", "spawn"):
                 with multiprocessing.get_context(method).Pool() as pool:
-                    print(pool.apply(look))
+                    print(pool.map(look, range(12), 1))
     """,
     "progress": """
         from tqdm.contrib.concurrent import process_map

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import shutil
+import time
 
 import pytest
 
 from tests.mesh_processes import finished, wait_for
 from tests.netns.household import Household, needs_household
-from tests.netns.pool_programs import PACKAGES, PHOTOS, PROGRAMS
+from tests.netns.pool_programs import EFFECTS, PACKAGES, PHOTOS, PROGRAMS
 
 pytestmark = needs_household()
 
@@ -20,15 +21,14 @@ def outcome(house, output, folder):
     return sorted(output.splitlines()), files
 
 
-def compare(house, words, folder="out", meanwhile=tuple):
+def compare(house, words, folder="out", left_out=0):
     right = outcome(house, house.sh(f"python {words}")[0], folder)
-    process = house.client.spawn("sh", "-c", f"cd work; exec swarm python {words}")
-    meanwhile()
-    code, output, errors = finished(process, 600)
+    output, errors = house.sh(f"swarm python --remote {words}")
     print(errors)
-    assert (code, outcome(house, output, folder)) == (0, right)
-    assert "swarm: ran on" in errors
+    assert outcome(house, output, folder) == right
+    assert "% of the work" in errors
     assert "on this computer" not in errors
+    assert errors.count("does not run on") <= left_out
 
 
 def test_a_pool_with_an_initializer_runs_on_other_pythons(house):
@@ -55,16 +55,44 @@ class TestEverydayPrograms:
     def test_compileall(self, own):
         for name, source in PROGRAMS.items():
             own.write(f"library/{name}.py", source)
-        compare(own, "-m compileall -j0 library", "library/__pycache__")
+        compare(own, "-m compileall -j0 library", "library/__pycache__", left_out=2)  # other Pythons
 
-    def test_a_board_and_the_leader_are_lost(self, own):
-        own.write("job.py", PROGRAMS["monte_carlo"])
-        leader, log = own.leader(), own.work / "out/log"
+    def test_each_call_takes_effect_once_through_faults(self, own):
+        """A pool with --remote and one without run side by side, so that the laptop sleeps only once."""
 
-        def lose():
-            for count, board in ((5, next(one for one in own if one is not leader)), (20, leader)):
-                wait_for(lambda count=count: log.exists() and log.read_text().count("\n") >= count, 120.0)
-                own.power_off(board)
-            assert log.read_text().count("\n") < 60
+        def remote_calls(mode):
+            assert programs[mode].poll() is None, programs[mode].communicate()
+            return (own.work / f"{mode}.remote").stat().st_size
 
-        compare(own, "job.py 500000", meanwhile=lose)
+        def wait_for_help(when):
+            for mode, before in {mode: remote_calls(mode) for mode in programs}.items():
+                wait_for(lambda: remote_calls(mode) >= before + 25, 60.0, f"help for {mode} {when}")  # noqa: B023 - called at once
+                print(time.strftime("%X"), mode, when)
+
+        programs = {}
+        for mode, flag in (("default", ""), ("remote", "--remote")):
+            own.write(f"{mode}/job.py", EFFECTS)
+            own.write(f"{mode}.remote", "")
+            line = f"cd work/{mode}; exec swarm python {flag} job.py 0.2 1000 > ../{mode}.out"
+            programs[mode] = own.client.spawn("sh", "-c", line)
+        leader = own.leader()
+        other = next(one for one in own if one is not leader)
+        wait_for_help("at first")
+        own.power_off(other)
+        wait_for_help("without a board")
+        own.power_on(other)
+        (leader := own.leader()).kill()
+        wait_for_help("without the leader")
+        with own.lab.asleep(own.client):
+            leader.restart()
+            time.sleep(120)
+        wait_for_help("after the sleep")
+        own.write("stop", "")
+        for program in programs.values():
+            code, _, errors = finished(program, 300)
+            assert (code, "% of the work" in errors) == (0, True), errors
+        (own.work / "stop").unlink()
+        for mode in programs:
+            output = (own.work / f"{mode}.out").read_text()
+            seen, rounds = outcome(own, output, f"{mode}/out"), output.count("round")
+            assert seen == outcome(own, own.sh(f"cd {mode}; python job.py 0 {rounds}")[0], f"{mode}/out")
