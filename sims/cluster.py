@@ -23,7 +23,7 @@ from swarm.core.rng import Rng
 from swarm.exec.worker.pause import DRAINING, GOES_ON
 from swarm.gossip.table.interning import Interner
 from swarm.node import Node
-from swarm.wire.executor_frames import OUTPUT
+from swarm.wire.executor_frames import CPU_SHARE, OUTPUT
 from swarm.wire.messages import ENCODING_RAW
 
 PORT = 7117
@@ -266,6 +266,16 @@ class Cluster(Loop):
                 count += 1
         self._pump(host)
         return count
+
+    def tell_cpu_shares(self, index: int, after_s: float) -> None:
+        """Let the tasks that have run on a host for so long tell that they compute, at its slowness."""
+        host, now = self.hosts[index], self.engine.now
+        for number, executor in list(host.executors.items()):
+            if host.node is not None and executor.queue and now >= executor.begun_s + after_s:
+                share = min(1.0 / host.slowness, 1.0)
+                frame: list[object] = [CPU_SHARE, executor.queue[0].handle, share, now - executor.begun_s]
+                host.node.receive_executor_frames(number, [frame], host.now(now))
+                self._pump(host)
 
     def cut_links(self) -> None:
         """Let streams break at once that the network does not carry any more."""

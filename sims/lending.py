@@ -17,7 +17,7 @@ class Lender:
     """Uploads each input with its part, and again when the leader lacks it twice in a row.
 
     Args:
-        durability: `LENT` or `SESSION`.
+        durability: any but `REPLICATED`.
         inputs: task -> (part, digest, size).
         home: the host whose machine the client runs on, -1 for a machine without a node.
 

@@ -25,7 +25,7 @@ from swarm.core.effects import (
 )
 from swarm.node import Node
 from swarm.wire.codec import Body
-from swarm.wire.executor_frames import BESIDE, DECLINED, DONE, RECALLED
+from swarm.wire.executor_frames import BESIDE, DECLINED, DONE, RECALLED, WITHDRAWN
 from swarm.wire.facts import Output, outputs_untrusted
 
 
@@ -144,6 +144,10 @@ class Workplace(Carrier):
         """Give back what the executor has not begun: all but the first of its queue."""
         executor = host.executors.get(effect.executor)
         if executor is None:
+            return
+        if effect.is_begun:  # simulated tasks have no effects
+            if executor.queue and executor.queue[0].handle in effect.handles:
+                node.receive_executor_frames(effect.executor, [[WITHDRAWN, effect.handles[0]]], local)
             return
         recalled: list[int] = []
         kept = executor.queue[:1]

@@ -28,12 +28,15 @@ class Durability(enum.Enum):
         REPLICATED: on the disks of all nodes that keep the part. The client forgets them.
         LENT: on the client, and on the disk of a node of another host. The job can outlive its client, so
             inputs that are not used at once get replicas.
+        DEFERRED: on the client, and on the disk of the node of its own host, where tasks can begin at once.
+            The leader makes it `LENT` by a copy to another host, unless the job ends within seconds.
         SESSION: on the client, and on any one node, unsynced. Only for work that ends with its client.
     """
 
     REPLICATED = "replicated"
     LENT = "lent"
     SESSION = "session"
+    DEFERRED = "deferred"
 
 
 def borrowers(
@@ -50,7 +53,9 @@ def borrowers(
     able = {node: count for node, count in cores.items() if count > 0}
     if durability is Durability.REPLICATED:
         return {}
-    if durability is Durability.LENT:
+    if durability is Durability.DEFERRED and attached in local and attached in able:
+        return {attached: 1.0}
+    if durability is not Durability.SESSION:
         return {node: count for node, count in able.items() if node not in local}
     return able if able and attached not in local else {attached: 1.0}
 

@@ -553,17 +553,19 @@ class RunTasks(Effect):
 class RecallTasks(Effect):
     """Take back those of the tasks, by their handles, that an executor has not begun.
 
-    Answered by a frame `RECALLED` with the handles that will not run.
+    Answered by a frame `RECALLED` with the handles that will not run. With `is_begun` it is about the running
+    command instead, and is answered by `WITHDRAWN` if that has had no effect, else not at all.
     """
 
-    __slots__ = ("executor", "handles")
+    __slots__ = ("executor", "handles", "is_begun")
 
-    def __init__(self, executor: int, handles: list[int]) -> None:
+    def __init__(self, executor: int, handles: list[int], is_begun: bool = False) -> None:
+        self.is_begun: Final = is_begun
         self.executor: Final = executor
         self.handles: Final = handles
 
     def fields(self) -> tuple[object, ...]:
-        return (self.executor, self.handles)
+        return (self.executor, self.handles, self.is_begun)
 
 
 @final

@@ -255,7 +255,7 @@ class MeshWorld:
 
     def recall_tasks(self, effect: RecallTasks) -> None:
         """Take back tasks that an executor has not begun."""
-        self._pool.recall_nowait(effect.executor, effect.handles)
+        self._pool.recall_nowait(effect.executor, effect.handles, effect.is_begun)
 
     def kill_executor(self, executor: int, reason: str) -> None:
         """Kill an executor."""

@@ -124,6 +124,7 @@ from swarm.wire.messages import (
     SPARING,
     STAND,
     TASK_CHECKPOINT,
+    TASK_OUTPUT,
     VOTE_REQUEST,
 )
 
@@ -843,6 +844,9 @@ class Node:
             for (job, task), saved in self.exec.saved.items():
                 self._own.append(Message(leader, TASK_CHECKPOINT, [job, task, saved.to_wire()]))
             self.exec.saved.clear()
+        if self.exec.cpu_shares:
+            self._own.append(Message(leader, TASK_OUTPUT, [[], list(self.exec.cpu_shares.values())]))
+            self.exec.cpu_shares.clear()
         reports = self.exec.take_reports()
         if reports.is_empty():
             return

@@ -66,6 +66,9 @@ class Given:
         is_loose: whether it may be taken back for balance.
         is_guessed: whether nothing was known of its duration.
         is_parked: whether it has left its cores to other jobs, because its client was away.
+        began_at: when it got its cores, or its program started; -1 while that was not seen.
+        is_computing: whether its node has told that the processor is what limits it.
+        ask_at: when its node may be asked (again) to give it up.
     """
 
     def __init__(self, options: TaskOptions, run_s: float, since: float, is_loose: bool) -> None:
@@ -73,7 +76,8 @@ class Given:
         self.run_s: Final = run_s
         self.since: Final = since
         self.is_loose = is_loose
-        self.is_guessed = self.is_parked = False
+        self.is_guessed = self.is_parked = self.is_computing = False
+        self.began_at, self.ask_at = since, 0.0
 
 
 @final
@@ -85,6 +89,7 @@ class Worker:
         instance: differs after every start of the node's process, which forgets what it was told.
         cores, memory_bytes, python: from its facts.
         speed: what it tells, corrected by its runs and lowered while it is too hot; 1.0 is the reference.
+        cpu_share, cpu_share_until: how much of a core a command last got there; until when that is believed.
         reluctance: share of a task's run time that counts against the node: it is on battery, or strained.
         slow_cores: how many cores are slower than the others, mostly 0.
         slow_share: their speed as a share of `speed`, the mean of all.
@@ -158,6 +163,7 @@ class Worker:
         self.resources: dict[str, float] = {}
         self.speed, self._told_speed, self._pace, self._heat = 1.0, 1.0, 1.0, 1.0
         self.reluctance = 0.0
+        self.cpu_share, self.cpu_share_until = 1.0, 0.0
         self.slow_cores = 0
         self.slow_share = 1.0
         self.given: dict[AttemptKey, Given] = {}
@@ -249,6 +255,10 @@ class Worker:
         """Take its real speed relative to the one that it tells."""
         self._pace = pace
         self.speed = self._told_speed * pace * self._heat
+
+    def command_speed(self, now: float) -> float:
+        """Return its benchmark times the share of a core that its owner and its quotas leave to a command."""
+        return self._told_speed * self._heat * (self.cpu_share if now < self.cpu_share_until else 1.0)
 
     def note_cut(self, other: NodeId, is_push: bool, now: float) -> None:
         """Take that it could not fetch an object from another member, or push one to it."""
@@ -379,8 +389,12 @@ class Worker:
         is_known: bool,
         config: SchedulerConfig,
         is_batched: bool = False,
+        depth: int = 2,
     ) -> bool:
-        """Return whether to give it a task now: a free slot, or a short enough queue."""
+        """Return whether to give it a task now: a free slot, or a short enough queue.
+
+        Unless the estimate `is_known`, each core may have `depth` tasks.
+        """
         is_full = self.cpus + whole_cores(options.cpus) > self.slots
         # First what rules out most nodes of a busy mesh: this is asked of each node for each task.
         would_queue = is_full and options.cpus > 0.0 and not options.is_process
@@ -403,7 +417,7 @@ class Worker:
             return not is_full
         waiting = len(self.given) - self.scripts - len(self.beside)
         if not is_known:
-            return waiting < 2 * self.cores and options.cpus <= 1
+            return waiting < depth * self.cores and options.cpus <= 1
         return waiting < config.window_tasks_max * self.cores
 
     def _overflows(self, run_s: float, window_s: float, is_batched: bool) -> bool:
@@ -498,6 +512,8 @@ class Worker:
         self.loose_count += 0 if is_fixed else 1
         self.backlog_s += given.run_s
         self.cpus += whole_cores(options.cpus)
+        if self.cpus > self.slots:
+            given.began_at = -1.0
         self.memory += options.memory_bytes
         for name, count in options.resources:
             self.taken[name] = self.taken.get(name, 0) + count

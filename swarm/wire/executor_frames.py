@@ -31,6 +31,9 @@ With ``[GRACE, 1]`` a process asks for SIGTERM, and `GRACE_S` to act on it, befo
 With ``[HIBERNATE, handle, until, does it watch the members?, state, status, last output, last note]`` a
 process gives up its executor for a while (`swarm.exec.pool.hibernation`).
 
+``[CPU_SHARE, handle, share, seconds]`` says that a command has computed for so long with this share of a
+core. The node's end adds ``[WITHDRAWN, handle]``: it has had no effect, and will have none.
+
 An input that is nil is the output of the RUN before. If that one failed or was recalled, the executor answers
 ``[DECLINED, handle]`` and does not run the task.
 """
@@ -59,6 +62,8 @@ WHEELS: Final = 12
 GRACE: Final = 13
 CLAIM: Final = 14
 HIBERNATE: Final = 15
+CPU_SHARE: Final = 16
+WITHDRAWN: Final = 17
 
 GRACE_S: Final = 10.0
 

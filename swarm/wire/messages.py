@@ -114,7 +114,8 @@ RELEASE_OBJECTS: Final = 63
 """[list of [job, task, output], unless_claimed: bool]; the last may be missing: keep the blocks that you have
 confirmed for a file"""
 RETRACT: Final = 64
-"""[list of [job, task, attempt]]: give back what has not started"""
+"""[list of [job, task, attempt], also begun?]: give back what has not started; with the flag, from level 6
+on, also commands that have had no effect"""
 RETRACTED: Final = 65
 """[list of [job, task, attempt]]: the ones given back"""
 COMPLETIONS: Final = 66
@@ -123,7 +124,7 @@ REFUSED: Final = 67
 """[fence_counter, fence_node]: your order was below my fence"""
 TASK_OUTPUT: Final = 68
 """[list of [job, task, attempt, stream, offset, data: bytes]]: printed on stream 1 or 2, news on 3 and 4
-(`swarm.wire.live`)"""
+(`swarm.wire.live`); or [[], list of [job, task, attempt, share of a core, seconds]]: commands that compute"""
 OBJECT_LOST: Final = 69
 """[list of [job, task, output, holder: NodeId]]: I could not get this object from that holder"""
 OBJECT_COPIED: Final = 70

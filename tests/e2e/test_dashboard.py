@@ -103,7 +103,7 @@ def test_a_job_is_followed_from_its_progress_to_its_results(browser, site, tmp_p
         (tmp_path / "step-2").touch()
         (tmp_path / "sum").touch()
         expect(job_state(page)).to_have_text("done")
-        expect(page.locator(".usage")).to_contain_text("of work in")
+        expect(page.locator(".usage")).to_contain_text("ran on")
         follow(page, "Results")
         with page.expect_download() as one:
             follow(page, "Download sum")

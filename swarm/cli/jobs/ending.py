@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from typing import TYPE_CHECKING, Any, Final
 
 import click
@@ -49,6 +50,7 @@ def show_end(
     *,
     shows_output: bool = True,
     hint: str = "",
+    started: float = 0.0,
 ) -> int:
     """Deliver the results of a job that has ended and say how it went; return the exit code.
 
@@ -60,6 +62,7 @@ def show_end(
         more: fields of the JSON besides, or instead of, the usual ones.
         shows_output: what its tasks printed was shown, so it is not repeated with a failure.
         hint: a likely cure, said if tasks failed.
+        started: the `time.monotonic` at which this command began to submit the job, 0 if another did.
     """
     from swarm.core.errors import SwarmError
     from swarm.core.ids import short
@@ -86,7 +89,7 @@ def show_end(
         print_json({**report, "results": to_json(delivery.values_by_task()), **saved, **(more or {})})
     if not delivery.as_json or job.state != "done":
         _show_summary(job, name, delivery, tasks)
-        if line := job_usage_line(row):
+        if line := job_usage_line(row | ({"wall_s": time.monotonic() - started} if started else {})):
             complain(line)
     return 0 if job.state == "done" and not failed and not delivery.lost else 1
 

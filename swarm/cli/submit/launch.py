@@ -131,7 +131,9 @@ def launch(work: Work, given: dict[str, Any]) -> int:
         more: dict[str, object] = {"wall_s": round(time.monotonic() - started, 3)}
         if work.is_script:
             more["results"] = {}
-        return show_end(opened, job, delivery, more, shows_output=shows_output, hint=work.hint)
+        return show_end(
+            opened, job, delivery, more, shows_output=shows_output, hint=work.hint, started=started
+        )
 
 
 def _delivery(work: Work, given: dict[str, Any], job: ClientJob, kept: Kept) -> Delivery:

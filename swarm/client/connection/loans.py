@@ -23,13 +23,15 @@ from swarm.core.durability import Durability, Targets, borrowers
 from swarm.core.errors import ConfigError, ConnectionLost, SwarmError
 from swarm.core.ids import Address, JobId, NodeId, short
 from swarm.net.transfer.object_client import ObjectClient
-from swarm.wire.levels import LEVEL_0_4, LEVEL_0_5
+from swarm.wire.levels import LEVEL_0_4, LEVEL_0_5, LEVEL_0_6
 from swarm.wire.messages import LEND
 
 MEMORY_BYTES_MAX: Final = 128 * 1024 * 1024
 """Of lent inputs that are in no file, and of lent calls. Further arguments are replicated."""
 SPREAD_BYTES: Final = 1024 * 1024
 """At most so much goes to one node in a row: one that waits for its turn would be given others' inputs."""
+DEFERRED_BYTES_MIN: Final = 1024 * 1024
+"""The uploads of a smaller part cross any link in a moment."""
 ASK_S: Final = 1.0
 REFUSED_S: Final = 12.0
 """Pause after a leader has not known the job: long enough for the engine to find out why."""
@@ -73,7 +75,12 @@ class Loans:
         return borrowers(durability, cores, self.local_nodes(), self._session.node)
 
     def choose(self, wanted: Durability, written: Path | None, uploads: list[Upload]) -> Durability:
-        """Return `wanted` if the uploads of a part can be lent; files below `written` may be replaced."""
+        """Return `wanted` if the uploads of a part can be lent; files below `written` may be replaced.
+
+        `LENT` becomes `DEFERRED` where this host's node can begin with them. Nothing replaces its copies.
+        """
+        is_deferred = wanted is Durability.LENT and self._may_defer(uploads)
+        written = None if is_deferred else written
         session, size = self._session, sum([len(upload.data) for upload in uploads])
         lent = session.lent().values() if size else ()
         files = [Path(path) for one in uploads if one.file is not None for path in one.file.paths()]
@@ -85,7 +92,15 @@ class Loans:
             and size + sum([len(one.data) for some in lent for one in some.values()]) <= MEMORY_BYTES_MAX
             and self._targets.usable(self._borrowers(wanted), session.node, trio.current_time())
         )
-        return wanted if can_lend else Durability.REPLICATED
+        if not can_lend:
+            return Durability.REPLICATED
+        return Durability.DEFERRED if is_deferred else wanted
+
+    def _may_defer(self, uploads: list[Upload]) -> bool:
+        session = self._session
+        is_large = sum([upload.size for upload in uploads]) >= DEFERRED_BYTES_MIN
+        runs_tasks = any([peer.cores for peer in session.peers if peer.node == session.node])
+        return is_large and self.is_near and runs_tasks and session.mesh_level >= LEVEL_0_6
 
     def may_lend_calls(self) -> bool:
         """Return whether a job with the durability `SESSION` may lend more calls."""
@@ -110,6 +125,9 @@ class Loans:
             try:
                 await self._put(attached if node == session.node else peers[node].address, batch)
             except SwarmError as error:
+                if node == session.node and durability is Durability.DEFERRED:  # its store may be full
+                    durability = Durability.LENT
+                    continue
                 if node == session.node or isinstance(error, ConfigError):
                     break
                 self._targets.note_failed(node, trio.current_time())

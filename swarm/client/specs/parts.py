@@ -45,7 +45,7 @@ class Upload:
     @property
     def is_lent(self) -> bool:
         """Whether this client keeps it, to send it again."""
-        return self.durability in (Durability.LENT, Durability.SESSION)
+        return self.durability in (Durability.LENT, Durability.SESSION, Durability.DEFERRED)
 
     @property
     def size(self) -> int:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from swarm.formats.terminal import printable, seconds_text
@@ -18,27 +18,43 @@ def usage_line(seconds_by_node: Mapping[str, float], elapsed_s: float, why_one_n
         elapsed_s: seconds from the start of the work to its end.
         why_one_node: is added if there is just one node.
     """
-    nodes = sorted(seconds_by_node.items(), key=lambda pair: -pair[1])
-    run_s = sum(seconds_by_node.values())
-    usage = {"nodes": nodes, "node_count": len(nodes), "run_s": run_s, "why": why_one_node}
-    return job_usage_line({"usage": usage, "wall_s": elapsed_s})
+    if not seconds_by_node:
+        return ""
+    nodes, run_s = sorted(seconds_by_node.items(), key=lambda pair: -pair[1]), sum(seconds_by_node.values())
+    line = _where([(name, seconds / run_s if run_s else None) for name, seconds in nodes], len(nodes))
+    line += _times(run_s, elapsed_s)
+    if elapsed_s and (ratio := round(run_s / elapsed_s, 1)):
+        line += f", {ratio}x"
+    return printable(f"{line}; {why_one_node}" if len(nodes) == 1 and why_one_node else line)
 
 
 def job_usage_line(job: Mapping[str, Any]) -> str:
-    """Return that line for the row of a job; "" if no task has ended, or if the leader is too old."""
+    """Return the nodes' shares of a job's work, and its gain over one of them, given the job's row.
+
+    It is "" if no task has ended, or if the leader is too old.
+    """
     usage, elapsed_s = job.get("usage"), job.get("wall_s")
     if not usage or not usage["nodes"]:
         return ""
-    nodes, count, run_s = usage["nodes"][:NODES_SHOWN_MAX], usage["node_count"], usage["run_s"]
+    count = usage["node_count"]
+    line = _where(usage.get("shares") or [(name, None) for name, _ in usage["nodes"]], count)
+    line += _times(usage["run_s"] if count == 1 else None, elapsed_s)
+    if count == 1 and usage["why"]:
+        line += f"; {usage['why']}"
+    elif elapsed_s and usage.get("alone") and job.get("state") == "done":
+        name, alone_s = usage["alone"]
+        line += f"; {name} alone would take about {seconds_text(alone_s)} ({alone_s / elapsed_s:.1f}x)"
+    return printable(line)
+
+
+def _where(shares: Sequence[tuple[str, float | None]], count: int) -> str:
     if count == 1:
-        line = f"ran on {nodes[0][0]}"
-    else:
-        shares = [f"{name} {seconds / run_s:.0%}" if run_s else name for name, seconds in nodes]
-        more = f" and {count - len(nodes)} more" if count > len(nodes) else ""
-        line = f"ran on {count} nodes ({', '.join(shares)}{more})"
-    if run_s:
-        line += f": {seconds_text(run_s)} of work"
-    if elapsed_s:
-        ratio = round((run_s or 0.0) / elapsed_s, 1)
-        line += f" in {seconds_text(elapsed_s)}" + (f", {ratio}x" if ratio else "")
-    return printable(f"{line}; {usage['why']}" if count == 1 and usage["why"] else line)
+        return f"ran on {shares[0][0]}"
+    names = [name if share is None else f"{name} {share:.0%}" for name, share in shares[:NODES_SHOWN_MAX]]
+    more = f" and {count - len(names)} more" if count > len(names) else ""
+    return f"ran on {count} nodes ({', '.join(names)}{more})"
+
+
+def _times(run_s: float | None, elapsed_s: float | None) -> str:
+    work = f": {seconds_text(run_s)} of work" if run_s else ""
+    return work + (f" in {seconds_text(elapsed_s)}" if elapsed_s else "")

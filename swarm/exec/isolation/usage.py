@@ -173,6 +173,22 @@ def user_ticks(pids: list[int], proc: Path = PROC) -> int:
     return _ticks(pids, proc, (11, 13))
 
 
+def queued_ratio(pids: list[int], proc: Path = PROC) -> float:
+    """Return how long these processes have waited for a core for each second on one; 0 if that is unknown."""
+    ran, queued = 0, 0
+    for pid in pids:
+        with contextlib.suppress(OSError, ValueError):
+            for thread in (proc / f"{pid}/task").iterdir():
+                ran_ns, queued_ns, _ = map(int, _text(f"{thread}/schedstat").split())
+                ran, queued = ran + ran_ns, queued + queued_ns
+    return queued / ran if ran else 0.0
+
+
+def is_held_by_tracer(pid: int, proc: Path = PROC) -> bool:
+    """Return whether a process waits for its tracer."""
+    return _stat_fields(pid, proc)[:1] == ["t"]
+
+
 def at_normal_priority(pids: list[int], proc: Path = PROC) -> list[int]:
     """Return those of the processes whose nice value is 0."""
     return [pid for pid in pids if _stat_fields(pid, proc)[16:17] == ["0"]]

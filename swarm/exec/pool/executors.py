@@ -37,6 +37,7 @@ from swarm.core.effects import ExecutorTask
 from swarm.core.errors import DecodeError
 from swarm.core.resources import whole_cores
 from swarm.exec.ipc.server_frames import ENDED, FREEZE, HOLD, KILL, PREPARE, SPAWN, TERMINATE, THROTTLE
+from swarm.exec.ipc.withdrawal import withdraw
 from swarm.exec.isolation.killing import kill_marked, reason_of_end
 from swarm.exec.isolation.limits import ISOLATED, NONE, Limits, output_offence
 from swarm.exec.isolation.limits import VARIABLE as LIMITS_VARIABLE
@@ -58,6 +59,7 @@ from swarm.wire.executor_frames import (
     READY,
     STOPPED,
     WHEELS,
+    WITHDRAWN,
     ExecutorFrameReader,
     pack_executor_frame,
 )
@@ -213,13 +215,17 @@ class ExecutorPool:
         if self._watchdog.is_asleep:
             self._watchdog.wake()
 
-    def recall_nowait(self, executor: int, handles: list[int]) -> None:
+    def recall_nowait(self, executor: int, handles: list[int], is_begun: bool = False) -> None:
         """Take back those of the tasks that an executor has not begun; `on_frame` gets RECALLED with them.
 
-        Of an executor that has ended, or is being killed, `on_exit` tells instead.
+        Of an executor that has ended, or is being killed, `on_exit` tells instead. `is_begun` is as for
+        `RecallTasks`.
         """
         link = self._links.get(executor)
         if link is None or link.kill_reason or self._nursery is None:
+            return
+        if is_begun:
+            self._nursery.start_soon(self._withdraw, link, handles[0])
             return
         link.recall(handles)
         self._counts["recalled"] += 1
@@ -492,6 +498,10 @@ class ExecutorPool:
             link.tell_recalled()
         except DecodeError as error:
             self._kill_garbled(link, error)
+
+    async def _withdraw(self, link: ExecutorLink, handle: int) -> None:
+        if link.is_open and withdraw(link.home, lambda: link.running()[0] == handle):
+            self._on_frame(link.executor, [[WITHDRAWN, handle]])
 
     def _kill_garbled(self, link: ExecutorLink, error: DecodeError) -> None:
         self._counts["bad_frames"] += 1

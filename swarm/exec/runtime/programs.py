@@ -34,14 +34,15 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import ExitStack, suppress
-from functools import partial
+from contextlib import ExitStack, closing, suppress
+from functools import cache, partial
 from pathlib import Path, PurePosixPath
 from typing import IO, TYPE_CHECKING, Any, Final
 
 from swarm.core.errors import DecodeError
 from swarm.core.variants import first_met, why_no_variant
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE, SLOT_MARK, TRAITS_VARIABLE
+from swarm.exec.ipc.withdrawal import before_effect
 from swarm.exec.isolation.killing import kill_children
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.usage import children_of
@@ -49,6 +50,7 @@ from swarm.exec.runtime.calls.outside_writes import with_scripts
 from swarm.exec.runtime.calls.program_slots import held_slot
 from swarm.exec.runtime.calls.work_folder import unpack_selection
 from swarm.exec.runtime.checkpointing import restore_file, watching
+from swarm.exec.runtime.cpu_share import CpuShare
 from swarm.exec.runtime.created_files import AsSent, CreatedFiles
 from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.data.files import InputFiles, inside, keep_place, making, wrong
@@ -151,7 +153,10 @@ def run_program(
                 argv = [word.replace(SLOT_MARK, str(slot)) for word in argv]
             stack.enter_context(watching(saved))
             tracer = None if created is None or _tree else _tracer_for(order, writer.store.parent)
-            run = _Run(label, argv, folder, environment, order.is_shell, stdin, stdout, stream, tracer)
+            guarded = _guard_output(scratch.parent, _tree[0] if _tree else tracer, stream)
+            run = _Run(label, argv, folder, environment, order.is_shell, stdin, stdout, guarded, tracer)
+            if created is not None:
+                run.cpu_share = stack.enter_context(closing(CpuShare(run.pid(), scratch.parent)))
             run.finish(settle, _PIECE_SIZE if created is None else FAILED_STDOUT_SIZE_MAX)
         written = files.written()
         if written:
@@ -164,6 +169,19 @@ def run_program(
         files.close()
         if stdout is not None:
             stdout.unlink(missing_ok=True)
+
+
+def _guard_output(home: Path, watcher: TaskTree | ProgramTracer | None, stream: Stream) -> Stream:
+    """Return a stream whose output counts as an effect, as does all that an untraced program may do."""
+    keep_here = cache(partial(before_effect, home))
+    if watcher is None or not watcher.is_tracing():
+        keep_here()
+
+    def guarded(number: int, data: bytes) -> None:
+        keep_here()
+        stream(number, data)
+
+    return guarded
 
 
 def _tracer_for(order: _ProgramOrder, node_home: Path) -> ProgramTracer | None:
@@ -459,6 +477,7 @@ class _Run:
         self._label, self._tracer = label, tracer
         self._command = (["sh", "-c", *argv] if is_shell else argv, folder, environment)
         self._stream = stream
+        self.cpu_share: CpuShare | None = None
         self._tail = {1: b"", 2: b""}
         self._stdout = stdout
         self._used: resource.struct_rusage | None = None
@@ -496,6 +515,10 @@ class _Run:
                     raise AttemptFailed(not_found(name)) from None
                 why = why_not_started(error, argv[0], folder)
                 raise wrong(f"{label} cannot be started: {why}") from None
+
+    def pid(self) -> int:
+        """Return the id of its process."""
+        return self._process.pid
 
     def finish(self, settle: Settle | None = None, logged_max: int = _PIECE_SIZE) -> None:
         """Wait for the end; after a bad one, log so many bytes of standard output and raise AttemptFailed."""
@@ -559,6 +582,8 @@ class _Run:
         left = READS_MAX
         while selector.get_map():
             is_over = self._reap(os.WNOHANG)
+            if self.cpu_share is not None and not is_over:
+                self.cpu_share.look()
             events = selector.select(0 if is_over else wait_s)
             wait_s = min(2 * wait_s, _POLL_S)
             for key, _ in events:

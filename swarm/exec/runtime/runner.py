@@ -25,6 +25,7 @@ from swarm.core.errors import DecodeError
 from swarm.exec.ipc.outbox import UNCOUNTED, Outbox, RawStreams, TaskStream, TaskText, offer_stack
 from swarm.exec.ipc.permits import Permits
 from swarm.exec.ipc.variables import TRUSTED_KEYS_VARIABLE
+from swarm.exec.ipc.withdrawal import begin_command
 from swarm.exec.isolation import priority
 from swarm.exec.isolation.limits import Fence
 from swarm.exec.isolation.sandbox import TEMPORARY, keep_temporary_files
@@ -36,6 +37,7 @@ from swarm.exec.runtime.calls.work_folder import CallFolder, WorkFolder, Working
 from swarm.exec.runtime.checks.leak_check import Leftovers
 from swarm.exec.runtime.checks.usage_check import Reckoning
 from swarm.exec.runtime.claims import ask_node
+from swarm.exec.runtime.cpu_share import tell_node
 from swarm.exec.runtime.data.group_inputs import expand_groups
 from swarm.exec.runtime.data.packed_inputs import unpack_members
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
@@ -49,6 +51,7 @@ from swarm.exec.runtime.progress_reporting import Teller
 from swarm.exec.runtime.ranges import run_items
 from swarm.exec.runtime.this_task import enter_task, is_last
 from swarm.wire.executor_frames import (
+    CPU_SHARE,
     DECLINED,
     DONE,
     FAILED,
@@ -115,6 +118,7 @@ class Runner:
         self._teller = Teller(self._outbox)
         self._teller.install()
         ask_node[:] = [self._ask]
+        tell_node[:] = [self._tell_cpu_share]
         self._work: CallFolder = WorkFolder(home / "work")
         self._own = OwnExecutors(home, self._teller.tell_progress)
         self._environment = ExecutorEnvironment(home, store, self._fetch_wheels)
@@ -340,6 +344,8 @@ class Runner:
 
     def _outputs(self, frame: list[Any], inputs: list[TaskInput]) -> list[object]:
         inputs = inputs and unpack_members(inputs)
+        if frame[2] == KIND_PROGRAM:
+            begin_command(self._home)
         if frame[10] != self._threads.cpus and frame[2] != KIND_SCRIPT:  # which asks for no cores
             self._threads.follow(frame[10])
         if (frame[9] or frame[11]) and self._fence.is_on:
@@ -433,6 +439,10 @@ class Runner:
         finally:
             remove_folder(folder)
         return self._outputs_of_other(frame, inputs, settle)
+
+    def _tell_cpu_share(self, share: float, ran_s: float) -> None:
+        self._outbox.put(pack_executor_frame([CPU_SHARE, self._outbox.handle, share, ran_s]))
+        self._outbox.flush()
 
     def _say(self, stream: int, data: bytes) -> None:
         self._outbox.say(stream, data)

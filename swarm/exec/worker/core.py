@@ -40,7 +40,7 @@ from __future__ import annotations
 import math
 from typing import Final, final
 
-from swarm.core.effects import Effect, SpillObject
+from swarm.core.effects import Effect, RecallTasks, SpillObject
 from swarm.core.ids import NO_BALLOT, Address, AttemptKey, Ballot, JobId, NodeId, ObjectName
 from swarm.core.resources import Resources
 from swarm.core.timers import Timers
@@ -69,7 +69,7 @@ from swarm.exec.worker.runs import Runs
 from swarm.exec.worker.slots import Slots
 from swarm.exec.worker.states import ExecutorState, Run, RunState
 from swarm.wire.facts import Completion, Failure, Output, digest_of_inputs
-from swarm.wire.messages import INLINE_SIZE_MIN, KIND_COMPARISON, KIND_PROCESS
+from swarm.wire.messages import INLINE_SIZE_MIN, KIND_COMPARISON, KIND_PROCESS, KIND_PROGRAM
 from swarm.wire.orders import Assignment, InputRef
 from swarm.wire.ranges import MARK
 from swarm.wire.task_checkpoints import CHECKPOINT_SIZE_MAX, ORDINARY, TaskCheckpoint
@@ -133,6 +133,7 @@ class ExecCore:
         self.quarantine: tuple[Ballot, str] = (NO_BALLOT, "")  # under which it was ordered, and why, if so
         self.printed: Final = PrintedRows(config.printed_bytes_max)
         self.saved: Final[dict[tuple[JobId, int], TaskCheckpoint]] = {}  # for the node to tell and clear
+        self.cpu_shares: Final[dict[int, list[object]]] = {}  # likewise; rows of TASK_OUTPUT by executor
         self._counts: Final = ExecCounts()
         self._inputs: Final = Inputs(node_id, self._runs, self._table, self._dispatcher, self._counts)
         self.lifecycle: Final = Lifecycle(
@@ -184,6 +185,14 @@ class ExecCore:
                 self.lifecycle.drop(run, "retracted")
                 returned.append((job, task, attempt))
         return returned
+
+    def withdraw(self, attempts: list[AttemptKey], now: float) -> None:
+        """Have running commands given back if they have had no effect; `on_task_withdrawn` follows then."""
+        self._advance_clock(now)
+        for job, task, attempt in attempts:
+            run = self._runs.find(job, task, attempt)
+            if run is not None and run.state is RunState.RUNNING and run.assignment.kind == KIND_PROGRAM:
+                self._effects.append(RecallTasks(run.executor, [run.handle], True))
 
     def release(self, names: list[ObjectName], now: float) -> None:
         """Drop objects that no one needs any more, each as soon as no run here needs it."""
@@ -305,6 +314,21 @@ class ExecCore:
         place = self._slots.find(executor)
         if place is not None and place.state in (ExecutorState.IDLE, ExecutorState.BUSY):
             self._dispatcher.on_recalled(place, handles, now)
+
+    def on_task_withdrawn(self, executor: int, handle: int, now: float) -> None:
+        """A command can have no effect any more: kill it, and give it back."""
+        self._advance_clock(now)
+        run = self._sent_run(executor, handle)
+        if run is not None:
+            self.lifecycle.give_back(run.key())
+            self.lifecycle.drop(run, "a faster node takes over")
+
+    def on_cpu_share(self, executor: int, handle: int, share: float, ran_s: float, now: float) -> None:
+        """A command has computed for so many seconds, with this share of a core."""
+        self._advance_clock(now)
+        run = self._sent_run(executor, handle)
+        if run is not None:
+            self.cpu_shares[executor] = [*run.key(), share, ran_s]
 
     def on_task_output(self, executor: int, handle: int, stream: int, data: bytes, now: float) -> None:
         """A run printed something on stream 1 or 2, or told something else (see `swarm.wire.live`)."""

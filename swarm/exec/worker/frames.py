@@ -9,6 +9,7 @@ from swarm.wire.executor_frames import (
     BESIDE,
     CHECKPOINT,
     CLAIM,
+    CPU_SHARE,
     DECLINED,
     DONE,
     FAILED,
@@ -16,6 +17,7 @@ from swarm.wire.executor_frames import (
     OUTPUT,
     RECALLED,
     STOPPED,
+    WITHDRAWN,
 )
 from swarm.wire.facts import failure_untrusted, outputs_untrusted
 from swarm.wire.messages import ERROR_NODE
@@ -48,6 +50,15 @@ def take_executor_frame(core: ExecCore, executor: int, fields: list[object], now
         if refusal is not None and not is_optional:
             core.on_task_failed(executor, handle, refusal, 0.0, now, True)
         core.is_dirty = core.may_report = True
+    else:
+        _take_news(core, executor, kind, handle, body, now)
+
+
+def _take_news(core: ExecCore, executor: int, kind: int, handle: int, body: Body, now: float) -> None:
+    if kind == CPU_SHARE:
+        core.on_cpu_share(executor, handle, body.take_number(), body.take_number(), now)
+    elif kind == WITHDRAWN:
+        core.on_task_withdrawn(executor, handle, now)
     elif kind == CHECKPOINT:
         core.on_task_checkpoint(executor, handle, body.take_bytes(), body.take_index(), now)
     elif kind == CLAIM:

@@ -43,6 +43,7 @@ class History:
         runs: rows of `RUN`, in the order in which the leader learnt of them.
         dropped: how many runs came before those.
         run_s: by node, the seconds of all completed runs, dropped ones too; not archived.
+        run_counts: by node, how many those are.
         names, nodes: what the numbers in the rows stand for.
         node_names: of nodes, as an archive recorded them.
         lags: by node, what turns its Unix time into the leader's monotonic time: the least delay with which
@@ -55,6 +56,7 @@ class History:
         self.runs = bytearray()
         self.dropped = 0
         self.run_s: Final[dict[NodeId, float]] = {}
+        self.run_counts: Final[dict[NodeId, int]] = {}
         self.names: Final[dict[str, int]] = {}
         self.nodes: Final[dict[NodeId, int]] = {}
         self.node_names: Final[dict[NodeId, str]] = {}
@@ -68,6 +70,7 @@ class History:
         if not ended_at and not completion.duration_s:
             return  # a cancellation
         self.run_s[node] = self.run_s.get(node, 0.0) + min(completion.duration_s, SECONDS_MAX)
+        self.run_counts[node] = self.run_counts.get(node, 0) + 1
         if ended_at and task.running.get(completion.attempt) == node:
             known = self.lags.get(node)
             if known is None or now - ended_at < known:

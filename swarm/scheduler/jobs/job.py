@@ -891,6 +891,10 @@ class Job:
         done, failed, _ = self.forgotten
         return [self.work_count, self.done - self.data + done, self.failed + failed, self.running]
 
+    def is_map(self) -> bool:
+        """Return whether it was submitted as by `swarm map`."""
+        return self.is_in_order and not self.is_session
+
     def state(self) -> str:
         """Return what people are told: "running" or the verdict."""
         return "running" if self.is_withheld else self.verdict or "running"

@@ -41,6 +41,7 @@ from swarm.scheduler.leader.job_ends import JobEnds
 from swarm.scheduler.leader.reports import (
     completions_untrusted,
     take_beside,
+    take_cpu_shares,
     take_output,
     take_release,
     take_retracted,
@@ -410,7 +411,10 @@ class Scheduler:
             self.term.touch(take_retracted(self.jobs, self.dispatcher, self.pending, sender, body, now))
         elif kind == TASK_OUTPUT:
             take_output(self.jobs, self.watches, sender, body)
-            self._components.logs.note_output(now)
+            if body.has_more():
+                take_cpu_shares(self.dispatcher, sender, body, now)
+            else:
+                self._components.logs.note_output(now)
         elif kind in (OBJECT_COPIED, OBJECT_KEPT, OBJECT_PUSHED, OBJECT_LOST):
             self._receive_objects(sender, kind, body, now)
         elif kind == TASKS_BESIDE and self.term.is_collecting:

@@ -26,6 +26,7 @@ _PLACED: Final = {
     decisions.WHY_ONLY_FIT: "the only node that could run it",
     decisions.WHY_EARLIEST: "the free node that would finish it first",
     decisions.WHY_AWAY: "away from the machine that submitted it",
+    decisions.WHY_TAKEN_OVER: "taken over from a slower node",
     decisions.WHY_FOLLOWS: "its input was made there",
     decisions.WHY_SECOND_COPY: "its second copy finished first",
 }

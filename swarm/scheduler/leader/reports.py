@@ -193,6 +193,16 @@ def take_output(jobs: dict[JobId, Job], watches: Watches, sender: NodeId, body: 
             watches.make_room(jobs)
 
 
+def take_cpu_shares(dispatcher: Dispatcher, sender: NodeId, body: Body, now: float) -> None:
+    """Take how much of a core the commands of a node get; raises DecodeError."""
+    worker = dispatcher.workers.get(sender)
+    for row in body.take_list():
+        entry = Body([row]).take_body()
+        key = (entry.take_id(JOB_ID_SIZE), entry.take_index(), entry.take_index())
+        if worker is not None:
+            dispatcher.maps.note_cpu_share(worker, key, entry.take_number(), entry.take_number(), now)
+
+
 def take_release(jobs: dict[JobId, Job], pending: Pending, body: Body) -> list[JobId]:
     """Take that a client no longer wants results; return the jobs concerned.
 

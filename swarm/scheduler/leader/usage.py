@@ -2,6 +2,9 @@
 
 ``nodes`` has [name, seconds] of the busiest nodes, and ``node_count`` counts all. ``run_s`` is the summed run
 time, None where that is unknown or would include waiting. ``why`` explains a single node.
+
+With several nodes, ``shares`` has [name, share of the work], and ``alone`` [name, estimated seconds] for the
+whole job on one node that ran some of it: the submitter's, or else the one that did the most.
 """
 
 from __future__ import annotations
@@ -9,6 +12,8 @@ from __future__ import annotations
 from typing import Final
 
 from swarm.core.ids import JobId, NodeId, short
+from swarm.core.resources import whole_cores
+from swarm.scheduler.jobs.estimates import family_of
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.parentage import parent_of
 from swarm.scheduler.placement.dispatch import Dispatcher
@@ -18,6 +23,8 @@ from swarm.wire.processes import META_KEY
 
 NODES_NAMED_MAX: Final = 5
 REASON_SIZE_MAX: Final = 120
+SPEED_RUNS: Final = 2.0
+"""With so many like tasks on a node, their number says as much about its work as its speed does."""
 _OF_DATA: Final = TaskOptions()
 
 
@@ -40,7 +47,43 @@ def usage_of(job: Job, is_script: bool, jobs: dict[JobId, Job], dispatcher: Disp
         "node_count": len(seconds),
         "run_s": round(sum(seconds.values()), 6) if is_timed else None,
         "why": why,
+        **(_gain(job, started or [job], seconds, dispatcher) if is_timed and len(seconds) > 1 else {}),
     }
+
+
+def _gain(
+    job: Job, jobs: list[Job], seconds: dict[NodeId, float], dispatcher: Dispatcher
+) -> dict[str, object]:
+    work: dict[NodeId, float] = {}
+    for one in jobs:
+        for node, amount in _work_by_node(one, dispatcher).items():
+            work[node] = work.get(node, 0.0) + amount
+    total = sum(work.values())
+    nodes = sorted([node for node in work if work[node]], key=lambda node: -work[node])
+    shares = [[_name(node, dispatcher), round(work[node] / total, 4)] for node in nodes[:NODES_NAMED_MAX]]
+    present = [dispatcher.workers[node] for node in nodes if node in dispatcher.workers]
+    kinds = [options for one in jobs for options in one.classes]
+    for worker in sorted(present, key=lambda one: one.node not in job.home):
+        if not any(map(worker.why_unfit, kinds)):
+            at_once = max(worker.slots // max([1.0, *[whole_cores(one.cpus) for one in kinds]]), 1.0)
+            at_once = min(at_once, max(sum([one.work_count for one in jobs]), 1))
+            alone_s = seconds[worker.node] * total / work[worker.node] / at_once
+            return {"shares": shares, "alone": [_name(worker.node, dispatcher), round(alone_s, 3)]}
+    return {"shares": shares}
+
+
+def _work_by_node(job: Job, dispatcher: Dispatcher) -> dict[NodeId, float]:
+    """Return the run times at speed 1. Where tasks are alike, their number corrects the nodes' speeds."""
+    history, times = job.history, dispatcher.maps.times.get(job.job)
+    work = {node: history.run_s[node] for node in history.run_counts}
+    for worker in [dispatcher.workers[node] for node in work if node in dispatcher.workers]:
+        work[worker.node] *= worker.speed if times is None else times.speed(worker, dispatcher.now)
+    if work and (job.is_map() or len(set(map(family_of, history.names))) == 1):
+        busiest = max(work, key=history.run_counts.__getitem__)
+        each = work[busiest] / history.run_counts[busiest]
+        for node, count in history.run_counts.items():
+            work[node] = (count * count * each + SPEED_RUNS * work[node]) / (count + SPEED_RUNS)
+    return work
 
 
 def _descendants(job: Job, jobs: dict[JobId, Job]) -> list[Job]:

@@ -21,6 +21,8 @@ WHY_INPUTS_THERE: Final = 6
 """The same, and `why_bytes` of its inputs were made there."""
 WHY_AWAY: Final = 7
 """Given: its job avoids the machine that submitted it."""
+WHY_TAKEN_OVER: Final = 8
+"""Given: it held up the end of its map on another node."""
 
 WHY_AWAITS_NODE: Final = 10
 """Held for the busy `why_node`, where it is expected to start at the leader's time `why_s`."""

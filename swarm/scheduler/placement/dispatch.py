@@ -4,7 +4,7 @@ A pass fills the windows of all nodes (`workers`), job by job in the order of `s
 the choice of a node matters follow a plan (`planning`); the others go to a node with room
 (`node_choice`). A task may be followed on the same node by the dependent that waits for it alone (run-ahead):
 a chain then runs at the speed of one node's pipes. When a node stands idle and nothing is ready, the longest
-queue gives back what it has not started.
+queue gives back what it has not started. The commands of a map have rules of their own (`maps`).
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from swarm.scheduler.jobs.tally import Vote
 from swarm.scheduler.jobs.task_graph import give_up_outputs
 from swarm.scheduler.jobs.task_states import ASSIGNED, READY, Task
 from swarm.scheduler.placement.decisions import (
+    WHY_AWAITS_NODE,
     WHY_AWAY,
     WHY_EARLIEST,
     WHY_FOLLOWS,
@@ -31,6 +32,7 @@ from swarm.scheduler.placement.decisions import (
 from swarm.scheduler.placement.group_orders import describe_groups
 from swarm.scheduler.placement.left_out import note_unfit
 from swarm.scheduler.placement.locality import PASSED_MAX, WAIT_MAX_S, Locality, away_from_sender
+from swarm.scheduler.placement.maps import Maps
 from swarm.scheduler.placement.nesting import Nesting
 from swarm.scheduler.placement.node_choice import (
     choose_ahead,
@@ -117,6 +119,7 @@ class Dispatcher:
         self.shares: Final = Shares(config, self.estimates)
         self.batching: Final = self.shares.batching
         self.locality: Final = Locality(config.bandwidth_bytes_s)
+        self.maps: Final = Maps(config, self.experience.links)
         self.nesting: Final = Nesting()
         self.redundancy: Final = Redundancy(config)
         self._effects: list[Effect] = []
@@ -184,6 +187,8 @@ class Dispatcher:
         worker = self.workers.get(completion.node)
         speed = 1.0 if worker is None else worker.speed
         outputs = completion.outputs or []
+        if job.is_map() and worker is not None:
+            self.maps.times_of(job, self.now).note_success(task, worker, completion, self.now)
         self.planner.note_run(job, task, completion.duration_s * speed)
         other = self.estimates.observe_run(task, completion.node, speed, completion.duration_s, outputs)
         if other and worker is not None:
@@ -205,11 +210,16 @@ class Dispatcher:
         if self.policy is not None:
             self.policy(self, jobs, now)
         else:
+            self.maps.begin(jobs)
             shares.begin(jobs, self.workers, self._listed, now)
             while (served := shares.next_job()) is not None:
                 shares.end_turn(self._take_turn(served, shares.most, now))
             for node, attempts in shares.finish(now).items():
                 self.retract(node, attempts)
+            for job in jobs:
+                if job.is_map():
+                    self._effects.extend(self.maps.take_over(job, self._listed, now))
+            self.planner.wake_at = min(self.planner.wake_at, self.maps.wake_at)
         self.planner.finish(now)
 
     def _take_turn(self, job: Job, most: int, now: float) -> int:
@@ -271,6 +281,11 @@ class Dispatcher:
                 break
             if self._is_put_off(job, task, workers, now) or planner.holds(course, task, now):
                 continue
+            if job.is_map() and self.maps.covers(job, task, workers, self.batching.covers(job, task), now):
+                if not self._place_command(job, task, workers, now):
+                    break
+                placed += 1
+                continue
             if planner.wants(course, task, now):
                 job.push_back(task)
                 if planner.plan(course, task, now):
@@ -302,6 +317,18 @@ class Dispatcher:
                 job.push_back(task)
                 break
         return placed + self._place_passed(job, passed, most - placed, now)
+
+    def _place_command(self, job: Job, task: Task, workers: list[Worker], now: float) -> bool:
+        """Give out the next task of a map, or put it back; return whether it was given out."""
+        able = self.nesting.admitting(job, task, without_failed_builds(job, task, workers, now))
+        worker = self.maps.choose(job, task, able, now)
+        if worker is not None:
+            self._start(job, task, worker, True)
+            return True
+        if task.why != WHY_AWAITS_NODE:
+            self.shares.note_full(job, task.spec.options)
+        job.push_back(task)
+        return False
 
     def _with_payload(self, job: Job, task: Task, able: list[Worker], now: float) -> list[Worker]:
         """Return the nodes that have a task's payload if it should wait for them, else []."""
@@ -527,6 +554,7 @@ class Dispatcher:
                 self.cancel(job, task.index, attempt, node)
         self.delayed = [entry for entry in self.delayed if entry[1] is not job]
         self.put_off.pop(job.job, None)
+        self.maps.times.pop(job.job, None)
         self.planner.forget_job(job.job, self.now)
 
     def wake_delayed(self, now: float) -> float:

@@ -7,6 +7,9 @@ again. An input that may still be needed gets replicas (`swarm.scheduler.replica
 * unless its job is a session: when it has waited for `LOOK_S`, since the client's file may be moved or its
   machine may sleep. While the network is the bottleneck, inputs are used sooner, and cross it only once.
 
+A job whose client runs a node may have its inputs there alone. Its first look comes sooner, and they are due
+at once unless it is about to end. The last ones go first, because the first ones will soon have been used.
+
 The client counts as one of the replicas until it hangs up, is silent for `LEASE_S`, or the job ends.
 """
 
@@ -27,6 +30,10 @@ from swarm.wire.messages import ERROR_DEPENDENCY
 LEASE_S: Final = 30.0
 """The questions of a client wait behind its uploads."""
 LOOK_S: Final = 3.0
+HOME_LOOK_S: Final = 1.0
+DEFERRED_S: Final = 5.0
+SOON_S: Final = 15.0
+"""For `DEFERRED_S`, no input leaves the client's node while its job is expected to end within this time."""
 LACKING_MAX: Final = 1000
 CALL_BYTES_MAX: Final = 4 * 1024 * 1024
 """Of the payloads of lent calls that one answer asks for; their results come along."""
@@ -51,7 +58,7 @@ class Loans(Part):
             return
         if not self._timers.is_set(_TIMER_LOOK, job.job):
             self._seen[job.job] = job.task_count
-            self._timers.set(_TIMER_LOOK, job.job, now + LOOK_S)
+            self._look_later(job, now)
         if not job.is_session:
             job.has_lender = True
             self._timers.set(_TIMER_LEASE, job.job, now + LEASE_S)
@@ -99,18 +106,31 @@ class Loans(Part):
                 self._results.note_job(job, now)
             elif job.lent and not job.verdict:
                 self._look(job, now)
-                self._timers.set(_TIMER_LOOK, job.job, now + LOOK_S)
+                self._look_later(job, now)
+
+    def _look_later(self, job: Job, now: float) -> None:
+        self._timers.set(_TIMER_LOOK, job.job, now + (HOME_LOOK_S if _may_defer(job, now) else LOOK_S))
 
     def _look(self, job: Job, now: float) -> None:
         draining = [one.node for one in self.term.workers.values() if one.is_draining]
         waited = 0 if job.is_session else self._seen[job.job]
         self._seen[job.job] = job.task_count
-        for task in _lent_tasks(job) if not job.is_loading else []:
+        tasks = _lent_tasks(job) if not job.is_loading else []
+        if job.home and not job.is_session:
+            total, done, _, _ = job.counts()
+            ends_soon = (now - job.started_at) * (total - done) < SOON_S * done
+            waited = 0 if ends_soon and _may_defer(job, now) else job.task_count
+            tasks.reverse()
+        for task in tasks:
             is_due = task.index < waited or any([node in task.holders for node in draining])
             is_due = is_due and is_needed_loan(job, task)
             if is_due != job.lent[task.index]:
                 job.lent[task.index] = is_due
                 self._results.note_task(job, task, now)
+
+
+def _may_defer(job: Job, now: float) -> bool:
+    return bool(job.home) and not job.is_session and 0 <= job.started_at <= now < job.started_at + DEFERRED_S
 
 
 def lost_inputs_untrusted(value: object) -> list[tuple[int, str]]:

@@ -32,6 +32,7 @@ from swarm.scheduler.replication.replicator import (
     FETCH_S,
     LOOK_S,
     SOON_S,
+    TRANSFERS_MAX,
     Entry,
     Owner,
     Replicator,
@@ -45,6 +46,8 @@ SLOWEST_DISK_BYTES_S: Final = 1_000_000
 """A holder is given `FETCH_S`, and the time to write the largest result at this rate: a worn SD card's."""
 LOOKED_AT_ONCE: Final = 500
 """For each so many results of a job, `SOON_S` lie between two looks: each look sees them all."""
+PACED_BYTES: Final = 128 * 1024
+"""Beside an attached job, a copy counts as one more transfer for each so many bytes: tasks need the link."""
 MOVES_MAX: Final = 3
 FAILURES_TOLD: Final = 4
 """After so many failed transfers of an input, its job says that it waits, although routes are left."""
@@ -145,6 +148,8 @@ class Results(Owner):
         entry.wanted, entry.most = self._wanted(job, task), self._most(task)
         entry.must_sync = (job.is_safekeeping or task.index in job.lent) and entry.wanted > 0
         entry.uses = -1 if task.consumers_left or job.is_safekeeping else len(task.dependents)
+        is_paced = job.is_attached and job.has_lender and not job.is_safekeeping
+        entry.weight = min(1 + entry.size() // PACED_BYTES, TRANSFERS_MAX // 2) if is_paced else 1
         self.replicator.set_holders(entry, list(task.holders), task.ran_on)
         return True
 
@@ -279,7 +284,12 @@ class Results(Owner):
             entries = [entry for entry in [self.track(job, task, now) for task in tasks] if entry is not None]
             if not entries:
                 return True
-            barrier = self._barriers[job.job] = _Barrier(entries, now + self._config.result_wait_s, now)
+            copies_until = now + self._config.result_wait_s
+            if self._is_being_fetched(job):
+                for entry in entries:
+                    entry.not_before = copies_until
+                copies_until = now
+            barrier = self._barriers[job.job] = _Barrier(entries, copies_until, now)
             self.replicator.handle_deadline(now)
         if now < barrier.looks_from:
             self._timers.set(_TIMER_LOOK, job.job, barrier.looks_from)
@@ -299,6 +309,11 @@ class Results(Owner):
         again_at = barrier.copies_until if now < barrier.copies_until else now + LOOK_S
         self._timers.set(_TIMER_LOOK, job.job, again_at)
         return False
+
+    def _is_being_fetched(self, job: Job) -> bool:
+        """Return whether a map's client is saving its results, which copies over the network would delay."""
+        has_others = any([node not in job.home for node in self.term.workers])
+        return job.is_attached and job.is_map() and not job.failed and has_others
 
     def _unsafe(self, barrier: _Barrier, now: float) -> list[Entry]:
         """Return the results that too few of their holders have confirmed."""

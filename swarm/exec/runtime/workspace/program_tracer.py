@@ -24,6 +24,7 @@ from swarm.exec.isolation import priority
 from swarm.exec.isolation.killing import kill_descendants
 from swarm.exec.runtime import progress_reporting
 from swarm.exec.runtime.this_task import this_task
+from swarm.exec.runtime.workspace.outside_effects import guard_effects
 from swarm.workspace import opens
 from swarm.workspace.errors import NeedsPrivileges
 from swarm.workspace.observer import TaskObserver
@@ -42,7 +43,7 @@ programs need no message between the two."""
 _PROBE: Final = "/dev/null/"
 _CURE: Final = f"to send it, add --with {PLACEHOLDER}"
 _real_path: Final[Callable[[str], str]] = functools.lru_cache(8)(os.path.realpath)
-_ACTIONS: Final = {*opens.TREE_ACTIONS} - {opens.NETWORK, opens.CHANGE, opens.LOCK, opens.SIGNAL}
+_ACTIONS: Final = {*opens.TREE_ACTIONS} - {opens.LOCK}
 
 
 @final
@@ -69,6 +70,10 @@ class ProgramTracer:
                 send(self._line, None)
                 starter.submit(opens.install_filter, _ACTIONS, False, receive(self._line)).result()
                 self._starter = starter
+
+    def is_tracing(self) -> bool:
+        """Return whether the program of the task in progress will be traced."""
+        return self._starter is not None and this_task().job != self._untraced_job
 
     def start(self, spawn: Callable[[], T], folder: Path, siblings: list[int]) -> T:
         """Return what `spawn` does, which starts a program in a folder beside some other children."""
@@ -127,6 +132,7 @@ class _Server:
         self._shared, shared[0] = shared, _QUIET
         self._home, self._obstacle, self._siblings = str(node_home.resolve()), "", [os.getpid()]
         self._observer = TaskObserver(self._home)
+        self._scratch: Path | None = None
         self._tracer, self._sites = Tracer(self._judge), dict[str, int]()
 
     def serve(self, line: socket.socket) -> None:
@@ -159,7 +165,11 @@ class _Server:
             folder, self._siblings = pickle.loads(self._shared[1:])
             parent, name = os.path.split(folder)
             self._observer, self._obstacle = TaskObserver(f"{_real_path(parent)}/{name}"), ""
-            self._shared[0] = _QUIET
+            self._shared[0], self._scratch = _QUIET, self._scratch or Path(_real_path(parent))
+        if self._scratch is not None:
+            guard_effects(request, self._scratch)
+        if request and request.action in (opens.NETWORK, opens.CHANGE, opens.SIGNAL):
+            return None
         if request and request.given.startswith(_PROBE):
             self._sites[request.given.removeprefix(_PROBE)] = self._tracer.site
         elif request and not self._obstacle and (obstacle := request.obstacle()):

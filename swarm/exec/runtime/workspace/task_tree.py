@@ -270,6 +270,10 @@ class TaskTree:
         finally:
             self._call("reset", False)
 
+    def is_tracing(self) -> bool:
+        """Return whether the system calls of programs are seen."""
+        return self._unfiltered is not None and not self._why_unwatched
+
     def adopt(self) -> None:
         """Let what was put into the tree count as given to the task."""
         self._call("adopt")

@@ -35,6 +35,7 @@ from swarm.exec.runtime import client_requests
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.workspace import locked_opens
 from swarm.exec.runtime.workspace.open_files import OpenFiles, has_proc, held_among, open_in, open_in_group
+from swarm.exec.runtime.workspace.outside_effects import guard_effects
 from swarm.serialization.folders.directories import pack_directory
 from swarm.trees.originals import CLAIMED, Original, pack_originals
 from swarm.wire.codec import pack
@@ -108,6 +109,7 @@ class Watcher:
         self._confinement: Confinement | None = None
         self._refusal: Exception | None = None
         self._stop_signal = 0
+        self._scratch: Path | None = None  # of the executor, once it has run a program
         self._observer = TaskObserver(self._tree.root, self._skipped)
         self._warned, self._started = "", time.time()
 
@@ -276,6 +278,7 @@ class Watcher:
 
     def adopt(self) -> None:
         """Let what the executor has put into the tree, and has looked for, not count as a program's doing."""
+        self._scratch = Path(self._tree.root).parent
         self.reset(True)
         self.forget_observations()
 
@@ -399,6 +402,8 @@ class Watcher:
             send(self._side, error)
             kill_descendants(os.getppid(), [os.getpid()])
             return -errno.EIO
+        if self._scratch is not None and (request is None or request.pid != os.getppid()):
+            guard_effects(request, self._scratch)
         observer, had_news = self._observer, self._observer.has_news
         observer.note(request)
         if observer.has_news and not (had_news or observer.is_full):

@@ -16,10 +16,10 @@ from swarm.client.specs.parts import Part, Upload
 from swarm.client.specs.source_files import SourceFile
 from swarm.core.durability import AVOID_S, Durability, Targets
 from swarm.core.errors import ConfigError, ConnectionLost
-from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4, LEVEL_0_5
+from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_0_6
 
 JOB = b"j" * 10
-REPLICATED, LENT, SESSION = Durability
+REPLICATED, LENT, SESSION, DEFERRED = Durability
 CORES = {b"a": 1.0, b"b": 2.0, b"c": 1.0}
 
 
@@ -73,6 +73,22 @@ def test_what_cannot_be_kept_is_not_lent():
     assert choice(loans, SESSION, file) is REPLICATED
 
 
+@pytest.mark.parametrize(
+    ("size", "is_near", "level", "expected"),
+    [
+        (10**7, True, LEVEL_0_6, DEFERRED),
+        (10**5, True, LEVEL_0_6, REPLICATED),
+        (10**7, False, LEVEL_0_6, REPLICATED),
+        (10**7, True, LEVEL_0_5, REPLICATED),
+    ],
+)
+def test_large_inputs_begin_on_the_clients_own_node(size, is_near, level, expected):
+    session = lending(file := Upload(1, b"", 0, file=SourceFile("/photos/cat", size, 0, b"")))
+    loans = Loans(session, None, None)
+    loans.is_near, session.mesh_level = is_near, level
+    assert choice(loans, LENT, file, Path("/photos")) is expected
+
+
 def test_a_client_and_the_nodes_of_its_host_are_one_copy():
     session = lending(upload := Upload(0, b"x", 0))
     session.peers = [Peer(b"a", "a", ("127.0.0.1", 1), 1.0), Peer(b"b", "b", ("127.0.0.1", 2), 1.0)]
@@ -81,7 +97,8 @@ def test_a_client_and_the_nodes_of_its_host_are_one_copy():
 
 
 @pytest.mark.parametrize(
-    ("durability", "down", "expected"), [(LENT, "", "ba"), (LENT, "b", "ca"), (SESSION, "", "a")]
+    ("durability", "down", "expected"),
+    [(LENT, "", "ba"), (LENT, "b", "ca"), (SESSION, "", "a"), (DEFERRED, "", "a"), (DEFERRED, "a", "b")],
 )
 def test_where_a_laptop_that_is_a_node_uploads(durability, down, expected):
     upload, taken = Upload(0, b"x", 0, durability=durability), []

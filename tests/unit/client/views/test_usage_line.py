@@ -9,7 +9,7 @@ from swarm.scheduler.leader.job_rows import row_of
 from swarm.wire.job_part import TaskOptions, TaskSpec
 from swarm.wire.messages import KIND_SCRIPT
 from tests.unit.client.views.test_job_views import end
-from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, bag, chain, part
+from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, bag, chain, part, task
 from tests.unit.scheduler.scheduler_env import SchedulerEnv
 
 SCRIPT = part(TaskSpec(KIND_SCRIPT, "train.py", -1, b"", [], 1, TaskOptions(cpus=0.0), True))
@@ -36,7 +36,8 @@ def test_run_times_are_summed_by_node_and_outlast_the_leader():
     env = two_nodes()
     env.submit(bag(2))
     usage = finish(env)
-    assert usage == {"nodes": [["me", 1.0], ["one", 1.0]], "node_count": 2, "run_s": 2.0, "why": ""}
+    released = {"nodes": [["me", 1.0], ["one", 1.0]], "node_count": 2, "run_s": 2.0, "why": ""}
+    assert usage == {**released, "shares": [["me", 0.5], ["one", 0.5]], "alone": ["me", 2.0]}
     env.lead()
     env.join(ME)
     assert finish(env) == usage
@@ -77,6 +78,23 @@ def test_a_script_counts_its_tasks_and_not_its_waiting():
     env.done(*givens)
     end(env, script)
     assert (finish(env)["node_count"], finish(env)["run_s"]) == (2, run_s)
+
+
+@pytest.mark.parametrize(("home", "alone"), [([], ["me", 1.25]), ([ONE], ["one", 5.0])])
+def test_shares_count_work_and_the_gain_is_over_a_node_that_ran_tasks(home, alone):
+    env = two_nodes(speed=0.25)
+    env.submit(
+        part(
+            task(name="long", options=TaskOptions(memory_bytes=1 << 30)),
+            task(name="short", options=TaskOptions(memory_bytes=1 << 30)),
+            home=home,
+        )
+    )
+    usage = finish(env)
+    assert (usage["shares"], usage["alone"]) == ([["me", 0.8], ["one", 0.2]], alone)
+    row = {"usage": usage, "wall_s": 2.5}
+    assert f"{alone[1] / 2.5}x" in job_usage_line({**row, "state": "done"})
+    assert "x" not in job_usage_line({**row, "state": "running"})
 
 
 def test_the_line():

@@ -1,0 +1,56 @@
+"""Measures how much of a core a command gets, which a node's benchmark cannot tell."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Final, final
+
+from swarm.exec.ipc.withdrawal import WAITS
+from swarm.exec.isolation.usage import is_held_by_tracer, process_tree, queued_ratio, system_ticks, user_ticks
+
+FIRST_S: Final = 0.4
+PAUSE_MAX_S: Final = 30.0
+"""The pauses between two measurements double from the first to this."""
+_CHANGE: Final = 0.2
+_PROCESSES_MAX: Final = 64
+
+tell_node: Final[list[Callable[[float, float], None]]] = []
+"""Takes the share, and the seconds that the command has run."""
+
+
+@final
+class CpuShare:
+    """Follows one command, given its process and the executor's scratch folder."""
+
+    def __init__(self, pid: int, home: Path) -> None:
+        self._pid, self._home, self._began = pid, home, time.monotonic()
+        self._due_s, self._told, self._waits = FIRST_S, 0.0, False
+
+    def look(self) -> None:
+        """Measure if that is due, and tell the node of a change; cheap to call often."""
+        ran_s = time.monotonic() - self._began
+        if ran_s < self._due_s:
+            return
+        self._due_s = ran_s + min(ran_s, PAUSE_MAX_S)
+        pids = process_tree(self._pid, _PROCESSES_MAX)
+        share = min((user_ticks(pids) + system_ticks(pids)) / os.sysconf("SC_CLK_TCK") / ran_s, 1.0)
+        computes = share > 0.5 or share * (1.0 + queued_ratio(pids)) > 0.5
+        # The tracer holds a command while its files arrive, and another node may have them.
+        self._set_waiting(not computes and not any(map(is_held_by_tracer, pids)))
+        if computes and tell_node and abs(share - self._told) > _CHANGE * self._told:
+            self._told = share
+            tell_node[0](share, ran_s)
+
+    def close(self) -> None:
+        """Take that the command has ended."""
+        self._set_waiting(False)
+
+    def _set_waiting(self, waits: bool) -> None:
+        if waits != self._waits:
+            self._waits, mark = waits, self._home / WAITS
+            with contextlib.suppress(OSError):
+                (mark.mkdir if waits else mark.rmdir)()

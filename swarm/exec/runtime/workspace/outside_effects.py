@@ -1,0 +1,42 @@
+"""Which system calls of a command would be repeated if it started again on another node."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Final
+
+from swarm.exec.ipc.withdrawal import before_effect
+from swarm.exec.isolation.usage import process_tree
+from swarm.workspace.opens import NETWORK, RUN, SIGNAL, TRACE, Request
+
+_HARMLESS: Final = ("/dev/null", "/dev/tty")
+"""A task has no terminal, but shells try to open it."""
+
+
+def guard_effects(request: Request | None, home: Path) -> None:
+    """In the tracer: call `before_effect` unless a call stays within `home`, which must have no links."""
+    try:
+        is_inside = request is not None and _stays_inside(request, home)
+    except OSError:
+        is_inside = False
+    if not is_inside:
+        before_effect(home)
+
+
+def _stays_inside(request: Request, home: Path) -> bool:
+    if request.action == NETWORK:
+        host, _ = request.peer()
+        return not request.reaches_network() and (not host or (host[0] == "/" and not Path(host).exists()))
+    if request.action == SIGNAL:
+        return request.signalled() in process_tree(os.getppid())
+    if request.action in (RUN, TRACE):
+        return not request.obstacle()  # else it goes on unobserved
+    request = request.new_link() or request
+    if not request.is_change or request.given in _HARMLESS or "/__pycache__" in request.given:
+        return True
+    # A link may lead out of the folder, or be outside and lead into it.
+    paths = [
+        one for path in (request.path, request.source) if path for one in (path, path.rpartition("/")[0])
+    ]
+    return all([f"{os.path.realpath(path)}/".startswith(f"{home}/") for path in paths])

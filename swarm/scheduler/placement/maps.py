@@ -1,0 +1,231 @@
+"""Placing the commands of a map by finishing time, in their order.
+
+A node with room gets the next task, unless the other nodes would finish all that are left before it could
+return this one. When none is left, an idle node takes over the one that holds up the end: the slow node is
+asked to give it back, and does so only if it has had no effect (`swarm.exec.ipc.withdrawal`).
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Final, final
+
+from swarm.core.effects import Effect, Message
+from swarm.core.ids import AttemptKey, JobId
+from swarm.scheduler.config import SchedulerConfig
+from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.task_states import Task
+from swarm.scheduler.placement.decisions import WHY_AWAITS_NODE, WHY_EARLIEST, WHY_TAKEN_OVER
+from swarm.scheduler.placement.map_times import MapTimes, size_of
+from swarm.scheduler.placement.node_choice import ALIKE, is_within_reach
+from swarm.scheduler.placement.planning.forecast import LARGE_BYTES, RETRACTIONS_MAX, can_be_planned, width_on
+from swarm.scheduler.placement.planning.links import Links
+from swarm.scheduler.workers import Given, Worker
+from swarm.wire.messages import KIND_PROGRAM, RETRACT
+
+TINY_S: Final = 0.02
+"""For shorter commands the choice costs more than it gains."""
+QUEUE_S: Final = 0.3
+DEPTH_MAX: Final = 8
+"""A slot gets so much work ahead, in at most so many tasks. That hides their downloads, and a slow leader."""
+MARGIN: Final = 1.15
+"""Other nodes must be so many times sooner for one to be left idle, or to lose a task."""
+GAIN_MIN_S: Final = 0.15
+LOOK_S: Final = 0.1
+RUNS_MAX: Final = 16
+"""So many of the runs that end last are considered in one look."""
+CPU_SHARE_S: Final = 600.0
+"""How long a measured share of a core is believed."""
+
+
+@final
+class Maps:
+    """See the module's text. A pass is `begin`, `covers` and `choose` for each task, and `take_over`.
+
+    Attributes:
+        times: of the maps that have been seen.
+        wake_at: when another pass is due.
+    """
+
+    def __init__(self, config: SchedulerConfig, links: Links) -> None:
+        self._config: Final = config
+        self._links: Final = links
+        self.times: Final[dict[JobId, MapTimes]] = {}
+        self.wake_at = math.inf
+        self._waiting_jobs = 0
+
+    def times_of(self, job: Job, now: float) -> MapTimes:
+        """Return the measurements of a map."""
+        times = self.times.get(job.job)
+        if times is None or times.job is not job:
+            times = self.times[job.job] = MapTimes(job, self._links, now)
+        return times
+
+    def note_cpu_share(self, worker: Worker, key: AttemptKey, share: float, ran_s: float, now: float) -> None:
+        """Take that a command has computed for so long, with this share of a core."""
+        given = worker.given.get(key)
+        if given is None or not (0 < share <= 1 and 0 <= ran_s < math.inf):
+            return
+        given.is_computing, given.began_at = True, max(now - ran_s, given.since)
+        if given.options.cpus >= 1:
+            worker.cpu_share, worker.cpu_share_until = max(share, 0.001), now + CPU_SHARE_S + 2 * ran_s
+        if key[0] in self.times:
+            self.times[key[0]].computes = True
+
+    def begin(self, jobs: list[Job]) -> None:
+        """Begin a pass."""
+        self.wake_at, self._waiting_jobs = math.inf, 0
+        for job in jobs:
+            if job.ready_count and not job.stall:
+                self._waiting_jobs += 1
+
+    def covers(self, job: Job, task: Task, workers: list[Worker], is_batched: bool, now: float) -> bool:
+        """Return whether a READY task of a map, which fits these nodes, is placed here."""
+        times = self.times_of(job, now)
+        if task.index not in times.takers:
+            if size_of(job, task) >= 2 * LARGE_BYTES:
+                if not job.home:
+                    return False  # its inputs are spread over the nodes, and a plan follows them
+            elif is_batched or (times.by_node and times.runs.seconds.value < TINY_S):
+                return False
+        is_spread = False
+        for worker in workers:
+            if worker.quarantine or worker.cut_from or worker.copies_nothing:
+                return False
+            is_spread = is_spread or worker.host != workers[0].host
+        return is_spread and _is_plain(job, task, now)
+
+    def choose(self, job: Job, task: Task, workers: list[Worker], now: float) -> Worker | None:
+        """Return the node that is to get a task now, None if it waits; sets `Task.why`."""
+        times, size, options = self.times_of(job, now), size_of(job, task), task.spec.options
+        taker, until = times.takers.get(task.index, (b"", 0.0))
+        if now < until:
+            workers = [one for one in workers if one.node == taker and one.could_run(options)] or workers
+            self.wake_at = min(self.wake_at, until)
+        best: Worker | None = None
+        best_s, best_order, task.why = math.inf, math.inf, 0
+        for worker in workers:
+            run_s = times.run_s(worker, size, now)
+            may_queue = run_s < 3 * QUEUE_S or job.ready_count > 2 * job.slots
+            depth = (
+                min(2 + int(QUEUE_S / run_s), DEPTH_MAX) if may_queue and worker.node in times.by_node else 0
+            )
+            if worker.has_room(options, run_s * worker.speed, False, self._config, False, depth):
+                end_s = max(times.free_in_s(worker, now)[0], times.fetch_s(worker, task))
+                end_s += run_s + times.return_s(worker)
+                order = end_s * (1.0 + worker.reluctance) * (ALIKE if worker.node in job.home else 1.0)
+                if order < best_order:
+                    best, best_s, best_order = worker, end_s, order
+        if best is None:
+            return None
+        if self._waiting_jobs < 2 and self._are_others_sooner(
+            times, task, workers, best, best_s / MARGIN, now
+        ):
+            self.wake_at = min(self.wake_at, now + 5 * LOOK_S)
+            return None
+        task.why = WHY_TAKEN_OVER if best.node == taker else WHY_EARLIEST
+        return best
+
+    def _are_others_sooner(
+        self, times: MapTimes, task: Task, workers: list[Worker], chosen: Worker, within_s: float, now: float
+    ) -> bool:
+        """Return whether the other nodes can return all ready tasks within some time; note which is first."""
+        job, options = times.job, task.spec.options
+        size = size_of(job, task)
+        usual, most = times.runs.units.value or size, 0.0
+        for worker in workers:
+            most += worker.slots * (1.0 + within_s / times.run_s(worker, usual, now))
+        if most < job.ready_count:
+            return False
+        count, first_s = 0.0, math.inf
+        for worker in workers:
+            width = 0.0 if worker is chosen or worker.reserved is not None else width_on(options, worker, now)
+            if not width or worker.cpus < worker.slots:  # if it could start now, it has lost to `chosen`
+                continue
+            fetch_s = times.fetch_s(worker, task)
+            step_s = max(times.run_s(worker, usual, now), fetch_s * worker.slots)
+            for free_s in times.free_in_s(worker, now):
+                end_s = max(free_s, fetch_s) + times.run_s(worker, size, now) + times.return_s(worker)
+                if end_s < within_s:
+                    count += (1 + int((within_s - end_s) / step_s)) / width
+                if end_s < first_s:
+                    first_s, task.why_node, task.why_s = end_s, worker.node, now + free_s
+        task.why = WHY_AWAITS_NODE
+        return count >= job.ready_count
+
+    def _is_free(self, worker: Worker, task: Task) -> bool:
+        return worker.has_room(task.spec.options, 0.0, False, self._config, False, 0)
+
+    def take_over(self, job: Job, workers: list[Worker], now: float) -> list[Effect]:
+        """After a pass, return the requests to give up those last tasks of a map that idle nodes end sooner."""
+        if job.ready_count or not job.running or job.is_suspended:
+            return []
+        times = self.times_of(job, now)
+        idle = [worker for worker in workers if worker.cpus < worker.slots]
+        if (
+            not idle
+            or not (times.by_node or times.computes)
+            or all([one.host == idle[0].host for one in workers])
+        ):
+            return []
+        if now < times.look_at:
+            self.wake_at = min(self.wake_at, times.look_at)
+            return []
+        runs: list[tuple[float, AttemptKey, int]] = []
+        for position, worker in enumerate(workers):
+            ends_s: dict[AttemptKey, float] = {}
+            times.free_in_s(worker, now, ends_s)
+            runs.extend([(end_s, key, position) for key, end_s in ends_s.items()])
+        runs.sort(reverse=True)
+        effects: list[Effect] = []
+        for left_s, key, position in runs[:RUNS_MAX]:
+            slow, task = workers[position], job.tasks[key[1]]
+            given = slow.given[key]
+            taker = self._taker(times, task, slow, given, left_s, idle, now)
+            if taker is not None:
+                idle.remove(taker)
+                given.ask_at = now + max(now - given.since, 3 * LOOK_S)
+                times.takers[task.index] = (taker.node, now + min(left_s, CPU_SHARE_S))
+                effects.append(Message(slow.node, RETRACT, [[list(key)], True]))
+        longest_s = runs[0][0] if runs and not effects else 0.0
+        times.look_at = now + LOOK_S
+        self.wake_at = min(self.wake_at, now + min(max(LOOK_S, longest_s / 20), 5.0))
+        return effects
+
+    def _taker(
+        self,
+        times: MapTimes,
+        task: Task,
+        slow: Worker,
+        given: Given,
+        left_s: float,
+        idle: list[Worker],
+        now: float,
+    ) -> Worker | None:
+        """Return the idle node that would end a task soonest, if that is well within the time that is left."""
+        job, options = times.job, task.spec.options
+        if now < given.ask_at or task.retractions >= RETRACTIONS_MAX or not slow.has_reported:
+            return None
+        if options.is_speculative or not _is_plain(job, task, now):
+            return None
+        best: Worker | None = None
+        best_s = (left_s + times.return_s(slow) - GAIN_MIN_S) / MARGIN
+        for worker in idle:
+            is_tried = worker.node in times.by_node or now < worker.cpu_share_until
+            if worker.host == slow.host or not (is_tried or worker.speed > 2 * slow.speed):
+                continue
+            run_s = times.run_s(worker, size_of(job, task), now)
+            if given.is_computing:  # it may be late because it is long, and would then be long anywhere
+                ratio = slow.command_speed(now) / worker.command_speed(now)
+                run_s = (now - given.began_at + left_s) * ratio if ratio < ALIKE else math.inf
+            end_s = times.fetch_s(worker, task) + run_s + times.return_s(worker)
+            if end_s < best_s and width_on(options, worker, now) and self._is_free(worker, task):
+                if is_within_reach(job, task, worker, now):
+                    best, best_s = worker, end_s
+        return best
+
+
+def _is_plain(job: Job, task: Task, now: float) -> bool:
+    """Return whether a task is a command that nothing depends on, and that has had no trouble."""
+    is_command = task.spec.kind == KIND_PROGRAM and not (task.dependents or task.spec.options.pin)
+    return is_command and can_be_planned(job, task, now)

@@ -1,0 +1,130 @@
+"""Times whole `swarm map` commands in the houses, beside GNU parallel. It needs root and two idle cores.
+
+python -m tests.bench.maps --house drawer hobby --work gzip few
+python -m tests.bench.maps --house hobby family rack --work xz ffmpeg
+"""
+
+from __future__ import annotations
+
+import argparse
+import statistics
+import time
+
+from tests.bench.houses import HOUSES, House, Run
+from tests.mesh_processes import finished_well
+
+LOGS = """import os, random, sys
+os.makedirs("in")
+pick = random.randrange
+lines = [f"host{pick(999)} GET /page/{pick(9999)} {pick(10**6)}\\n" for _ in range(36000)]
+for number in range(int(sys.argv[1])):
+    random.shuffle(lines)
+    open(f"in/{number:04}", "w").writelines(lines)
+"""
+FFMPEG = "ffmpeg -nostdin -y -v error"
+CLIPS = f"""[ -e ../clip ] || {FFMPEG} -f lavfi -i testsrc2=d=3:s=640x360 -c:v mpeg4 -q:v 4 -f avi ../clip
+mkdir in; for n in $(seq -f %04g 0 $(($1 - 1))); do (cat ../clip; echo $n) > in/$n; done
+"""
+WORKS = {  # the command, and how many files; 0 for as many as fill the given time
+    "gzip": ('gzip -nc "$1"', 60),
+    "few": ("awk 'BEGIN { for (i = 0; i < 6e7; i++) s += i; print s }'", 3),
+    "xz": ('xz -T1 -c "$1"', 0),
+    "ffmpeg": (f'{FFMPEG} -threads 1 -i "$1" -c:v libx264 -threads 1 -f h264 -', 0),
+}
+SWARM = "swarm map --workspace in/* -- sh job.sh {}"
+PARALLEL = "parallel --will-cite -j1"
+SAMPLE = """import subprocess, sys, time
+began, count = time.monotonic(), 0
+while time.monotonic() < began + float(sys.argv[1]):
+    subprocess.run(sys.argv[2], shell=True, check=True, cwd="work", stdout=subprocess.DEVNULL)
+    count += 1
+print(count / (time.monotonic() - began))
+"""
+
+
+def make_inputs(house: House, work: str, count: int) -> None:
+    with house.full_speed():
+        house.sh(f"rm -rf in; {'sh clips.sh' if work == 'ffmpeg' else 'python logs.py'} {count}")
+
+
+def limit_per_s(house: House, work: str, seconds: float) -> float:
+    """Return how many files all machines get through in a second, each on a copy of its own."""
+    make_inputs(house, work, 1)
+    house.sh(f"cp in/0000 {work}.sample")
+    house.lend_python(f"{work}.sample")
+    command = WORKS[work][0].replace("$1", f"{work}.sample")
+    hosts = [house.client, *[board.host for board in house]]
+    samples = [host.spawn(host.python, "-c", SAMPLE, str(seconds), command) for host in hosts]
+    return sum([float(finished_well(one)) for one in samples])
+
+
+def over_ssh(house: House) -> str:
+    """Start sshd on the boards; return the line by which GNU parallel uses them, over shared connections."""
+    raise NotImplementedError
+
+
+def timed(house: House, line: str) -> tuple[Run, str]:
+    """Return a run and the checksum of its files."""
+    house.sh("rm -rf out; mkdir out")
+    run = house.timed(line)
+    assert run.code == 0, run.errors
+    checksum, sent = house.sh("cat out/* | md5sum")[0], -1e9
+    while house.lab.shared_bytes() - sent > 200_000:  # replicas of results would slow the next run
+        sent = house.lab.shared_bytes()
+        time.sleep(2.5)
+    return run, checksum
+
+
+def measure(house: House, work: str, peer: str, given: argparse.Namespace) -> None:
+    command, count = WORKS[work]
+    house.write("job.sh", f'mkdir -p out; {command} > "out/${{1##*/}}"\n')
+    limit_s = 0.0
+    if count:
+        peer = f"{PARALLEL} sh job.sh ::: in/*"
+    else:
+        rate = limit_per_s(house, work, given.seconds / 6)
+        count = round(rate * given.seconds)
+        limit_s = count / rate
+    make_inputs(house, work, count)
+    ours, theirs = [], []
+    for _ in range(given.pairs):
+        run, checksum = timed(house, SWARM)
+        ours.append(run.seconds)
+        print(f"  {run.seconds:.2f} s, {run.megabytes:.0f} MB; {run.errors.splitlines()[-1]}", flush=True)
+        if peer:
+            other, expected = timed(house, peer)
+            assert checksum == expected, "the files differ"
+            theirs.append(other.seconds)
+    took_s = statistics.median(ours)
+    line = f"{house.name} {work}, {count} files: {took_s:.2f} s"
+    if limit_s:
+        line += f", {limit_s / took_s:.2f} of the limit"
+    if theirs:
+        peer_s = statistics.median(theirs)
+        line += (
+            f"; GNU parallel {'over ssh' if limit_s else 'alone'} {peer_s:.2f} s, ratio {took_s / peer_s:.2f}"
+        )
+    print(line, flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--house", nargs="+", choices=HOUSES, default=["hobby"])
+    parser.add_argument("--work", nargs="+", choices=WORKS, default=["gzip", "few"])
+    parser.add_argument("--pairs", type=int, default=3)
+    parser.add_argument("--seconds", type=float, default=60, help="of xz and ffmpeg at the house's limit")
+    parser.add_argument("--ssh", action="store_true", help="compare those with GNU parallel --sshlogin")
+    parser.add_argument("--release", default="", help="a Python whose installed swarm is measured")
+    given = parser.parse_args()
+    for name in given.house:
+        with House(name, release=given.release) as house:
+            house.start()
+            house.write("logs.py", LOGS)
+            house.write("clips.sh", CLIPS)
+            peer = over_ssh(house) if given.ssh else ""
+            for work in given.work:
+                measure(house, work, peer, given)
+
+
+if __name__ == "__main__":
+    main()

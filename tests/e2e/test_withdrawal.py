@@ -1,0 +1,73 @@
+"""A command is taken from its node only while it has had no effect outside its folder."""
+
+import os
+import socket
+import sys
+from pathlib import Path
+
+import pytest
+
+from swarm.exec.ipc.withdrawal import CLAIM, WAITS, withdraw
+from swarm.exec.isolation.usage import is_held_by_tracer
+from tests.mesh_processes import Host, descendants, finished, wait_for
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs the tracer")
+both_kinds = pytest.mark.parametrize("flags", [(), ("--workspace",)])
+
+
+@pytest.fixture(scope="module")
+def node():
+    host = Host()
+    try:
+        made = host.node("mine", "--no-multicast", "--listen", "127.0.0.1", "--cores", "1")
+        made.begin("--new")
+        made.wait_ready()
+        (host.folder / "project").mkdir()
+        host.prefix = [*host.prefix, "env", "-C", "project"]
+        yield made
+    finally:
+        host.close()
+
+
+def start_map(node, flags, *scripts):
+    return node.host.swarm(
+        "map", f"--home={node.home.root}", *flags, "--", "bash", "-c", "{}", ":::", *scripts
+    )
+
+
+@both_kinds
+def test_what_counts_as_an_effect(node, flags, tmp_path):
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        effects = {
+            f"echo >> {tmp_path}/log": True,
+            "mkdir d; echo > d/a; mv d/a b; touch b; ln b c; rm -r b c d; cat /etc/passwd > /dev/null": False,
+            f"ln -s {tmp_path}/log link; echo > link; rm link": True,
+            f"ln -s $PWD {tmp_path}/link": True,
+            f"mv {tmp_path}/log here; rm here": True,
+            "sleep 9 & kill $!": False,
+            f"kill -CONT {os.getpid()}": True,
+            f"echo > /dev/tcp/127.0.0.1/{server.getsockname()[1]}": True,
+            f"echo text >&2; until [ -L ../{CLAIM} ]; do sleep 0.1; done": True,
+        }
+        scripts = [f"{one}; [ -L ../{CLAIM} ] && echo True || echo False" for one in effects]
+        code, out, err = finished(start_map(node, flags, *scripts))
+    assert (code, out.split()) == (0, list(map(str, effects.values()))), err
+
+
+@both_kinds
+def test_a_withdrawn_command_stops_before_its_first_effect(node, flags, tmp_path):
+    client = start_map(node, flags, f"mkfifo ../go; read < ../go; rm ../go; echo > {tmp_path}/a")
+
+    def homes():
+        return [Path(at) for at, names, _ in os.walk(node.home.root) if WAITS in names]
+
+    wait_for(lambda: any((one / "go").exists() for one in homes()), 120.0)
+    (home,) = homes()
+    assert not withdraw(home, lambda: True), "it only waits"
+    (home / WAITS).rmdir()
+    assert withdraw(home, lambda: True)
+    (home / "go").write_text("\n")
+    wait_for(lambda: not (home / "go").exists() and any(map(is_held_by_tracer, descendants(node.pid))))
+    assert not (tmp_path / "a").exists()
+    (home / CLAIM).unlink()
+    assert (finished(client)[0], (tmp_path / "a").exists()) == (0, True)

@@ -1,0 +1,110 @@
+"""`swarm map` from a laptop that is a node, beside other machines on one channel. All times are simulated."""
+
+import pytest
+
+from sims.client import Rest, SimulatedClient, simulated_task
+from sims.cluster import Cluster
+from sims.lending import Lender
+from sims.mesh.settings import HostSpec, NodeSettings
+from sims.mesh.trace import Trace
+from sims.network import Network, NetworkConfig
+from swarm.core.durability import Durability
+from swarm.core.rng import Rng
+from swarm.exec.runtime.cpu_share import FIRST_S
+from swarm.wire.facts import Output, digest_of
+from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec, data_payload
+from swarm.wire.messages import ENCODING_RAW, KIND_DATA
+from tests.audit import check_scheduler
+
+SPEEDS = {"drawer": [1, 0.1, 0.1], "hobby": [1, 0.2, 0.2, 0.2], "family": [0.4, 1], "rack": [0.25] * 6}
+SIZE = 1_000_000
+PLAIN = TaskOptions()
+
+
+class Map:
+    """A map of files. Unless the speeds `are_told`, all nodes look alike, as under quotas or busy owners."""
+
+    def __init__(self, house, seconds, are_told=True, options=PLAIN, computes=True):
+        speeds, count, self.computes = SPEEDS[house], len(seconds), computes
+        specs = [HostSpec(name=f"n{at}", speed=one if are_told else 1) for at, one in enumerate(speeds)]
+        network = Network(NetworkConfig(topology="wifi"), len(specs), Rng(house))
+        self.cluster = cluster = Cluster(specs, house, network, Trace(), NodeSettings())
+        for host, speed in zip(cluster.hosts, speeds, strict=True):
+            host.wall_offset_s = 1e9
+            cluster.start(host.index)
+            cluster.set_slowness(host.index, host.spec.speed / (speed if computes else 1))
+        assert cluster.wait_converged(30.0) >= 0
+        cluster.run_until(cluster.engine.now + 3)
+        files = {at: (0, digest_of(b"%d" % at), SIZE) for at in range(count)}
+        payloads = [data_payload(Output(digest, SIZE, ENCODING_RAW, None)) for _, digest, _ in files.values()]
+        tasks = [TaskSpec(KIND_DATA, "data", -1, payload, [], 1, PLAIN, False) for payload in payloads]
+        tasks += [
+            simulated_task(f"{at}.log", seconds[at], [SIZE // 4], [at, 0], True, options) for at in files
+        ]
+        meta = {"in_order": True, "lent": True, "home": [cluster.hosts[0].node_id]}
+        rest = Rest([], lender=Lender(Durability.DEFERRED, files, 0))
+        self.client = SimulatedClient(cluster, "map", JobPart(0, meta, tasks), 0, rest)
+
+    def run(self, limit_s=600.0):
+        """Return the seconds until the end, or the limit."""
+        cluster, began = self.cluster, self.cluster.engine.now
+        while cluster.engine.now < began + limit_s and not self.client.wait_final(0.2, 0.1):
+            for host in cluster.hosts if self.computes else ():
+                cluster.tell_cpu_shares(host.index, FIRST_S)
+        for node in cluster.running():
+            check_scheduler(node.scheduler)
+        return cluster.engine.now - began
+
+    def hosts(self):
+        indexes = {host.node_id: host.index for host in self.cluster.hosts}
+        return [indexes[one.node] for one in self.client.results.values()]
+
+
+@pytest.mark.parametrize("are_told", [True, False])
+@pytest.mark.parametrize("house", ["drawer", "hobby"])
+def test_three_long_commands_take_no_longer_than_on_the_laptop(house, are_told):
+    job = Map(house, [4.0] * 3, are_told)
+    assert job.run() < 12.7
+    assert (job.hosts(), job.client.attempts) == ([0] * 3, 3 if are_told else 5)
+
+
+@pytest.mark.parametrize("are_told", [True, False])
+@pytest.mark.parametrize("house", ["drawer", "hobby"])
+def test_a_short_map_sends_only_the_files_that_other_nodes_are_given(house, are_told):
+    job = Map(house, [0.07] * 60, are_told)
+    assert job.run() < 4.7
+    copies = [name for host in job.cluster.hosts[1:] for name in host.store if name[1] < 60]
+    assert len(copies) <= job.client.attempts - job.hosts().count(0)
+
+
+@pytest.mark.parametrize(
+    ("house", "are_told"), [("hobby", True), ("hobby", False), ("family", False), ("rack", False)]
+)
+def test_a_long_map_uses_the_whole_house(house, are_told):
+    seconds = [0.6 + at * 7 % 10 / 12 for at in range(60)]
+    assert sum(seconds) / sum(SPEEDS[house]) / Map(house, seconds, are_told).run() > 0.88
+
+
+def test_a_long_task_stays_among_equal_nodes():
+    job = Map("rack", [0.5, 0.5, 10.0, 0.5], are_told=False)
+    assert job.run() < 42
+    assert job.client.attempts == 4
+
+
+def test_slow_nodes_get_commands_that_only_wait():
+    assert Map("hobby", [30.0] * 4, computes=False).run() < 34
+
+
+def test_tasks_that_name_their_node_stay_there():
+    job = Map("hobby", [1.0] * 3, options=TaskOptions(tags=("node=n1",)))
+    assert job.run() < 17
+    assert (job.hosts(), job.client.attempts) == ([1] * 3, 3)
+
+
+def test_a_long_map_goes_on_when_the_laptop_closes():
+    job = Map("hobby", [2.0] * 20)
+    job.run(7.0)
+    job.cluster.kill(0, power=True)
+    job.client.lender.home, job.client.lender.has_files = -1, False  # someone watches from elsewhere
+    job.run()
+    assert (job.client.state, len(job.client.results)) == ("done", 20)
