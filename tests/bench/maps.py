@@ -10,6 +10,7 @@ import argparse
 import statistics
 import time
 
+from tests.bench.files import start_sshd
 from tests.bench.houses import HOUSES, House, Run
 from tests.mesh_processes import finished_well
 
@@ -60,7 +61,16 @@ def limit_per_s(house: House, work: str, seconds: float) -> float:
 
 def over_ssh(house: House) -> str:
     """Start sshd on the boards; return the line by which GNU parallel uses them, over shared connections."""
-    raise NotImplementedError
+    prefixes = [board.host.prefix for board in house]
+    for board, prefix in zip(house, prefixes, strict=True):  # as root, within the board's quota
+        board.host.prefix = prefix[: prefix.index("setpriv")]
+    kept = f"-o ControlMaster=auto -o ControlPath={house.client.folder}/%h -o ControlPersist=120"
+    ssh = " ".join(["ssh", *start_sshd(house), kept])
+    for board, prefix in zip(house, prefixes, strict=True):
+        board.host.prefix = prefix
+    logins = ",".join([":", *[board.host.address for board in house]])
+    files = "--basefile job.sh --transferfile {} --return out/{/} --cleanup"
+    return f"{PARALLEL} --ssh '{ssh}' -S {logins} {files} sh job.sh {{}} ::: in/*"
 
 
 def timed(house: House, line: str) -> tuple[Run, str]:

@@ -20,7 +20,7 @@ _POLL_S: Final = 0.01
 
 
 def withdraw(home: Path, is_running: Callable[[], bool]) -> bool:
-    """On the node: return whether the command is barred from all effects. Its executor must then be killed."""
+    """On the node: return whether the command is barred from all effects. If so, kill its executor."""
     with contextlib.suppress(OSError):
         if not (home / WAITS).exists():
             (home / CLAIM).symlink_to(_NODE)

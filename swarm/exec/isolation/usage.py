@@ -90,7 +90,7 @@ def started_since(pids: list[int], age_s: float, proc: Path = PROC) -> list[int]
 
 def _has_lists(pid: int, proc: Path) -> bool:
     """Return whether the kernel lists the children of a process; not every kernel is built so."""
-    return os.access(proc / f"{pid}/task/{pid}/children", os.F_OK)
+    return os.access(f"{proc}/{pid}/task/{pid}/children", os.F_OK)
 
 
 def _listed_children(pid: int, proc: Path) -> list[int]:

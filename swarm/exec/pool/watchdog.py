@@ -38,6 +38,8 @@ INTERVAL_OWN_S: Final = 0.1
 """Between two looks while a task runs that asked for memory, disk or a part of a core."""
 INTERVAL_FROZEN_S: Final = 5.0
 """While tasks stand still: they take nothing more, but the machine may need what they have."""
+RECOUNT_S: Final = 5.0
+"""While the free space hardly changes, files are counted only so often: others may be deleting as much."""
 _SHARE_MAX: Final = 20
 """So many times as long as a look takes is the pause after it, at least."""
 
@@ -244,9 +246,10 @@ def _with_memory(use: Use, target: _Target, memory_bytes: int) -> Use:
 class _Files:
     """What the files of one task took when they were last counted, and from when on that is due again."""
 
-    def __init__(self) -> None:
+    def __init__(self, turnover_bytes: int) -> None:
         self.size_bytes = 0
         self.due = 0.0
+        self.turnover_bytes, self.counted_at = turnover_bytes, time.perf_counter()
 
 
 class _Run(NamedTuple):
@@ -296,6 +299,7 @@ class Watchdog:
         self._wanted = trio.Event()
         self._memory_bytes_max = 0
         self._counting_s = 0.0
+        self._free_bytes, self._turnover_bytes = 0, 0  # of the disk: at the last look, and all changes summed
         self.is_asleep = True
         self._thawed = trio.Event()
         self._thawed.set()
@@ -370,7 +374,7 @@ class Watchdog:
             if run is None or run.handle != handle:
                 is_confined = run is not None and run.cores.is_confined
                 cores = CoreShare(asked.cpus, place.executor, is_confined, asked.is_process)
-                run = _Run(handle, now, cores, _Files())
+                run = _Run(handle, now, cores, _Files(self._turnover_bytes))
             runs[place.executor] = run
             found.append(_Target(place.executor, place.pid, place.home, handle, asked, before_bytes, since))
         self._runs = runs
@@ -381,6 +385,8 @@ class Watchdog:
     def _look(self, targets: list[_Target]) -> tuple[dict[int, str], int, bool]:
         trees = [usage.process_tree(target.pid, 2 * self._limits.processes) for target in targets]
         rest = rest_of(self._scratch)
+        self._turnover_bytes += abs(rest.disk_bytes - self._free_bytes)
+        self._free_bytes = rest.disk_bytes
         uses = [
             _with_memory(self._use_of(target, pids), target, usage.resident_bytes(pids))
             for target, pids in zip(targets, trees, strict=True)
@@ -440,7 +446,12 @@ class Watchdog:
     def _disk_bytes(self, target: _Target, pids: list[int]) -> int:
         """Return what the files of a task take: as they did lately, where counting them takes long."""
         files, start = self._runs[target.executor].files, time.perf_counter()
+        step_bytes = min(self._limits.disk_bytes or OFFENCE_MIN, OFFENCE_MIN) // 8
+        is_calm = self._free_bytes > 0 and self._turnover_bytes - files.turnover_bytes < step_bytes
+        if is_calm and not target.asked.disk_bytes and start < files.counted_at + RECOUNT_S:
+            return files.size_bytes
         if start >= files.due:
+            files.turnover_bytes, files.counted_at = self._turnover_bytes, start
             files.size_bytes = usage.folder_bytes(target.home, target.since)
             files.size_bytes += usage.nameless_bytes(target.home, pids, target.since)
             took_s = time.perf_counter() - start

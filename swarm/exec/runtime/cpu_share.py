@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 import contextlib
-import os
 import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final, final
 
 from swarm.exec.ipc.withdrawal import WAITS
-from swarm.exec.isolation.usage import is_held_by_tracer, process_tree, queued_ratio, system_ticks, user_ticks
+from swarm.exec.isolation.usage import (
+    cpu_seconds,
+    is_held_by_tracer,
+    process_tree,
+    queued_ratio,
+)
 
 FIRST_S: Final = 0.4
 PAUSE_MAX_S: Final = 30.0
@@ -37,7 +41,7 @@ class CpuShare:
             return
         self._due_s = ran_s + min(ran_s, PAUSE_MAX_S)
         pids = process_tree(self._pid, _PROCESSES_MAX)
-        share = min((user_ticks(pids) + system_ticks(pids)) / os.sysconf("SC_CLK_TCK") / ran_s, 1.0)
+        share = min(cpu_seconds(pids) / ran_s, 1.0)
         computes = share > 0.5 or share * (1.0 + queued_ratio(pids)) > 0.5
         # The tracer holds a command while its files arrive, and another node may have them.
         self._set_waiting(not computes and not any(map(is_held_by_tracer, pids)))

@@ -294,8 +294,7 @@ class Dispatcher:
             may_lack = job.misses_program or task.spec.options.environment != b""
             able = without_failed_builds(job, task, workers, now) if may_lack else workers
             able = planner.measuring(course, task, able, now)
-            if job.has_validation:
-                able = self.redundancy.for_first_run(job, task, able, now)
+            able = self.redundancy.for_first_run(job, task, able, now) if job.has_validation else able
             near = self.locality.nearest(task, able, now)
             why_near = WHY_INPUTS_THERE if near or AVOID not in job.meta else WHY_AWAY
             near = near or away_from_sender(job, task, able, now)

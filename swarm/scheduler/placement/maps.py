@@ -157,7 +157,7 @@ class Maps:
         return worker.has_room(task.spec.options, 0.0, False, self._config, False, 0)
 
     def take_over(self, job: Job, workers: list[Worker], now: float) -> list[Effect]:
-        """After a pass, return the requests to give up those last tasks of a map that idle nodes end sooner."""
+        """After a pass, ask for those last tasks of a map that idle nodes would end sooner."""
         if job.ready_count or not job.running or job.is_suspended:
             return []
         times = self.times_of(job, now)
@@ -202,7 +202,7 @@ class Maps:
         idle: list[Worker],
         now: float,
     ) -> Worker | None:
-        """Return the idle node that would end a task soonest, if that is well within the time that is left."""
+        """Return the idle node that would end a task soonest, if that is well within `left_s`."""
         job, options = times.job, task.spec.options
         if now < given.ask_at or task.retractions >= RETRACTIONS_MAX or not slow.has_reported:
             return None

@@ -31,9 +31,10 @@ LEASE_S: Final = 30.0
 """The questions of a client wait behind its uploads."""
 LOOK_S: Final = 3.0
 HOME_LOOK_S: Final = 1.0
-DEFERRED_S: Final = 5.0
-SOON_S: Final = 15.0
-"""For `DEFERRED_S`, no input leaves the client's node while its job is expected to end within this time."""
+DEFERRED_S: Final = 15.0
+"""For so long, inputs stay on the client's node while their job is expected to end within as long again."""
+START_S: Final = 1.0
+"""So much of a job's time goes into starting executors, and says nothing about its pace."""
 LACKING_MAX: Final = 1000
 CALL_BYTES_MAX: Final = 4 * 1024 * 1024
 """Of the payloads of lent calls that one answer asks for; their results come along."""
@@ -116,13 +117,16 @@ class Loans(Part):
         waited = 0 if job.is_session else self._seen[job.job]
         self._seen[job.job] = job.task_count
         tasks = _lent_tasks(job) if not job.is_loading else []
-        if job.home and not job.is_session:
-            total, done, _, _ = job.counts()
-            ends_soon = (now - job.started_at) * (total - done) < SOON_S * done
-            waited = 0 if ends_soon and _may_defer(job, now) else job.task_count
-            tasks.reverse()
-        for task in tasks:
-            is_due = task.index < waited or any([node in task.holders for node in draining])
+        total, done, _, _ = job.counts()
+        ends_soon = (
+            _may_defer(job, now) and (now - job.started_at - START_S) * (total - done) < DEFERRED_S * done
+        )
+        for task in tasks[::-1] if job.home else tasks:
+            is_at_home = (
+                not job.is_session and bool(job.home) and not job.home.keys().isdisjoint(task.holders)
+            )
+            is_due = not ends_soon if is_at_home else task.index < waited
+            is_due = is_due or any([node in task.holders for node in draining])
             is_due = is_due and is_needed_loan(job, task)
             if is_due != job.lent[task.index]:
                 job.lent[task.index] = is_due
