@@ -44,6 +44,7 @@ from swarm.daemon.drain import Leaving
 from swarm.daemon.gc_tuning import calm_collector
 from swarm.daemon.maintenance import Maintenance
 from swarm.daemon.sensors.capacity import CapacityKeeper
+from swarm.daemon.sensors.host import core_count
 from swarm.daemon.service_parts import ServiceParts
 from swarm.daemon.storage import reserve
 from swarm.daemon.storage.identity_renewal import renew_identity
@@ -190,6 +191,8 @@ class Daemon:
             parts.inputs.on_draft_put,
             parts.inputs.on_replica_put,
         )
+        cores = core_count()
+        self.object_server.compression.is_cpu_taken = lambda: self.pool.own_count() >= cores
         served = (self.links, self.sessions, self.object_server, parts.keys.serve, self.channels)
         self.server = Server(parts.sockets, credentials, *served)
         self.seeker = Seeker(

@@ -5,10 +5,11 @@ from __future__ import annotations
 import contextlib
 import shlex
 import time
-from collections.abc import Callable, Collection, Container, Iterable, Mapping
+from collections import deque
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from swarm.cli.jobs.follow import PAUSE_FACTOR, PAUSE_MIN_S
 from swarm.cli.jobs.result_text import shown
@@ -21,6 +22,9 @@ from swarm.client.management.results import CREATED, FILE, STDOUT, VALUE, Result
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
     from swarm.client.mesh import Mesh
+
+AHEAD_COUNT: Final = 6
+AHEAD_BYTES_MAX: Final = 4 * 1024 * 1024
 
 
 @dataclass(eq=False, repr=False)
@@ -90,7 +94,9 @@ class Delivery:
             tasks = list_results(opened, job.job, say=complain)[1]
             pause_s = max(pause_s, PAUSE_FACTOR * (time.monotonic() - begun))
             self.expect(tasks)
-            for listed in tasks if self.save or self.output or self.folders else ():
+            for listed in (
+                self._fetched_ahead(opened, tasks) if self.save or self.output or self.folders else ()
+            ):
                 if self._is_to_save(listed):
                     self._save([one.fetched(opened) for one in listed])
         self._look_at = time.monotonic() + pause_s
@@ -108,7 +114,7 @@ class Delivery:
         """
         from swarm.client.errors import Refused
 
-        for listed in tasks:
+        for listed in self._fetched_ahead(opened, tasks):
             is_saved = self.save is not None or self.output is not None
             is_printed = not (self.as_json or self.is_quiet or listed[0].order in self.printed)
             is_to_save = self._is_to_save(listed)
@@ -134,6 +140,33 @@ class Delivery:
                     if not is_saved:
                         raise
                     self.is_quiet = True  # `| head` has seen enough, but the files are still wanted
+
+    def _fetched_ahead(self, opened: Mesh, tasks: Iterable[list[Result]]) -> Iterator[list[Result]]:
+        """Yield the tasks, fetching the next ones that are to be saved: a busy board is slow to answer."""
+        from concurrent.futures import Future, ThreadPoolExecutor
+
+        def fetch(listed: list[Result]) -> list[Result]:
+            return [one.fetched(opened) for one in listed]
+
+        def take() -> list[Result]:
+            listed, future = window.popleft()
+            return (
+                listed if future is None or future.exception() else future.result()
+            )  # the caller reports it
+
+        window: deque[tuple[list[Result], Future[list[Result]] | None]] = deque()
+        threads = ThreadPoolExecutor(AHEAD_COUNT)
+        try:
+            for listed in tasks:
+                size = sum([one.size for one in listed if one.data is None])
+                is_wanted = 0 < size <= AHEAD_BYTES_MAX and self._is_to_save(listed)
+                window.append((listed, threads.submit(fetch, listed) if is_wanted else None))
+                while window and (len(window) > AHEAD_COUNT or window[0][1] is None):
+                    yield take()
+            while window:
+                yield take()
+        finally:
+            threads.shutdown(wait=False, cancel_futures=True)
 
     def options(self) -> str:
         """Return the options, each after a space, by which another command saves into the same tree."""

@@ -173,7 +173,7 @@ class ExecutorPool:
             reason = f"could not be started: {error}"
             self._nursery.start_soon(self._tell_exit_soon, executor, reason)
             return
-        self._links[executor] = link
+        self._links[executor], link.is_own = link, is_own
         self._counts["spawned"] += 1
         if self._groups is not None:
             link.group = self._groups.make(home.name, self._limits)
@@ -310,6 +310,10 @@ class ExecutorPool:
     def running(self) -> dict[int, ExecutorLink]:
         """Return the executors that are in the middle of a task, by its handle; only to be read."""
         return {handle: link for link in self._links.values() if (handle := link.running()[0]) and link.pid}
+
+    def own_count(self) -> int:
+        """Return how many executors run work that a user of this machine waits for."""
+        return sum([link.is_own and link.is_busy() for link in list(self._links.values())])
 
     def server_pid(self) -> int:
         """Return the process id of the fork server, 0 while there is none."""

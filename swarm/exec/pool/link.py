@@ -98,6 +98,7 @@ class ExecutorLink:
         is_terminated: it was sent SIGTERM for that.
         process: its task, if that is a process.
         members: what the pool knew of the mesh when it was given that.
+        is_own: see `SpawnExecutor`.
         is_hibernating: its process lives on without it, so its end is not told.
     """
 
@@ -115,7 +116,7 @@ class ExecutorLink:
         self.wants_grace = self.has_told_grace = self.is_terminated = False
         self.process: ExecutorTask | None = None
         self.members: object = None
-        self.is_hibernating = False
+        self.is_hibernating = self.is_own = False
         self._deliver = deliver
         self._gauge = FloodGauge(output_bytes)
         self._flooded = 0

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import time
 import zlib
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Final, final
 
 from swarm.core.errors import DecodeError
@@ -58,9 +58,14 @@ def inflate_untrusted(data: bytes | memoryview, size_max: int) -> bytes:
 
 @final
 class Compression:
-    """Decides what is compressed on one link."""
+    """Decides what is compressed on one link.
+
+    Attributes:
+        is_cpu_taken: returns whether compressing would delay work that someone waits for.
+    """
 
     def __init__(self) -> None:
+        self.is_cpu_taken: Callable[[], bool] = bool
         self._link_bytes_s = ASSUMED_BYTES_S
         self._credit = CREDIT_BYTES
         self._is_wanted, self._trusted = False, 0  # what the last sample said, and for how many more bytes
@@ -68,7 +73,7 @@ class Compression:
 
     def wants(self, size: int, sample: bytes | memoryview) -> bool:
         """Return whether to compress so many bytes, of which `sample` has all or at least `SAMPLE_SIZE`."""
-        if not SIZE_MIN <= size <= self._credit:
+        if not SIZE_MIN <= size <= self._credit or self.is_cpu_taken():
             return False
         self._credit -= size
         self._trusted -= size

@@ -141,7 +141,7 @@ class ObjectServer:
         self._giver: Final = BlockGiver(store, drafts or Drafts())
         self._make_room: Final = make_room
         self._rates: Final = rates or Rates()
-        self._compression: Final = Compression()
+        self.compression: Final = Compression()
         self._incoming_bytes = 0
         self._roomy_until_s, self._allowance = 0.0, 0
         self._put_count = 0
@@ -246,7 +246,7 @@ class ObjectServer:
     ) -> None:
         self._begin_get(http)
         listed, spans = await trio.to_thread.run_sync(locate)
-        await http.answer(200, [(header, listed)], spans, compression=self._compression)
+        await http.answer(200, [(header, listed)], spans, compression=self.compression)
 
     async def _get(self, http: Exchange, file_name: str, *, is_head: bool) -> None:
         self._begin_get(http)
@@ -279,7 +279,7 @@ class ObjectServer:
                 headers.append((b"content-range", b"bytes %d-%d/%d" % (start, end - 1, size)))
             spans, compression = (
                 [Span(file.fileno(), start, end - start)],
-                None if is_head else self._compression,
+                None if is_head else self.compression,
             )
             return await http.answer(206 if found else 200, headers, spans, compression=compression)
 
