@@ -60,9 +60,9 @@ def release(house, name):
     (house.gates / f"{name}.go").touch()
 
 
-def held_map(house, host, name, *options):
+def held_map(house, host, name, *options, size=100_000):
     """Start a map whose tasks wait for `release`; return its process and its files, once all are sent."""
-    files = {f"{name}{number}": random.randbytes(100_000) for number in range(9)}
+    files = {f"{name}{number}": random.randbytes(size) for number in range(9)}
     for file, data in files.items():
         (host.folder / file).write_bytes(data)
     held = f'{waiting(house, name)}; md5sum <"$1"'
@@ -102,6 +102,19 @@ def test_a_map_survives_the_laptop_that_is_its_client_and_a_node(house):
     finished(client)
     try:
         check_results(house, "own", files)
+    finally:
+        laptop.restart()
+
+
+def test_a_map_of_large_files_goes_on_without_the_laptop_on_which_it_began(house):
+    laptop = next(board for board in house if board is not house.leader())
+    client, files = held_map(house, laptop.host, "large", f"--home={laptop.node.home.root}", size=300_000)
+    wait_for(lambda: all(len(holders(house, data)) > 1 for data in files.values()), 60.0, "second copies")
+    laptop.kill()
+    client.kill()
+    finished(client)
+    try:
+        check_results(house, "large", files)
     finally:
         laptop.restart()
 

@@ -23,6 +23,8 @@ if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
     from swarm.client.mesh import Mesh
 
+LISTING_S: Final = 0.001
+"""The most that listing one task costs a leader. A longer wait for its answer has other causes."""
 AHEAD_COUNT: Final = 6
 AHEAD_BYTES_MAX: Final = 4 * 1024 * 1024
 
@@ -92,7 +94,7 @@ class Delivery:
         self._done_count, pause_s = done, PAUSE_MIN_S
         with contextlib.suppress(SwarmError, TimeoutError):
             tasks = list_results(opened, job.job, say=complain)[1]
-            pause_s = max(pause_s, PAUSE_FACTOR * (time.monotonic() - begun))
+            pause_s = max(pause_s, PAUSE_FACTOR * min(time.monotonic() - begun, done * LISTING_S))
             self.expect(tasks)
             for listed in (
                 self._fetched_ahead(opened, tasks) if self.save or self.output or self.folders else ()

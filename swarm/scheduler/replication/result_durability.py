@@ -149,6 +149,7 @@ class Results(Owner):
         entry.must_sync = (job.is_safekeeping or task.index in job.lent) and entry.wanted > 0
         entry.uses = -1 if task.consumers_left or job.is_safekeeping else len(task.dependents)
         is_paced = job.is_attached and job.has_lender and not job.is_safekeeping
+        is_paced = is_paced or entry.not_before > 0  # see `_is_being_fetched`
         entry.weight = min(1 + entry.size() // PACED_BYTES, TRANSFERS_MAX // 2) if is_paced else 1
         self.replicator.set_holders(entry, list(task.holders), task.ran_on)
         return True
