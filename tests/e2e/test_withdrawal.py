@@ -52,6 +52,7 @@ def test_what_counts_as_an_effect(node, flags, tmp_path):
         scripts = [f"{one}; [ -L ../{CLAIM} ] && echo True || echo False" for one in effects]
         code, out, err = finished(start_map(node, flags, *scripts))
     assert (code, out.split()) == (0, list(map(str, effects.values()))), err
+    assert not list((node.host.folder / "project").rglob(f"*{CLAIM}"))
 
 
 @both_kinds

@@ -12,8 +12,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
-CLAIM: Final = "claim"
-WAITS: Final = "waits"
+CLAIM: Final = ".swarm-claim"
+WAITS: Final = ".swarm-waits"
 """A name that is there while the command does not compute: it would be no faster elsewhere."""
 _TASK, _NODE = "task", "node"
 _POLL_S: Final = 0.01

@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.exec.ipc.variables import NODE_VARIABLE
+from swarm.exec.ipc.withdrawal import CLAIM, WAITS
 from swarm.exec.runtime.client_requests import is_traced
 from swarm.formats.terminal import printable
 from swarm.trees.changes import version_at, version_of
@@ -146,7 +147,7 @@ class OutsideWrites:
 
     def _list_beside(self) -> dict[str, object]:
         own = self._folder.name
-        names = [path.name for path in self._folder.parent.iterdir()]
+        names = [path.name for path in self._folder.parent.iterdir() if path.name not in (CLAIM, WAITS)]
         others = [name for name in names if not name.startswith(own) and not _OF_EXECUTOR.fullmatch(name)]
         return {name: version_at(f"{self._folder.parent}/{name}") for name in others}
 

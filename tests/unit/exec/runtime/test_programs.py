@@ -74,7 +74,7 @@ def test_the_folder_has_the_programs_files_only(stage: Stage) -> None:
     (large,) = stage.run(argv=["head", "-c", "100000", "/dev/zero"])
     assert large.size == 100_000
     stage.fail(argv=["false"])
-    assert sorted(path.name for path in stage.folder.parent.iterdir()) == ["claim", "scratch", "store"]
+    assert sorted(path.name for path in stage.folder.parent.iterdir()) == [".swarm-claim", "scratch", "store"]
 
 
 def test_files(stage: Stage) -> None:
