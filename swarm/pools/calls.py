@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import pickle
 import time
 from collections.abc import Callable, Sequence
 from typing import Any, Final, TypeAlias
@@ -43,6 +44,12 @@ def is_lack(error: BaseException) -> bool:
 
         return ", in _execute_child\n" in "".join(traceback.format_exception(error))
     return isinstance(error, ModuleNotFoundError) or vars(error).get("returncode") == 127
+
+
+def load_calls(data: bytes, start: int, end: int) -> tuple[Any, Sequence[Any]]:
+    """Return the function of a pickled chunk, and some of its items."""
+    function, items = pickle.loads(data)
+    return function, items[start:end]
 
 
 def run_calls(style: int, function: Callable[..., Any], items: Sequence[Any]) -> list[Any]:

@@ -28,7 +28,6 @@ from swarm.pools.core.scheduler import CONNECT, DELIVER, RUN, Scheduler
 from swarm.pools.core.state import Chunk, Piece
 from swarm.pools.driver import drivers
 from swarm.pools.options import Placement, may_spread
-from swarm.pools.sharing import is_immutable, is_stateless
 from swarm.pools.work import Work
 
 if TYPE_CHECKING:
@@ -97,8 +96,8 @@ class Dispatcher:
         """Run chunks of a function."""
         chunks = []
         for work in works:
-            is_splittable = len(work.items) > 1 and not (work.frozen or self.tasks_max)
-            is_independent = is_splittable and is_stateless(work.function) and is_immutable(work.items)
+            is_splittable = len(work.items) > 1 and not (self.tasks_max or work.may_hold_handles())
+            is_independent = is_splittable and not work.is_mutable()
             chunks.append(Chunk(work, len(work.items), is_independent, is_splittable))
         self.apply(self.scheduler.add, name, chunks)
 
@@ -253,7 +252,7 @@ class Dispatcher:
                 self.standby.release()
         end = piece.start + piece.count if chunk.is_independent else chunk.size
         has_budget = chunk.is_splittable and self.scheduler.policy.has_budget(piece)
-        calls = work.frozen or (work.function, work.items[piece.start : end])
+        calls = work.for_worker(piece.start, end)
         try:
             if not work.is_wanted() or self.cancellation is not None:
                 raise self.cancellation or InterruptedError

@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from swarm.pools.calls import ARGUMENTS, KEYWORDS, run_piece
 from swarm.pools.dispatcher import Dispatcher
+from swarm.pools.feeder import Feeder
 from swarm.pools.options import ON_MESH, limit_for, may_spread
 from swarm.pools.snapshot.standby import Standby, stand_by
 from swarm.pools.work import Done, Work, name_of, pass_on
@@ -64,7 +65,10 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
         work.claim, self.__futures[future] = partial(self.__claim, future), None
         if is_first:  # as in the standard executor, whose worker is free
             work.claim()
-        dispatcher.add(name_of(fn), [work])
+        # The standard executor pickles one call more than it has workers.
+        if dispatcher.placement.is_remote or dispatcher.scheduler.open_count == self._max_workers:
+            self.__feeder.freeze(work)
+        self.__feeder.add(name_of(fn), [work])
         return future
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
@@ -110,6 +114,8 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
         self.__dispatcher = Dispatcher(
             standby, placement, self._max_workers, self.__limit, self._max_tasks_per_child or 0
         )
+        self.__feeder = Feeder(self.__dispatcher)
+        self.__dispatcher.on_tick = partial(_start_sibling, weakref.ref(self), self.__dispatcher)
         _dispatchers.add(self.__dispatcher)
         weakref.finalize(self, self.__dispatcher.close)
 
@@ -148,6 +154,15 @@ class _RemoteFuture(Future[Any]):
         if not self.done():
             self._dispatcher.wait_for_start(timeout)
         return super().result(timeout)
+
+
+def _start_sibling(reference: Callable[[], Any], dispatcher: Dispatcher) -> None:
+    """Start the second worker once nodes need its spare. Without fork, workers start only for calls."""
+    if dispatcher.scheduler.is_offloading and (executor := reference()) is not None:
+        dispatcher.on_tick = tuple
+        with executor._shutdown_lock:
+            if not executor._shutdown_thread and len(executor._processes) == 1 < executor._max_workers:
+                executor._spawn_process()
 
 
 def _finish_all() -> None:

@@ -14,14 +14,16 @@ from typing import Any, final
 
 from swarm.pools.calls import ARGUMENTS, KEYWORDS, MAP, STARMAP, run_piece
 from swarm.pools.dispatcher import Dispatcher
-from swarm.pools.feeder import PIPE_BYTES, Feeder
+from swarm.pools.feeder import CHUNK_BYTES_MIN, PIPE_BYTES, Feeder
 from swarm.pools.options import ON_MESH, limit_for, may_spread
-from swarm.pools.sharing import is_immutable, is_stateless
+from swarm.pools.sharing import is_immutable
 from swarm.pools.snapshot.standby import Standby, stand_by
 from swarm.pools.work import Done, Work, name_of
 
 standard: Any = import_module("multiprocessing.pool")
 _Standard: Any = standard.Pool
+_BLOCKING: Any = object()
+"""In place of the callback, which only `map` and `starmap` leave out."""
 
 
 class Pool(_Standard):  # type: ignore[misc]  # its protected members have no stubs
@@ -76,12 +78,9 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
             self, callback, error_callback
         )
         work = self.__work(KEYWORDS if kwds else ARGUMENTS, func, [(args, kwds) if kwds else args], result, 0)
-        will_wait = dispatcher.placement.is_remote or dispatcher.scheduler.open_count >= self._processes
-        if will_wait and self.__feeder.has_room() and not (is_stateless(func) and is_immutable(work.items)):
-            work.freeze()
-            self.__feeder.add(name_of(func), work)
-        else:
-            dispatcher.add(name_of(func), [work])
+        if dispatcher.placement.is_remote or dispatcher.scheduler.open_count >= self._processes:
+            self.__feeder.freeze(work)
+        self.__feeder.add(name_of(func), [work])
         return result
 
     def imap(self, func: Any, iterable: Any, chunksize: int = 1, **more: Any) -> Any:
@@ -115,10 +114,12 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
         iterable: Any,
         mapper: Any,
         chunksize: Any = None,
-        callback: Any = None,
+        callback: Any = _BLOCKING,
         error_callback: Any = None,
     ) -> Any:
-        if (chunksize is not None and chunksize < 1) or (dispatcher := self._dispatcher) is None:
+        if is_blocking := callback is _BLOCKING:
+            callback = None
+        if (chunksize is not None and chunksize < 1) or self._dispatcher is None:
             return super()._map_async(func, iterable, mapper, chunksize, callback, error_callback)
         self._check_running()
         items = iterable if isinstance(iterable, Sized) else list(iterable)
@@ -126,7 +127,7 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
         result = _MapResult(self, size, len(items), callback, error_callback)
         works = self.__chunks(STARMAP if mapper is standard.starmapstar else MAP, func, items, size, result)
         if _is_in_memory(items):
-            dispatcher.add(name_of(func), list(works))
+            self.__feeder.add(name_of(func), list(works if is_blocking else self.__freezing(works)))
         else:
             self.__feeder.feed(name_of(func), works, len(items))
         return result
@@ -140,8 +141,24 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
         self._check_running()
         result = kind(self)
         works = self.__chunks(MAP if size > 1 else ARGUMENTS, func, iterable, size, result)
-        self.__feeder.feed(name_of(func), works, len(iterable) if _is_in_memory(iterable) else None)
+        if _is_in_memory(iterable):
+            self.__feeder.feed(name_of(func), self.__freezing(works), len(iterable))
+        else:
+            self.__feeder.feed(name_of(func), works, None)
         return result if size == 1 else (item for chunk in result for item in chunk)
+
+    def __freezing(self, works: Iterator[Work]) -> Iterator[Work]:
+        """Pickle the chunks that the standard pool's workers and pipe would take at once."""
+        room = PIPE_BYTES
+        for at, work in enumerate(works):
+            if work.is_mutable():
+                work.freeze()
+            room -= (at >= self._processes) * (work.size_bytes + CHUNK_BYTES_MIN)
+            work.size_bytes = 0  # the scheduler must still see the chunks behind it
+            yield work
+            if room <= 0:
+                break
+        yield from works
 
     def __chunks(self, style: int, func: Any, iterable: Any, size: int, result: Any) -> Iterator[Work]:
         count, is_lazy, is_stream = 0, not _is_in_memory(iterable), not isinstance(result, _MapResult)

@@ -8,6 +8,7 @@ import os
 import pickle
 import sys
 import threading
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, NamedTuple, final
 
@@ -18,7 +19,7 @@ from swarm.adapter.serialization import stricter_python
 from swarm.adapter.variables import files_as_submitted, is_secret, portable_variables
 from swarm.adapter.workers import Name, dump_named
 from swarm.pools.calls import NeedsClient, UnfitNode
-from swarm.pools.core.state import Batch
+from swarm.pools.core.state import Batch, Chunk
 from swarm.pools.driver import Driver
 from swarm.pools.options import options
 from swarm.pools.session import Session, workspace_for
@@ -85,20 +86,24 @@ class Remote:
                 for one in (pickled.data, *pickled.buffers)
             ]
 
+        def dump_piece(chunk: Chunk, start: int, count: int, function: Any, items: Any) -> tuple[Any, ...]:
+            own, later = (
+                items[start : start + (count or 1)],
+                () if chunk.is_independent else items[start + count :],
+            )
+            is_plain, shared, apart = is_immutable(own), None, None
+            if later and not batch.is_trial:
+                shared = [] if is_plain else shared_objects(own, later)
+            if is_plain:  # then a large function reaches a node once
+                if chunk.calls.frozen:  # it may have changed between two chunks
+                    functions.clear()
+                functions[id(function)] = functions.get(id(function)) or (function, dump(function))
+                function, apart = None, functions[id(function)][1]
+            return chunk.calls.style, chunk.is_independent, apart, dump((function, own, shared))
+
         try:
             for chunk, start, count in batch.calls:
-                function, items = chunk.calls.thawed()
-                own, later = (
-                    items[start : start + (count or 1)],
-                    () if chunk.is_independent else items[start + count :],
-                )
-                is_plain, shared, apart = is_immutable(own), None, None
-                if later and not batch.is_trial:
-                    shared = [] if is_plain else shared_objects(own, later)
-                if is_plain:  # then a large function reaches a node once
-                    functions[id(function)] = functions.get(id(function)) or (function, dump(function))
-                    function, apart = None, functions[id(function)][1]
-                pieces.append((chunk.calls.style, chunk.is_independent, apart, dump((function, own, shared))))
+                pieces.append(chunk.calls.for_node(partial(dump_piece, chunk, start, count)))
         except Exception as error:
             raise NeedsClient(f"a call cannot be sent: {error}") from None
         python = ""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import io
 import pickle
@@ -9,7 +10,8 @@ from collections.abc import Callable, Sequence
 from multiprocessing.reduction import ForkingPickler
 from typing import TYPE_CHECKING, Any, TypeAlias, final
 
-from swarm.pools.calls import NeedsClient
+from swarm.pools.calls import NeedsClient, load_calls
+from swarm.pools.sharing import is_immutable, is_stateless
 
 if TYPE_CHECKING:
     from concurrent.futures import Future
@@ -21,14 +23,14 @@ RunLocally: TypeAlias = Callable[[tuple[Any, ...], Done], object]
 
 
 @final
-class Frozen:
-    """A function and its items as they were when they were submitted; unpickling gives that pair."""
+class _FrozenCalls:
+    """Unpickles as the result of `load_calls`."""
 
-    def __init__(self, function: object, items: Sequence[Any]) -> None:
-        self.data = bytes(ForkingPickler.dumps((function, items)))
+    def __init__(self, data: bytes, start: int, end: int) -> None:
+        self._arguments = data, start, end
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return pickle.loads, (self.data,)
+        return load_calls, self._arguments
 
 
 class _Thawing(pickle.Unpickler):
@@ -46,6 +48,7 @@ class Work:
         style: see `swarm.pools.calls`.
         deliver: takes the list of values, or the exception.
         claim: returns False if the calls were cancelled; afterwards they cannot be.
+        frozen: the pickle of the function and the items as they were submitted.
         size_bytes: what it counts towards reading ahead, until it starts.
     """
 
@@ -57,20 +60,45 @@ class Work:
         self.style, self.function, self.items = style, function, items
         self.deliver, self.run_locally = deliver, run_locally
         self.claim: Callable[[], bool] | None = None
-        self.frozen: Frozen | None = None
+        self.frozen: bytes | None = None
         self.size_bytes = 0
 
     def freeze(self) -> None:
         """Pickle the calls now, as the standard pool would, since the program may change their arguments."""
         try:
-            self.frozen = Frozen(self.function, self.items)
+            self.frozen = self._pickled()
         except Exception:  # the real pool reports it
             return
-        self.size_bytes = len(self.frozen.data)
+        self.size_bytes = len(self.frozen)
 
-    def thawed(self) -> tuple[Any, Sequence[Any]]:
-        """Return the function and the items for a node; raises NeedsClient, and what unpickling does."""
-        return _Thawing(io.BytesIO(self.frozen.data)).load() if self.frozen else (self.function, self.items)
+    def is_mutable(self) -> bool:
+        """Return whether the function or an item can change."""
+        return not (is_stateless(self.function) and is_immutable(self.items))
+
+    def may_hold_handles(self) -> bool:
+        """Return whether the frozen calls may have a pipe or the like, which can be loaded only once."""
+        return self.frozen is not None and b"multiprocessing" in self.frozen
+
+    def for_worker(self, start: int, end: int) -> object:
+        """Return what a real worker unpickles as the function and some items."""
+        if self.frozen:
+            return _FrozenCalls(self.frozen, start, end)
+        return self.function, self.items[start:end]
+
+    def for_node(self, dump: Callable[[Any, Sequence[Any]], Any]) -> Any:
+        """Return `dump(function, items)` as submitted; raises NeedsClient, and what unpickling does."""
+        if not self.frozen:
+            return dump(self.function, self.items)
+        # A copy is the last resort: its `__setstate__` and `__del__` would run in the program's process.
+        with contextlib.suppress(Exception):
+            if not self.may_hold_handles() and self._pickled() == self.frozen:
+                dumped = dump(self.function, self.items)
+                if self._pickled() == self.frozen:
+                    return dumped
+        return dump(*_Thawing(io.BytesIO(self.frozen)).load())
+
+    def _pickled(self) -> bytes:
+        return bytes(ForkingPickler.dumps((self.function, self.items)))
 
     def is_wanted(self) -> bool:
         """Claim the calls, and return whether they are to run."""

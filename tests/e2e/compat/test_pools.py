@@ -168,6 +168,55 @@ def test_nodes_get_one_try_at_what_this_computer_lacks(rig):
     assert (output, "one try" in errors) == ("[b'hello\\n', b'hello\\n']\nnowhere\n1\n", True), errors
 
 
+def test_a_lone_call_that_every_machine_lacks_a_package_for_raises(rig):
+    source = """
+        import concurrent.futures, multiprocessing, random
+        TABLE, DICE = {"a": [1]}, random.Random(1)
+        def work():
+            import installed_nowhere
+            return TABLE, DICE
+        if __name__ == "__main__":
+            with concurrent.futures.ProcessPoolExecutor(2, multiprocessing.get_context("spawn")) as pool:
+                print(repr(pool.submit(work).exception(200)))
+    """
+    rig.compare(source, [])
+
+
+def test_iterables_are_read_one_at_a_time_and_later_calls_wait(rig):
+    source = """
+        import itertools, multiprocessing, time
+        seen = []
+        def note(n):
+            seen.append(n)
+            return seen
+        def rows():
+            for n in range(5):
+                time.sleep(0.02)
+                yield n
+        with multiprocessing.get_context("fork").Pool(1) as pool:
+            pool.imap(note, rows())
+            pool.map_async(note, "ab")
+            print(pool.apply(note, ["end"]))
+            left, right = itertools.tee(rows())
+            print(list(zip(pool.imap(abs, left), pool.imap(str, pool.imap(abs, right)))))
+    """
+    rig.compare(source, [])
+
+
+def test_calls_get_their_arguments_as_they_were_submitted(rig):
+    source = """
+        import concurrent.futures, multiprocessing
+        def total(numbers): return sum(numbers)
+        fork, state, results = multiprocessing.get_context("fork"), [0], []
+        with fork.Pool(2) as pool, concurrent.futures.ProcessPoolExecutor(2, fork) as executor:
+            for state[0] in range(3):
+                results += [executor.submit(total, state).result, pool.map_async(total, [state] * 2, 2).get]
+            print([result() for result in results])
+    """
+    _, output, errors = rig.run([*SWARM, "python", "--remote", "job.py"], source)
+    assert output == "[0, [0, 0], 1, [1, 1], 2, [2, 2]]\n", errors
+
+
 def test_calls_that_kill_their_workers_hold_up_no_others(rig):
     source = """
         with fork.Pool(2) as pool:
