@@ -246,6 +246,9 @@ class Dispatcher:
         chunk = piece.chunk
         work: Work = chunk.calls
         self.on_taken(work)
+        if not work.is_wanted():  # there may be thousands, so without a detour over the dispatcher's thread
+            self._on_local(piece, InterruptedError())
+            return
         if self.placement.is_remote:
             self.has_started.set()
             if self.standby is not None:
@@ -254,8 +257,8 @@ class Dispatcher:
         has_budget = chunk.is_splittable and self.scheduler.policy.has_budget(piece)
         calls = work.for_worker(piece.start, end)
         try:
-            if not work.is_wanted() or self.cancellation is not None:
-                raise self.cancellation or InterruptedError
+            if self.cancellation is not None:
+                raise self.cancellation
             work.run_locally(
                 (work.style, calls, piece.count, BUDGET_S * has_budget), partial(self._on_local, piece)
             )

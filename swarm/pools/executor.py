@@ -74,8 +74,10 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         with self.__lock:
             self.__is_shut_down = True
-        for future in list(self.__futures) if cancel_futures else ():
-            future.cancel()
+        for future in list(self.__futures):
+            if future.cancel() if cancel_futures else future.cancelled():
+                self.__claim(future)  # which tells its waiters
+                self.__forget(future)
         if (dispatcher := self.__dispatcher) is not None and not dispatcher.is_stopped:
             is_interrupted = isinstance(sys.exception(), KeyboardInterrupt)
             if is_interrupted and dispatcher.placement.is_remote:  # real workers would have got it too
@@ -125,9 +127,14 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
                 answer = self.__futures[future] = future.set_running_or_notify_cancel()
             return answer
 
+    def __forget(self, future: Future[Any]) -> None:
+        self.__futures.pop(future, None)
+        if self.__is_shut_down and not self.__futures and (dispatcher := self.__dispatcher) is not None:
+            dispatcher.post(dispatcher.stop)  # only cancelled calls can be left
+
     def __deliver(self, future: Future[Any], is_chunk: bool, values: Any) -> None:
         is_wanted = self.__claim(future)
-        self.__futures.pop(future, None)
+        self.__forget(future)
         with self.__delivering, contextlib.suppress(InvalidStateError):  # callbacks run one at a time
             if is_wanted and isinstance(values, BaseException):
                 future.set_exception(values)

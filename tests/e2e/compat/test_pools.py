@@ -217,6 +217,24 @@ def test_calls_get_their_arguments_as_they_were_submitted(rig):
     assert output == "[0, [0, 0], 1, [1, 1], 2, [2, 2]]\n", errors
 
 
+def test_cancelled_calls_never_run_and_their_waiters_are_told(rig):
+    source = """
+        import concurrent.futures, multiprocessing, os, time
+        def work(n):
+            time.sleep(0.2)
+            open(f"{n}.out", "w").close()
+        with concurrent.futures.ProcessPoolExecutor(2, multiprocessing.get_context("fork")) as pool:
+            futures = [pool.submit(work, n) for n in range(3000)]
+            futures[2].result()
+            for future in futures: future.cancel()
+        print(concurrent.futures.wait(futures, 0).not_done)
+        print(all(os.path.exists(f"{n}.out") != one.cancelled() for n, one in enumerate(futures)))
+    """
+    for mode in ([], ["--remote"]):
+        _, output, errors = rig.run([*SWARM, "python", *mode, "job.py"], source)
+        assert output == "set()\nTrue\n", errors
+
+
 def test_calls_that_kill_their_workers_hold_up_no_others(rig):
     source = """
         with fork.Pool(2) as pool:
