@@ -149,7 +149,6 @@ class Results(Owner):
         entry.must_sync = (job.is_safekeeping or task.index in job.lent) and entry.wanted > 0
         entry.uses = -1 if task.consumers_left or job.is_safekeeping else len(task.dependents)
         is_paced = job.is_attached and job.has_lender and not job.is_safekeeping
-        is_paced = is_paced or entry.not_before > 0  # see `_is_being_fetched`
         entry.weight = min(1 + entry.size() // PACED_BYTES, TRANSFERS_MAX // 2) if is_paced else 1
         self.replicator.set_holders(entry, list(task.holders), task.ran_on)
         return True
@@ -285,12 +284,7 @@ class Results(Owner):
             entries = [entry for entry in [self.track(job, task, now) for task in tasks] if entry is not None]
             if not entries:
                 return True
-            copies_until = now + self._config.result_wait_s
-            if self._is_being_fetched(job):
-                for entry in entries:
-                    entry.not_before = copies_until
-                copies_until = now
-            barrier = self._barriers[job.job] = _Barrier(entries, copies_until, now)
+            barrier = self._barriers[job.job] = _Barrier(entries, now + self._config.result_wait_s, now)
             self.replicator.handle_deadline(now)
         if now < barrier.looks_from:
             self._timers.set(_TIMER_LOOK, job.job, barrier.looks_from)
@@ -310,11 +304,6 @@ class Results(Owner):
         again_at = barrier.copies_until if now < barrier.copies_until else now + LOOK_S
         self._timers.set(_TIMER_LOOK, job.job, again_at)
         return False
-
-    def _is_being_fetched(self, job: Job) -> bool:
-        """Return whether a map's client is saving its results, which copies over the network would delay."""
-        has_others = any([node not in job.home for node in self.term.workers])
-        return job.is_attached and job.is_map() and not job.failed and has_others
 
     def _unsafe(self, barrier: _Barrier, now: float) -> list[Entry]:
         """Return the results that too few of their holders have confirmed."""
