@@ -236,7 +236,9 @@ class Dispatcher:
             if self.standby is not None:
                 self.standby.release()
 
-        summary.reasons.setdefault(summary.NOT_READY, "the work was done before a node was ready")
+        summary.reasons.setdefault(
+            summary.NOT_READY, "the work was done before a node was ready; --remote waits for them"
+        )
         try:
             threading.Thread(target=run, name="swarm nodes", daemon=True).start()
         except RuntimeError as error:  # Python 3.12 starts none while it exits

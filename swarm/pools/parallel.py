@@ -89,7 +89,9 @@ class ProcessBackend(_Loky):  # type: ignore[misc]  # as above
 
     def batch_completed(self, batch_size: int, duration: float) -> None:
         """Size the next batches as if none had waited behind those that were read ahead."""
-        super().batch_completed(batch_size, duration / (1 + self._ahead_count / (2 * max(self._count, 2))))
+        own_s = duration / (1 + self._ahead_count / (2 * max(self._count, 2)))
+        run_s = summary.account.costs[name_of(last.items[0][0])].local.value if (last := self._last) else 0.0
+        super().batch_completed(batch_size, max(own_s, min(run_s, duration)))
 
     def abort_everything(self, ensure_ready: bool = True) -> None:
         """Kill the running calls."""

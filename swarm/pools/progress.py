@@ -76,7 +76,6 @@ if sys.platform == "win32":
             self.draw(self._before.value)
 
 else:
-    import termios
 
     @final
     class _Display:
@@ -105,6 +104,8 @@ else:
         @staticmethod
         def is_available() -> bool:
             """Return whether the program is in the foreground, and no pager or editor has the screen."""
+            import termios
+
             if os.environ.get("TERM") == "dumb" or os.get_terminal_size(2).lines < _ROWS_MIN:
                 return False
             with contextlib.suppress(OSError):  # only a controlling terminal has a foreground

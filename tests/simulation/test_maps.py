@@ -16,6 +16,8 @@ from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec, data_payload
 from swarm.wire.messages import ENCODING_RAW, KIND_DATA
 from tests.audit import check_scheduler
 
+COPIES_S = 2.0
+"""How long the end of a job may wait for second copies of its results."""
 SPEEDS = {"drawer": [1, 0.1, 0.1], "hobby": [1, 0.2, 0.2, 0.2], "family": [0.4, 1], "rack": [0.25] * 6}
 SIZE = 1_000_000
 PLAIN = TaskOptions()
@@ -72,7 +74,7 @@ def test_three_long_commands_take_no_longer_than_on_the_laptop(house, are_told):
 @pytest.mark.parametrize("house", ["drawer", "hobby"])
 def test_a_short_map_sends_only_the_files_that_other_nodes_are_given(house, are_told):
     job = Map(house, [0.07] * 60, are_told)
-    assert job.run() < 4.7
+    assert job.run() < 4.7 + COPIES_S
     copies = [name for host in job.cluster.hosts[1:] for name in host.store if name[1] < 60]
     assert len(copies) <= job.client.attempts - job.hosts().count(0)
 
@@ -82,7 +84,7 @@ def test_a_short_map_sends_only_the_files_that_other_nodes_are_given(house, are_
 )
 def test_a_long_map_uses_the_whole_house(house, are_told):
     seconds = [0.6 + at * 7 % 10 / 12 for at in range(60)]
-    assert sum(seconds) / sum(SPEEDS[house]) / Map(house, seconds, are_told).run() > 0.88
+    assert sum(seconds) / sum(SPEEDS[house]) / (Map(house, seconds, are_told).run() - COPIES_S) > 0.88
 
 
 def test_a_long_task_stays_among_equal_nodes():

@@ -12,7 +12,7 @@ from swarm.pools.core.account import ROUND_MIN_S, Account
 from swarm.pools.core.state import RUNNING, Backlog, Batch, Function, Node, Piece
 
 PIECE_S: Final = 0.5
-"""How long a piece should take a local worker, and the least for a batch before the end of a round."""
+"""How long a piece should take a local worker."""
 BUDGET_S: Final = 4 * PIECE_S
 """After so long a local worker hands back independent calls."""
 TICK_S: Final = 0.25
@@ -71,7 +71,7 @@ class Policy:
             and round_s + waiting_s >= ROUND_MIN_S
             and round_s + account.rounds_s >= _SETTLED_S
             and waiting_s + account.rounds_s >= _WORTH_S
-            and account.setup_s <= _SETUP_SHARE * self._run_s(now) * account.cores
+            and account.setup_s * self._load() <= _SETUP_SHARE * self._run_s(now) * account.cores
             and self._can_afford_attempt(now)
         )
 
@@ -144,7 +144,7 @@ class Policy:
             return int(is_idle and (function.is_remote or local_s >= _LONG_S or not node.running))
         most = max(min(_GROWTH * own.run.count, int(_BATCH_BYTES / max(costs.size_bytes.value, 1))), 1)
         finish_s = self.finish_s(now) + self._unseen_s(now)
-        target_s = min(max(finish_s / 16, PIECE_S), _BATCH_MAX_S)
+        target_s = min(max(finish_s / 16, 2 * PIECE_S), _BATCH_MAX_S)
         if function.is_remote:
             share = function.queue.count / (2 * sum([one.slots for one in self._backlog.nodes.values()]))
             return min(most, math.ceil(share), math.ceil(target_s / call_s)) if is_idle or share >= 1 else 0
@@ -153,8 +153,8 @@ class Policy:
         target_s = max(target_s, min(20 * costs.client.of(0) * call_s / (local_s or call_s), _BATCH_MAX_S))
         count = min(int(min(target_s, 0.9 * finish_s - lead_s) / call_s), most, function.queue.count)
         if count < 1:  # a single call is compared with the time at which the last one would end here
-            rate = self._rate(function, now)
-            count = int(lead_s + call_s <= finish_s + local_s - (1 / rate if rate else 0.0))
+            rate, margin = self._rate(function, now), 1.1 if call_s > local_s else 1.0
+            count = int(margin * (lead_s + call_s) <= finish_s + local_s - (1 / rate if rate else 0.0))
         saved_s = count * local_s * min(self._account.cores / self._backlog.workers, 1.0)
         if count and costs.client.of(count) <= _COST_SHARE * saved_s:
             return count
@@ -216,6 +216,14 @@ class Policy:
         """Return whether a chunk takes longer than this computer needs to send it."""
         size = function.queue.pieces[0].chunk.size if function.queue.pieces else 1
         return size * self.local_s(function, now) >= _CHUNK_MIN_S
+
+    def _load(self) -> float:
+        """Return the share of the cores that local calls get. With little, nodes cost less or gain more."""
+        backlog = self._backlog
+        share = (
+            backlog.cpu_s / backlog.run_s * backlog.workers / self._account.cores if backlog.run_s else 1.0
+        )
+        return min(max(share, 0.5), 1.0)
 
     def _rate(self, function: Function, now: float) -> float:
         """Return the calls a second of all measured workers."""

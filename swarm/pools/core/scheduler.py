@@ -146,6 +146,8 @@ class Scheduler:
         function.costs.longest_s = max(function.costs.longest_s, run_s / count)
         tally.local_s += run_s
         tally.cpu_s += cpu_s
+        self.backlog.run_s += run_s
+        self.backlog.cpu_s += cpu_s
         if (check := piece.check) is not None and check.is_check():
             check.has_local_result = True
             self._compare(check)

@@ -202,6 +202,7 @@ class Backlog:
         batches: all that have not ended, by number.
         source_count: iterables that may have any number of further calls.
         progress_at: when the real pool last finished a piece, or ceased to be idle.
+        run_s, cpu_s: of all local calls.
         round_at: when the present round began.
     """
 
@@ -213,7 +214,7 @@ class Backlog:
         self.batches: Final[dict[int, Batch]] = {}
         self.nodes: Final[dict[str, Node]] = {}
         self.source_count = 0
-        self.progress_at = self.round_at = 0.0
+        self.progress_at = self.round_at = self.run_s = self.cpu_s = 0.0
 
     def nodes_for(self, function: Function, now: float) -> list[Node]:
         """Return the nodes that may be given calls of a function."""
