@@ -119,6 +119,7 @@ class PoolSimulation:
         self._house, self._workload, self._faults = house, workload, faults
         self._outcome, self._random = Outcome(Account(house.workers)), random.Random(faults.seed)
         self._core = core.Scheduler(self._outcome.account, house.workers, limit, is_remote, True)
+        self._core.is_serial = limit == 1 and is_remote
         self._events: list[tuple[float, int, partial[object]]] = []
         self._numbers, self._round = itertools.count(), -1
         self._now = self._slept_s = self._link_at = self._owed_s = self._progress_at = 0.0

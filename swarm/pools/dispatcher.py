@@ -27,7 +27,7 @@ from swarm.pools.core.policy import BUDGET_S
 from swarm.pools.core.scheduler import CONNECT, DELIVER, RUN, Scheduler
 from swarm.pools.core.state import Chunk, Piece
 from swarm.pools.driver import drivers
-from swarm.pools.options import Placement, may_spread
+from swarm.pools.options import Placement, may_spread, options
 from swarm.pools.work import Work
 
 if TYPE_CHECKING:
@@ -61,6 +61,7 @@ class Dispatcher:
         self.scheduler = Scheduler(summary.account, workers, limit, *placement)
         if summary.NOT_READY not in summary.reasons:  # the snapshot imports the program's packages again
             summary.account.setup_s = CONNECT_CPU_S + _MODULE_CPU_S * max(len(sys.modules) - _MODULES_MIN, 0)
+        self.scheduler.is_serial = limit == 1 and not options.workers
         if tasks_max:
             self.scheduler.pieces_max = 1
         self.folder, self.environ = os.getcwd(), dict(os.environ)

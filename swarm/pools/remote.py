@@ -128,7 +128,7 @@ class Remote:
             number=batch.number,
             discarded=list(node.discarded),
             is_checked=pool.placement.is_checked,
-            is_serial=pool.scheduler.backlog.limit == 1 and not options.workers,
+            is_serial=pool.scheduler.is_serial,
             is_trial=batch.is_trial,
             budget_s=max(2 * (batch.due_at - batch.started_at), 1.5) if batch.count else 0.0,
             tasks_max=pool.tasks_max,

@@ -34,6 +34,8 @@ _ATTEMPT_SHARE: Final = 0.05
 _COST_SHARE: Final = 0.4
 _FASTER: Final = 1.2
 _LATE_SHARE: Final = 0.3
+_LINGER_S: Final = 120.0
+"""For so long a pool that has ended goes on warming a worker for later ones."""
 _OVERDUE: Final = 4
 _OVERDUE_MIN_S: Final = 5.0
 
@@ -207,7 +209,7 @@ class Policy:
         if not batch.pieces and not batch.is_trial:  # killing it would cost the node a warm worker
             return abs(batch.due_at - now) > max(batch.node.start_s, _LONG_S)
         if batch.is_trial or batch.function.is_remote:
-            return False
+            return not self._backlog.functions and now > batch.started_at + _LINGER_S
         local_s = max(self.local_s(batch.function, now), costs.longest_s)
         expected_s = max(batch.due_at - batch.started_at or _OVERDUE * local_s, local_s)
         return now > batch.started_at + _OVERDUE * expected_s + _OVERDUE_MIN_S

@@ -23,6 +23,7 @@ I3. Calls that share a mutable object take effect in order. Once one has changed
     runs on the same copy.
 I4. A local worker is idle beside a batch only until that is due, unless the function `is_remote`.
 I5. Without nodes, the calls of a chunk run one after the other, as in the standard pool.
+I6. A pool that `is_serial` stays on this computer once a call may have changed its local worker.
 
 The driver calls :meth:`Scheduler.plan` after inputs from the mesh and at `wake_at`, and drains `effects`.
 """
@@ -71,6 +72,7 @@ class Scheduler:
         added_count, done_count: calls.
         is_offloading: whether CONNECT was asked for.
         is_limited: whether the limit has kept a node idle.
+        is_serial: whether each call may rely on the state that the last has left in its worker.
         pieces_max: of a batch.
     """
 
@@ -79,12 +81,12 @@ class Scheduler:
         self.policy: Final = Policy(self.backlog, account)
         self.effects: list[tuple[int, Any]] = []
         self.open_count = self.added_count = self.done_count = 0
-        self.is_offloading = self.is_limited = False
+        self.is_offloading = self.is_limited = self.is_serial = False
         self.wake_at, self.pieces_max = math.inf, 1024
         self._account, self._is_remote, self._is_checked = account, is_remote, is_checked
         self._tallies: defaultdict[str, Tally] = defaultdict(Tally)
         self._chunk_count = self._round_start = self._batch_count = self._split_count = self._dead_count = 0
-        self._knows_nodes = self._is_recalled = False
+        self._knows_nodes = self._is_recalled = self._must_recall = False
         self._woke_at, self._source_count, self._refill_count = -math.inf, 0, math.inf
 
     # The program and its real pool
@@ -95,7 +97,8 @@ class Scheduler:
         if found is None:
             is_remote, is_checked = self._is_remote or is_lacking, self._is_checked and not is_lacking
             found = Function(name, self._account.costs[name], is_remote, is_checked)
-            found.is_local, self.backlog.functions[name, is_lacking] = self._is_recalled, found
+            found.is_local = self._is_recalled and not (is_lacking and self.is_serial and not self.done_count)
+            self.backlog.functions[name, is_lacking] = found
         return found
 
     def add(self, name: str, chunks: list[Chunk], now: float) -> None:
@@ -178,6 +181,7 @@ class Scheduler:
         self._is_recalled = True
         for function in self.backlog.functions.values():
             function.is_local = True
+        self.is_limited |= self.is_serial
         self._drop_unsuitable(now)
         self._fill_local(now)
 
@@ -260,8 +264,6 @@ class Scheduler:
             function.unfit.add(node.name if cause == UNFIT_NODE else node.kind)
         self._drop(batch, now)
         self._drop_unsuitable(now)
-        if function.is_local and self.backlog.limit == 1:  # other functions may rely on the state it leaves
-            self.recall(now)
         for piece in pieces[-1:] if cause == CHANGED else ():  # only the last can be followed in its chunk
             self._cut_off(piece.chunk, piece.start, now)
             piece.count = piece.chunk.size - piece.start
@@ -305,10 +307,14 @@ class Scheduler:
         """Commit, send and take back what is due."""
         backlog, policy = self.backlog, self.policy
         self._notice_sleep(now)
+        if self._must_recall and not self._is_recalled:
+            self.recall(now)
         self.wake_at = now + TICK_S if self.open_count or backlog.batches else math.inf
         if not self.is_offloading and self.open_count:
-            is_needed = any([one.is_remote and one.queue.count for one in backlog.functions.values()])
-            if not self._is_recalled and (is_needed or policy.is_worth_offloading(now)):
+            is_needed = any(
+                [one.is_remote and not one.is_local and one.queue.count for one in backlog.functions.values()]
+            )
+            if is_needed or policy.is_worth_offloading(now):
                 self.connect(now)
         for batch in list(backlog.batches.values()):
             if batch.state == RUNNING and policy.is_overdue(batch, now):
@@ -391,6 +397,8 @@ class Scheduler:
             piece.started_at, backlog.local[piece] = now, None
             self._split_count += piece.count < piece.chunk.size
             self.effects.append((RUN, piece))
+            if self.is_serial and piece.check is None and not self._is_recalled:
+                self.recall(now)
 
     def _end_local(self, piece: Piece, now: float) -> None:
         self._notice_sleep(now)
@@ -456,7 +464,7 @@ class Scheduler:
             if is_busy or any([one.function is function for one in node.running]):
                 return False
             return self._try(function, node, first, 0, now) is not None
-        if backlog.limit == 1 and not self._is_first(first):
+        if not self._is_in_turn(first):
             return False
         if not function.trusts(node) and node.kind not in function.checks:
             if not is_busy:
@@ -484,6 +492,12 @@ class Scheduler:
             batch.pieces = pieces
             self._send(batch, now)
         return bool(pieces)
+
+    def _is_in_turn(self, piece: Piece) -> bool:
+        """Return whether a piece may leave, if the pool runs one call at a time."""
+        # A check also tells whether its call has changed the local worker.
+        is_unsure = self.is_serial and any([one.checks for one in self.backlog.functions.values()])
+        return self.backlog.limit != 1 or (self._is_first(piece) and not (is_unsure or self._must_recall))
 
     def _take_pieces(self, function: Function, count: int) -> list[Piece]:
         """Take about so many calls. Only the first piece can wait for others, so no batches deadlock."""
@@ -591,6 +605,7 @@ class Scheduler:
         self.effects.append((DISCARD, batch))
         if batch.is_check():
             del function.checks[batch.node.kind]
+            self._must_recall |= self.is_serial and not function.trusts(batch.node)
             for other in [] if function.trusts(batch.node) else list(self.backlog.batches.values()):
                 if other.function is function and other.node.kind == batch.node.kind and other.pieces:
                     self._drop(other, now)  # there may be no other call left to check with

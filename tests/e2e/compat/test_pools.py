@@ -153,6 +153,20 @@ def test_a_worker_keeps_nothing_of_a_batch_that_did_not_count(rig):
     assert rig.run([*SWARM, "python", "--remote", "job.py"], source)[1] == "[6, 7, 8, 9, 10, 11]\n"
 
 
+def test_a_lone_worker_keeps_the_state_that_a_local_call_has_left(rig):
+    source = """
+        factor = 1
+        def scale(n): return factor * n
+        def configure():
+            global factor
+            factor = 2
+            raise ValueError
+        with fork.Pool(1) as pool:
+            print(pool.map(scale, range(5)), pool.apply_async(configure).wait(), pool.map(scale, range(5)))
+    """
+    assert RAN in rig.compare(source, ["--remote"], ON_MESH)
+
+
 def test_nodes_get_one_try_at_what_this_computer_lacks(rig):
     source = """
         import subprocess
