@@ -148,4 +148,5 @@ else:
         if _shown:
             _shown.pop().close()  # or the cleaner would wait for this process too
 
-    os.register_at_fork(before=_lock.acquire, after_in_parent=_unlock, after_in_child=_forget_in_child)
+    if hasattr(os, "register_at_fork"):
+        os.register_at_fork(before=_lock.acquire, after_in_parent=_unlock, after_in_child=_forget_in_child)

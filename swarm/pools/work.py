@@ -35,7 +35,8 @@ class _FrozenCalls:
 
 class _Thawing(pickle.Unpickler):
     def find_class(self, module: str, name: str) -> Any:
-        if module.partition(".")[0] == "multiprocessing":  # a handle in it can be loaded only once
+        # Besides `partial`, its reducers are for handles, which can be loaded only once.
+        if module.partition(".")[0] == "multiprocessing" and name != "_rebuild_partial":
             raise NeedsClient(f"it shares an object of {module} between processes")
         return super().find_class(module, name)
 

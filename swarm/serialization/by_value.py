@@ -404,6 +404,7 @@ def _is_made_with_class(name: str, value: object) -> bool:
     return (
         is_left
         or isinstance(value, MemberDescriptorType)
+        or (name == "__extra_items__" and value is getattr(typing, "NoExtraItems", ...))  # from Python 3.15
         or (name in _OF_TYPING and isinstance(function, FunctionType) and function.__module__ == "typing")
     )
 

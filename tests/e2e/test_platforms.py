@@ -22,7 +22,8 @@ with swarm.connect(environment={"env_vars": {"A": "1"}}) as mesh:
 assert unread.result() == bytes(300_000)
 """
 NODE_ONLY = r"""swarm\.(daemon|exec|marcopolo|registry|tools|net\.server|home\.guests|fleet\.restart
-    |workspace\.(cache|gate|observer|opens|tracer|tracer_process|tree|writes)|fleet\.(unsent_files|watched_run)
+    |workspace\.(cache|confinement|gate|observer|opens|surroundings|tracer|tracer_process|tree|writes)
+    |fleet\.(unsent_files|watched_run)
     |cli\.rain\.nodes|compat\.rain\.executor\.external|.*__main__)\b"""
 """Windows needs these only as far as other modules import them; the commands of `tools` point to WSL."""
 IMPORTS = f"""

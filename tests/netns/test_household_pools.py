@@ -22,8 +22,9 @@ def outcome(house, output, folder):
 
 
 def compare(house, words, folder="out", left_out=0):
-    right = outcome(house, house.sh(f"python {words}")[0], folder)
-    output, errors = house.sh(f"swarm python --remote {words}")
+    buffered = "env -u PYTHONUNBUFFERED"  # else a worker's `print` writes its newline apart, and lines tear
+    right = outcome(house, house.sh(f"{buffered} python {words}")[0], folder)
+    output, errors = house.sh(f"{buffered} swarm python --remote {words}")
     print(errors)
     assert outcome(house, output, folder) == right
     assert "% of the work" in errors

@@ -228,6 +228,7 @@ SPREAD = {
             print(pool.map(functools.partial(draw, random.Random(1)), range(40), 20))
             print(pool.starmap(push, zip([[]] * 30, range(30)), 15))
             print(pool.map(functools.partial(find, table), table), list(pool.imap(sum, reused())))
+            print(pool.map_async(functools.partial(find, table), table).get())
             pool.map_async(fail, range(20), 10).wait()
     """,
     "joblib": """
