@@ -19,7 +19,7 @@ from swarm.pools.core.policy import BUDGET_S
 from swarm.pools.core.state import ENDED, Batch, Chunk, Piece
 
 _CONNECT_CPU_S: Final = 0.6
-_TASK_CPU_S: Final = 0.008
+_TASK_CPU_S: Final = 0.012
 _BYTES_PER_CPU_S: Final = 50e6
 _DETECTION_S: Final = 6.0
 _STALL_S: Final = 3600.0

@@ -33,7 +33,7 @@ from swarm.pools.worker.output import show
 from swarm.pools.worker.task import Reply, cause_of
 
 _AWAY_S: Final = 60.0
-_TASK_CPU_S: Final = 0.008
+_TASK_CPU_S: Final = 0.012
 _BYTES_PER_CPU_S: Final = 50e6
 """What the session's threads and this computer's node spend, which no clock here can tell apart."""
 

@@ -146,7 +146,7 @@ class Policy:
             return int(is_idle and (function.is_remote or local_s >= _LONG_S or not node.running))
         most = max(min(_GROWTH * own.run.count, int(_BATCH_BYTES / max(costs.size_bytes.value, 1))), 1)
         finish_s = self.finish_s(now) + self._unseen_s(now)
-        target_s = min(max(finish_s / 16, 2 * PIECE_S), _BATCH_MAX_S)
+        target_s = min(max(finish_s / 4, 2 * PIECE_S), _BATCH_MAX_S)
         if function.is_remote:
             share = function.queue.count / (2 * sum([one.slots for one in self._backlog.nodes.values()]))
             return min(most, math.ceil(share), math.ceil(target_s / call_s)) if is_idle or share >= 1 else 0
