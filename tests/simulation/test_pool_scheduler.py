@@ -53,16 +53,16 @@ def all_calls(workload):
 @pytest.mark.slow
 def test_a_pool_is_never_slower_than_the_client_alone():
     slow, helped = {}, 0
-    for seed in SEEDS:
+    for seed, is_limited in [(one, False) for one in SEEDS] + [(one, True) for one in SEEDS[3::4]]:
         _, house, workload, faults = drawn(seed)
-        outcome = PoolSimulation(house, workload, faults).run()
+        outcome = PoolSimulation(house, workload, faults, house.workers * is_limited).run()
         assert Counter(one[:2] for one in outcome.effects) == outcome.delivered == all_calls(workload), seed
         alone_s = time_alone(workload, house.workers)
         chunks = chunks_of(workload, len(workload.rounds[0]), house.workers)
         chunk_s = max(sum(calls[one.start : one.stop]) for calls in workload.rounds for one in chunks)
         if outcome.seconds > 1.1 * alone_s + 0.3 + chunk_s * (len(faults.outages) + len(faults.sleeps)):
-            slow[seed] = outcome.seconds / alone_s
-        helped += outcome.seconds < 0.8 * alone_s
+            slow[seed, is_limited] = outcome.seconds / alone_s
+        helped += not is_limited and outcome.seconds < 0.8 * alone_s
     assert not slow
     assert helped > len(SEEDS) / 10
 
@@ -107,6 +107,13 @@ def test_a_bag_of_calls_uses_the_house_and_the_gain_is_told(speeds, is_independe
     assert outcome.account.gain(outcome.seconds) == pytest.approx(
         time_alone(workload, 1) / outcome.seconds, 0.05
     )
+
+
+def test_a_faster_node_replaces_the_workers_of_a_limited_pool():
+    house = House(2, [Machine("fast", 2.5, 4), Machine("slow", 0.2, 4)])
+    outcome = PoolSimulation(house, Workload([[0.26, 0.34, 0.3] * 200]), Faults(), limit=2).run()
+    assert 36 < outcome.seconds < 45
+    assert outcome.account.nodes == {"fast"}
 
 
 def test_nodes_help_again_after_an_outage_and_a_sleep():

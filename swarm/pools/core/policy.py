@@ -33,6 +33,7 @@ _LONG_S: Final = 2.0
 _ATTEMPT_SHARE: Final = 0.05
 _COST_SHARE: Final = 0.4
 _FASTER: Final = 1.2
+_SAMPLES_MAX: Final = 32
 _LATE_SHARE: Final = 0.3
 _LINGER_S: Final = 120.0
 """For so long a pool that has ended goes on warming a worker for later ones."""
@@ -153,6 +154,7 @@ class Policy:
         lead_s = self.free_at(node, now) - now + own.overhead.of(0)
         # A slow node needs longer batches to be worth the client's time.
         target_s = max(target_s, min(20 * costs.client.of(0) * call_s / (local_s or call_s), _BATCH_MAX_S))
+        target_s = PIECE_S if self._backlog.limit else target_s  # a lost batch has kept a worker idle
         count = min(int(min(target_s, 0.9 * finish_s - lead_s) / call_s), most, function.queue.count)
         if count < 1:  # a single call is compared with the time at which the last one would end here
             rate, margin = self._rate(function, now), 1.1 if call_s > local_s else 1.0
@@ -170,9 +172,14 @@ class Policy:
             return False
         if function.is_remote or count < backlog.limit - backlog.workers:
             return True
-        local_s = self.local_s(function, now)
-        calls = math.ceil(PIECE_S / (local_s or 1))
-        return _FASTER * function.costs.batch_s(node.name, calls) < calls * local_s
+        return self._speed(function, node, now) > _FASTER + _doubt(function, node)
+
+    def needs_sample(self, function: Function, node: Node, now: float) -> bool:
+        """Return whether it is still open if a node is faster than a local worker."""
+        if not (count := function.costs.nodes[node.name].run.count):
+            return True
+        is_open = 1 < self._speed(function, node, now) <= _FASTER + _doubt(function, node)
+        return is_open and count < _SAMPLES_MAX and self._backlog.limit <= self._backlog.workers
 
     def awaited_until(self, batch: Batch, idle_count: int, now: float) -> float:
         """Return until when idle local workers wait for a batch, and do not run its calls."""
@@ -186,6 +193,8 @@ class Policy:
         ends = [due + _LATE_SHARE * min(due - began, rerun_s) for began, due in spans]
         # Without any, it only waits for earlier calls of its chunk.
         worth_s = rerun_s * function.costs.nodes[batch.node.name].punctuality ** 2
+        if 0 < self._backlog.limit <= self._backlog.workers and batch.state == RUNNING:
+            worth_s = math.inf  # its node has taken the place of a slower local worker
         return now if max(ends, default=now) - now > worth_s else min(ends, default=math.inf)
 
     def has_faster_node(self, batch: Batch, now: float) -> bool:
@@ -227,6 +236,11 @@ class Policy:
         )
         return min(max(share, 0.5), 1.0)
 
+    def _speed(self, function: Function, node: Node, now: float) -> float:
+        local_s = self.local_s(function, now)
+        calls = math.ceil(PIECE_S / (local_s or 1))
+        return calls * local_s / function.costs.batch_s(node.name, calls)
+
     def _rate(self, function: Function, now: float) -> float:
         """Return the calls a second of all measured workers."""
         backlog, local_s = self._backlog, self.local_s(function, now)
@@ -247,3 +261,8 @@ class Policy:
         """Return how long the past and the known calls take this computer."""
         round_s = now - self._backlog.round_at if self._backlog.local else 0.0
         return self._account.rounds_s + round_s + self.waiting_s(now)
+
+
+def _doubt(function: Function, node: Node) -> float:
+    """Return by how much a node's speed may be overrated, since calls differ in length."""
+    return 6 / max(min(function.costs.nodes[node.name].run.count, function.costs.local.count), 1)

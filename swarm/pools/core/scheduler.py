@@ -477,7 +477,7 @@ class Scheduler:
             if function.is_remote:  # on this node it would wait for the check, which may wait for it
                 backlog.home.insert(function.queue.take(first, first.count))
             return False
-        if backlog.limit and not (function.is_remote or function.costs.nodes[node.name].run.count):
+        if backlog.limit and not function.is_remote and self.policy.needs_sample(function, node, now):
             if not node.running:  # it must not take the place of a local worker that may be faster
                 self._try(function, node, first, 1, now)
             return False
