@@ -1,4 +1,4 @@
-"""An ordinary process pool. `swarm python examples/primes.py` runs its calls on every node."""
+"""An ordinary process pool. `swarm python examples/primes.py` lets the nodes help with its calls."""
 
 from math import isqrt
 from multiprocessing import Pool
@@ -11,4 +11,4 @@ def count_primes(start):
 
 if __name__ == "__main__":
     with Pool() as pool:
-        print(sum(pool.map(count_primes, range(0, 2_000_000, 20_000))), "primes")
+        print(sum(pool.map(count_primes, range(0, 5_000_000, 20_000))), "primes")

@@ -49,7 +49,7 @@ def test_the_example(house):
         began = time.monotonic()
         output, errors = house.sh(f"{python} primes.py")
         print(f"{python}: {time.monotonic() - began:.1f} s", output, errors)
-        assert output == "148933 primes\n"
+        assert output == "348513 primes\n"
 
 
 def test_bytes_for_thumbnails(house):

@@ -69,7 +69,7 @@ def test_examples(member: Host, page: str) -> None:
 def test_the_pool_of_the_readme(member: Host) -> None:
     (block,) = [one for one in BLOCK.findall((ROOT / "README.md").read_text("utf-8")) if SKETCHES[0] in one]
     (member.folder / "project").mkdir()
-    (member.folder / "project/primes.py").write_text(block.replace("2_000_000", "200_000"), encoding="utf-8")
+    (member.folder / "project/primes.py").write_text(block.replace("5_000_000", "200_000"), encoding="utf-8")
     client = {"SWARM_HOME": str(member.folder / "client")}  # its own node would get no calls
     finished_well(member.swarm("login", member.nodes[0].ask("invite")["invitation"], environment=client))
     line = 'cd project; exec "$0" -m swarm python --remote primes.py'

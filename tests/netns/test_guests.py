@@ -172,7 +172,7 @@ def test_files_arrive_at_open_on_an_arm64_kernel(lab: Lab, tmp_path: Path) -> No
     (project / "a b.log").write_text("line\n" * 1000)
     (project / "unnamed").write_bytes(content := os.urandom(3_000_000))
     (project / "read.py").write_text(READER)
-    (project / "primes.py").write_text((EXAMPLES / "primes.py").read_text().replace("2_000_000", "100_000"))
+    (project / "primes.py").write_text((EXAMPLES / "primes.py").read_text().replace("5_000_000", "100_000"))
 
     def run(line: str) -> tuple[str, str]:
         command = f"cd {project} && {sys.executable} -m swarm {line}"
