@@ -37,7 +37,8 @@ _SHOWN_MAX: Final = 40
 _WHOLE_LINE: Final = -1
 _PLAIN: Final = frozenset([type(None), bool, int, float, complex])
 # A time such as 12:01:02 is one token, or its minute would seem to repeat.
-_TOKEN: Final = re.compile(r"""[^\s,;=|()\[\]{}<>"']+|[\S\r]""")
+_WORD: Final = re.compile(r"""[^\s,;=|()\[\]{}<>"']+""")
+_TOKEN: Final = re.compile(rf"{_WORD.pattern}|[\S\r]")
 _close: Final = close_to()
 
 
@@ -232,9 +233,14 @@ def repeated(found: list[Difference], first: Parts, again: Parts) -> list[Differ
     """Return those of the differences in a node's `first` run that it gave `again`, binary files last."""
     same: list[tuple[object, Difference]] = []
     varying: Counter[object] = Counter()
+    places = {one.place for one in found} & again.keys()
+    unrelated = {place for place in places if _share_no_word(first[place][1], again[place][1])}
     for one in found:
         name, part = first[one.place]
-        series, other = (name, part.series(one.position)), again.get(one.place)
+        series, other = (
+            (name, part.series(one.position)),
+            None if one.place in unrelated else again.get(one.place),
+        )
         if other and type(other[1]) is type(part) and _is_repeated(one, other[1].at(one.position)):
             same.append((series, one))
         else:
@@ -243,6 +249,15 @@ def repeated(found: list[Difference], first: Parts, again: Parts) -> list[Differ
     counts = Counter([series for series, _ in same])
     kept = [one for series, one in same if varying[series] < max(2, counts[series] / 4)]
     return sorted(kept, key=lambda one: one.is_binary)
+
+
+def _share_no_word(one: _Part, other: _Part) -> bool:
+    """Return whether two texts vary throughout, so that their separators and ends agree only by chance."""
+    if not (isinstance(one, _Text) and isinstance(other, _Text)) or one.value == other.value:
+        return False
+    return set(_WORD.findall(one.value, 0, _ELEMENTS_MAX)).isdisjoint(
+        _WORD.findall(other.value, 0, _ELEMENTS_MAX)
+    )
 
 
 def _is_repeated(found: Difference, again: Any) -> bool:

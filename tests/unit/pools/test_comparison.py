@@ -145,3 +145,9 @@ VALUES = st.recursive(
 def test_any_values_can_be_compared(one, two, three):
     assert judged(one, pickle.loads(pickle.dumps(one)), one) == []
     assert set(map(str, judged(one, two, three))) <= set(map(str, judged(one, two, two)))
+
+
+@pytest.mark.parametrize("runs", [(b"ab|c", b"defg", b"hijk"), ("a\nb", "cd", "ef"), ("abc", "d|e", "f|g")])
+def test_random_text_does_not_differ_by_its_separators(runs):
+    assert not judged(*runs)
+    assert judged(*runs[:2], runs[1])
