@@ -38,6 +38,19 @@ def states_below(node: Node) -> list[str]:
     return found
 
 
+def wait_for_program(node: Node, name: str) -> None:
+    """Wait for its exec. Paused before that, its parent would wait in vfork, which does not show as stopped."""
+
+    def has_started() -> bool:
+        for pid in descendants(node.pid):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                if Path(f"/proc/{pid}/comm").read_text().strip() == name and is_running(pid):
+                    return True
+        return False
+
+    wait_for(has_started, 60.0, "the program")
+
+
 def check_that_wrong_words_are_named(host: Host, node: Node) -> None:
     for words, complaint in (
         (("policy", "set", "cpu=0"), "cpu in `swarm policy set` is '0'; it lies between 1 and 100"),
@@ -56,7 +69,7 @@ def test_a_paused_node_stands_still_says_why_and_goes_on(host: Host) -> None:
     os.mkfifo(end)
     program = ["sh", "-c", f"read line < {end}"]
     job = host.swarm("submit", "--json", "--home", str(node.home.root), "--command", "--", *program)
-    wait_for(lambda: len(states_below(node)) >= 2, what="the program")
+    wait_for_program(node, "sh")
 
     said = command(host, node, "pause", "1h")
     assert said.startswith("this node is not computing: paused by its owner until ")
@@ -78,7 +91,7 @@ def test_who_is_cancelled_or_stopped_while_standing_still_is_gone(host: Host) ->
     words = ["submit", "--detach", "--json", "--home", str(node.home.root), "--command", "--", "sleep", "300"]
     for end in ("cancel", "stop"):
         job = finished_json(host.swarm(*words))["job"]
-        wait_for(lambda: len(states_below(node)) >= 2, 60.0, "the program")
+        wait_for_program(node, "sleep")
         command(host, node, "pause")
         wait_for(lambda: {one.upper() for one in states_below(node)} == {"T"}, 60.0, "the standstill")
         below = descendants(descendants(node.pid)[0])
@@ -96,7 +109,7 @@ def test_a_suspended_job_stands_still_over_a_restart_while_others_go_on(host: Ho
     sign = node.home.root / "end"
     program = f"until test -e {sign}; do sleep 0.2; done"
     job = finished_json(host.swarm(*words, "--detach", "--command", "--", "sh", "-c", program))["job"]
-    wait_for(lambda: len(states_below(node)) >= 2, 60.0, "the program")
+    wait_for_program(node, "sh")
     assert command(host, node, "suspend", job[:8]).startswith(f"job {job} is suspended: 0 of 1 tasks done")
     wait_for(lambda: len(states_below(node)) <= 1, 60.0, "the end of the program")
     assert finished_json(host.swarm(*words, "--command", "--", "true"))["state"] == "done"
