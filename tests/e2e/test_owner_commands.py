@@ -39,7 +39,7 @@ def states_below(node: Node) -> list[str]:
 
 
 def wait_for_program(node: Node, name: str) -> None:
-    """Wait for its exec. Paused before that, its parent would wait in vfork, which does not show as stopped."""
+    """Wait for its exec. Until then its parent waits in vfork, which does not show as stopped."""
 
     def has_started() -> bool:
         for pid in descendants(node.pid):
