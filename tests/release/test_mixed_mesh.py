@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from swarm import __version__
 from tests.mesh_processes import Host, agreed_leader, finished, finished_json, free_port, wait_for
 from tests.release.recorded import COMMITS, environment_of
 
@@ -44,14 +45,18 @@ print(json.dumps(sorted(set(nodes))))
 """
 
 POOL = """
-import multiprocessing, pathlib
+import concurrent.futures, json, multiprocessing, os, pathlib
 
 def copy(number):
-    pathlib.Path(f"{number}.out").write_text(pathlib.Path(chr(120)).read_text())
+    with open(f"{number}.out", "a") as file:
+        file.write(pathlib.Path(chr(120)).read_text())
+    return number, "SWARM_NODE" in os.environ
 
 if __name__ == "__main__":
     with multiprocessing.Pool() as pool:
-        pool.map(copy, range(8))
+        rows = pool.map(copy, range(4))
+    with concurrent.futures.ProcessPoolExecutor() as pool:
+        print(json.dumps([*rows, *pool.map(copy, range(4, 8))]))
 """
 
 
@@ -116,10 +121,17 @@ def test_a_client_of_0_5_has_its_workspace(current, tmp_path):
     variables = variables_of("0.5.0", tmp_path / "client")
     for words in (
         ["copies.py"],
-        ["-m", "swarm", "python", "pool.py"],
         ["-m", "swarm", "map", "--workspace", "--range", "0-7", "--", "sh", "-c", "cp [x] {}.out"],
     ):
         check_copies(python(current, current.nodes[1], *words, **variables))
+
+
+def test_a_client_of_0_5_is_refused_its_pools_and_runs_each_call_once_itself(current, tmp_path):
+    variables = variables_of("0.5.0", tmp_path / "client")
+    client = python(current, current.nodes[1], "-m", "swarm", "python", "pool.py", **variables)
+    output, errors = check_copies(client)
+    assert json.loads(output) == [[number, False] for number in range(8)]
+    assert f"the nodes have swarm {__version__}" in errors, errors
 
 
 @pytest.mark.parametrize(

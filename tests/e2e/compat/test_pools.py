@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import re
@@ -10,6 +11,7 @@ import signal
 import subprocess
 import sys
 import textwrap
+import time
 from concurrent.futures.process import BrokenProcessPool
 from pathlib import Path
 
@@ -108,17 +110,42 @@ def test_nodes_join_the_local_workers_of_a_long_program(rig, name):
     assert (code, output, "1 node did" in errors) == (0, "True\n", True), errors  # the other is our own
 
 
-def test_nothing_waits_for_a_node_that_hangs(rig):
-    source = """
-        def work(n):
-            time.sleep(600 if mp.current_process().name.startswith("Mesh") else 0.25)
+def is_any_running(*command):
+    for path in Path("/proc").iterdir():
+        with contextlib.suppress(OSError):
+            if (path / "cmdline").read_bytes().split(b"\0")[:-1] == list(map(str.encode, command)):
+                return True
+    return False
+
+
+@pytest.mark.parametrize("has_helped", [False, True], ids=["in its check", "after it has helped"])
+def test_nothing_waits_for_a_node_that_hangs(rig, tmp_path, has_helped):
+    hang, seen = ("sleep", f"600.{time.time_ns()}"), tmp_path / "seen"
+    source = f"""
+        import subprocess
+        from swarm.pools.summary import account
+        def work(n, hangs):
+            if hangs and mp.current_process().name.startswith("Mesh"): subprocess.run({hang})
+            time.sleep(0.1)
             with open("log", "a") as log: print(n, file=log)
-        with fork.Pool() as pool: pool.map(work, range(40 * os.cpu_count()))
-        print(sorted(map(int, Path("log").read_text().split())) == list(range(40 * os.cpu_count())))
+        count, step = 0, 30 * os.cpu_count()
+        with fork.Pool() as pool:
+            while not os.path.exists({str(seen)!r}):
+                pool.starmap(work, [(count + n, bool(account.nodes) == {has_helped}) for n in range(step)])
+                count, step = count + step, step + step // 4
+        print(sorted(map(int, Path("log").read_text().split())) == list(range(count)))
     """
-    code, output, errors = rig.run([*SWARM, "python", "job.py"], source)
-    assert (code, output, RAN in errors) == (0, "True\n", False), errors
+    with rig.start([*SWARM, "python", "job.py"], source) as process:
+        try:
+            wait_for(lambda: is_any_running(*hang) or process.poll() is not None, 80.0, "a call that hangs")
+            seen.touch()
+            output, errors = process.communicate(timeout=120)
+        except BaseException:
+            os.killpg(process.pid, signal.SIGKILL)
+            raise
+    assert (process.returncode, output, RAN in errors) == (0, "True\n", has_helped), errors
     wait_for(lambda: all(job["state"] != "running" for job in rig.mesh.jobs() if "job.py" in job["name"]))
+    wait_for(lambda: not is_any_running(*hang), what="the end of the call")
 
 
 def test_a_kind_of_node_that_differs_loses_only_that_function(rig):
