@@ -90,16 +90,29 @@ def is_running(pid: int) -> bool:
     return text.rpartition(")")[2].split()[0] != "Z"
 
 
+def read_threads(pid: int, name: str) -> list[str]:
+    """Return a file in /proc of each thread of a process. Any of them may end meanwhile."""
+    texts = []
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        for thread in Path(f"/proc/{pid}/task").iterdir():
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                texts.append((thread / name).read_text())
+    return texts
+
+
+def thread_states(pid: int) -> set[str]:
+    """Return the states of the threads of a process, as `ps` shows them."""
+    return {text.rpartition(")")[2].split()[0] for text in read_threads(pid, "stat")}
+
+
 def descendants(pid: int) -> list[int]:
     """Return the pids of all processes below one."""
     found: list[int] = []
     waiting = [pid]
     while waiting:
-        for task in Path(f"/proc/{waiting.pop()}/task").glob("*/children"):
-            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                children = [int(text) for text in task.read_text().split()]
-                found += children
-                waiting += children
+        children = [int(word) for text in read_threads(waiting.pop(), "children") for word in text.split()]
+        found += children
+        waiting += children
     return found
 
 

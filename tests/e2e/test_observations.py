@@ -21,7 +21,7 @@ from swarm.adapter.workers import take_observations
 from tests.e2e.test_files import ALONE
 from tests.e2e.test_laptop_apart import write
 from tests.e2e.test_workspace import apart, laptop  # noqa: F401 - fixtures
-from tests.mesh_processes import wait_for
+from tests.mesh_processes import thread_states, wait_for
 
 pytestmark = pytest.mark.slow
 # ruff: noqa: F811 - fixtures
@@ -133,8 +133,7 @@ def test_a_traced_call_shows_its_stack_and_goes_on_after_a_pause(laptop, tmp_pat
         job, pid = str((tmp_path / "begun").readlink()).split()
         assert " poll" in laptop.run("stack", job)[0]
         laptop.run("pause", "--home", home := str(laptop.host.nodes[0].home.root))
-        threads = Path(f"/proc/{pid}/task")
-        wait_for(lambda: {one.read_text().split()[2] for one in threads.glob("*/stat")} <= {"t", "T"}, 60.0)
+        wait_for(lambda: {one.upper() for one in thread_states(int(pid))} == {"T"}, 60.0)
         (tmp_path / "go").touch()
         laptop.run("resume", "--home", home)
         assert future.result() == ("content", int(pid))

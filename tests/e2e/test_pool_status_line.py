@@ -48,16 +48,17 @@ def test_the_output_is_whole_and_the_terminal_is_restored(tmp_path, is_killed):
     try:
         wait_for(lambda: "name?" in shown(), 60.0)
         tmux("send-keys", "Ada")
-        wait_for(lambda: "name? Ada" in shown() and "pi1, pi?2" in shown(), 60.0)
-        *lines, status = shown().splitlines()
+        # One look, since the next may find the status half drawn.
+        screen = wait_for(lambda: "name? Ada" in (text := shown()) and "pi1, pi?2" in text and text, 60.0)
+        *lines, status = screen.splitlines()
         assert lines == [*[f"line {number}" for number in range(30)], "name? Ada"]
         assert "3 of 1,000" in status
         if is_killed:
             os.kill(int((tmp_path / "pid").read_text()), signal.SIGKILL)
         else:
             tmux("send-keys", "Enter")
-        wait_for(lambda: "swarm" not in shown(), 60.0)
-        assert tmux("display-message", "-p", "#{scroll_region_lower}") == "9\n"
+        region = ("display-message", "-p", "#{scroll_region_lower}")
+        wait_for(lambda: tmux(*region) == "9\n" and "swarm" not in shown(), 60.0, "the restored terminal")
         assert shown().startswith("\n".join(lines))
     finally:
         tmux("kill-server")
