@@ -8,6 +8,7 @@ import os
 import re
 import shlex
 import shutil
+import signal
 import socket
 import subprocess
 import sys
@@ -119,6 +120,22 @@ def test_the_network_is_reported_and_an_unwatched_task_vouches_for_nothing(lapto
         assert not observed(mesh, "").is_complete
 
 
+def stack_while_held(laptop, job, pid):
+    """Ask while the call waits for its tracer, when Linux gives a process's signals to its other threads."""
+
+    def status(field):
+        return Path(f"/proc/{pid}/status").read_text().partition(f"\n{field}:")[2].split()[0]
+
+    os.kill(tracer := int(status("TracerPid")), signal.SIGSTOP)
+    try:
+        wait_for(lambda: thread_states(tracer) == {"T"} and status("State") == "t", 60.0)
+        asking = laptop.start("stack", job)
+        wait_for(lambda: int(status("SigPnd"), 16) or asking.poll() is not None, 60.0)
+    finally:
+        os.kill(tracer, signal.SIGCONT)
+    return asking.communicate(timeout=240)[0]
+
+
 def test_a_traced_call_shows_its_stack_and_goes_on_after_a_pause(laptop, tmp_path):
     def poll():
         (tmp_path / "begun").symlink_to(f"{swarm.this_task().job} {os.getpid()}")
@@ -131,7 +148,7 @@ def test_a_traced_call_shows_its_stack_and_goes_on_after_a_pause(laptop, tmp_pat
         future = mesh.submit(poll)
         wait_for((tmp_path / "begun").is_symlink, 60.0)
         job, pid = str((tmp_path / "begun").readlink()).split()
-        assert " poll" in laptop.run("stack", job)[0]
+        assert " poll" in stack_while_held(laptop, job, pid)
         laptop.run("pause", "--home", home := str(laptop.host.nodes[0].home.root))
         wait_for(lambda: {one.upper() for one in thread_states(int(pid))} == {"T"}, 60.0)
         (tmp_path / "go").touch()

@@ -31,6 +31,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
+from swarm.exec.isolation.freezing import signal_main_thread
 from swarm.exec.worker.output_quota import TextRoom
 from swarm.wire.executor_frames import OUTPUT, PRINTED_SIZE_MAX, pack_executor_frame
 
@@ -101,7 +102,7 @@ class OutboxPage:
         start = os.lseek(self._stacks, 0, os.SEEK_CUR)
         if not PAGE_SIZE <= start < PAGE_SIZE + STACKS_SIZE // 2:
             start = os.lseek(self._stacks, PAGE_SIZE, os.SEEK_SET)
-        os.kill(pid, signal.SIGURG)  # which ends no process that does not expect it
+        signal_main_thread(pid, signal.SIGURG)  # which ends no process that does not expect it
         return start
 
     def stack(self, start: int) -> str:

@@ -168,11 +168,27 @@ def signal_trees(
 
 def _stop_traced_threads(pid: int, number: signal.Signals) -> None:
     """Stop each thread: a traced one stops the others only through its tracer, which is stopped too."""
-    if number == signal.SIGSTOP and (calls := _TGKILL.get(os.uname().machine[:3])):
-        if b"\nTracerPid:\t0\n" not in Path(f"/proc/{pid}/status").read_bytes():
-            call = ctypes.CDLL(None).syscall
-            for thread in Path(f"/proc/{pid}/task").iterdir():
-                call(calls[sys.maxsize > 2**32], pid, int(thread.name), int(number))
+    if number == signal.SIGSTOP and _is_traced(pid):
+        for thread in Path(f"/proc/{pid}/task").iterdir():
+            _signal_thread(pid, int(thread.name), number)
+
+
+def signal_main_thread(pid: int, number: signal.Signals) -> None:
+    """Signal the main thread, which `kill` passes over while it waits for a tracer; raises OSError."""
+    if not (_is_traced(pid) and _signal_thread(pid, pid, number)):
+        os.kill(pid, number)
+
+
+def _is_traced(pid: int) -> bool:
+    try:
+        return b"\nTracerPid:\t0\n" not in Path(f"/proc/{pid}/status").read_bytes()
+    except OSError:
+        return False
+
+
+def _signal_thread(pid: int, thread: int, number: signal.Signals) -> bool:
+    calls = _TGKILL.get(os.uname().machine[:3])
+    return bool(calls and ctypes.CDLL(None).syscall(calls[sys.maxsize > 2**32], pid, thread, number) == 0)
 
 
 def descendants_of(pid: int) -> list[int]:
