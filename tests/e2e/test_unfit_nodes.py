@@ -32,35 +32,48 @@ def test_python3_in_a_script_or_pool_is_not_that_of_the_nodes_system(host, tmp_p
         assert finished_well(host.spawn("sh", "-c", line, environment=variables)) == "[0, 0]\n"
 
 
-def test_tasks_leave_a_node_that_cannot_fetch_their_file_or_crashes(host, tmp_path, monkeypatch):
+@pytest.fixture
+def unfit(host):
+    """The second node of a new mesh: the failures of an earlier test could have put it in quarantine."""
     invitation = "--new"
     for name, watches in (("fit", "1"), ("unfit", "0")):
         node = host.node(name, "--cores", "1", "--listen", "127.0.0.1", "--no-multicast")
         node.begin(invitation, environment={"SWARM_WATCH_OPENS": watches})
         invitation = node.wait_ready().get("invitation")
     wait_for(lambda: agreed_leader(host.nodes))
-    monkeypatch.chdir(tmp_path)
-    with (tmp_path / "large").open("wb") as file:
-        file.write(b"first")
-        file.truncate(110_000_000)
+    return node
 
-    def read(_):
-        time.sleep(0.3)
-        with open("egral"[::-1], "rb") as file:  # noqa: PTH123
-            return file.read(5)
 
+def test_tasks_leave_a_node_on_which_they_crash(unfit):
     def crash(number):
         if os.environ["SWARM_WATCH_OPENS"] == "0":
             os.kill(os.getpid(), signal.SIGILL)
         time.sleep(3)
         return number
 
-    with swarm.connect(home=node.home.root) as mesh:
+    with swarm.connect(home=unfit.home.root) as mesh:
         assert mesh.gather(mesh.map(crash, range(3))) == [0, 1, 2]
-    with swarm.connect(home=node.home.root, workspace=True) as mesh:
+
+
+def test_tasks_leave_a_node_that_cannot_fetch_their_file(unfit, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    tried = unfit.host.folder / "tried"
+    with (tmp_path / "large").open("wb") as file:
+        file.write(b"first")
+        file.truncate(110_000_000)
+
+    def read(_):
+        if os.environ["SWARM_WATCH_OPENS"] == "0":
+            tried.touch()
+        while not tried.exists():
+            time.sleep(0.1)
+        with open("egral"[::-1], "rb") as file:  # noqa: PTH123
+            return file.read(5)
+
+    with swarm.connect(home=unfit.home.root, workspace=True) as mesh:
         futures = mesh.map(read, range(6))
         assert mesh.gather(futures) == [b"first"] * 6
-        [row] = [job for job in node.ask("jobs") if job["state"] == "running"]
+        [row] = unfit.ask("jobs")
         assert row["attempts"] > row["tasks"]["done"]
 
 
