@@ -253,7 +253,9 @@ UNTIL_HELPED = """
     numbers = itertools.takewhile(lambda _: not account.nodes, itertools.count())
     def check(run):
         values = []
-        while some := list(itertools.islice(numbers, 30 * os.cpu_count())): values += run(some)
+        # Rounds grow, since a new pool has to set up and check its node within its own round.
+        while some := list(itertools.islice(numbers, max(30 * os.cpu_count(), len(values) // 2))):
+            values += run(some)
         logged = sorted(map(int, Path("log").read_text().split()))
         print(values == [2 * n for n in logged] and logged == list(range(len(values))))
 """
