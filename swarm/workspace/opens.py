@@ -429,6 +429,11 @@ class Request:
             return False
         return first not in (socket.AF_UNSPEC, socket.AF_UNIX, socket.AF_NETLINK)
 
+    def makes_local_datagram_socket(self) -> bool:
+        """Return whether a traced `NETWORK` call makes a Unix socket that can send without connecting."""
+        name, family, kind, _ = self._socket_call()
+        return name == "socket" and family == socket.AF_UNIX and kind & 0xF == socket.SOCK_DGRAM
+
     def peer(self) -> tuple[str, int | None]:
         """Return the host and port to which a `NETWORK` call connects, a socket's path and None, or ""."""
         if self._peer is not None:

@@ -37,8 +37,15 @@ def start_map(node, flags, *scripts):
 
 @both_kinds
 def test_what_counts_as_an_effect(node, flags, tmp_path):
-    with socket.create_server(("127.0.0.1", 0)) as server:
+    os.mkfifo(tmp_path / "queue")
+    datagram = "from _socket import *; socket(AF_UNIX, SOCK_DGRAM)"
+    with socket.create_server(("127.0.0.1", 0)) as server, (tmp_path / "queue").open("r+b", 0) as queue:
+        queue.write(b"ticket\n")
         effects = {
+            f"read ticket < {tmp_path}/queue": True,
+            "head -c 1 /dev/urandom /dev/zero missing &> /dev/null": False,
+            f"{sys.executable} -ISc '{datagram}'": True,
+            f"echo >> {tmp_path}/__pycache__.log": True,
             f"echo >> {tmp_path}/log": True,
             "mkdir d; echo > d/a; mv d/a b; touch b; ln b c; rm -r b c d; cat /etc/passwd > /dev/null": False,
             f"ln -s {tmp_path}/log link; echo > link; rm link": True,

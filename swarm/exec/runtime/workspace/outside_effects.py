@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import os
+import stat
 from pathlib import Path
 from typing import Final
 
 from swarm.exec.ipc.withdrawal import before_effect
 from swarm.exec.isolation.usage import process_tree
-from swarm.workspace.opens import NETWORK, RUN, SIGNAL, TRACE, Request
+from swarm.workspace.opens import NETWORK, OPEN, RUN, SIGNAL, TRACE, Request
 
 _HARMLESS: Final = ("/dev/null", "/dev/tty")
 """A task has no terminal, but shells try to open it."""
+_MEMORY_DEVICES: Final = 1
+"""The major number of /dev/zero, /dev/urandom and the like."""
 
 
 def guard_effects(request: Request | None, home: Path) -> None:
@@ -26,17 +29,32 @@ def guard_effects(request: Request | None, home: Path) -> None:
 
 def _stays_inside(request: Request, home: Path) -> bool:
     if request.action == NETWORK:
+        if request.reaches_network() or request.makes_local_datagram_socket():
+            return False
         host, _ = request.peer()
-        return not request.reaches_network() and (not host or (host[0] == "/" and not Path(host).exists()))
+        return not host or (host[0] == "/" and not Path(host).exists())
     if request.action == SIGNAL:
         return request.signalled() in process_tree(os.getppid())
     if request.action in (RUN, TRACE):
         return not request.obstacle()  # else it goes on unobserved
     request = request.new_link() or request
-    if not request.is_change or request.given in _HARMLESS or "/__pycache__" in request.given:
+    if not request.is_change and not (request.action == OPEN and _is_pipe_or_device(request.path)):
+        return True
+    if request.given in _HARMLESS or "__pycache__" in request.given.split("/")[-2:]:
         return True
     # A link may lead out of the folder, or be outside and lead into it.
     paths = [
         one for path in (request.path, request.source) if path for one in (path, path.rpartition("/")[0])
     ]
     return all([f"{os.path.realpath(path)}/".startswith(f"{home}/") for path in paths])
+
+
+def _is_pipe_or_device(path: str) -> bool:
+    """Return whether reading a file may use up its data, or drive hardware."""
+    try:
+        status = os.stat(path)  # noqa: PTH116 - a Path would cost more than the call, at every open
+    except OSError:  # the command cannot open it either
+        return False
+    if stat.S_ISCHR(status.st_mode):
+        return os.major(status.st_rdev) != _MEMORY_DEVICES
+    return stat.S_ISFIFO(status.st_mode)
