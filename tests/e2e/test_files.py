@@ -149,7 +149,7 @@ def test_files_have_the_same_names_from_every_command_and_flat_ones_keep_theirs(
     job = job_in(err)
     assert f"(2 of 2 tasks succeeded)\nswarm: `swarm results {job} --save DIR` saves its results\n" in err
     closing = err.splitlines()[-1]
-    assert re.fullmatch(r"swarm: ran on attic: .+ of work in .+; no other node runs tasks", closing)
+    assert re.fullmatch(r"swarm: ran on attic: .+ of work in .+; no other node runs tasks; .+", closing)
     laptop.run("submit", file, "--save", "first", "-o", "flat")
     laptop.run("results", job, "--save", "second", "-o", "flat")
     laptop.run("attach", job, "--save", "third")

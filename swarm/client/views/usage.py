@@ -8,6 +8,16 @@ from typing import Any, Final
 from swarm.formats.terminal import printable, seconds_text
 
 NODES_SHOWN_MAX: Final = 5
+_GAIN_MIN: Final = 1.05
+_SHORT_S: Final = 2.0
+_IDLE_SHARE_MIN: Final = 0.1
+_REMEDIES: Final = {
+    "no other node runs tasks": "; start one, or add one with `swarm invite`",
+    "no other node was expected to finish a task sooner": "; slower nodes help with more tasks at once",
+    "the script started no tasks": "",
+    "the job has one task": "",
+}
+"""By the field ``why``. Its other values name a node that could not help."""
 
 
 def usage_line(seconds_by_node: Mapping[str, float], elapsed_s: float, why_one_node: str = "") -> str:
@@ -40,11 +50,26 @@ def job_usage_line(job: Mapping[str, Any]) -> str:
     line = _where(usage.get("shares") or [(name, None) for name, _ in usage["nodes"]], count)
     line += _times(usage["run_s"] if count == 1 else None, elapsed_s)
     if count == 1 and usage["why"]:
-        line += f"; {usage['why']}"
+        line += f"; {usage['why']}" + _REMEDIES.get(usage["why"], "; see `swarm nodes`")
     elif elapsed_s and usage.get("alone") and job.get("state") == "done":
         name, alone_s = usage["alone"]
         line += f"; {name} alone would take about {seconds_text(alone_s)} ({alone_s / elapsed_s:.1f}x)"
+        if alone_s < _GAIN_MIN * elapsed_s:
+            line += f"; {_why_no_gain(dict(usage['shares']).get(name, 0.0), alone_s, elapsed_s)}"
     return printable(line)
+
+
+def _why_no_gain(share: float, alone_s: float, elapsed_s: float) -> str:
+    """Return a reason and a remedy, given a node's share of the work and its time for all of it."""
+    if alone_s < _SHORT_S:
+        return "the job is too short to gain, so run it without swarm"
+    idle = 1.0 - share * alone_s / elapsed_s
+    if idle < _IDLE_SHARE_MIN:
+        return "the other nodes were too slow or busy, so add a faster one"
+    return (
+        f"it waited {idle:.0%} of the time for transfers or other tasks, "
+        "so use more tasks that compute longer, or run it without swarm"
+    )
 
 
 def _where(shares: Sequence[tuple[str, float | None]], count: int) -> str:

@@ -105,3 +105,34 @@ def test_the_line():
     assert usage_line({"a\x1b": 0}, 0, "why") == "ran on a\\x1b; why"
     assert "and 2 more)" in usage_line(dict.fromkeys("abcdefg", 1), 1)
     assert usage_line({}, 1) == job_usage_line({"wall_s": 1.0}) == ""
+
+
+@pytest.mark.parametrize(
+    ("work", "facts", "remedy"),
+    [
+        (bag(2), {"cores": 0}, "swarm invite"),
+        (bag(2), {"held": "on battery"}, "swarm nodes"),
+        (chain(2), {"speed": 0.01}, "more tasks"),
+    ],
+)
+def test_a_single_node_comes_with_a_remedy(work, facts, remedy):
+    env = two_nodes(**facts)
+    env.submit(work)
+    assert remedy in job_usage_line({"usage": finish(env), "wall_s": 2.0, "state": "done"})
+
+
+@pytest.mark.parametrize(
+    ("share", "alone_s", "wall_s", "reason"),
+    [
+        (0.5, 0.1, 0.3, "too short"),
+        (0.5, 10, 20, "75% of the time"),
+        (0.97, 20, 20, "too slow"),
+        (0.5, 20, 11, ""),
+    ],
+)
+def test_several_nodes_without_a_gain_are_explained(share, alone_s, wall_s, reason):
+    shares = [["me", share], ["one", 1 - share]]
+    usage = {"nodes": shares, "node_count": 2, "why": "", "shares": shares, "alone": ["me", alone_s]}
+    said = job_usage_line({"usage": usage, "wall_s": wall_s, "state": "done"}).partition("x)")[2]
+    assert reason in said
+    assert bool(said) == bool(reason)
