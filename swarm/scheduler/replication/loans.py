@@ -8,7 +8,7 @@ again. An input that may still be needed gets replicas (`swarm.scheduler.replica
   machine may sleep. While the network is the bottleneck, inputs are used sooner, and cross it only once.
 
 A job whose client runs a node may have its inputs there alone. Its first look comes sooner, and they are due
-at once unless it is about to end. The last ones go first, because the first ones will soon have been used.
+at once unless it should end before they could be copied. The last ones go first: the first are soon used.
 
 The client counts as one of the replicas until it hangs up, is silent for `LEASE_S`, or the job ends.
 """
@@ -32,7 +32,9 @@ LEASE_S: Final = 30.0
 LOOK_S: Final = 3.0
 HOME_LOOK_S: Final = 1.0
 DEFERRED_S: Final = 15.0
-"""For so long, inputs stay on the client's node while their job is expected to end within as long again."""
+"""Inputs stay on the client's node alone for at most so long, and only while their job should end as soon."""
+SLOW_LINK_BYTES_S: Final = 2e6
+"""That of poor Wi-Fi. The real rate is seldom known so early in a job."""
 START_S: Final = 1.0
 """So much of a job's time goes into starting executors, and says nothing about its pace."""
 LACKING_MAX: Final = 1000
@@ -117,10 +119,7 @@ class Loans(Part):
         waited = 0 if job.is_session else self._seen[job.job]
         self._seen[job.job] = job.task_count
         tasks = _lent_tasks(job) if not job.is_loading else []
-        total, done, _, _ = job.counts()
-        ends_soon = (
-            _may_defer(job, now) and (now - job.started_at - START_S) * (total - done) < DEFERRED_S * done
-        )
+        ends_soon = _may_defer(job, now) and _ends_before_copies(job, tasks, now)
         for task in tasks[::-1] if job.home else tasks:
             is_at_home = (
                 not job.is_session and bool(job.home) and not job.home.keys().isdisjoint(task.holders)
@@ -135,6 +134,13 @@ class Loans(Part):
 
 def _may_defer(job: Job, now: float) -> bool:
     return bool(job.home) and not job.is_session and 0 <= job.started_at <= now < job.started_at + DEFERRED_S
+
+
+def _ends_before_copies(job: Job, inputs: list[Task], now: float) -> bool:
+    total, done, _, _ = job.counts()
+    size = sum([one.size for task in inputs if task.consumers_left for one in task.outputs or []])
+    copied_s = min(HOME_LOOK_S + size / SLOW_LINK_BYTES_S, DEFERRED_S)
+    return (now - job.started_at - START_S) * (total - done) < copied_s * done
 
 
 def lost_inputs_untrusted(value: object) -> list[tuple[int, str]]:
