@@ -26,7 +26,7 @@ PLAIN = TaskOptions()
 class Map:
     """A map of files. Unless the speeds `are_told`, all nodes look alike, as under quotas or busy owners."""
 
-    def __init__(self, house, seconds, are_told=True, options=PLAIN, computes=True):
+    def __init__(self, house, seconds, are_told=True, options=PLAIN, computes=True, file_count=0):
         speeds, count, self.computes = SPEEDS[house], len(seconds), computes
         specs = [HostSpec(name=f"n{at}", speed=one if are_told else 1) for at, one in enumerate(speeds)]
         network = Network(NetworkConfig(topology="wifi"), len(specs), Rng(house))
@@ -37,11 +37,12 @@ class Map:
             cluster.set_slowness(host.index, host.spec.speed / (speed if computes else 1))
         assert cluster.wait_converged(30.0) >= 0
         cluster.run_until(cluster.engine.now + 3)
-        files = {at: (0, digest_of(b"%d" % at), SIZE) for at in range(count)}
+        files = {at: (0, digest_of(b"%d" % at), SIZE) for at in range(file_count or count)}
         payloads = [data_payload(Output(digest, SIZE, ENCODING_RAW, None)) for _, digest, _ in files.values()]
         tasks = [TaskSpec(KIND_DATA, "data", -1, payload, [], 1, PLAIN, False) for payload in payloads]
         tasks += [
-            simulated_task(f"{at}.log", seconds[at], [SIZE // 4], [at, 0], True, options) for at in files
+            simulated_task(f"{at}.log", seconds[at], [SIZE // 4], [at % len(files), 0], True, options)
+            for at in range(count)
         ]
         meta = {"in_order": True, "lent": True, "home": [cluster.hosts[0].node_id]}
         rest = Rest([], lender=Lender(Durability.DEFERRED, files, 0))
@@ -103,10 +104,26 @@ def test_tasks_that_name_their_node_stay_there():
     assert (job.hosts(), job.client.attempts) == ([1] * 3, 3)
 
 
-def test_a_long_map_goes_on_when_the_laptop_closes():
-    job = Map("hobby", [2.0] * 20)
-    job.run(7.0)
+@pytest.mark.parametrize(("count", "task_s", "closed_s"), [(20, 2.0, 7.0), (10, 1.5, 6.0)])
+def test_a_long_map_goes_on_when_the_laptop_closes(count, task_s, closed_s):
+    job = Map("hobby", [0.2] + [task_s] * (count - 1))
+    job.run(closed_s)
     job.cluster.kill(0, power=True)
     job.client.lender.home, job.client.lender.has_files = -1, False  # someone watches from elsewhere
     job.run()
-    assert (job.client.state, len(job.client.results)) == ("done", 20)
+    assert (job.client.state, len(job.client.results)) == ("done", count)
+
+
+def test_a_shared_file_reaches_every_node():
+    job = Map("rack", [1.0] * 12, file_count=1)
+    assert job.run() < 10 + COPIES_S
+    assert (set(job.hosts()), job.client.attempts) == (set(range(6)), 12)
+
+
+def test_a_map_goes_on_without_the_node_that_passes_on_a_shared_file():
+    job = Map("rack", [1.0] * 12, file_count=1)
+    while not (first := [host for host in job.cluster.hosts[1:] if any(name[1] == 0 for name in host.store)]):
+        job.run(0.1)
+    job.cluster.kill(first[0].index, power=True)
+    job.run(60.0)
+    assert (job.client.state, len(job.client.results)) == ("done", 12)

@@ -47,6 +47,7 @@ from swarm.scheduler.placement.node_deaths import why_spared
 from swarm.scheduler.placement.planning.experience import Experience
 from swarm.scheduler.placement.planning.planner import Course, Planner
 from swarm.scheduler.placement.redundancy import Redundancy, make_comparison, why_too_few
+from swarm.scheduler.placement.shared_inputs import prefer_peers
 from swarm.scheduler.placement.shares import Shares
 from swarm.scheduler.workers import CUT_S, Worker, nearest_miss
 from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
@@ -500,6 +501,8 @@ class Dispatcher:
         saved = self.checkpoints[job.job].get(task.index) if may_resume else None
         self._describe_groups(job, task, worker.node)
         order = make_assignment(job, task, attempt, worker.node, is_lent, saved)
+        if job.home and job.is_map():
+            prefer_peers(job, task, worker, order)
         row = order.to_wire()
         if _carries_data(order) and weight_of(row) > BYTES_MAX:
             # Its inputs would not fit into a message: they go ahead by themselves, and it finds them there.

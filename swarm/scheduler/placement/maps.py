@@ -20,6 +20,7 @@ from swarm.scheduler.placement.map_times import MapTimes, size_of
 from swarm.scheduler.placement.node_choice import ALIKE, is_within_reach
 from swarm.scheduler.placement.planning.forecast import LARGE_BYTES, RETRACTIONS_MAX, can_be_planned, width_on
 from swarm.scheduler.placement.planning.links import Links
+from swarm.scheduler.placement.shared_inputs import without_waiting_for_copy
 from swarm.scheduler.workers import Given, Worker
 from swarm.wire.messages import KIND_PROGRAM, RETRACT
 
@@ -102,6 +103,8 @@ class Maps:
         if now < until:
             workers = [one for one in workers if one.node == taker and one.could_run(options)] or workers
             self.wake_at = min(self.wake_at, until)
+        elif len(fewer := without_waiting_for_copy(job, task, workers, now)) < len(workers):
+            workers, self.wake_at = fewer, min(self.wake_at, now + 5 * LOOK_S)
         best: Worker | None = None
         best_s, best_order, task.why = math.inf, math.inf, 0
         for worker in workers:
