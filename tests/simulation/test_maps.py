@@ -19,6 +19,7 @@ from tests.audit import check_scheduler
 COPIES_S = 2.0
 """How long the end of a job may wait for second copies of its results."""
 SPEEDS = {"drawer": [1, 0.1, 0.1], "hobby": [1, 0.2, 0.2, 0.2], "family": [0.4, 1], "rack": [0.25] * 6}
+SPEEDS["busy"] = [1] + [0.1] * 5
 SIZE = 1_000_000
 PLAIN = TaskOptions()
 
@@ -127,3 +128,12 @@ def test_a_map_goes_on_without_the_node_that_passes_on_a_shared_file():
     job.cluster.kill(first[0].index, power=True)
     job.run(60.0)
     assert (job.client.state, len(job.client.results)) == ("done", 12)
+
+
+def test_a_command_does_not_use_up_its_moves_among_nodes_that_have_become_slow():
+    job = Map("busy", [6.0] * 2, are_told=False)
+    for node in job.cluster.running():
+        for worker in node.scheduler.dispatcher.workers.values():  # as an earlier map has left them
+            worker.cpu_share_until = 1e18
+    assert job.run() < 14 + COPIES_S
+    assert job.hosts() == [0, 0]

@@ -213,7 +213,10 @@ class Maps:
             return None
         best: Worker | None = None
         best_s = (left_s + times.return_s(slow) - GAIN_MIN_S) / MARGIN
+        is_last_move = task.retractions + 1 >= RETRACTIONS_MAX
         for worker in idle:
+            if is_last_move and worker.node not in times.by_node and worker.node not in job.home:
+                continue  # it may have become slow since it was measured, and the task would have to stay
             is_tried = worker.node in times.by_node or now < worker.cpu_share_until
             if worker.host == slow.host or not (is_tried or worker.speed > 2 * slow.speed):
                 continue
