@@ -73,17 +73,20 @@ class Remote:
     def payload(self, batch: Batch) -> Payload:
         """Pickle the calls of a batch, each piece apart so that it gets copies of its own."""
         pieces, parts, pythons = list[tuple[Any, ...]](), dict[bytes, int](), {""}
-        functions: dict[int, tuple[object, list[bytes | int]]] = {}
+        functions: dict[int, tuple[object, list[list[bytes | int]]]] = {}
 
-        def dump(value: object) -> list[bytes | int]:
+        def dump(value: object) -> list[list[bytes | int]]:
             pickled = dump_named(value, inspector := Inspector(), script_by_value=self._standby is None)
             pythons.add(self._check(inspector.mentions(pickled.data), pickled.python))
             packages = packages_in(pickled.data) & self._unchecked if batch.is_trial else set()
             if packages or not pickled.names <= self._names:
                 self._add_layers(pickled.names - self._names, packages)
             return [
-                one if pieces and len(one) < _INLINE_BYTES else parts.setdefault(one, len(parts))
-                for one in (pickled.data, *pickled.buffers)
+                [
+                    one if pieces and len(one) < _INLINE_BYTES else parts.setdefault(one, len(parts))
+                    for one in some
+                ]
+                for some in (pickled.segments(), pickled.buffers)
             ]
 
         def dump_piece(chunk: Chunk, start: int, count: int, function: Any, items: Any) -> tuple[Any, ...]:

@@ -11,6 +11,7 @@ import functools
 import importlib
 import importlib.machinery
 import io
+import itertools
 import pickle
 import sys
 from collections.abc import Callable, Iterable, Sequence
@@ -34,6 +35,8 @@ Inspect: TypeAlias = Callable[[Any], object]
 
 _DEFINITIONS: Final = (type, FunctionType, type(functools.lru_cache(len)))
 _LOOKUPS: Final = frozenset(["globals", "eval", "exec"])
+_SEGMENT_BYTES: Final = 192 * 1024
+"""More than any frame of a pickle, so a write of this size is the content of one object."""
 
 
 class Pickled(NamedTuple):
@@ -43,6 +46,22 @@ class Pickled(NamedTuple):
     buffers: list[bytes]
     python: str
     names: set[Name]
+    cuts: Sequence[int] = ()
+
+    def segments(self) -> list[bytes]:
+        """Return the pickle in parts, with each large text or byte string apart: others may have it too."""
+        return [self.data[start:end] for start, end in itertools.pairwise([None, *self.cuts, None])]
+
+
+class _SegmentedFile(io.BytesIO):
+    def __init__(self) -> None:
+        super().__init__()
+        self.cuts: list[int] = []
+
+    def write(self, data: Any) -> int:
+        if (size := super().write(data)) >= _SEGMENT_BYTES:
+            self.cuts += self.tell() - size, self.tell()
+        return size
 
 
 def find(module: str, name: str) -> Any:
@@ -84,12 +103,13 @@ def dump_named(value: object, inspect: Inspect = id, *, script_by_value: bool = 
         return find, name
 
     LOCAL_MODULES.names()
-    pickler = ByValuePickler(file := io.BytesIO(), PROTOCOL, "", buffers := Buffers())
+    pickler = ByValuePickler(file := _SegmentedFile(), PROTOCOL, "", buffers := Buffers())
     pickler.first_reducer = reduce
     pickler.dump(value)
     pickler.clear_memo()  # the pickler is part of a cycle, and would keep the value alive
     views, buffers.views = list(map(bytes, buffers.views)), []
-    return Pickled(with_needs(file.getvalue(), pickler.needs), views, pickler.python, names)
+    cuts = [at - file.tell() for at in file.cuts]  # from the end, since the needs go in front
+    return Pickled(with_needs(file.getvalue(), pickler.needs), views, pickler.python, names, cuts)
 
 
 def _is_imported(item: object, module: str, name: str) -> bool:

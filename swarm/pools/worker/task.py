@@ -190,9 +190,11 @@ class _Worker:
         if not image.layer_count:  # joblib's calls bring their globals
             workers.enter_image(image := workers.Image())
 
-        def load(references: list[bytes | int]) -> Any:
-            data, *buffers = [parts[one] if isinstance(one, int) else one for one in references]
-            return image.load(workers.paths_for_task(data), buffers)
+        def load(references: list[list[bytes | int]]) -> Any:
+            segments, buffers = [
+                [parts[one] if isinstance(one, int) else one for one in some] for some in references
+            ]
+            return image.load(workers.paths_for_task(b"".join(segments)), buffers)
 
         function, items, shared = load(piece[3])
         return load(piece[2]) if piece[2] else function, items, shared
@@ -250,7 +252,8 @@ def run_batch(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: byt
     """Be the task of a batch, given its `Order`, its pieces, the `ProcessState`, and layers and pickles.
 
     A piece has its style, whether its calls are independent, the pickle of its function if that is apart, and
-    that of (function, items, shared objects). A pickle is a list of bytes, or of positions behind the layers.
+    that of (function, items, shared objects). A pickle is its segments and its buffers; each of those is
+    bytes, or a position behind the layers.
     """
     order, (capture, transaction, packages), worker = Order(*fields), _tools(), None
     try:
