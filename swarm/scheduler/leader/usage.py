@@ -25,6 +25,8 @@ NODES_NAMED_MAX: Final = 5
 REASON_SIZE_MAX: Final = 120
 SPEED_RUNS: Final = 2.0
 """With so many like tasks on a node, their number says as much about its work as its speed does."""
+BYTES_PER_CPU_S: Final = 50e6
+"""About what a client and its node hash, send and store. On busy cores, that lengthens the tasks there."""
 _OF_DATA: Final = TaskOptions()
 
 
@@ -67,9 +69,18 @@ def _gain(
         if not any(map(worker.why_unfit, kinds)):
             at_once = max(worker.slots // max([1.0, *[whole_cores(one.cpus) for one in kinds]]), 1.0)
             at_once = min(at_once, max(sum([one.work_count for one in jobs]), 1))
-            alone_s = seconds[worker.node] * total / work[worker.node] / at_once
+            run_s = seconds[worker.node]
+            if worker.node in job.home and job.is_map() and job.verdict and at_once >= worker.slots:
+                run_s = max(run_s - _moved_bytes(job) / BYTES_PER_CPU_S, run_s / 2)
+            alone_s = run_s * total / work[worker.node] / at_once
             return {"shares": shares, "alone": [_name(worker.node, dispatcher), round(alone_s, 3)]}
     return {"shares": shares}
+
+
+def _moved_bytes(job: Job) -> int:
+    """Return the size of a map's items and results. Shared inputs have moved before its tasks began."""
+    tasks = [one for one in job.tasks.unpacked() if len(one.dependents) < 2]
+    return sum([output.size for task in tasks for output in task.outputs or []])
 
 
 def _work_by_node(job: Job, dispatcher: Dispatcher) -> dict[NodeId, float]:

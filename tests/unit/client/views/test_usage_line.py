@@ -97,6 +97,17 @@ def test_shares_count_work_and_the_gain_is_over_a_node_that_ran_tasks(home, alon
     assert "x" not in job_usage_line({**row, "state": "running"})
 
 
+def test_the_time_alone_leaves_out_what_moving_a_maps_files_has_cost_the_submitter():
+    def alone_s(is_large):
+        env = two_nodes()
+        env.submit(bag(2, in_order=True, home=[ME]))
+        env.done(*env.take_given(2), is_large=is_large)
+        env.wait(60.0)
+        return finish(env)["alone"][1]
+
+    assert 0.01 <= alone_s(is_large=True) < alone_s(is_large=False) == 0.02
+
+
 def test_the_line():
     assert (
         usage_line({"a": 12, "b": 36}, 12, "no")
