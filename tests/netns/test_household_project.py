@@ -19,6 +19,7 @@ REPORT = """
     import glob, os, sys, time, kelvin
     def main():
         print(kelvin.VERSION, open("readings.txt").read(), os.environ.get("DEGREES"))
+        print(glob.glob("*.txt", root_dir=os.path.dirname(__file__) + "/../.."))
         print(sorted(glob.glob("*")), sys.argv[1:], flush=True)
         time.sleep(600 * ("serve" in sys.argv))
 """
@@ -54,9 +55,41 @@ def test_a_module_or_console_script_gives_the_laptops_answer(project, way):
     assert project.sh(f"{ACTIVATE}swarm submit --no-stdin {way} --days 3")[0] == expected
 
 
+@pytest.mark.parametrize("way", ["-m weather", "--command -- weather", "job.py"])
+def test_detached_work_takes_the_project_along(project, way):
+    project.write("job.py", "from weather.report import main\nmain()")
+    expected = project.sh(f"{ACTIVATE}python job.py")[0]
+    job = json.loads(project.sh(f"{ACTIVATE}swarm submit --no-stdin --detach --json {way}")[0])["job"]
+    assert project.sh(f"swarm attach {job}")[0] == expected
+
+
+@pytest.mark.parametrize("flag", ["", "--detach", "--env SWARM_WATCH_OPENS=0"])
+def test_a_package_arrives_whole_when_the_workspace_lacks_a_part(project, flag):
+    project.write(".gitignore", "" if "--env" in flag else "_version.py")
+    project.write("src/weather/_version.py", "BUILT = 7")
+    project.write("job.py", "from weather import _version\nprint(_version.BUILT)")
+    line = f"swarm submit --no-stdin {flag} job.py"
+    assert project.sh(ACTIVATE + (f"swarm attach $({line})" if flag == "--detach" else line))[0] == "7\n"
+
+
+def test_a_package_on_pythonpath_is_found_when_its_files_are_sent(house):
+    house.write("lib/units/__init__.py", "MILE = 1609")
+    house.write("job.py", "import units\nprint(units.MILE)")
+    assert house.sh("PYTHONPATH=$PYTHONPATH:$PWD/lib swarm submit --with lib job.py")[0] == "1609\n"
+
+
 def test_a_console_script_as_a_service(project):
-    project.sh(f"{ACTIVATE}swarm service run weather -- weather serve")
+    """It starts only after the client has left, so it cannot ask for a module."""
+    line = "until test -e $HOME/begin; do sleep 0.1; done; weather serve"
+    project.sh(f"{ACTIVATE}swarm service run weather -- sh -c '{line}'")
+
+    def first_run():
+        log = project.sh("swarm logs weather 2>&1")[0]
+        return log if "['serve']" in log or "exited" in log else ""
+
     try:
-        wait_for(lambda: "1.0 21 C" in project.sh("swarm logs weather")[0], 60.0, "the service's line")
+        for board in project:
+            (board.host.folder / "begin").touch()
+        assert "1.0 21 C\n['readings.txt']" in wait_for(first_run, 60.0, "the service's line")
     finally:
         project.sh("swarm service stop weather")

@@ -36,7 +36,7 @@ class Imported:
 
     Attributes:
         requirements: names of distributions, and the prefix of each one's need.
-        own: the files and folders of the user's modules that it needs, and that are not among the sources.
+        own: the files and folders of the user's modules that it needs, and that the sources lack at the top.
         missing: the top-level modules that this computer lacks, each with its prefix; and `DYNAMIC`.
         elsewhere: the same modules and the optional ones, without prefixes. A node may have them.
     """
@@ -72,19 +72,15 @@ class Imported:
             for one in found:
                 self._add(one, prefix)
             return
-        # A workspace has all empty files, so an empty __init__.py does not show that its package is sent.
-        if not files and (
-            not places
-            or any([text and f"/{parts[0]}/" in f"{one[:-3]}/" for one, text in self._sources.items()])
-        ):
-            files = self._files_of(parts, "/")
+        # A file in a subfolder is not importable by being sent, but the program may extend `sys.path`.
+        files = files or self._files_of(parts, "/")
         for file, package in files:
             if (file, prefix) not in self._read:
                 self._read.add((file, prefix))
                 yield from needs_of_source(self._sources[file], package, prefix)
                 if re.search(rb"importlib.*metadata|pkg_resources", self._sources[file]):
                     self.own.update(self._metadata_of(parts[0]))  # a package often asks for its own version
-        self.own.update([] if files else places)
+        self.own.update(places)
         if not files and not places:
             self.elsewhere.add(parts[0])
             self.missing.update([] if prefix == OPTIONAL else [prefix + parts[0]])

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import importlib
+import json
 import os
 import sys
 import threading
@@ -27,7 +28,7 @@ from swarm.client.specs.sent_code import sources_of
 from swarm.client.specs.source.source_needs import needs_of_source
 from swarm.core.errors import ConfigError
 from swarm.core.ids import Address
-from swarm.exec.ipc.environment import described
+from swarm.exec.ipc.environment import IMPORT_FOLDERS_VARIABLE, described
 from swarm.net.security.keys import Credentials
 from swarm.packages.catalog import NODE_MODULES_VARIABLE, PLUGINS_VARIABLE
 from swarm.serialization.modules.needed_modules import OPTIONAL
@@ -162,6 +163,7 @@ class SessionPackages:
         lines = _lines_of(environment)
         if not (needs or lines or header_lines(source, script)):
             return environment
+        from swarm.client.inference.import_folders import import_folders
         from swarm.client.packages.declared import declarations, falls_back
         from swarm.packages.installed import installed_here
         from swarm.packages.plugins import unused_plugins
@@ -189,6 +191,10 @@ class SessionPackages:
         self.named_locks.update(_lines_of(found) if lines else [])
         told = {PLUGINS_VARIABLE: plugins, NODE_MODULES_VARIABLE: [] if lines else sorted(imported.elsewhere)}
         variables = {name: " ".join(modules) for name, modules in told.items() if modules}
+        if folders := import_folders(
+            environment, {path: one.data for path, (_, one) in self._modules.items()}
+        ):
+            variables[IMPORT_FOLDERS_VARIABLE] = json.dumps(folders)
         return environments.with_variables(found, variables, self) if variables else found
 
     def _imported(

@@ -25,6 +25,9 @@ NOT_COLLECTED: Final = "this node cannot download the wheels: "
 NEEDS_VARIABLE: Final = "SWARM_FILES_NEED"
 """The needs (see `needed_modules`) of the files in `working_dir`, separated by spaces."""
 
+IMPORT_FOLDERS_VARIABLE: Final = "SWARM_IMPORT_FOLDERS"
+"""A JSON list of the folders in the working directory that come before the modules in `sys.path`."""
+
 LOCKED: Final = "# lock "
 """Followed by the lock's digest, it is the only line of requirements of an environment with a lock."""
 

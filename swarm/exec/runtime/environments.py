@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Final
 
 from swarm.exec.ipc.cached_files import BASE_BYTES_MIN, cache, mark_used
 from swarm.exec.ipc.environment import (
+    IMPORT_FOLDERS_VARIABLE,
     INHERITED_VARIABLE,
     Description,
     attached,
@@ -209,6 +210,21 @@ class ExecutorEnvironment:
             programs.work_beside(self.folder)
         if self.tree is not None:
             self._use_tree(self.tree)
+        if self.folder and description.modules and IMPORT_FOLDERS_VARIABLE in description.variables:
+            first = str(importable[-len(description.modules)])
+            self._import_from(self.folder, description.variables[IMPORT_FOLDERS_VARIABLE], first)
+
+    def _import_from(self, root: Path, names: str, module: str) -> None:
+        """Put folders of the project before the modules, unless this node cannot fetch their files."""
+        import json  # most executors need none
+
+        folders = [str(root / one) for one in json.loads(names) if not self.tree or self.tree.can_read(one)]
+        os.environ["PYTHONPATH"] = os.environ["PYTHONPATH"].replace(
+            module, os.pathsep.join([*folders, module])
+        )
+        if self.tree is None or self.tree.header.is_importable:
+            at = sys.path.index(module)
+            sys.path[at:at] = folders
 
 
 def _contents(inputs: list[TaskInput]) -> list[object]:

@@ -175,6 +175,10 @@ class TaskTree:
             self._unfiltered = None
             self._lock(str(error.strerror))
 
+    def can_read(self, folder: str) -> bool:
+        """Return False if a relative folder has files that are unreadable because opens are not seen."""
+        return not any([Path(name).is_relative_to(folder) for name in self._locked])
+
     # Functions
 
     def enter(self) -> None:
