@@ -6,16 +6,17 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from swarm.formats.terminal import printable, seconds_text
+from swarm.wire.usage import NO_TASKS, NONE_SOONER, ONE_TASK, ONLY_NODE
 
 NODES_SHOWN_MAX: Final = 5
 _GAIN_MIN: Final = 1.05
 _SHORT_S: Final = 2.0
 _IDLE_SHARE_MIN: Final = 0.1
 _REMEDIES: Final = {
-    "no other node runs tasks": "; start one, or add one with `swarm invite`",
-    "no other node was expected to finish a task sooner": "; slower nodes help with more tasks at once",
-    "the script started no tasks": "",
-    "the job has one task": "",
+    ONLY_NODE: "; start one, or add one with `swarm invite`",
+    NONE_SOONER: "; slower nodes help with more tasks at once",
+    NO_TASKS: "",
+    ONE_TASK: "",
 }
 """By the field ``why``. Its other values name a node that could not help."""
 

@@ -20,13 +20,14 @@ from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.workers import Worker
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.processes import META_KEY
+from swarm.wire.usage import NO_TASKS, NONE_SOONER, ONE_TASK, ONLY_NODE
 
 NODES_NAMED_MAX: Final = 5
 REASON_SIZE_MAX: Final = 120
 SPEED_RUNS: Final = 2.0
 """With so many like tasks on a node, their number says as much about its work as its speed does."""
 BYTES_PER_CPU_S: Final = 50e6
-"""About what a client and its node hash, send and store. On busy cores, that lengthens the tasks there."""
+"""About what a client and its node hash, send and store."""
 _OF_DATA: Final = TaskOptions()
 
 
@@ -71,7 +72,9 @@ def _gain(
             at_once = min(at_once, max(sum([one.work_count for one in jobs]), 1))
             run_s = seconds[worker.node]
             if worker.node in job.home and job.is_map() and job.verdict and at_once >= worker.slots:
-                run_s = max(run_s - _moved_bytes(job) / BYTES_PER_CPU_S, run_s / 2)
+                # On busy cores, moving the files has lengthened the tasks, and more so under a CPU quota.
+                moving_s = _moved_bytes(job) / BYTES_PER_CPU_S / worker.cpu_share
+                run_s = max(run_s - moving_s, run_s / 2)
             alone_s = run_s * total / work[worker.node] / at_once
             return {"shares": shares, "alone": [_name(worker.node, dispatcher), round(alone_s, 3)]}
     return {"shares": shares}
@@ -108,18 +111,18 @@ def _descendants(job: Job, jobs: dict[JobId, Job]) -> list[Job]:
 def _why_one_node(jobs: list[Job], used: NodeId, is_lone_script: bool, dispatcher: Dispatcher) -> str:
     others = [worker for worker in dispatcher.workers.values() if worker.node != used and worker.cores]
     if not others:
-        return "no other node runs tasks"
+        return ONLY_NODE
     if is_lone_script:
-        return "the script started no tasks"
+        return NO_TASKS
     if sum([job.counts()[0] for job in jobs]) == 1:
-        return "the job has one task"
+        return ONE_TASK
     reasons = [_why_left_out(jobs, worker) for worker in others]
     if all(reasons):
         more = f", nor could {len(others) - 1} more" if len(others) > 1 else ""
         return f"{_name(others[0].node, dispatcher)} could not help ({reasons[0][:REASON_SIZE_MAX]}){more}"
     if any([job.counts()[0] > job.counts()[1] + job.counts()[2] for job in jobs]):
         return ""  # other nodes may have tasks that have not ended
-    return "no other node was expected to finish a task sooner"
+    return NONE_SOONER
 
 
 def _why_left_out(jobs: list[Job], worker: Worker) -> str:

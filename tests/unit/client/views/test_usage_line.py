@@ -98,14 +98,16 @@ def test_shares_count_work_and_the_gain_is_over_a_node_that_ran_tasks(home, alon
 
 
 def test_the_time_alone_leaves_out_what_moving_a_maps_files_has_cost_the_submitter():
-    def alone_s(is_large):
+    def alone_s(is_large, cpu_share=1.0):
         env = two_nodes()
+        env.core.dispatcher.workers[ME].cpu_share = cpu_share
         env.submit(bag(2, in_order=True, home=[ME]))
         env.done(*env.take_given(2), is_large=is_large)
         env.wait(60.0)
         return finish(env)["alone"][1]
 
     assert 0.01 <= alone_s(is_large=True) < alone_s(is_large=False) == 0.02
+    assert alone_s(is_large=True, cpu_share=0.25) < alone_s(is_large=True)
 
 
 def test_the_line():
