@@ -675,6 +675,8 @@ class Engine:
                 self.session.submit(job.job, part)
                 if job.job in self._unwatched:
                     self.session.watch(job.job, self._unwatched.pop(job.job), job)
+                if is_held and job.builder.pending_count() < PART_TASKS_MAX:
+                    break
             if may_release and (released := self._take_released(job)):
                 self.session.release(job.job, released, job.builder.parts_taken)
                 self._release_at = trio.current_time() + RELEASE_PAUSE_S

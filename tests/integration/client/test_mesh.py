@@ -61,6 +61,21 @@ def test_a_map_is_as_few_parts_as_hold_it() -> None:
         assert [part for _, part in fake.submissions] == [0, 1]
 
 
+def test_a_slow_map_sends_only_full_parts_before_its_end() -> None:
+    fake, items = FakeMesh("a"), list(range(2 * PART_TASKS_MAX - 1))
+
+    class Slow:
+        def __reduce__(self):
+            for _ in range(2):  # the session's thread gets a turn in the middle of the map
+                mesh.status()
+            return int, ()
+
+    items[PART_TASKS_MAX + 10] = Slow()
+    with opened(fake) as mesh:
+        mesh.gather(mesh.map(abs, items, timeout_s=60), timeout=30)
+        assert [part for _, part in fake.submissions] == [0, 1]
+
+
 def test_a_map_over_results_of_other_tasks() -> None:
     with opened(FakeMesh("a")) as mesh:
         assert len(mesh.map(str, (mesh.submit(abs, number).result(timeout=5) for number in range(3)))) == 3
