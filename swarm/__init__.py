@@ -97,6 +97,16 @@ _HOMES = {
 }
 
 
+def load_ipython_extension(shell: object) -> None:
+    """Do ``%load_ext swarm``: let the mesh help the process pools of a notebook."""
+    importlib.import_module("swarm.cli.tools.notebook").load(shell)
+
+
+def unload_ipython_extension(shell: object) -> None:
+    """Do ``%unload_ext swarm``."""
+    importlib.import_module("swarm.cli.tools.notebook").unload(shell)
+
+
 def __getattr__(name: str) -> Any:
     """Import a public name when it is first used."""
     if name == "pregel":

@@ -59,7 +59,7 @@ class Dispatcher:
     ) -> None:
         self.standby, self.placement, self.tasks_max = standby, placement, tasks_max
         self.scheduler = Scheduler(summary.account, workers, limit, *placement)
-        if summary.NOT_READY not in summary.reasons:  # the snapshot imports the program's packages again
+        if not _has_connected():  # the snapshot imports the program's packages again
             summary.account.setup_s = CONNECT_CPU_S + _MODULE_CPU_S * max(len(sys.modules) - _MODULES_MIN, 0)
         self.scheduler.is_serial = limit == 1 and not options.workers
         if tasks_max:
@@ -296,6 +296,10 @@ class Dispatcher:
                 hide_progress()
 
 
+def _has_connected() -> bool:
+    return summary.NOT_READY in summary.reasons or "swarm.pools.offload" in sys.modules
+
+
 def _is_importing(thread: threading.Thread) -> bool:
     frame = sys._current_frames().get(thread.ident or 0)
     while frame is not None and not frame.f_code.co_filename.startswith("<frozen importlib"):
@@ -306,7 +310,7 @@ def _is_importing(thread: threading.Thread) -> bool:
 def _wait_for_imports() -> None:
     """Come before a fork, whose child would wait for ever for a module that our threads were importing."""
     deadline, own = time.monotonic() + _IMPORT_S, threading.current_thread()
-    while summary.NOT_READY in summary.reasons and time.monotonic() < deadline:
+    while _has_connected() and time.monotonic() < deadline:
         if not any(
             [
                 _is_importing(one)

@@ -16,6 +16,7 @@ from swarm.pools.calls import ARGUMENTS, KEYWORDS, run_piece
 from swarm.pools.dispatcher import Dispatcher
 from swarm.pools.feeder import Feeder
 from swarm.pools.options import ON_MESH, limit_for, may_spread
+from swarm.pools.snapshot.shell import context_for_cells
 from swarm.pools.snapshot.standby import Standby, stand_by
 from swarm.pools.work import Done, Work, name_of, pass_on
 
@@ -32,6 +33,8 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
     _placement = ON_MESH
 
     def __init__(self, max_workers: int | None = None, *args: Any, **kwargs: Any) -> None:
+        if self._placement is ON_MESH and not (args or kwargs.get("max_tasks_per_child")):
+            kwargs["mp_context"] = kwargs.get("mp_context") or context_for_cells()
         super().__init__(max_workers, *args, **kwargs)
         self.__limit = limit_for(max_workers)
         self.__dispatcher: Dispatcher | None = None

@@ -27,11 +27,12 @@ class Options:
         paths, variables: to send although they are hidden, ignored, private or secret.
         root: the folder in which the program started, "" without the command.
         environ: the variables with which it started.
+        is_extension: whether they come from `%load_ext swarm` and `%swarm`.
     """
 
     def __init__(self) -> None:
         self.workers, self.root, self.environ = 0, "", dict(os.environ)
-        self.same_python = False
+        self.same_python = self.is_extension = False
         self.remote = self.unchecked = (
             "SWARM_JOB" in os.environ
         )  # a script that 0.5.0 has stored says neither

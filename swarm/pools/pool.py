@@ -17,6 +17,7 @@ from swarm.pools.dispatcher import Dispatcher
 from swarm.pools.feeder import CHUNK_BYTES_MIN, PIPE_BYTES, Feeder
 from swarm.pools.options import ON_MESH, limit_for, may_spread
 from swarm.pools.sharing import is_immutable
+from swarm.pools.snapshot.shell import context_for_cells
 from swarm.pools.snapshot.standby import Standby, stand_by
 from swarm.pools.work import Done, Work, name_of
 
@@ -54,6 +55,7 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
             _Standard.__init__(self, processes, initializer, initargs, maxtasksperchild, context)
             return
         self._state, placement = standard.INIT, self._placement
+        context = context or (context_for_cells() if placement is ON_MESH else None)
         standby = Standby(
             context or multiprocessing.get_context(), initializer, initargs, placement.is_remote
         )

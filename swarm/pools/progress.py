@@ -1,4 +1,4 @@
-"""A status line for long pools, in the last row of the terminal.
+"""A status line for long pools, in the last row of the terminal or in the cell of a notebook.
 
 Workers write to the terminal directly, so a line at the cursor would mix with their output. As in apt, the
 last row is taken out of the scrolling region instead. Windows shows the text in the title of the console.
@@ -11,7 +11,9 @@ import os
 import sys
 import threading
 import time
-from typing import Final, final
+from typing import Any, Final, final
+
+from swarm.pools.snapshot.shell import current_shell, is_kernel
 
 _SAVE: Final = "\x1b7"
 _RESTORE: Final = "\x1b8"
@@ -25,10 +27,17 @@ _SUSPENDED_S: Final = 3.0
 
 _lock: Final = threading.RLock()
 _shown: Final[list[_Display]] = []
+_in_cell: Final[dict[int, Any]] = {}
+"""The handle of the line in a notebook, by the number of its cell."""
 
 
 def show_progress(done: int, total: int | None, left_s: float | None, nodes: list[str]) -> None:
-    """Show the calls done, the seconds left and the helping nodes, if standard error is a terminal."""
+    """Show the calls done, the seconds left and the helping nodes, on a terminal or in a notebook."""
+    if os.environ.get("SWARM_PROGRESS") == "0":
+        return
+    if is_kernel():
+        _draw_in_cell(_status(done, total, left_s, nodes))
+        return
     with _lock, contextlib.suppress(OSError):
         if not (os.isatty(2) and _Display.is_available()):
             hide_progress()
@@ -40,9 +49,21 @@ def show_progress(done: int, total: int | None, left_s: float | None, nodes: lis
 
 def hide_progress() -> None:
     """Remove the status line, if there is one."""
+    for handle in list(_in_cell.values()):
+        handle.update({"text/plain": ""}, raw=True)
     with _lock, contextlib.suppress(OSError):
         if _shown:
             _shown.pop().remove()
+
+
+def _draw_in_cell(text: str) -> None:
+    cell, content = current_shell().execution_count, {"text/plain": text}
+    if handle := _in_cell.get(cell):
+        handle.update(content, raw=True)
+    else:
+        hide_progress()
+        _in_cell.clear()
+        _in_cell[cell] = sys.modules["IPython.display"].display(content, raw=True, display_id=True)
 
 
 def _status(done: int, total: int | None, left_s: float | None, nodes: list[str]) -> str:

@@ -114,6 +114,14 @@ def workspace_for(folder: Path) -> Workspace:
         return _workspaces[root]
 
 
+def follow_options() -> None:
+    """Let further pools use the options as they are now, since a notebook can change them."""
+    with _lock:
+        _workspaces.clear()
+        if None in _sessions:
+            without_secrets(_sessions[None].mesh, {}, options.variables, "add --env {0}")
+
+
 def current_session() -> Session:
     """Return the session on the open mesh, else on the one that is found; SwarmError if there is none."""
     with _lock:

@@ -5,28 +5,41 @@ from __future__ import annotations
 import atexit
 import functools
 import importlib
+import sys
+from collections.abc import Callable
 from typing import Any
 
 
-def adapt(module: Any, settings: dict[str, Any]) -> None:
-    """Replace the public names of a module that was just imported; `settings` are fields of `Options`."""
+def adapt(module: Any, settings: dict[str, Any]) -> Callable[[], object]:
+    """Replace the public names of a module, and return what undoes it; `settings` are fields of `Options`."""
     from swarm.pools.options import options
 
     vars(options).update(settings)
     if module.__name__ == "multiprocessing.pool":
-        _replace(module, _own("pool").Pool, options.placement())
-    elif module.__name__ == "concurrent.futures.process":
-        _replace(module, _own("executor").ProcessPoolExecutor, options.placement())
-    elif module.__name__ == "joblib":
+        return _replace(module, _own("pool").Pool, options.placement)
+    if module.__name__ == "concurrent.futures.process":
+        return _replace(module, _own("executor").ProcessPoolExecutor, options.placement)
+    if module.__name__ == "joblib":
         module.register_parallel_backend("loky", _own("parallel").PoolBackend)
-    elif module.__name__ == "dask" and module.config.get("scheduler", None) is None:
+        return lambda: module.register_parallel_backend("loky", module.parallel.LokyBackend)
+    if module.__name__ == "dask" and module.config.get("scheduler", None) is None:
         module.config.set(scheduler=_compute)
+        return lambda: module.config.set(scheduler=None)
+    return tuple
 
 
-def _replace(module: Any, kind: type, placement: object) -> None:
+def _replace(module: Any, kind: type, placement: Callable[[], object]) -> Callable[[], object]:
     """Put a subclass there: a program that imports ours by name keeps its placement."""
-    members = {"_placement": placement, "__module__": module.__name__}
-    setattr(module, kind.__name__, type(kind.__name__, (kind,), members))
+    members = {"_placement": property(lambda _: placement()), "__module__": module.__name__}
+    old, new = getattr(module, kind.__name__), type(kind.__name__, (kind,), members)
+
+    def swap(before: type, after: type) -> None:
+        # A notebook may have imported the class before it loaded swarm.
+        for variables in map(vars, (module, sys.modules[module.__package__], sys.modules["__main__"])):
+            variables.update({name: after for name, one in variables.copy().items() if one is before})
+
+    swap(old, new)
+    return lambda: swap(new, old)
 
 
 def _own(name: str) -> Any:

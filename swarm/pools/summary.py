@@ -5,10 +5,12 @@ from __future__ import annotations
 import contextlib
 import functools
 import os
+import sys
 from typing import Final
 
 from swarm.pools.core.account import Account
-from swarm.pools.options import usable_cores
+from swarm.pools.options import options, usable_cores
+from swarm.pools.snapshot.shell import is_kernel
 
 NO_MESH, OBSTACLE, LIMIT, TOO_SLOW, NOT_READY, TOO_SHORT = range(6)
 """Why nodes may not have helped, the weightiest first."""
@@ -24,8 +26,13 @@ def _printable(text: str) -> str:
 @functools.cache
 def say(text: str) -> None:
     """Write a line on standard error, once."""
-    with contextlib.suppress(OSError):
-        os.write(2, f"swarm: {_printable(text)}\n".encode())
+    hint = " (options follow `%swarm`)" * (options.is_extension and " --" in text and "`swarm " not in text)
+    line = f"swarm: {_printable(text)}{hint}\n"
+    with contextlib.suppress(OSError, ValueError):
+        if is_kernel():
+            sys.stderr.write(line)
+        else:
+            os.write(2, line.encode())
 
 
 def say_obstacle(reason: object, function: str, nodes: str = "") -> None:
@@ -37,7 +44,7 @@ def say_obstacle(reason: object, function: str, nodes: str = "") -> None:
         reasons.setdefault(OBSTACLE, f"{line}: {reason}" if nodes else str(reason))
 
 
-def verdict(seconds: float) -> str:
+def verdict(seconds: float, account: Account = account) -> str:
     """Return what follows the program's time in the last line, "" if no pool has had calls."""
     if not (count := len(account.nodes)):
         return f", all on this computer: {_printable(reasons[min(reasons)])}" if reasons else ""

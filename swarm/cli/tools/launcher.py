@@ -7,19 +7,24 @@ import sys
 
 from swarm.exec.runtime.startup import with_startup
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
 
 def launch(words: list[str], settings: dict[str, object], variables: dict[str, str]) -> int:
     """Become the user's Python with these arguments; on Windows, run it and return its exit code.
 
     Raises:
-        ConfigError: the Python of the active environment does not run.
+        ConfigError: the Python of the active environment does not run, or cannot run the named command.
     """
     environment = {**os.environ, **variables}
-    if environment.get("SWARM_REMOTE", "").lower() not in ("", "0", "false", "no", "off"):
+    if is_remote_by_default(environment):
         settings = {**settings, "remote": True}
     prefixes = filter(None, map(os.environ.get, ("VIRTUAL_ENV", "CONDA_PREFIX")))
     is_own = all(os.path.realpath(one) == os.path.realpath(sys.prefix) for one in prefixes)
     python, more = (sys.executable, {}) if is_own else _active_python()
+    words = _with_script(words, python)
     if more is not None:
         environment.setdefault("PYTHONHASHSEED", "0")  # as on the nodes: a fork keeps the hashes of texts
         environment = with_startup(environment, {**settings, **more})
@@ -30,6 +35,28 @@ def launch(words: list[str], settings: dict[str, object], variables: dict[str, s
 
     signal.signal(signal.SIGINT, lambda *_: None)  # the program gets it too
     return subprocess.call([python, *words], env=environment)
+
+
+def is_remote_by_default(environment: Mapping[str, str]) -> bool:
+    """Return whether `SWARM_REMOTE` is on."""
+    return environment.get("SWARM_REMOTE", "").lower() not in ("", "0", "false", "no", "off")
+
+
+def _with_script(words: list[str], python: str) -> list[str]:
+    """Return Python's arguments with a console script in place of a program that does not exist."""
+    at = 0
+    while at < len(words) and words[at].startswith("-"):
+        option = words[at][1:].lstrip("bBdiOPqRsuvx")
+        if words[at] == "-" or option.startswith(("c", "m")):
+            return words
+        at += 1 + (option in ("W", "X", "-check-hash-based-pycs"))
+    if at >= len(words) or os.path.dirname(name := words[at]):
+        return words
+    if os.path.exists(f"{name}/__main__.py" if os.path.isdir(name) else name):
+        return words
+    from swarm.cli.tools.console_scripts import find_script
+
+    return [*words[:at], find_script(name, python), *words[at + 1 :]]
 
 
 def _active_python() -> tuple[str, dict[str, object] | None]:

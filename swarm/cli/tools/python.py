@@ -68,28 +68,33 @@ def _worker_count(_ctx: click.Context, _parameter: click.Parameter, text: str | 
 )
 @click.option("--same-python", is_flag=True, help="Use only nodes with the program's version of Python.")
 @click.argument("words", metavar="SCRIPT | -m MODULE | -c CODE [ARGS]...", nargs=-1, type=click.UNPROCESSED)
-def python_command(
-    workers: int,
-    remote: bool,
-    unchecked: bool,
-    same_python: bool,
-    paths: tuple[str, ...],
-    variables: tuple[str, ...],
-    words: tuple[str, ...],
-) -> int:
+def python_command(words: tuple[str, ...], **given: Any) -> int:
     """Run a Python program on this computer, and let the mesh help its process pools.
 
     multiprocessing.Pool, ProcessPoolExecutor and joblib start here, as under `python`. Nodes take calls where
     that saves time. They see the current folder, and a sample of their results is checked against this
     computer's. The last line says what was gained. Dask and Ray run on the mesh.
 
-    The program needs no change, and the exit code is its own.
+    The program needs no change, and the exit code is its own. SCRIPT may also be a command of the active
+    environment, such as black.
     """
     for word in words:
         if re.match(r"-[bBdiOPqsuvx]*[EIS]", word):
             raise click.UsageError(f"leave out {word}: with it, Python does not load swarm")
         if not word.startswith("-") or word[:2] in ("-c", "-m"):
             break
+    return launch(list(words), *settings_of(**given))
+
+
+def settings_of(
+    workers: int,
+    remote: bool,
+    unchecked: bool,
+    same_python: bool,
+    paths: tuple[str, ...],
+    variables: tuple[str, ...],
+) -> tuple[dict[str, Any], dict[str, str]]:
+    """Return the pools' options and the program's variables for the command's options; raises UsageError."""
     environment = {**os.environ, **dict([one.split("=", 1) for one in variables if one.find("=") > 0])}
     names = [one.partition("=")[0] for one in variables]
     for name in set(names) - environment.keys():
@@ -102,7 +107,7 @@ def python_command(
         "paths": list(map(_inside, paths)),
         "variables": names,
     }
-    return launch(list(words), settings, environment)
+    return settings, environment
 
 
 def _inside(path: str) -> str:

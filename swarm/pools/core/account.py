@@ -66,6 +66,13 @@ class Account:
         self._alone_s, self._saved_s = self._alone_s + alone_s, self._saved_s + alone_s - seconds
         self.rounds_s += seconds if seconds >= ROUND_MIN_S else 0.0
 
+    def since(self, earlier: Account) -> Account:
+        """Return an account with the seconds that were added after a copy of this one was taken."""
+        added = Account(self.cores)
+        for name, value in vars(self).items():
+            setattr(added, name, value - getattr(earlier, name) if name.endswith("_s") else value)
+        return added
+
     def gain(self, seconds: float) -> float:
         """Return the estimated time on this computer alone over the program's real time."""
         # The local calls were measured while they shared the processor with the offloading.

@@ -25,9 +25,14 @@ class Mentions(NamedTuple):
 
 @final
 class Inspector:
-    """Sees the objects that are pickled, and raises NeedsClient for one whose copy would be stale."""
+    """Sees the objects that are pickled, and raises NeedsClient for one whose copy would be stale.
 
-    def __init__(self) -> None:
+    Args:
+        has_own_hashes: the local workers share a random seed for hashes, which no node can be given.
+    """
+
+    def __init__(self, has_own_hashes: bool = False) -> None:
+        self._has_own_hashes = has_own_hashes
         self._texts: set[str] = set()
         self._plain: set[type] = set()
         self._writes_bytecode = False
@@ -66,6 +71,8 @@ class Inspector:
     def _read_code(self, code: CodeType) -> None:
         if not {"shared_memory", _SHARED_MEMORY}.isdisjoint(code.co_names):
             raise NeedsClient("it uses shared memory")
+        if self._has_own_hashes and "hash" in code.co_names and code.co_name != "__hash__":
+            raise NeedsClient("it uses hash(), which differs there; start the kernel with PYTHONHASHSEED=0")
         constants = list(code.co_consts)
         for constant in constants:
             if isinstance(constant, str):

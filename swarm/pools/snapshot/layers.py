@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable
 from typing import Any, NamedTuple, final
 
 from swarm.adapter.serialization import needs_in
 from swarm.adapter.workers import ImageWriter, Name
 from swarm.pools.calls import NeedsClient
+from swarm.pools.options import options
 from swarm.pools.snapshot.inspection import Inspector, Mentions
 from swarm.pools.snapshot.libraries.settings import SIBLING, Ask, Libraries, Settings, unsendable
 from swarm.pools.snapshot.process_state import ProcessState, current_state
@@ -45,7 +47,7 @@ class LayerWriter:
     def __init__(self, ask: Ask, initializer: object, is_forked: bool) -> None:
         self._ask, self._is_forked, self._compared = ask, is_forked, set[Name]()
         self._state, self._initializer = current_state(True), initializer
-        self._inspector = Inspector()
+        self._inspector = Inspector(options.is_extension and bool(sys.flags.hash_randomization))
         self._libraries = Libraries(ask, self._inspector)
         self._writer = ImageWriter(self._inspector)
         self._writer.first_reducer = self._libraries.reduce

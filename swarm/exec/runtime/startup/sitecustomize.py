@@ -17,17 +17,25 @@ if TYPE_CHECKING:
     from typing import Any
 
 _FOLDER = os.path.dirname(__file__)
+RAY_FOLDER = os.path.normpath(f"{_FOLDER}/../../../compat/ray/toplevel")
 _POOLS = {
     "multiprocessing.pool": "Pool",
     "concurrent.futures.process": "ProcessPoolExecutor",
     "joblib.externals.loky.process_executor": "ProcessPoolExecutor",
 }
-_ADAPTED = ["multiprocessing.pool", "concurrent.futures.process", "joblib", "dask"]
+ADAPTED = ["multiprocessing.pool", "concurrent.futures.process", "joblib", "dask"]
+_HERE = ", all on this computer: "
 _notices = [b"swarm: this script's process pool uses one node; `swarm submit --spread` uses all\n"]
 
 
-class _AfterImport:
-    """A finder that calls a function with each of some modules, once that has been executed."""
+class AfterImport:
+    """A finder that calls a function with each of some modules, once that has been executed.
+
+    Attributes:
+        starter: the installed package that has started the first `Process`, "" for the program itself.
+    """
+
+    starter: str | None = None
 
     def __init__(self, names: list[str], then: Callable[[Any], None]) -> None:
         self._names, self._then = names, then
@@ -36,6 +44,8 @@ class _AfterImport:
             then(sys.modules[name])
 
     def find_spec(self, name: str, path: Any = None, target: Any = None) -> Any:
+        if ".popen_" in name and self.starter is None:  # `Process.start` loads it, also in other packages
+            self.starter = _starter()
         if name not in self._names:
             return None
         finders: list[Any] = sys.meta_path[sys.meta_path.index(self) + 1 :]
@@ -68,15 +78,53 @@ def _name_the_flag(module: Any) -> None:
     kind.__init__ = construct_and_tell
 
 
-def _say_last_line(pid: int, began_s: float) -> None:
+def _starter() -> str | None:
+    """Return the package that the program has called, if that call is starting a process."""
+    frame: Any = sys._getframe()  # noqa: SLF001 - `inspect` is slow to load
+    while frame is not None and frame.f_code.co_name != "_Popen":
+        frame = frame.f_back
+    package = "" if frame else None
+    while frame is not None:
+        top = str(frame.f_globals.get("__name__")).partition(".")[0]
+        if top not in sys.stdlib_module_names:
+            if top == "__main__" or "-packages" not in frame.f_code.co_filename:
+                break
+            package = top
+        frame = frame.f_back
+    return package
+
+
+def about_processes(starter: str | None) -> str:
+    """Return what follows the time in the last line if processes were started without a pool, else ""."""
+    kind = f"the processes of {starter} are" if starter else "multiprocessing.Process is"
+    cure = "give the calls to multiprocessing.Pool, ProcessPoolExecutor or joblib"
+    return "" if starter is None else f"{_HERE}{kind} not spread; {cure}"
+
+
+def _about_other_work(before: os.times_result) -> str:
+    """Likewise for a program without those. This looks at its traces, since watching would slow it."""
+    spent, threading = (
+        [now - then for now, then in zip(os.times(), before, strict=True)],
+        sys.modules.get("threading"),
+    )
+    if "xdist.dsession" in sys.modules:
+        cure = "use `swarm map --workspace -- python -m pytest {} ::: tests/test_*.py`"
+        return f"{_HERE}the workers of pytest-xdist are not spread; {cure}"
+    if sum(spent[2:4]) > sum(spent[:2]) / 4:
+        cure = "start them in the calls of a ProcessPoolExecutor, or with `swarm map`"
+        return f"{_HERE}commands and other child processes are not spread; {cure}"
+    if "concurrent.futures.thread" in sys.modules or (threading and threading.Thread().name != "Thread-1"):
+        return f"{_HERE}threads are not spread; give the calls to a ProcessPoolExecutor"
+    return f"{_HERE}swarm spreads only the calls of a Pool, ProcessPoolExecutor or joblib"
+
+
+def _say_last_line(pid: int, began_s: float, times: os.times_result, finder: AfterImport) -> None:
     if os.getpid() != pid:
         return
     seconds, summary = time.monotonic() - began_s, sys.modules.get("swarm.pools.summary")
     verdict = summary.verdict(seconds) if summary else ""
     if not verdict and "swarm.client.mesh" not in sys.modules:  # else Dask, Ray or the program used the mesh
-        verdict = (
-            ", all on this computer: swarm spreads only the calls of a Pool, ProcessPoolExecutor or joblib"
-        )
+        verdict = about_processes(finder.starter) or _about_other_work(times)
     try:
         sys.stdout.flush()
         os.write(2, f"swarm: {seconds:.{int(seconds < 10)}f} s{verdict}\n".encode())
@@ -87,16 +135,16 @@ def _say_last_line(pid: int, began_s: float) -> None:
 def _spread(text: str) -> None:
     import atexit
 
-    if "SWARM_JOB" not in os.environ:  # `swarm submit` has its own line
-        atexit.register(_say_last_line, os.getpid(), time.monotonic())
     given = importlib.import_module("json").loads(text) if text != "{}" else {}
     settings = {**given, "root": os.getcwd(), "environ": dict(os.environ)}
     sys.path += [one for one in settings.pop("libraries", ()) if one not in sys.path]
-    sys.path.insert(0, os.path.normpath(f"{_FOLDER}/../../../compat/ray/toplevel"))
-    _AfterImport(
-        _ADAPTED,
+    sys.path.insert(0, RAY_FOLDER)
+    finder = AfterImport(
+        ADAPTED,
         lambda one: importlib.import_module("swarm.pools.spread").adapt(one, settings),
     )
+    if "SWARM_JOB" not in os.environ:  # `swarm submit` has its own line
+        atexit.register(_say_last_line, os.getpid(), time.monotonic(), os.times(), finder)
 
 
 def _start() -> None:
@@ -114,7 +162,7 @@ def _start() -> None:
         if text:
             _spread(text)
         else:
-            _AfterImport(list(_POOLS), _name_the_flag)
+            AfterImport(list(_POOLS), _name_the_flag)
 
 
 if __name__ == "sitecustomize":

@@ -26,6 +26,7 @@ from swarm.pools.snapshot.libraries.object_graph import (
     parts_of,
     variables_of,
 )
+from swarm.pools.snapshot.shell import current_shell, shell_packages
 
 Path: TypeAlias = tuple[str, ...]
 
@@ -106,6 +107,9 @@ def _patches(value: Any, steps: set[str], earlier: set[str]) -> set[str]:
 
 def _change(value: Any, path: Path, steps: set[str], removed: set[str]) -> Iterator[Change]:
     parts, keys = parts_of(value), keys_of(value) if issubclass(type(value), dict | set) else {}
+    if path == ("builtins",) and (shell := current_shell()) is not None:  # a node's worker is in no shell
+        own = {f".{name}" for name in ("__IPYTHON__", *shell.builtin_trap.auto_builtins)}
+        steps, removed = steps - own, removed - own
     if STATE in steps:
         steps.remove(STATE)
         yield Change(path, {STATE: (parts[STATE], value.__getstate__())}, [])
@@ -115,11 +119,14 @@ def _change(value: Any, path: Path, steps: set[str], removed: set[str]) -> Itera
 
 
 def _is_local(value: Any) -> bool:
-    """Return whether a value is one of swarm's adapters, or a package's handle on this very process."""
+    """Return whether a value is swarm's adapter, the shell's hook, or a package's handle on this process."""
+    if type(value) is types.MethodType:
+        return package_of(type(value.__self__).__module__) in shell_packages()
     definition = value if issubclass(type(value), type | types.FunctionType) else type(value)
-    return (
-        package := package_of(definition.__module__)
-    ) in OF_THE_PROCESS and package not in sys.stdlib_module_names
+    package = package_of(definition.__module__)
+    return package not in sys.stdlib_module_names and (
+        package in OF_THE_PROCESS or package in shell_packages()
+    )
 
 
 def find(path: Path) -> Any:

@@ -17,12 +17,14 @@ import textwrap
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from traceback import walk_stack
-from types import FunctionType, MethodType, ModuleType
+from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType
 from typing import Any, Final, NamedTuple, final
 
 from swarm.adapter.workers import dump_named, own_modules
 from swarm.pools.calls import NeedsClient
+from swarm.pools.snapshot.libraries.cells import Source, cells_of
 from swarm.pools.snapshot.libraries.object_graph import package_of, variables_of
+from swarm.pools.snapshot.shell import current_shell
 
 _FUNCTIONS: Final = (ast.FunctionDef, ast.AsyncFunctionDef)
 
@@ -59,9 +61,15 @@ class Program:
         modules = dict.fromkeys(own_modules().values())
         for variables in sorted(map(vars, modules), key=lambda one: one["__name__"].endswith("main__")):
             with contextlib.suppress(OSError, SyntaxError, ValueError):
-                tree = ast.parse(_source_of(variables))
-                self._index(tree, variables)
-                passed += list(_passed_statements(tree, variables))
+                for source in _sources_of(variables):
+                    self._index(source.tree, variables)
+                    passed += list(_passed_statements(source, variables))
+        if (shell := current_shell()) is not None:  # `%run` and start-up files leave no cell
+            for value in shell.user_ns.values():
+                if type(value) is ModuleType:
+                    self.imports.add(package_of(value.__name__))
+                elif type(value) in (type, FunctionType, BuiltinFunctionType):
+                    self.imports.add(package_of(value.__module__))
         for statement, scope, is_certain in passed:
             self._take(statement, scope, is_certain)
 
@@ -141,6 +149,15 @@ class Program:
             self._take(child, scope, is_certain and isinstance(node, ast.With | ast.ClassDef))
 
 
+def _sources_of(variables: Mapping[str, Any]) -> list[Source]:
+    # A forked worker still has the stack that made the pool, which tells how far the program has come.
+    frames = [one for one, _ in walk_stack(sys._getframe()) if one.f_globals is variables]
+    if (shell := current_shell()) is not None and shell.user_global_ns is variables:
+        return cells_of(shell, frames)
+    # Without a frame, the script is running in another thread.
+    return [Source(ast.parse(_source_of(variables)), frames, variables["__name__"] != "__main__")]
+
+
 def _source_of(variables: Mapping[str, Any]) -> str | bytes:
     if variables["__name__"] == "__main__" and sys.argv[0] == "-c":
         return sys.orig_argv[-len(sys.argv)]
@@ -161,15 +178,13 @@ def _names_only(test: ast.expr, name: str) -> bool:
 
 
 def _passed_statements(
-    tree: ast.Module, variables: dict[str, Any]
+    source: Source, variables: dict[str, Any]
 ) -> Iterator[tuple[ast.stmt, Mapping[str, Any], bool]]:
     """Yield the statements before this point of the program, their variables, and whether each has run."""
-    # A forked worker still has the stack that made the pool, which tells how far the program has come.
-    frames = [one for one, _ in walk_stack(sys._getframe()) if one.f_globals is variables]
+    tree, frames, has_ended = source
     if not any([one.f_code.co_name == "<module>" for one in frames]):
-        is_running = variables["__name__"] == "__main__"  # in another thread
         head = max([at for at, one in enumerate(tree.body) if hasattr(one, "name")], default=0)
-        yield from [(one, variables, at < head or not is_running) for at, one in enumerate(tree.body)]
+        yield from [(one, variables, at < head or has_ended) for at, one in enumerate(tree.body)]
     for frame in reversed(frames):
         for scope in ast.walk(tree):
             if frame.f_code.co_name == ("<module>" if scope is tree else getattr(scope, "name", "")):

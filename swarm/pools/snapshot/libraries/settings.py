@@ -19,6 +19,7 @@ from swarm.adapter.workers import Image, Pickled, dump_named, own_modules
 from swarm.pools.calls import NeedsClient
 from swarm.pools.snapshot.libraries import changes, object_graph
 from swarm.pools.snapshot.libraries.changes import Change, Path
+from swarm.pools.snapshot.libraries.compiled_classes import reduce_compiled
 from swarm.pools.snapshot.libraries.native_calls import NativeCall, Program
 from swarm.pools.snapshot.libraries.native_state import NATIVE_STATE
 from swarm.pools.snapshot.libraries.object_graph import (
@@ -30,6 +31,7 @@ from swarm.pools.snapshot.libraries.object_graph import (
     package_of,
     variables_of,
 )
+from swarm.pools.snapshot.shell import shell_packages
 
 REFERENCE: Final = "reference"
 """The topic that is answered by :func:`reference_of`."""
@@ -88,8 +90,9 @@ class Libraries:
         own = set(map(package_of, own_modules()))
         self._loaded = [name for name in sys.modules.copy() if package_of(name) not in own]
         self._modules: dict[str, list[str]] = {}
+        of_the_process = OF_THE_PROCESS | shell_packages()
         for name in self._loaded:
-            if (package := package_of(name)) not in OF_THE_PROCESS:
+            if (package := package_of(name)) not in of_the_process:
                 self._modules.setdefault(package, []).append(name)
         self._history: list[object] = []
         self._is_begun = False
@@ -117,11 +120,11 @@ class Libraries:
         return frozenset(self._unchecked)
 
     def reduce(self, item: Any) -> Any:
-        """Return how a worker finds its own instance of a library's object; NotImplemented for others."""
+        """Return how a worker finds or makes a library's object; NotImplemented for others."""
         if (package := self._owners.get(id(item))) in self._unchecked:
             self._check({package})
         is_shared = id(item) in self._paths and not issubclass(type(item), type | FunctionType | ModuleType)
-        return (changes.find, (self._paths[id(item)],)) if is_shared else NotImplemented
+        return (changes.find, (self._paths[id(item)],)) if is_shared else reduce_compiled(item)
 
     def take(self, packages: Iterable[str]) -> Settings | None:
         """Return the settings of some packages and all that they use, once; raises NeedsClient."""

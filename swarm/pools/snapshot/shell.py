@@ -1,0 +1,30 @@
+"""The IPython shell or Jupyter kernel in which the program may run."""
+
+from __future__ import annotations
+
+import multiprocessing
+import sys
+from typing import Any
+
+
+def current_shell() -> Any:
+    """Return the running `InteractiveShell`, or None."""
+    return getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
+
+
+def is_kernel() -> bool:
+    """Return whether output belongs into a notebook's cell."""
+    return hasattr(current_shell(), "kernel")
+
+
+def shell_packages() -> set[str]:
+    """Return the packages that the shell and its kernel consist of."""
+    shell = current_shell()
+    kinds = [*type(shell).__mro__, *type(getattr(shell, "kernel", None)).__mro__]
+    return {kind.__module__.partition(".")[0] for kind in kinds} - sys.stdlib_module_names
+
+
+def context_for_cells() -> Any:
+    """Return the context of `fork` where the default is a fork server, which knows no cell; else None."""
+    is_server = current_shell() is not None and multiprocessing.get_start_method() == "forkserver"
+    return multiprocessing.get_context("fork") if is_server else None
