@@ -35,8 +35,8 @@ def _replace(module: Any, kind: type, placement: Callable[[], object]) -> Callab
 
     def swap(before: type, after: type) -> None:
         # A notebook may have imported the class before it loaded swarm.
-        for variables in map(vars, (module, sys.modules[module.__package__], sys.modules["__main__"])):
-            variables.update({name: after for name, one in variables.copy().items() if one is before})
+        for home in (module, sys.modules[module.__package__], sys.modules["__main__"]):
+            vars(home).update({name: after for name, one in vars(home).copy().items() if one is before})
 
     swap(old, new)
     return lambda: swap(new, old)

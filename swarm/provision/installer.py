@@ -48,7 +48,8 @@ _SCRIPT: Final = """#!{shell}
 ' '''
 import sys
 from {module} import {name}
-sys.exit({function}())
+if __name__ == "__main__":
+    sys.exit({function}())
 """
 _LAUNCH: Final = """
 prefix=${0%/*}

@@ -14,7 +14,7 @@ KINDS = {
     "Process is": "import multiprocessing as mp; mp.get_context('spawn').Process(target=int).start()",
     "of multiprocess ": "import multiprocess; p = multiprocess.Pool(1); p.close(); p.join()",
     "of pathos ": "from pathos.pools import ProcessPool; p = ProcessPool(1); p.close(); p.join()",
-    "commands": f"import subprocess, sys, threading; threading.Thread(target=subprocess.run, args=[{BUSY}]).start()",
+    "commands": f"import subprocess as s, sys, threading as t; t.Thread(target=s.run, args=[{BUSY}]).start()",
     "threads": "from concurrent.futures import ThreadPoolExecutor as E; E().submit(int)",
     "spreads only": "import multiprocessing.popen_fork, subprocess, threading",
 }

@@ -51,3 +51,5 @@ def _bodies_of_magics(tree: ast.Module, shell: Any) -> Iterator[ast.Module]:
                 if getattr(shell.magics_manager.magics["cell"].get(name), "needs_local_scope", False):
                     with contextlib.suppress(SyntaxError, ValueError):
                         yield ast.parse(shell.transform_cell(body))
+            case _:
+                pass
