@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import collections
 import dataclasses
+import itertools
 import os
+import zlib
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path, PurePath
 from typing import Any, final
@@ -23,7 +25,7 @@ from swarm.core.errors import ConfigError
 from swarm.deploy import receiving
 from swarm.deploy.copy import NodeCopy
 from swarm.deploy.receiving import Entry, Refusal
-from swarm.deploy.sources import PIECES_AHEAD, Span, list_sources, read_piece, spans_of
+from swarm.deploy.sources import PIECES_AHEAD, Listed, Span, list_sources, read_piece, spans_of
 from swarm.formats.file_names import LocalNames
 from swarm.patterns import local_glob
 from swarm.wire.levels import LEVEL_0_3
@@ -51,22 +53,47 @@ def copy_from_node(
     Raises:
         ConnectionLost: no node of the mesh answers any more.
     """
+    name, listing = " ".join(["cp", f"{node['name']}:", *sources]), (list_on_node, list(sources), recursive)
+    return fetch_listed(
+        mesh, node, name, listing, LEVEL_0_3, directory, force=force, on_progress=on_progress
+    )[0]
+
+
+def fetch_listed(
+    mesh: Mesh,
+    node: Mapping[str, Any],
+    name: str,
+    listing: tuple[Any, ...],
+    level: int,
+    directory: Path,
+    *,
+    force: bool,
+    on_progress: Callable[[list[NodeCopy]], object] | None = None,
+) -> tuple[NodeCopy, list[str]]:
+    """Copy what a function lists on a node; return how that ended, and the paths below the directory.
+
+    Args:
+        mesh, node, directory, force, on_progress: as for :func:`copy_from_node`.
+        name: of the job.
+        listing: the function, which returns (`Listed`, error text), and its arguments.
+        level: the feature level from which on nodes have it.
+    """
     root = directory.absolute()
     state = NodeCopy(node["name"], node["id"], path=str(root))
-    error = why_not_callable(mesh, node, LEVEL_0_3)
+    error = why_not_callable(mesh, node, level)
     if not error:
-        job = mesh.open_job(readable(" ".join(["cp", f"{node['name']}:", *sources])[:100]))
+        job = mesh.open_job(readable(name[:100]))
         fetch = _Fetch(mesh, job, node, state, on_progress or (lambda _states: None))
         try:
-            is_changed = fetch.run(sources, root, recursive, force)
-            return dataclasses.replace(state, state="done", fraction=1.0, is_changed=is_changed)
+            paths, is_changed = fetch.run(listing, root, force)
+            return dataclasses.replace(state, state="done", fraction=1.0, is_changed=is_changed), paths
         except Refusal as refusal:
             error = str(refusal)
         except OSError as failure:
             error = receiving.error_text(failure)
         finally:
             job.close(cancel=fetch.is_waiting())
-    return dataclasses.replace(state, state="failed", error=error)
+    return dataclasses.replace(state, state="failed", error=error), []
 
 
 @final
@@ -86,9 +113,9 @@ class _Fetch:
     def is_waiting(self) -> bool:
         return self._calls.has_cancelled or not all([future.done() for future in self._asked])
 
-    def run(self, sources: Sequence[str], root: Path, recursive: bool, force: bool) -> bool:
-        self._ask("list", list_on_node, list(sources), recursive)
-        listed: list[tuple[str, Entry]] = self._take()
+    def run(self, listing: tuple[Any, ...], root: Path, force: bool) -> tuple[list[str], bool]:
+        self._ask("list", *listing)
+        listed: Listed = self._take()
         names = LocalNames()
         for _, entry in listed:
             if PurePath(entry.path).anchor or ".." in PurePath(entry.path).parts:
@@ -96,9 +123,13 @@ class _Fetch:
             names.place(root, entry.path)
         missing = receiving.missing_paths([entry for _, entry in listed], root, force)
         wanted = [pair for pair in listed if pair[1].path in missing]
-        pieces = self._pieces(list(spans_of(wanted)))
-        receiving.write_files([entry for _, entry in wanted], missing, root, pieces)
-        return bool(missing)
+        here = [(data, entry) for data, entry in wanted if isinstance(data, bytes)]
+        there = [(path, entry) for path, entry in wanted if isinstance(path, str)]
+        pieces = itertools.chain(
+            [zlib.compress(data, 0) for data, _ in here], self._pieces(list(spans_of(there)))
+        )
+        receiving.write_files([entry for _, entry in (*here, *there)], missing, root, pieces)
+        return [entry.path for _, entry in listed], bool(missing)
 
     def _pieces(self, pieces: list[list[Span]]) -> Iterator[bytes]:
         for number in range(len(pieces)):

@@ -22,6 +22,8 @@ _SAMPLE_BYTES: Final = 4096
 
 Span: TypeAlias = tuple[str, int, int]
 """Path, start and size of some bytes of a file."""
+Listed: TypeAlias = list[tuple[str | bytes, Entry]]
+"""What a node offers: each entry with its path there, or with its content."""
 
 
 def list_sources(sources: Sequence[Path | str], recursive: bool) -> list[tuple[Path, Entry]]:
@@ -38,9 +40,9 @@ def list_sources(sources: Sequence[Path | str], recursive: bool) -> list[tuple[P
         for source in sources:
             for path, name, about in _tops(source, recursive):
                 if name not in named:
-                    found.append((path, _entry(path, name, about)))
+                    found.append((path, entry_of(path, name, about)))
                     for one in walk(path) if stat.S_ISDIR(about.st_mode) else ():
-                        found.append((one.path, _entry(one.path, f"{name}/{one.name}", one.status)))
+                        found.append((one.path, entry_of(one.path, f"{name}/{one.name}", one.status)))
                 if named.setdefault(name, path) != path:
                     both = f"{str(named[name])!r} and {str(path)!r}"
                     raise ConfigError(f"{both} have the same name; copy them apart")
@@ -62,7 +64,8 @@ def _tops(source: Path | str, recursive: bool) -> list[tuple[Path, str, os.stat_
     return [(path, name, path.stat())]
 
 
-def _entry(path: Path, name: str, about: os.stat_result) -> Entry:
+def entry_of(path: Path, name: str, about: os.stat_result) -> Entry:
+    """Return the entry of a file, link or directory; raises OSError, or ConfigError for anything else."""
     mode = mode_for_nodes(path, about.st_mode) & 0o755  # neither set-user-ID nor writable for others
     if stat.S_ISLNK(about.st_mode):
         return Entry(name, LINK, mode, 0, os.readlink(path))  # noqa: PTH115 - Path would tidy it

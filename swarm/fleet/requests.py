@@ -10,6 +10,18 @@ from typing import Any, final
 
 from swarm.core.errors import ConfigError
 from swarm.home.directory import Home, default_home, read_json_file, write_private
+from swarm.trees.save_log import SaveLog
+
+
+def note_started(mesh: str, name: str) -> None:
+    """Record the name of a service or schedule, since its files outlast it; raises OSError."""
+    SaveLog(Home(default_home()).saved).add(f"commands\0{mesh}", name)
+
+
+def was_started_here(mesh: str, name: str) -> bool:
+    """Return whether :func:`note_started` has recorded a name."""
+    path = Home(default_home()).saved
+    return path.exists() and SaveLog(path).has(f"commands\0{mesh}", name)
 
 
 @final

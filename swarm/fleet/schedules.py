@@ -13,6 +13,7 @@ import shlex
 import shutil
 import time
 import zoneinfo
+from collections import UserString
 from datetime import UTC, datetime, tzinfo
 from importlib import resources
 from pathlib import Path
@@ -69,6 +70,8 @@ FREQUENT_S: Final = 60.0
 SYNC_S: Final = 180.0
 """The end of a run is synced unless the next is due within `FREQUENT_S`; that would wear out an SD card. Then
 one is synced every `SYNC_S`. The start of a run is synced if the next is at least that far away."""
+MOVED: Final = "; moved to a new folder from "
+"""In the status, before the name of the node that has the files of earlier runs."""
 STALE: Final = -1
 """In place of the number of starts: later runs may have happened that this checkpoint does not know of."""
 
@@ -237,10 +240,13 @@ class _Keeper:
         interrupted: the due time of a run that has started and not ended, or None.
         starts: how often that has started.
         last: how the last run ended, for the status.
+        places: the ids and names of the last two nodes on which runs have started, the latest last.
     """
 
     def __init__(self, schedule: Schedule, state: tuple[float, float | None, int, str]) -> None:
-        self.handled, self.interrupted, self.starts, self.last = state
+        self.handled, self.interrupted, self.starts, last = state
+        self.last = str(last)
+        self.places: list[tuple[str, str]] = getattr(last, "places", [])
         self._schedule = schedule
         self._synced_at = -math.inf
         self._is_saved_stale = False
@@ -273,7 +279,10 @@ class _Keeper:
 
     def save(self, kind: int, is_stale: bool = False) -> None:
         """Save the checkpoint."""
-        save_state((self.handled, self.interrupted, STALE if is_stale else self.starts, self.last), kind)
+        # Earlier releases unpack exactly four fields and only print the last, so it carries what is new.
+        last = UserString(self.last)
+        vars(last)["places"] = self.places
+        save_state((self.handled, self.interrupted, STALE if is_stale else self.starts, last), kind)
         self._is_saved_stale, self._is_synced = is_stale, kind == DURABLE and not is_stale
 
     def run(self, due: float, command: Command, timeout_s: float | None) -> None:
@@ -285,8 +294,9 @@ class _Keeper:
         if self.starts < STARTS_MAX:
             stopping.sleep(0)
             self.interrupted, self.starts = due, self.starts + 1
+            self.places = [*self._earlier_place(), (this_task().node_id, this_task().node)]
             self.save(DURABLE if is_start_synced else PINNED)
-            show(f"running for {when}")
+            show(f"running for {when}{self._moved()}")
             say(f"the run of {when} starts on {this_task().node}")
             ending = command.run({"SWARM_CRON_TIME": when}, timeout_s).text
         else:
@@ -310,7 +320,7 @@ class _Keeper:
             due, expected = schedule.due(self.handled, now), schedule.after(self.handled)
             if due is None or due <= now:
                 return due
-            show(status := f"next {schedule.text(due)}{self.last}")
+            show(status := f"next {schedule.text(due)}{self._moved()}{self.last}")
             if expected is not None and expected < due and expected != self._skipped:
                 say(f"the run of {schedule.text(expected)} is skipped: it would start too late")
                 self._skipped = expected
@@ -321,6 +331,12 @@ class _Keeper:
             stopping.sleep(min(due - now, 0.5 if self._is_saved_stale else LOOK_S))
             if self._is_saved_stale:  # that was for the disks, and has left by now
                 self.save(PINNED)
+
+    def _earlier_place(self) -> list[tuple[str, str]]:
+        return [place for place in self.places if place[0] != this_task().node_id][-1:]
+
+    def _moved(self) -> str:
+        return "".join([MOVED + name for _, name in self._earlier_place()])
 
     def _is_hibernation_worth_it(self, due: float, now: float) -> bool:
         if due - now < self._early_s + HIBERNATION_MIN_S:

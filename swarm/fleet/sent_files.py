@@ -15,6 +15,7 @@ from typing import Final
 from swarm.deploy.receiving import digest_of_file
 from swarm.exec.runtime.this_task import this_task
 from swarm.fleet import stopping
+from swarm.home.directory import read_json_file
 from swarm.home.own_node import ask_mesh
 from swarm.trees.changes import Snapshot
 from swarm.trees.writer import TreeWriter
@@ -29,11 +30,17 @@ _LISTS: Final = ".swarm-snapshots"
 """Has a file for each owner, with its project, the names of its files and its pid."""
 _RECORD: Final = ".swarm-sent"
 """Has the digest of each file as it was last sent, so that one which was changed on the node is kept."""
+DIGEST_LENGTH: Final = 16
+
+
+def sent_digests(folder: Path) -> dict[str, str]:
+    """Return the :func:`digest_at` of each file as it was last sent into a lasting folder."""
+    return read_json_file(folder / _RECORD) or {}
 
 
 def digest_at(path: Path) -> str:
     """Return a short digest of a file, "" if it is none; raises OSError."""
-    return digest_of_file(path, path.stat().st_size)[:16] if path.is_file() else ""
+    return digest_of_file(path, path.stat().st_size)[:DIGEST_LENGTH] if path.is_file() else ""
 
 
 def install(source: Path, folder: Path, say: Callable[[str], object]) -> list[str]:

@@ -63,6 +63,7 @@ class Home:
         guests: a small home without the secret: for functions, and for scripts on a node that isolates tasks.
         handled: for which tasks the commands of `swarm results --exec` have run.
         saved: which results were appended to files, or saved as outputs.
+        destinations: where the results of jobs that were submitted from here belong.
         requests: how services and schedules were started from here.
         signing: JSON {key}, the file that `swarm key sign-with` has chosen.
         marcopolo_secret: what tokens of MarcoPolo's local port are made with, when that is served.
@@ -91,6 +92,7 @@ class Home:
         self.recording: Final = root / "recording"
         self.handled: Final = root / "handled"
         self.saved: Final = root / "saved.db"
+        self.destinations: Final = root / "destinations"
         self.requests: Final = root / "requests"
         self.signing: Final = root / "signing.json"
         self.marcopolo_secret: Final = root / "marcopolo.secret"

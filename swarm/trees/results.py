@@ -47,6 +47,7 @@ class ResultWriter:
         self._writer = TreeWriter(root, lambda _path: NOT_SENT, say, sources)
         self._extended: dict[str, object] = {}
         self._repeating: set[Path] = set()
+        self._caches: set[str] = set()
 
     def commit(
         self,
@@ -76,6 +77,7 @@ class ResultWriter:
             ValueError: a link leads out of the folder; nothing has changed.
         """
         entries, originals, saved = staged.entries(), staged.originals, list[Path]()
+        entries = self._without_spare_caches(entries, originals, is_forced)
         deleted = {name: one for name, one in originals.items() if deletes and one.change == DELETED}
         errors: list[OSError] = []
 
@@ -107,6 +109,21 @@ class ResultWriter:
             raise errors[0]
         self._delete(deleted)
         return saved
+
+    def _without_spare_caches(
+        self, entries: list[Entry], originals: Mapping[str, Original], is_forced: Callable[[str], bool]
+    ) -> list[Entry]:
+        """Leave out a hidden cache that a task has begun anew, where the folder has one already.
+
+        Tasks are not sent such caches, so each makes its own. A mixture of two might be inconsistent.
+        """
+        spare = []
+        for name in [one.name for one in entries if one.name.endswith("/CACHEDIR.TAG")]:
+            if Path(name).parent.name.startswith(".") and not (name in originals and originals[name].size):
+                if self._writer.place(name).exists() and (name in self._caches or not is_forced(name)):
+                    spare.append(name.removesuffix("CACHEDIR.TAG"))
+                self._caches.add(name)
+        return [one for one in entries if not one.name.startswith(tuple(spare))]
 
     def _put(
         self, entry: Entry, label: str, key: str, original: Original | None, is_output: bool, is_forced: bool

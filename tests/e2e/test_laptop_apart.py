@@ -115,6 +115,50 @@ def test_a_detached_map_says_how_to_fill_its_output_folder(laptop):
     assert tree(".") == {"a.txt": "A", "out/a.txt": "A", "out/keep": "kept"}
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("flags", [(), ("--id", "night")])
+def test_attach_saves_in_place_only_in_the_folder_of_the_map(laptop, monkeypatch, tmp_path, flags):
+    write({"in/day 1": "A", "in/b": "B", "log": "old\n", ".swarmignore": ""})
+    script = 'cp "$0" "$0.out"; echo row >> log'
+    out, err = laptop.run(
+        "map", "--workspace", "--detach", *flags, "in/day 1", "in/b", "--", "sh", "-c", script
+    )
+    assert "warning" in err, "all nodes are on this machine"
+    write({"in/b.out": "mine"})
+    job, before = out.strip(), tree(".")
+    laptop.run("attach", job, "--save", str(tmp_path / "named"))
+    with monkeypatch.context() as patch:
+        patch.chdir(tmp_path)
+        assert str(laptop.project) in laptop.run("attach", job)[1]
+    assert tree(tmp_path / f"swarm-{job}") == tree(tmp_path / "named") != {}
+    assert tree(".") == before
+    for _ in range(2):
+        laptop.run("attach", job)
+        (beside,) = Path().glob("in/b.*.out")
+        assert tree(".") == before | {"in/day 1.out": "A", str(beside): "B", "log": "old\nrow\nrow\n"}
+
+
+@pytest.mark.slow
+def test_a_retry_inherits_the_output_folder_and_replaces_earlier_outputs(laptop, tmp_path):
+    write({"out/keep": "kept"})
+    laptop.run("map", "--range=1", "--", "sh", "-c", "echo old > $0", "out/{}")
+    script = f"test -e {tmp_path}/mended && echo new > $0"
+    err = laptop.run("map", "--range=1", "--", "sh", "-c", script, "out/{}", code=1)[1]
+    (tmp_path / "mended").touch()
+    laptop.run("attach", laptop.run("retry", job_in(err), "--detach")[0].strip())
+    assert tree(".") == {"out/keep": "kept", "out/1": "new\n"}
+
+
+@pytest.mark.slow
+def test_pytest_under_a_map_leaves_one_cache(laptop):
+    write({f"test_{name}.py": "def test(): pass" for name in "ab"})
+    for _ in range(2):
+        err = laptop.run("map", "--workspace", "test_a.py", "test_b.py", "--", "python", "-m", "pytest")[1]
+        assert ".pytest_cache" not in err
+        assert "warning" not in err
+        assert [path.name for path in Path().rglob("nodeids*")] == ["nodeids"]
+
+
 def test_files_are_changed_in_place_and_nothing_is_overwritten_by_another_task(laptop):
     write({"d/1/a": "one\n", "d/2/a": "two\n"})
     Path("d/1/a").chmod(0o600)

@@ -17,6 +17,7 @@ import pytest
 
 import swarm
 from swarm.cli.main import run
+from swarm.fleet.schedules import MOVED
 from swarm.folders import LastingFolder
 from swarm.home.launch import stop_daemon
 from tests.mesh_processes import EXAMPLES, Host, agreed_leader, is_running, wait_for
@@ -135,6 +136,22 @@ def test_a_service_on_each_node_waits_between_restarts(nodes, command):
     assert [row["node"] for row in command("service", "ps")] == ["a", "b"]
     command("service", "stop", "stamp")
     wait_for(lambda: not command("actors"))
+
+
+@pytest.mark.slow
+def test_results_fetches_a_services_files_while_they_change_and_after_its_end(nodes, command):
+    script = "mkdir -p deep; seq 900000 > deep/large; while sleep 0.01; do date +%N > t; mv t state; done"
+    Path("busy.sh").write_text(script)
+    command("service", "run", "db1", "--tag", "node=b", then=["sh", "busy.sh"])
+    wait_for((folder_on(nodes["b"]) / "state").exists)
+    files = {row["node"]: row["files"] for row in command("results", "db1")["nodes"]}
+    assert {"deep/large", "state"} <= set(files["b"]) - set(files["a"])
+    assert not [name for name in files["b"] if name.startswith((".swarm", "busy.sh"))]
+    command("service", "stop", "db1")
+    command("results", "db1", "b")
+    for name in ("deep/large", "state"):
+        assert Path("swarm-db1/b", name).read_bytes() == (folder_on(nodes["b"]) / name).read_bytes()
+    assert [run(["results", *words]) for words in (["db1", "c"], ["db1", "--tree"], ["nothing"])] == [2, 2, 1]
 
 
 LOGGER = """
@@ -324,6 +341,10 @@ def test_a_run_happens_although_its_node_is_killed_at_the_due_time(nodes, comman
     wait_for(lambda: len(lines_of(log)) == 2, 40)
     wait_for(lambda: "exited with 0" in command("cron", "list", *home)[0]["status"])
     assert lines_of(log) == [f"{first} {added['next']}", f"{other} {added['next']}"]
+    assert MOVED + first in command("cron", "list", *home)[0]["status"]
+    (folder_on(nodes[other]) / "history").write_text("second")
+    assert run(["results", added["name"], "--save", "got", *home]) == 1, "the first node's files are missing"
+    assert Path("got", other, "history").read_text() == "second"
 
 
 @pytest.mark.slow

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import json
 import os
 
 import pytest
@@ -35,3 +36,22 @@ def test_the_files_have_crossed_a_slow_link_when_the_command_returns() -> None:
         assert "warning" not in err
         sums = boards.command("attach", job.strip(), seconds=60.0).split()[::2]
         assert sums == [hashlib.sha256(data).hexdigest() for data in files.values()]
+
+
+def test_it_says_whether_the_laptop_may_be_closed() -> None:
+    with Boards(2, cpu=None) as boards:
+        boards.start()
+        laptop = boards[0]
+
+        def runs_elsewhere(*flags: str) -> bool:
+            words = ["map", "--range=600", "--detach", "--json", f"--home={laptop.node.home.root}", *flags]
+            code, out, err = finished(laptop.host.swarm(*words, "--", "sleep"))
+            assert code == 0, err
+            assert json.loads(out)["runs_elsewhere"] == ("warning" not in err)
+            return "warning" not in err
+
+        boards.command("run", "--all", "--", "true")  # both have reported to the leader
+        assert runs_elsewhere()
+        assert not runs_elsewhere("--tag=node=n0")
+        boards.power_off(boards[1])
+        assert not runs_elsewhere(), "although the board may still count as a member"

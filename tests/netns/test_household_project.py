@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import json
+import shutil
 import zipfile
+from pathlib import Path
 
+import cronsim
 import pytest
 
 from tests.mesh_processes import wait_for
@@ -93,3 +96,31 @@ def test_a_console_script_as_a_service(project):
         assert "1.0 21 C\n['readings.txt']" in wait_for(first_run, 60.0, "the service's line")
     finally:
         project.sh("swarm service stop weather")
+
+
+def test_a_schedule_imports_the_project_and_its_files_come_home(project):
+    shutil.copytree(Path(cronsim.__file__).parent, project.work / "lib/cronsim")  # quicker than pip
+    project.write("src/weather/units.py", "UNIT = 'C'")
+    project.write("log.py", "from weather.units import UNIT\nprint(UNIT, file=open('units.csv', 'a'))")
+    line = "test -e $HOME/client-has-left && python log.py"
+    add = f"PYTHONPATH=$PYTHONPATH:lib swarm cron add units '*/2 * * * * *' --each -- sh -c '{line}'"
+    out, err = project.sh(f"{ACTIVATE}TZ=Asia/Tokyo {add}")
+
+    def have_run():
+        log = project.sh("swarm logs units 2>&1")[0]
+        assert "Traceback" not in log
+        found = [path for board in project for path in board.node.home.root.glob("folders/*/units.csv")]
+        return sum([path.stat().st_size > 0 for path in found]) == len(project)
+
+    try:
+        assert "+09:00" in out
+        assert "--time-zone Asia/Tokyo" in err
+        for board in project:
+            (board.host.folder / "client-has-left").touch()
+        wait_for(have_run, 90.0, "a run on each board")
+        project.sh("swarm results units")
+    finally:
+        project.sh("swarm cron remove units")
+    saved = sorted(project.work.glob("swarm-units/*/units.csv"))
+    assert [(path.parent.name, path.read_text()[:2]) for path in saved] == [("n0", "C\n"), ("n1", "C\n")]
+    assert not list(project.work.glob("swarm-units/*/log.py"))

@@ -9,6 +9,7 @@ import shlex
 import shutil
 import time
 from collections.abc import Callable
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -31,6 +32,7 @@ from swarm.cli.text import printable
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
     from swarm.fleet.commands import Command
+    from swarm.fleet.schedules import Schedule
 
 COMPARED_MAX = 64
 CLOCK_OFF_S = 120
@@ -160,7 +162,7 @@ def _start(
 ) -> str:
     """Start a service or schedule, in place of the one that is refreshed, and return its pid."""
     from swarm.client.specs.environments import packed_environment
-    from swarm.fleet.requests import SavedRequest
+    from swarm.fleet.requests import SavedRequest, note_started
     from swarm.fleet.watching import runners, stop
 
     parameters = click.get_current_context().params
@@ -178,6 +180,7 @@ def _start(
     try:
         request = SavedRequest(given["home"], opened.name, namespace, name)
         request.save(pid, kept, opened.shell_settings.current() if opened.shell_settings else {})
+        note_started(opened.name, name)
         cure = f"`swarm {namespace} refresh {shlex.quote(name)}` sends them again"
     except OSError as error:
         cure = f"to renew it, end it and start it again ({error.filename}: {error.strerror})"
@@ -287,11 +290,36 @@ def add_command(
                 dues.append(due)
                 if abs(clock - time.time()) > CLOCK_OFF_S:
                     complain(f"{name} follows the clock of {node}, which says {schedule.text(clock)}")
-    first = schedule.text(min(dues, default=schedule.after(now) or now))
+    first = min(dues, default=schedule.after(now) or now)
     if given["as_json"]:
-        print_json({"name": name, "pid": pid, "next": first})
+        print_json({"name": name, "pid": pid, "next": schedule.text(first)})
     else:
-        click.echo(f"{name} first runs at {first}; `swarm logs {name}` shows its output")
+        click.echo(f"{name} first runs at {_local_time(first)}; `swarm logs {name}` shows its output")
+    if advice := zone_advice(schedule, time_zone, first):
+        complain(advice)
+
+
+def _local_time(moment: float) -> str:
+    return datetime.fromtimestamp(moment, UTC).astimezone().isoformat(timespec="seconds")
+
+
+def zone_advice(schedule: Schedule, zone: str, first: float) -> str:
+    """Return how to follow this computer's time zone, "" if the schedule does in the year after `first`."""
+    from swarm.core.errors import ConfigError
+    from swarm.exec.ipc.time_zones import zone_variables
+    from swarm.fleet.schedules import zone_named
+
+    days = range(int(first), int(first) + YEAR_S, 86_400)
+    if all([schedule.text(day) == _local_time(day) for day in days]):
+        return ""
+    try:
+        own = zone_named(zone_variables()["TZ"])
+    except ConfigError:  # this computer has only the rule of its zone
+        own = "and a name such as Europe/Madrid"
+    return (
+        f"its times are in {zone_named(zone)}, which is not this computer's time zone; "
+        f"for local times, remove it and add it with --time-zone {own}"
+    )
 
 
 @cron_command.command("list")
@@ -300,7 +328,7 @@ def add_command(
 @json_option
 def list_command(wide: bool, home: Path | None, mesh: str, as_json: bool) -> None:
     """List the schedules, with their next and last runs."""
-    from swarm.fleet.schedules import NAMESPACE
+    from swarm.fleet.schedules import MOVED, NAMESPACE
     from swarm.fleet.watching import runners, status_of
 
     with connect(home, mesh, "swarm cron") as opened:
@@ -314,6 +342,10 @@ def list_command(wide: bool, home: Path | None, mesh: str, as_json: bool) -> Non
             for row in runners(opened, NAMESPACE)
         ]
     _print_rows(rows, ("name", "pid", "schedule", "node", "command", "status"), wide, as_json)
+    for name in [row["name"] for row in rows if MOVED in row["status"] and not as_json]:
+        complain(
+            f"{name} has moved, and its files have not; `swarm results {name}` fetches those of all nodes"
+        )
 
 
 @cron_command.command("refresh")

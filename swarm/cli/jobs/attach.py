@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from swarm.cli.jobs.delivery import Delivery, default_folder
+from swarm.cli.jobs.detached.destinations import restore_destination
 from swarm.cli.jobs.ending import show_end
 from swarm.cli.jobs.follow import follow_job
 from swarm.cli.jobs.restarts import Restarts
@@ -43,6 +44,9 @@ def attach_command(
 
     Prints the output so far, follows new output, then delivers the results as `swarm submit` does. Ctrl-C
     detaches again. Exits with 1 if the job failed.
+
+    In the folder where the job was submitted, files go where that command would have saved them, unless
+    options name another place.
     """
     from swarm.core.ids import JOB_ID_SIZE, parse_short
 
@@ -50,10 +54,12 @@ def attach_command(
     delivery.submitted_at = submitted_at
     with connect(home, mesh, "swarm attach") as opened:
         details = job_details(asker(opened), identity)
+        job_id = parse_short(details["job"], JOB_ID_SIZE)
+        restore_destination(job_id, delivery)
         delivery.prepare()
         labelled = (2,) if details["tasks"]["total"] > 1 else ()
         terminal = Terminal(TaskNames(asker(opened), details).label, labelled, as_json)
-        delivery.default = default_folder(parse_short(details["job"], JOB_ID_SIZE))
+        delivery.default = default_folder(job_id)
         restarts = Restarts(asker(opened), terminal.write)
         restarts.show(details)
 

@@ -41,7 +41,8 @@ class Delivery:
         is_tree: the files of all tasks are merged in `save`, and standard output is not saved.
         default: becomes `save` if that is None and tasks create files.
         folders: relative paths of folders here that get what tasks write into their own of that path.
-        is_output, was_sent, before_change: as for `ResultTree`; by default files in `folders` are outputs.
+        outputs: paths that replace earlier results, a folder's with a final slash; by default `folders`.
+        was_sent, before_change: as for `ResultTree`.
         origins: as for `Result`; a job with ``--id`` does not store them.
         submitted_at: files that have changed since this `time.time` are not replaced in a tree.
         task_names: by index, of the tasks whose folders must not depend on the order in which they end.
@@ -58,7 +59,7 @@ class Delivery:
     is_tree: bool = False
     default: Path | None = None
     folders: Collection[str] = ()
-    is_output: Callable[[str], bool] | None = None
+    outputs: Collection[str] | None = None
     was_sent: Callable[[str, str, Path], bool] = lambda *_: False
     before_change: Callable[[Path], object] = lambda _path: None
     origins: tuple[str, ...] = ()
@@ -186,6 +187,14 @@ class Delivery:
         named = [] if self._named is None else sorted(self._named.filled)
         return list(dict.fromkeys([*named, *[str(one) for one in (self.save or self.output,) if one]]))
 
+    def has_destination(self) -> bool:
+        """Return whether results have another place or layout than the default one."""
+        return bool(self.save or self.output or self.is_tree or self.folders)
+
+    def _is_output(self, name: str) -> bool:
+        names = [name, *[f"{up.as_posix()}/" for up in Path(name).parents]]
+        return any([one in (self.outputs or ()) for one in names])
+
     def _is_to_save(self, results: list[Result]) -> bool:
         is_wanted = self.save or self.output or (self.folders and _has_files(results))
         return bool(is_wanted) and results[0].order not in self._saved
@@ -194,16 +203,19 @@ class Delivery:
         rest = results
         if self.folders and _has_files(results):
             self._named = self._named or ResultTree(
-                Path(), self.folders, self.submitted_at, self.is_output or bool, self.was_sent
+                Path(),
+                self.folders,
+                self.submitted_at,
+                bool if self.outputs is None else self._is_output,
+                self.was_sent,
             )
             if any([self._named.save(one) for one in results if one.role == CREATED]):
                 self._use_default()
             elif self.save is not None and self.save.as_posix() in self.folders:  # not twice into one folder
                 rest = [one for one in results if one.role != CREATED]
         if self.save is not None and self.is_tree:
-            is_output = self.is_output or (lambda _path: False)
             self._tree = self._tree or ResultTree(
-                self.save, (), self.submitted_at, is_output, self.was_sent, self.before_change
+                self.save, (), self.submitted_at, self._is_output, self.was_sent, self.before_change
             )
             for result in [one for one in rest if one.role == FILE or (one.role == CREATED and one.size)]:
                 self._tree.save(replace(result, origins=self.origins or result.origins))

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from swarm.cli.jobs.detached.destinations import remember_destination
 from swarm.cli.jobs.failed_files import save_failed_files
 from swarm.cli.shared import complain, print_json, to_json
 from swarm.cli.text import counted, printable
@@ -23,23 +24,41 @@ FAILURES_SHOWN_MAX: Final = 20
 NAMES_SHOWN_MAX: Final = 10
 
 
-def show_detached(opened: Mesh, job: ClientJob, as_json: bool) -> None:
-    """Name a job that the mesh has accepted, once it can run without the node that took it."""
+def show_detached(opened: Mesh, job: ClientJob, delivery: Delivery) -> None:
+    """Name an accepted job, and say whether it needs this computer and how to return to it."""
+    from swarm.cli.jobs.detached.independence import why_needed
     from swarm.core.ids import short
 
-    if not opened.wait_copied(job):
+    is_remembered = remember_destination(job.job, delivery)
+    is_copied, why = opened.wait_copied(job), why_needed(opened, job)
+    name, count = short(job.job), job.builder.run_count
+    if delivery.as_json:
+        tasks = {"total": count, "done": 0, "failed": 0}
+        report = {"job": name, "state": job.state, "tasks": tasks, "attempts": 0, "wall_s": 0.0}
+        print_json({**report, "runs_elsewhere": not why})
+    else:
+        click.echo(name)
+        complain(
+            f"job {name} is submitted ({counted(count, 'task')})"
+            + "; you can close this computer" * (not why)
+        )
+        if is_remembered:
+            complain(f"`swarm attach {name}` in this folder waits for it and saves its files")
+        else:
+            complain(
+                f"wait for it with `swarm attach {name}`, or later run `swarm results {name} --save DIR`"
+            )
+    if options := delivery.options():
+        complain(f"without waiting, `swarm results {name}{options}` saves the files so far")
+    elif delivery.has_destination() and not is_remembered:
+        complain(f"nothing is saved with --detach; give the directory to `swarm attach {name}`")
+    if why:
+        complain(f"warning: {why}" + "; keep this computer on" * bool(opened.engine.local_nodes()))
+    elif not is_copied:
         node = printable(opened.engine.session.node_name)
         complain(
             f"warning: only node {node} has all files of this job so far; keep it on until the job has ended"
         )
-    name, count = short(job.job), job.builder.run_count
-    if as_json:
-        tasks = {"total": count, "done": 0, "failed": 0}
-        print_json({"job": name, "state": job.state, "tasks": tasks, "attempts": 0, "wall_s": 0.0})
-        return
-    click.echo(name)
-    complain(f"job {name} is submitted ({counted(count, 'task')})")
-    complain(f"wait for it with `swarm attach {name}`, or later run `swarm results {name} --save DIR`")
 
 
 def show_end(

@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 import click
 
 from swarm.cli.jobs.follow import follow_jobs
-from swarm.cli.jobs.service_names import ended_jobs, living_jobs, only_on
+from swarm.cli.jobs.service_names import AMBIGUOUS_LENGTH_MAX, ended_jobs, living_jobs, only_on
 from swarm.cli.jobs.task_names import TaskNames
 from swarm.cli.jobs.terminal import Terminal
 from swarm.cli.shared import ask, complain, connect, json_option, mesh_options, print_json, size_text
@@ -24,8 +24,6 @@ from swarm.core.ids import short
 from swarm.home.api_client import CallRefused
 from swarm.wire.live import NO_TASK
 
-_AMBIGUOUS_LENGTH_MAX: Final = 4
-"""A longer name begins at most one id in 33 million."""
 _NO_COLOUR_CODE: Final = re.compile(rb"\x1b(?!\[[0-9;]*[mK])")
 """Begins an escape sequence that does more than colour text or erase its line, such as setting the title."""
 
@@ -92,7 +90,7 @@ def _logs_of(ask: Ask, identity: str, task: str | None, style: _Style) -> list[_
     jobs = living_jobs(ask, identity)
     if not jobs:
         # Listing all jobs is costly, but a short name may also begin the id of another job.
-        jobs = ended_jobs(ask, identity) if len(identity) <= _AMBIGUOUS_LENGTH_MAX else {}
+        jobs = ended_jobs(ask, identity) if len(identity) <= AMBIGUOUS_LENGTH_MAX else {}
         try:
             if not jobs:
                 return [_Logs(ask, identity, task, style)]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import click
 
@@ -12,10 +12,15 @@ from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.failed_files import save_failed_files
 from swarm.cli.jobs.result_text import described
 from swarm.cli.jobs.save_options import keep_newer_option, out_dir_option, save_options
+from swarm.cli.jobs.service_names import AMBIGUOUS_LENGTH_MAX
 from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json
 from swarm.cli.text import counted
+from swarm.client.errors import Refused
 from swarm.client.management.queries import asker, job_details
 from swarm.client.management.results import CREATED, FILE, Result, list_results
+
+if TYPE_CHECKING:
+    from swarm.client.mesh import Mesh
 
 _WHY_NO_RESULTS: Final = {
     "running": "has no results yet; `swarm attach {}` waits for it to end",
@@ -60,6 +65,9 @@ def results_command(
 
     The results of a script are its standard output and the files that it wrote.
 
+    ID may also be the name of a schedule or service, and TASK that of a node. The files in its lasting
+    folders are then saved as swarm-NAME/NODE/FILE, or below --save.
+
     The command of --exec gets the task's output on standard input, and the variables SWARM_TASK_NAME,
     SWARM_TASK_STATE, SWARM_TASK_ERROR and SWARM_RESULT_DIR; {} also stands for that directory, which holds
     the task's files. Running the same command again for the same job continues where it stopped.
@@ -76,7 +84,14 @@ def results_command(
     delivery = Delivery(save, output, as_json, is_quiet, is_tree=is_tree, folders=out_dir)
     delivery.submitted_at = submitted_at
     with connect(home, mesh, "swarm results") as opened:
-        state, listing = list_results(opened, identity, with_printed=True, say=complain)
+        if len(identity) <= AMBIGUOUS_LENGTH_MAX and (code := _save_lasting(opened, identity)) is not None:
+            return code
+        try:
+            state, listing = list_results(opened, identity, with_printed=True, say=complain)
+        except Refused as refusal:
+            if refusal.code != 1 or (code := _save_lasting(opened, identity, with_ended=True)) is None:
+                raise
+            return code
         tasks = list(listing)
         if task is not None:
             named = [results for results in tasks if results[0].name == task]
@@ -95,6 +110,14 @@ def results_command(
     else:
         _show_summary(identity, state, task, tasks, delivery)
     return 1 if delivery.lost else 0
+
+
+def _save_lasting(opened: Mesh, name: str, with_ended: bool = False) -> int | None:
+    """Save the files of a schedule or service and return the exit code; None if none has that name."""
+    from swarm.cli.jobs.detached.lasting_files import find_command, save_files
+
+    found = find_command(opened, name, with_ended)
+    return None if found is None else save_files(opened, found, click.get_current_context().params)
 
 
 def _show_summary(

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import click
 
 from swarm.cli.jobs.delivery import Delivery, default_folder
+from swarm.cli.jobs.detached.destinations import remember_destination, restore_destination
 from swarm.cli.jobs.ending import show_detached, show_end
 from swarm.cli.jobs.follow import Follower
 from swarm.cli.jobs.save_options import keep_newer_option, out_dir_option, save_options
@@ -52,6 +53,7 @@ def retry_command(
     delivery.submitted_at = submitted_at
     with connect(home, mesh, "swarm retry") as opened:
         job, total, script = retry_job(opened, identity)
+        restore_destination(cast("bytes", job.meta["retry_of"]), delivery)
         if not as_json:
             complain(f"job {short(job.job)} runs {job.builder.run_count} of {counted(total, 'task')} again")
         if changed := _changed_sources(job, script):
@@ -68,10 +70,11 @@ def retry_command(
                 opened.engine.avoid_this_host(job)
             opened.start_job(job)
             opened.wait_accepted(job)
-            show_detached(opened, job, as_json)
+            show_detached(opened, job, delivery)
             return 0
         job.is_awaited = True
         delivery.prepare()
+        remember_destination(job.job, delivery)
         terminal = Terminal(lambda task: printable(job.task_name(task)), (2,) if total > 1 else (), as_json)
         delivery.default = default_folder(job.job)
 

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import re
 import warnings
+from typing import Final
 
 from swarm.client.management.queries import Ask
 from swarm.core.errors import SwarmError
 from swarm.wire.processes import COMMAND_NAMESPACES, LIST, LIVING
+
+AMBIGUOUS_LENGTH_MAX: Final = 4
+"""A longer name begins at most one id in 33 million."""
 
 
 def living_jobs(ask: Ask, name: str) -> dict[str, str]:

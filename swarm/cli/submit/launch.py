@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar, final
 
 from swarm.cli.jobs.delivery import Delivery, default_folder
+from swarm.cli.jobs.detached.destinations import forget_destination, remember_destination
 from swarm.cli.jobs.ending import show_detached, show_end
 from swarm.cli.jobs.follow import Follower
 from swarm.cli.jobs.repeated_errors import RepeatedErrors
@@ -47,8 +48,8 @@ class Work:
         is_script: its one task is a script, whose output is always shown.
         is_map: the standard output of its tasks is printed in their order while it runs.
         hint: a likely cure, said if tasks fail.
-        folders: after `fill`, returns `Delivery.folders`.
-        is_output, was_sent: as for `Delivery`.
+        folders, outputs: after `fill`, they return those of `Delivery`.
+        was_sent: as for `Delivery`.
         workspace: what its tasks see of the current folder.
         words: its command line, for the variables that it names.
         origins: folders that its files come from, besides the current one.
@@ -62,7 +63,7 @@ class Work:
     is_map: bool = False
     hint: str = ""
     folders: Callable[[], Collection[str]] = tuple
-    is_output: Callable[[str], bool] | None = None
+    outputs: Callable[[], Collection[str] | None] = lambda: None
     was_sent: Callable[[str, str, Path], bool] = lambda *_: False
     workspace: Workspace | None = None
     words: Sequence[str] = ()
@@ -114,10 +115,10 @@ def launch(work: Work, given: dict[str, Any]) -> int:
             opened.start_job(job)
             with _cancelled_if_incomplete(opened, job):
                 opened.wait_accepted(job)
-            show_detached(opened, job, as_json)
-            _tell_how_to_save(job, delivery)
+            show_detached(opened, job, delivery)
             return 0
         delivery.prepare()
+        remember_destination(job.job, delivery)
         if not given["word"]:  # else its parts have to be the same each time
             is_tree = given["is_tree"] and delivery.save is not None
             opened.engine.lend_to(job, Path(delivery.save or "").resolve() if is_tree else None)
@@ -131,9 +132,12 @@ def launch(work: Work, given: dict[str, Any]) -> int:
         more: dict[str, object] = {"wall_s": round(time.monotonic() - started, 3)}
         if work.is_script:
             more["results"] = {}
-        return show_end(
+        code = show_end(
             opened, job, delivery, more, shows_output=shows_output, hint=work.hint, started=started
         )
+        if not code:
+            forget_destination(job.job)
+        return code
 
 
 def _delivery(work: Work, given: dict[str, Any], job: ClientJob, kept: Kept) -> Delivery:
@@ -146,7 +150,7 @@ def _delivery(work: Work, given: dict[str, Any], job: ClientJob, kept: Kept) -> 
     delivery.task_names = _ByTask(tasks, job.task_name)
     is_here = given["is_tree"] and given["save"] is not None and given["save"].resolve() == Path.cwd()
     delivery.folders = () if is_here else work.folders()
-    delivery.is_output, delivery.origins = work.is_output, _origins(work, given)
+    delivery.outputs, delivery.origins = work.outputs(), _origins(work, given)
     delivery.was_sent = work.was_sent
     if (workspace := work.workspace) is not None:  # later tasks may still ask for the old version
         delivery.before_change = lambda path: None if job.is_finished() else workspace.preserve(path)
@@ -177,15 +181,6 @@ def _origins(work: Work, given: dict[str, Any]) -> tuple[str, ...]:
 
     folders = [Path(), given["working_dir"] or Path(), *work.origins]
     return tuple(dict.fromkeys([readable(str(folder.resolve())) for folder in folders]))
-
-
-def _tell_how_to_save(job: ClientJob, delivery: Delivery) -> None:
-    from swarm.core.ids import short
-
-    if options := delivery.options():
-        complain(f"nothing is saved with --detach; `swarm results {short(job.job)}{options}` saves the files")
-    elif delivery.save or delivery.output:
-        complain("nothing is saved with --detach; give the directory to one of those commands")
 
 
 def _run(opened: Mesh, job: ClientJob, work: Work, delivery: Delivery, shows_output: bool) -> None:

@@ -33,6 +33,7 @@ class NamedFiles:
 
     Attributes:
         constants: the paths among them that all tasks have, and do not append to.
+        outputs: the paths that are made from an item, and whose task did not get such a file.
         private: those that look private, and are sent because a value spells them.
     """
 
@@ -52,7 +53,7 @@ class NamedFiles:
         self._appended = {one for one, is_appended in found if is_appended}
         self.constants: Final = {Item(one).place for one in self._patterns if one not in self._appended}
         self.private: Final[list[str]] = []
-        self._outputs: set[str] = set()
+        self.outputs: Final[set[str]] = set()
         self._key = word and ascii((word, self._here, template.words))
         self._log = SaveLog(Home(default_home()).saved)
         self._is_sent = functools.lru_cache(CACHED_MAX)(self._may_send)
@@ -72,12 +73,8 @@ class NamedFiles:
             if self._is_sent(item.file):
                 found[place] = item
             elif pattern != text and pattern not in self._appended:
-                self._outputs.add(place)
+                self.outputs.add(place)
         return list(found.values())
-
-    def is_output(self, place: str) -> bool:
-        """Return whether a path is made from an item, and its task did not get such a file."""
-        return place in self._outputs
 
     def words_to_scan(self, rows: Sequence[Row]) -> list[str]:
         """Return the command without its items, unless these are the Python scripts or lines that run one."""

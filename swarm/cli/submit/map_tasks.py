@@ -98,7 +98,7 @@ class MapTasks:
             is_map=True,
             hint=_HINT * self._is_plain,
             folders=self._folders.returned,
-            is_output=lambda name: self._files.is_output(name) or _is_in(name, self._given["out_dir"]),
+            outputs=lambda: self._files.outputs | {f"{folder}/" for folder in self._given["out_dir"]},
             was_sent=self._was_sent,
             workspace=self._workspace,
             words=words,

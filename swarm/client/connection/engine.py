@@ -274,6 +274,10 @@ class Engine:
         """
         job.builder.durability_of = functools.partial(self._loans.choose, Durability.LENT, written)
 
+    def local_nodes(self) -> list[bytes]:
+        """Return the ids of the members that run on this host."""
+        return self._loans.local_nodes()
+
     def avoid_this_host(self, job: ClientJob) -> None:
         """Let a job that has not been started prefer the nodes of other hosts: this one may go to sleep."""
         if nodes := self._loans.local_nodes():

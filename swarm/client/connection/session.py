@@ -171,6 +171,7 @@ class Session:
         self._uploads: dict[JobId, dict[tuple[int, int], Upload]] = {}  # by task and output
         self._lent: dict[JobId, dict[int, Upload]] = {}
         self._lone: dict[JobId, list[Part]] = {}
+        self._keepers: dict[JobId, dict[int, list[str]]] = {}  # by part
         self._released: dict[JobId, Released] = {}
         self._closed: dict[JobId, dict[str, object]] = {}
         self._outgoing: list[Outgoing] = []
@@ -194,6 +195,7 @@ class Session:
     def trim(self, job: JobId, scope: Scope) -> None:
         """Say nothing more of the tasks that a checkpoint forgets."""
         self._lone.pop(job, None)
+        self._keepers.pop(job, None)
         if job in self._uploads:
             self._uploads[job] = {
                 key: one for key, one in self._uploads[job].items() if scope.needs_task(key[0])
@@ -252,8 +254,13 @@ class Session:
         self._lent.pop(job, None)
         self._uploads.pop(job, None)
         self._lone.pop(job, None)
+        self._keepers.pop(job, None)
         self._released.pop(job, None)
         self._closed.pop(job, None)
+
+    def keepers_of(self, job: JobId) -> list[list[str]]:
+        """Return the names of the nodes that have confirmed each part of a followed job."""
+        return list(self._keepers.get(job, {}).values())
 
     def take_lone_parts(self, job: JobId) -> list[Part]:
         """Return, once, the parts of a job whose uploads no node but the attached one has confirmed."""
@@ -450,6 +457,8 @@ class Session:
             return
         if submission.part.total and job in self._watches:  # it is repeated like any close; see `call`
             self._closed[job] = {"job": job, "parts": submission.part.total}
+        if job in self._watches:
+            self._keepers.setdefault(job, {})[part] = [str(one) for one in keepers]
         if len(keepers) >= min(len(self.peers) or 1, KEEPERS_MIN):
             uploads = self._uploads.get(job, {})
             for upload in submission.part.uploads:
@@ -482,6 +491,7 @@ class Session:
         self._lent.pop(job, None)
         self._uploads.pop(job, None)
         self._lone.pop(job, None)
+        self._keepers.pop(job, None)
         self._released.pop(job, None)
         self._closed.pop(job, None)
         watch = self._watches.pop(job, None)

@@ -160,8 +160,7 @@ class Explainer:
         able = [worker for worker in fitting if worker.could_run(options)]
         if not able:
             first = fitting[0]
-            state = first.held or ("it is leaving" if first.is_draining else "it does not answer")
-            return f"no node that fits is available; {self._name(first.node)}: {state}"
+            return f"no node that fits is available; {self._name(first.node)}: {_why_unavailable(first)}"
         for worker in able:
             if worker.reserved == options and worker.is_set_aside():
                 return f"{self._name(worker.node)} is kept free for it, once the tasks there have ended"
@@ -219,6 +218,30 @@ class Explainer:
             rank = f" with priority {other.priority}"
         listed = parent_of(other.job.meta) or other.job.job  # `swarm jobs` shows a script for its work
         return f"{text}, job {short(listed)[:8]} of {other.account.name}{rank} has {most:g}"
+
+
+def why_unfit_without(
+    job: Job, nodes: list[object], names: dict[NodeId, str], dispatcher: Dispatcher | None
+) -> str | None:
+    """Return why some tasks cannot run without some nodes: "" if all can, None while parts are missing."""
+    if job.verdict or dispatcher is None:
+        return ""
+    if not job.has_all_parts():
+        return None
+    others = [worker for worker in dispatcher.workers.values() if worker.node not in nodes]
+    for options in job.classes:
+        if not any([worker.could_run(options) for worker in others]):
+            fitting = [worker for worker in others if not worker.why_unfit(options)]
+            nearest = fitting[0] if fitting else nearest_miss(others, options)
+            if nearest is None:
+                return "none runs tasks"
+            why = nearest.why_unfit(options) or _why_unavailable(nearest)
+            return f"{names.get(nearest.node) or short(nearest.node)}: {why}"
+    return ""
+
+
+def _why_unavailable(worker: Worker) -> str:
+    return worker.held or ("it is leaving" if worker.is_draining else "it does not answer")
 
 
 def _why_there(task: Task) -> str:

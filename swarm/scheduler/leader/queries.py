@@ -6,6 +6,7 @@ from swarm.core.ids import JOB_ID_SIZE, JobId, NodeId, ids_beginning, short
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.reruns import submitted
 from swarm.scheduler.jobs.task_states import DONE
+from swarm.scheduler.leader.explanations import why_unfit_without
 from swarm.scheduler.leader.job_rows import is_script, row_of
 from swarm.scheduler.leader.paging import LIST, Cursor
 from swarm.scheduler.leader.resubmit import again
@@ -152,6 +153,9 @@ def _tell_tasks(
         return (True, {**row_of(job, records, now), "id": job.job, "history": page})
     if op == "job" and "calls" in args:
         return (True, {"calls": arguments_of(job, args["calls"])})
+    without = args.get("without")
+    if op == "job" and isinstance(without, list):
+        return (True, {"unfit": why_unfit_without(job, without, names, dispatcher)})
     task, cursor = args.get("task"), Cursor(args.get("page"))
     has_log = op == "logs" and isinstance(task, int) and 0 <= task < job.task_count
     if task is not None and not has_log and why_no_task(job, task):

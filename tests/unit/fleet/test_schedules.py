@@ -7,11 +7,13 @@ import os
 import pickle
 import subprocess
 import sys
+import time
 from datetime import datetime
 from types import SimpleNamespace
 
 import pytest
 
+from swarm.cli.fleet.lasting import zone_advice
 from swarm.cli.main import run
 from swarm.exec.pool import hibernation
 from swarm.exec.runtime.standalone import Woken
@@ -65,10 +67,14 @@ class Board:
         self.schedule = schedule_of(expression, "UTC", 600)
         self.now, self.boot_s, self.until_s = at(now), 0.0, 0.0
         self.memory = self.disk = None
+        self.node_id, self.status = "first", ""
         self.runs, self.syncs, self.steps, self.is_deadly = [], 0, {}, False
         self.woken, self.hibernations = None, 0
         for name, value in {
-            "this_task": lambda: SimpleNamespace(restored=self.memory, node="a", job=""),
+            "this_task": lambda: SimpleNamespace(
+                restored=self.memory, node="pi", node_id=self.node_id, job=""
+            ),
+            "show": lambda text: setattr(self, "status", text),
             "save_state": self.save,
             "time": SimpleNamespace(time=lambda: self.now, process_time=lambda: 0.1),
             "boot_clock_s": lambda: self.boot_s,
@@ -245,3 +251,34 @@ def test_nodes_run_schedules_and_services_without_the_client():
     code = "import sys, swarm.client.processes.running, swarm.fleet.schedules, swarm.fleet.services"
     loaded = subprocess.check_output([sys.executable, "-c", f"{code}; print(*sys.modules)"], text=True)
     assert {"trio", "cryptography", "swarm.client.mesh"}.isdisjoint(loaded.split())
+
+
+def test_a_move_is_shown_even_between_nodes_of_one_name(monkeypatch):
+    board = Board(monkeypatch, "*/5 * * * *", "01T00:00:01")
+    for node_id, has_moved in [("first", False), ("first", False), ("second", True), ("second", True)]:
+        board.node_id, board.memory = node_id, pickle.loads(pickle.dumps(board.disk))
+        assert board.live(700)
+        assert (schedules.MOVED in board.status) == has_moved
+    _, _, _, last = board.disk
+    assert f"{last}".endswith("exited with 0"), "as earlier releases read it"
+    assert b"swarm" not in pickle.dumps(board.disk)
+
+
+@pytest.mark.parametrize(
+    ("own", "zone", "advised"),
+    [
+        ("America/Chicago", "UTC", "America/Chicago"),
+        ("Europe/London", "UTC", "Europe/London"),
+        ("Europe/Paris", "Europe/Madrid", ""),
+        ("UTC", "utc", ""),
+    ],
+)
+def test_another_time_zone_is_pointed_out(own, zone, advised):
+    try:
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setenv("TZ", own)
+            time.tzset()
+            advice = zone_advice(schedule_of("0 2 * * *", zone, 600), zone, 1_800_000_000)  # in January
+    finally:
+        time.tzset()
+    assert advice.rpartition("--time-zone ")[2] == advised

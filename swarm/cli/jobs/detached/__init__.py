@@ -1,0 +1,1 @@
+"""Leaving a job in the mesh, and coming back to it."""
