@@ -6,15 +6,20 @@ The heap is written out here instead of taken from `heapq`: compiled, it compare
 where they lie, which is more than twice as fast as comparing tuples of objects, and as fast as no queue of
 other shape that keeps the exact order (tests/bench/test_simulator.py compares). Nothing is ever taken out
 of its middle: who plans a deadline anew keeps the time that counts and ignores events of other times.
+
+A heap that outgrows the CPU's cache, as when a thousand nodes greet each other, becomes a sorted list.
 """
 
 from __future__ import annotations
 
 import math
 from abc import ABC, abstractmethod
+from operator import attrgetter
 from typing import Final, final
 
 from mypy_extensions import mypyc_attr
+
+HEAP_SIZE_MAX: Final = 1 << 16
 
 
 @final
@@ -65,6 +70,7 @@ class Engine:
         self.executed = 0
         self._order = 0
         self._heap: list[Event] = []
+        self._sorted: list[Event] = []  # latest first; all were scheduled before those in the heap
 
     def schedule(self, time_s: float, kind: int, target: int, first: object, second: object) -> None:
         """Let an event happen at `time_s`, not before now."""
@@ -87,6 +93,8 @@ class Engine:
 
     def next_time(self) -> float:
         """Return the time of the next event, infinity when there is none."""
+        if self._is_sorted_next():
+            return self._sorted[-1].time_s
         return self._heap[0].time_s if self._heap else math.inf
 
     def pop(self) -> Event:
@@ -96,24 +104,33 @@ class Engine:
             IndexError: there is none.
         """
         heap = self._heap
-        event = heap.pop()
-        if heap:
-            last = event
-            event = heap[0]
-            self._sink(last)
+        if len(heap) > HEAP_SIZE_MAX and len(heap) > len(self._sorted):
+            heap.sort(key=attrgetter("order"), reverse=True)
+            self._sorted = sorted(heap + self._sorted, key=attrgetter("time_s"), reverse=True)
+            heap.clear()
+        if self._is_sorted_next():
+            event = self._sorted.pop()
+        else:
+            event = heap.pop()
+            if heap:
+                last = event
+                event = heap[0]
+                self._sink(last)
         self.now = event.time_s
         self.executed += 1
         return event
 
     def run(self, until_s: float, handler: Handler) -> None:
         """Let everything happen up to virtual time `until_s`, which the clock then shows."""
-        heap = self._heap
-        while heap and heap[0].time_s <= until_s:
+        while len(self) > 0 and self.next_time() <= until_s:
             handler.handle(self.pop())
         self.now = max(self.now, until_s)
 
     def __len__(self) -> int:
-        return len(self._heap)
+        return len(self._heap) + len(self._sorted)
+
+    def _is_sorted_next(self) -> bool:
+        return len(self._sorted) > 0 and (not self._heap or self._sorted[-1].time_s <= self._heap[0].time_s)
 
     def _sink(self, event: Event) -> None:
         """Put an event at the root and let it sink below all earlier ones."""

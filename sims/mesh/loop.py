@@ -378,6 +378,8 @@ class Loop(Workplace, ABC):
     def _charge_step(self, host: Host) -> None:
         """Keep a process busy for as long as the step takes that it has just ended."""
         self._count_work(host)
+        if host.work == 0:
+            return
         seconds, host.work = host.work * host.settings.work_s / host.spec.speed, 0
         if seconds > LONG_STEP_S:
             now = self.engine.now

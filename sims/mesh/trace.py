@@ -126,8 +126,8 @@ _FRAMES: Final = [
 ]
 _FRAME_NAMES: Final = dict(_FRAMES)
 
-_HEAD: Final = struct.Struct("<diii")
-_CHUNK_BYTES: Final = 1 << 16
+_pack_head: Final = struct.Struct("<diii").pack
+_PIECES_MAX: Final = 32
 
 
 @final
@@ -144,7 +144,7 @@ class Trace:
 
     def __init__(self, keep: bool = False) -> None:
         self._hash = blake2b(digest_size=16)
-        self._pending = bytearray()
+        self._pending: list[bytes] = []
         self._keep: Final = keep
         self.rows: list[Row] = []
         self.events = 0
@@ -153,18 +153,18 @@ class Trace:
         """Fold one event in: when, what kind, at which node, from whom, with which bytes."""
         self.events += 1
         pending = self._pending
-        pending += _HEAD.pack(time_s, kind, node, peer)
-        pending += payload
-        if len(pending) >= _CHUNK_BYTES:
-            self._hash.update(pending)
-            self._pending = bytearray()
+        pending.append(_pack_head(time_s, kind, node, peer))
+        pending.append(payload)
+        if len(pending) >= _PIECES_MAX:
+            self._hash.update(b"".join(pending))
+            self._pending = []
         if self._keep:
             self.rows.append((time_s, node, EVENT_NAMES[kind], peer, len(payload), _detail(kind, payload)))
 
     def digest(self) -> str:
         """Return the digest of all events so far, 32 hex digits."""
         folded = self._hash.copy()
-        folded.update(self._pending)
+        folded.update(b"".join(self._pending))
         return folded.hexdigest()
 
 

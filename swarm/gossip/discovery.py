@@ -41,6 +41,16 @@ def is_multicast(kind: int, body: list[object]) -> bool:
     return kind == HELLO_PACKET and len(body) > 5 and body[5] is False
 
 
+class _Greeting:
+    """A hello that asked for an answer. Compiled, this is one allocation, where a tuple takes four."""
+
+    __slots__ = ("heard_at", "source")
+
+    def __init__(self, heard_at: float, source: Address) -> None:
+        self.heard_at: Final = heard_at
+        self.source: Final = source
+
+
 class HelloSchedule:
     """When to say hello to everybody: a burst, then Trickle. Pure arithmetic; the owner holds the timer."""
 
@@ -121,8 +131,8 @@ class Discovery:
         rate = context.config.hello_answers_per_second
         self._answers = TokenBucket(rate, rate)
         self._next_group_greeting = 0.0
-        self._answered: dict[NodeId, tuple[float, Address]] = {}
-        self._answered_before: dict[NodeId, tuple[float, Address]] = {}
+        self._answered: dict[NodeId, _Greeting] = {}
+        self._answered_before: dict[NodeId, _Greeting] = {}
         self._answered_since = 0.0
         self._remembered: Final = remembered
 
@@ -304,9 +314,9 @@ class Discovery:
         last = self._answered.get(sender)
         if last is None:
             last = self._answered_before.get(sender)
-        if last is not None and last[1] == source and now - last[0] < _COPIES_WITHIN_S:
+        if last is not None and last.source == source and now - last.heard_at < _COPIES_WITHIN_S:
             return True
-        self._answered[sender] = (now, source)
+        self._answered[sender] = _Greeting(now, source)
         return False
 
     def _hello(self, is_wanted: bool, is_direct: bool) -> list[object]:

@@ -803,7 +803,7 @@ class Node:
 
     def _is_free_to_leave(self) -> bool:
         """Return whether the goodbye is due: the wait is over, or its reason is."""
-        if not self._timers.is_set(TIMER_LEAVE, b"") or self.election.is_needed():
+        if not self._is_leaving or not self._timers.is_set(TIMER_LEAVE, b"") or self.election.is_needed():
             return False
         self._timers.cancel(TIMER_LEAVE, b"")
         return True

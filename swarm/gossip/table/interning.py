@@ -18,7 +18,7 @@ from swarm.gossip.table.rumours import ALIVE, Rumour, unpack_rumour_untrusted
 from swarm.wire.codec import Frame, FramePacker, unpack_frame_untrusted
 
 SIZE_MAX: Final = 1 << 17
-_FRAMES_MAX: Final = 1 << 8
+_FRAMES_MAX: Final = 1 << 12  # the hellos of nodes that start together arrive interleaved
 _TABLES_MAX: Final = 8
 _SHARED_ENOUGH: Final = 32
 """A table of which only one entry in so many is its own is not worth comparing with others."""

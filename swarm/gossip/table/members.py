@@ -307,12 +307,13 @@ class MemberTable:
         self._shared = SharedTable({})
         self._entries: dict[NodeId, MemberEntry] = {}
         self._listed: list[NodeId] = []
+        self._unsorted: list[NodeId] = []  # join `_listed` when it is next read
         self._gone: dict[NodeId, MemberEntry] = {}
         self._digest = 0
         self._packed_digest = b""
 
     def __len__(self) -> int:
-        return len(self._listed) + len(self._gone)
+        return self.listed_count() + len(self._gone)
 
     def get(self, node_id: NodeId) -> MemberEntry | None:
         """Return the entry of a member."""
@@ -332,7 +333,7 @@ class MemberTable:
 
     def members(self) -> list[MemberEntry]:
         """Return all entries: those that are there by id, then the gone by the time they went."""
-        result = [self.entry(node_id) for node_id in self._listed]
+        result = [self.entry(node_id) for node_id in self.listed()]
         result.extend(self._gone.values())
         return result
 
@@ -347,7 +348,7 @@ class MemberTable:
         assert entry.is_listed(), "only the living are added"
         self._unshare()
         self._entries[entry.node_id] = entry
-        insort(self._listed, entry.node_id)
+        self._unsorted.append(entry.node_id)
         self._toggle(entry)
 
     def add_own(self, entry: MemberEntry) -> None:
@@ -410,12 +411,12 @@ class MemberTable:
                 self._unshare()
                 del self._gone[entry.node_id]
                 self._entries[entry.node_id] = entry
-                insort(self._listed, entry.node_id)
+                self._unsorted.append(entry.node_id)
         elif was_listed:
             self._unshare()
             self._entries.pop(entry.node_id, None)
             self._gone[entry.node_id] = entry
-            del self._listed[bisect_left(self._listed, entry.node_id)]
+            del self.listed()[self.place_of(entry.node_id)]
         return entry
 
     def remove(self, node_id: NodeId) -> None:
@@ -445,11 +446,17 @@ class MemberTable:
 
     def listed(self) -> list[NodeId]:
         """Return the ids of all alive and suspect members, sorted. Not a copy: do not change it."""
+        while self._unsorted:  # together, while the list is in the CPU's cache
+            insort(self._listed, self._unsorted.pop())
         return self._listed
+
+    def listed_count(self) -> int:
+        """Return the length of :meth:`listed`."""
+        return len(self._listed) + len(self._unsorted)
 
     def place_of(self, node_id: NodeId) -> int:
         """Return where a member stands in :meth:`listed`, -1 when it is not there."""
-        place = bisect_left(self._listed, node_id)
+        place = bisect_left(self.listed(), node_id)
         return place if place < len(self._listed) and self._listed[place] == node_id else -1
 
     def choose(self, rng: Rng, count: int, one: NodeId, other: NodeId) -> list[NodeId]:
@@ -496,6 +503,7 @@ class MemberTable:
         assert own is not None, "a table that is shared belongs to a node"
         assert shared.entries[own.node_id].fingerprint() == own.fingerprint(), "others know us as we are"
         self._shared, self._listed, self._entries = shared, shared.listed, {own.node_id: own}
+        self._unsorted.clear()
         self._digest, self._packed_digest = shared.digest, b""
         self.is_shared = True
 

@@ -107,7 +107,7 @@ class Membership:
 
     def alive_count(self) -> int:
         """Return how many members are alive or suspect, ourselves included, >= 0."""
-        return len(self.table.listed())
+        return self.table.listed_count()
 
     def listed_peers(self) -> list[NodeId]:
         """Return all alive and suspect members but ourselves, sorted."""
@@ -503,5 +503,5 @@ class Membership:
     def _note_addresses(self, entry: MemberEntry, before: list[Address], after: list[Address]) -> None:
         node_id = entry.node_id
         self.touched[node_id] = True
-        if sorted(before) != sorted(after):
+        if len(before) != len(after) or sorted(before) != sorted(after):
             self._remembered.note(self.table.entry(node_id))

@@ -497,9 +497,11 @@ class JobRecords:
     def next_deadline(self) -> float:
         """Return when `handle_deadline` is wanted next."""
         first = min(self.acceptances.next_deadline(), self._timers.next_deadline())
-        return min(
-            first, self.archived.save_at, self.pulls.due_at, self.history.due_at, self._tombstones.due_at
-        )
+        # Compiled, `min` of two floats is a comparison, and that of more is a call.
+        second = min(self.archived.save_at, self.pulls.due_at)
+        third = min(self.history.due_at, self._tombstones.due_at)
+        first = min(first, second)
+        return min(first, third)
 
     # Outputs
 

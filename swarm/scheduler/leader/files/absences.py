@@ -43,6 +43,7 @@ class Absences:
         self._seen: Final[dict[NodeId, tuple[str, int, int]]] = {}  # name, state, hours of absence
         self._heard: Final[dict[NodeId, bool]] = {}  # of in this run
         self._age_at = math.inf
+        self._has_none_stopped = False  # spares a search for each member of a large mesh
         self.is_recent = True
         for _, node, value in [row for row in rows if row[0] == TABLE]:
             try:
@@ -57,8 +58,11 @@ class Absences:
         known = self._seen.get(node)
         effects: list[Effect] = []
         if known is None and len(self._seen) >= MEMBERS_MAX:
-            stopped = self.last_seen(STOPPED) if state == UP else []
+            if state != UP or self._has_none_stopped:
+                return []
+            stopped = self.last_seen(STOPPED)
             if not stopped:
+                self._has_none_stopped = True
                 return []
             effects = self.forget(stopped[0])
         self._heard[node] = True
@@ -102,6 +106,7 @@ class Absences:
 
     def _keep(self, node: NodeId, name: str, state: int, hours: int) -> Effect:
         self._seen[node] = (name, state, hours)
+        self._has_none_stopped = False
         return Persist(TABLE, node, pack([name, state, hours]), False)
 
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sims.mesh.engine import Engine, Event, Handler
+from sims.mesh.engine import HEAP_SIZE_MAX, Engine, Event, Handler
 
 
 class Recorder(Handler):
@@ -88,3 +88,19 @@ def test_it_is_a_sorted_list(steps: list[float | None]) -> None:
             assert (event.time_s, event.kind) == naive.pop(0)
         assert len(engine) == len(naive)
         assert engine.next_time() == min([when for when, _ in naive], default=float("inf"))
+
+
+def test_the_order_holds_when_the_heap_is_emptied_into_a_sorted_list():
+    engine, taken = Engine(), []
+    bursts = [HEAP_SIZE_MAX + 1, 500, HEAP_SIZE_MAX + 1, 500]
+    for count in bursts:
+        for number in range(count):
+            engine.schedule(engine.now + number * 7 % 100, 2, 0, None, None)
+        taken += [engine.pop() for _ in range(1000)]
+    while len(engine):
+        announced = engine.next_time()
+        taken.append(engine.pop())
+        assert engine.now == announced
+    keys = [(event.time_s, event.order) for event in taken]
+    assert keys == sorted(set(keys))
+    assert len(keys) == sum(bursts)
