@@ -39,6 +39,7 @@ MOVED: Final = {
     "sims.settings": "sims.mesh.settings",
     "sims.sweeping": "sims.runs.sweeping",
     "sims.trace": "sims.mesh.trace",
+    "swarm.cli.jobs.failed_files": "swarm.cli.jobs.unfinished.failed",
     "swarm.cli.jobs.job_results": "swarm.client.management.results",
     "swarm.cli.jobs.result_files": "swarm.client.management.result_files",
     "swarm.client.connection.couriers": "swarm.client.connection.loans",

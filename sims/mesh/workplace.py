@@ -25,7 +25,7 @@ from swarm.core.effects import (
 )
 from swarm.node import Node
 from swarm.wire.codec import Body
-from swarm.wire.executor_frames import BESIDE, DECLINED, DONE, RECALLED, WITHDRAWN
+from swarm.wire.executor_frames import BESIDE, DECLINED, DONE, RECALLED, STOP_REASONS, WITHDRAWN
 from swarm.wire.facts import Output, outputs_untrusted
 
 
@@ -34,11 +34,13 @@ class Workplace(Carrier):
 
     Attributes:
         observers: see everything, in this order.
+        stop_s: how long a task that is cancelled or out of time takes to end and to store its files.
     """
 
     def __init__(self, network: Network, trace: Trace) -> None:
         super().__init__(network, trace)
         self.observers: Final[list[Observer]] = []
+        self.stop_s = 0.0
 
     def _perform_work(self, host: Host, effect: Effect, now: float) -> None:
         if isinstance(effect, RunTasks):
@@ -60,7 +62,8 @@ class Workplace(Carrier):
             if executor is not None and executor.queue:
                 self._see_task(host, executor.queue[0], executor.begun_s, now, "killed")
             arrival = Arrival(host.epoch, effect.executor, b"")
-            self.engine.schedule(now, kinds.EXIT, host.index, arrival, None)
+            when = now + self.stop_s if effect.reason in STOP_REASONS else now
+            self.engine.schedule(when, kinds.EXIT, host.index, arrival, None)
         elif isinstance(effect, FreezeExecutors):
             if effect.is_frozen:
                 host.frozen_at = now

@@ -2,9 +2,30 @@
 
 from __future__ import annotations
 
-from swarm.adapter import mesh_or_local
+import contextlib
+import hashlib
+import os
+import threading
+from collections.abc import Iterator
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
 
-__all__ = ["cancel_earlier_runs"]
+from swarm.adapter import mesh_or_local
+from swarm.core.errors import SwarmError
+from swarm.exec.ipc.script_checkpoints import BEGIN, END, LINE_VARIABLE, checkpoint_files
+from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE
+from swarm.trees.changes import version_of
+
+if TYPE_CHECKING:
+    from swarm.client.mesh import Mesh
+
+__all__ = ["between_checkpoints", "cancel_earlier_runs", "checkpoint_digest", "report_calls"]
+
+_ANSWER_S: Final = 2.0
+
+_committing: Final = threading.Lock()
+_last_digest: Final[list[tuple[object, bytes]]] = [(None, b"")]
+_has_cancelled: Final = [False]
 
 
 def cancel_earlier_runs() -> None:
@@ -15,9 +36,63 @@ def cancel_earlier_runs() -> None:
     """
     from swarm.client.connection.script_restart import ask_patiently
     from swarm.client.jobs.reruns import script_job
+    from swarm.client.views.scripts import ACTIVE
 
-    if script := script_job():
+    if (script := script_job()) and not _has_cancelled[0]:  # later, the jobs would be its own
         with mesh_or_local() as mesh:
             for row in ask_patiently(mesh, "jobs", {}):
-                if row.get("parent") == script and row.get("is_session") and row["state"] == "running":
+                if row.get("parent") == script and row.get("is_session") and row["state"] in ACTIVE:
                     ask_patiently(mesh, "cancel", {"job": row["job"]})
+        _has_cancelled[0] = True
+
+
+def report_calls(mesh: Mesh, done: int, total: int | None) -> None:
+    """In a submitted script, report the calls of all its pools, as `OpenJob.report_items` does for a job.
+
+    It waits up to 2 s, and never raises.
+    """
+    from swarm.client.jobs.reruns import script_job
+
+    if script := script_job():
+        with contextlib.suppress(SwarmError, TimeoutError):
+            mesh.call("items", {"script": script, "done": done, "total": total}, _ANSWER_S)
+
+
+@contextlib.contextmanager
+def between_checkpoints() -> Iterator[None]:
+    """Give a block in which to save the files of calls; it does nothing without ``--checkpoint``.
+
+    They become part of no checkpoint that the script has written before, since it would make these calls
+    again when it resumes from there. Blocks cannot be nested.
+    """
+    from swarm.client.jobs.reruns import script_job
+
+    line = -1
+    with contextlib.suppress(KeyError, OSError):  # the script may have closed it
+        descriptor, inode = map(int, os.environ[LINE_VARIABLE].split(":"))
+        line = descriptor if script_job() and os.fstat(descriptor).st_ino == inode else -1
+    if line < 0:
+        yield
+        return
+    with _committing:
+        os.write(line, BEGIN)
+        try:
+            os.read(line, 1)
+            yield
+        finally:
+            os.write(line, END)
+
+
+def checkpoint_digest() -> bytes:
+    """Return a digest of what is at the path of ``--checkpoint`` now, b"" without that option."""
+    if LINE_VARIABLE not in os.environ:
+        return b""
+    top = Path(os.environ[CHECKPOINT_VARIABLE])
+    version = {path: (version_of(one), one.st_ctime_ns) for path, one in checkpoint_files(top).items()}
+    if _last_digest[0][0] != version:
+        digest = hashlib.blake2b(digest_size=16)
+        for path in version:
+            with contextlib.suppress(OSError), path.open("rb") as file:
+                digest.update(bytes(path.relative_to(top)) + hashlib.file_digest(file, "blake2b").digest())
+        _last_digest[0] = (version, digest.digest())
+    return _last_digest[0][1]

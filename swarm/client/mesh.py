@@ -362,6 +362,8 @@ class Mesh:
         more = {**({} if detached else caller()), "in_order": in_order}
         if owner:
             more["owner"] = parse_short(owner, JOB_ID_SIZE)
+        elif not detached and (script := script_job()):
+            more["parent"] = script
         if auxiliary:
             more[AUXILIARY] = True
         on_error = "fail" if fail_fast else "continue"

@@ -585,7 +585,7 @@ class AnswerClaim(Effect):
 
 @final
 class KillExecutor(Effect):
-    """Kill an executor and everything it started, at once; answered by `on_executor_exit`."""
+    """Kill an executor and everything it started; answered by `on_executor_exit`, after any grace period."""
 
     __slots__ = ("executor", "reason")
 

@@ -547,7 +547,12 @@ class Daemon:
         parts = self._assembly
         rules = (parts.room.make_room, parts.room.bound, parts.owner.why_no_transfers)
         return WheelStore(
-            parts.key.node_id, parts.home.store, parts.node.gossip.members, self.object_client, *rules
+            parts.key.node_id,
+            parts.home.store,
+            parts.node.gossip.members,
+            self.object_client,
+            *rules,
+            self.pool.programs_of,
         )
 
     async def _answer_watcher(self, subject: str) -> object:

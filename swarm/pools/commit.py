@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import shlex
 from pathlib import Path, PurePosixPath
@@ -9,6 +10,7 @@ from typing import Final, final
 
 import swarm
 from swarm.adapter.files import CHANGED, HeldWrites, Outdated, Refused, Workspace, is_unlisted
+from swarm.adapter.reruns import between_checkpoints
 from swarm.pools.calls import Conflict, NeedsClient, UnfitNode
 from swarm.pools.worker.transaction import Record
 
@@ -75,7 +77,8 @@ class Committer:
         }
         blind = (footprint.overwritten | appended) - footprint.seen.missed
         try:
-            writes.commit(self._workspace, blind | given | record.ensured)
+            with between_checkpoints() if names else contextlib.nullcontext():
+                writes.commit(self._workspace, blind | given | record.ensured)
         except Outdated as error:
             raise Conflict(str(error)) from None
         except Refused as error:

@@ -26,7 +26,7 @@ from swarm.pools.core.account import CONNECT_CPU_S
 from swarm.pools.core.policy import BUDGET_S
 from swarm.pools.core.scheduler import CONNECT, DELIVER, RUN, Scheduler
 from swarm.pools.core.state import Chunk, Piece
-from swarm.pools.driver import drivers
+from swarm.pools.driver import drivers, retire
 from swarm.pools.options import Placement, may_spread, options
 from swarm.pools.work import Work
 
@@ -195,7 +195,7 @@ class Dispatcher:
                     self._has_ended.set()
         finally:
             self._has_ended.set()
-            drivers.discard(self)
+            retire(self)
             if self._offload is not None:
                 self._offload.close()
             self._offload, self.on_taken = None, id  # without cycles, its pipes close with the pool

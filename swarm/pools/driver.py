@@ -50,6 +50,25 @@ class Driver(Protocol):
 
 drivers: Final[set[Driver]] = set()
 """Those whose threads run."""
+_ended_counts: Final = [0, 0]
+_counting: Final = threading.Lock()
+
+
+def retire(driver: Driver) -> None:
+    """Take a driver out of `drivers`; its calls still count."""
+    with _counting:
+        drivers.discard(driver)
+        _ended_counts[0] += driver.scheduler.done_count
+        _ended_counts[1] += driver.scheduler.total_count() or driver.scheduler.added_count
+
+
+def call_counts() -> tuple[int, int | None]:
+    """Return how many calls of all the program's pools are done, and their total if that is known."""
+    with _counting:
+        schedulers, (done, total) = [one.scheduler for one in list(drivers)], _ended_counts
+    done += sum([one.done_count for one in schedulers])
+    totals = [one.total_count() for one in schedulers]
+    return done, None if None in totals else total + sum(filter(None, totals))
 
 
 @atexit.register

@@ -14,17 +14,20 @@ import swarm
 from swarm.adapter import current_mesh, make_private
 from swarm.adapter.files import Workspace, is_home
 from swarm.adapter.nodes import WORKSPACE_LEVEL, feature_level, own_node_id, why_unavailable
-from swarm.adapter.reruns import cancel_earlier_runs
+from swarm.adapter.reruns import cancel_earlier_runs, report_calls
 from swarm.adapter.variables import without_secrets
 from swarm.adapter.workers import own_modules
 from swarm.errors import ConnectionLost, LocalProtocolError
 from swarm.pools.calls import NeedsClient
-from swarm.pools.driver import stop_all
+from swarm.pools.driver import call_counts, stop_all
 from swarm.pools.options import may_spread, options
 
 NODES_AGE_S: Final = 2.0
 _ANSWER_S: Final = 20.0
 _RECONNECT_S: Final = 20.0
+_SCRIPT_EXIT_S: Final = 5.0
+"""A submitted script's last count of its calls is kept with its job."""
+_REPORT_S: Final = 1.0
 _EXIT_S: Final = 0.25
 """How long the program's exit gives the mesh to hear of it. Otherwise its jobs expire."""
 
@@ -84,7 +87,10 @@ class Session:
         raise NeedsClient(too_old if rows else "no other node takes tasks; see `swarm nodes`")
 
     def _close(self) -> None:
-        self._is_exiting.wait()
+        is_exiting = False
+        while not is_exiting:
+            is_exiting = self._is_exiting.wait(_REPORT_S if "SWARM_JOB" in os.environ else None)
+            report_calls(self.mesh, *call_counts())
         for end in list(self.endings):
             end()
         if self.mesh.is_private:
@@ -95,7 +101,7 @@ class Session:
         if may_spread():
             stop_all()
             self._is_exiting.set()
-            self._closer.join(_EXIT_S)
+            self._closer.join(_SCRIPT_EXIT_S if "SWARM_JOB" in os.environ else _EXIT_S)
 
 
 def workspace_for(folder: Path) -> Workspace:

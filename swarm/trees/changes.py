@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import os
+import stat
 import time
 from pathlib import Path
-from typing import Final, TypeAlias, final
+from typing import Final, NamedTuple, TypeAlias, final
 
 from swarm.trees.walk import Entry, walk
 
@@ -18,6 +19,34 @@ STAGING_PREFIX: Final = ".swarm-staged-"
 _SKEW_S: Final = 5.0
 
 Version: TypeAlias = tuple[int, int, int]
+
+
+class Written(NamedTuple):
+    """A file, folder or link that a running task has created or changed.
+
+    Attributes:
+        goal: the relative target of a link.
+        is_tail: `path` has only what was appended to a file whose content the node lacks.
+    """
+
+    path: Path
+    status: os.stat_result
+    goal: str = ""
+    is_tail: bool = False
+
+
+def written_at(root: Path, name: str, status: os.stat_result) -> Written | None:
+    """Return what a task has made at a name; None if that cannot travel, or is a call's staged file."""
+    path = root / name
+    if STAGING_PREFIX in name:
+        return None
+    if stat.S_ISLNK(status.st_mode):
+        goal = Path(os.path.realpath(path))
+        is_inside = goal.is_relative_to(os.path.realpath(root))
+        return (
+            Written(path, status, os.path.relpath(goal, os.path.realpath(path.parent))) if is_inside else None
+        )
+    return Written(path, status) if stat.S_ISREG(status.st_mode) or stat.S_ISDIR(status.st_mode) else None
 
 
 def version_of(status: os.stat_result) -> Version:

@@ -26,7 +26,8 @@ resumes has these data after its units. That of a signed task has units and thes
 then its signature.
 
 With ``[GRACE, 1]`` a process asks for SIGTERM, and `GRACE_S` to act on it, before it is killed.
-``[GRACE, 0]`` says that it has stopped.
+``[GRACE, 0]`` says that it has stopped. The executor of a script or command gets SIGTERM unasked, and answers
+``[GRACE, 1]`` if it has files to store.
 
 With ``[HIBERNATE, handle, until, does it watch the members?, state, status, last output, last note]`` a
 process gives up its executor for a while (`swarm.exec.pool.hibernation`).
@@ -66,6 +67,12 @@ CPU_SHARE: Final = 16
 WITHDRAWN: Final = 17
 
 GRACE_S: Final = 10.0
+
+CANCELLED: Final = "cancelled"
+JOB_OVER: Final = "its job is over"
+OUT_OF_TIME: Final = "its task ran out of time"
+STOP_REASONS: Final = (CANCELLED, JOB_OVER, OUT_OF_TIME)
+"""The reasons of a `KillExecutor` for which a script or command gets a signal first, and keeps its files."""
 
 PRINTED_SIZE_MAX: Final = 16 * 1024 * 1024
 """Bytes of printed output that a node passes on for one attempt at once; executors send up to twice that."""

@@ -151,6 +151,13 @@ class Tree:
         del self.placeholders[status.st_ino]
         self._digests.update(dict.fromkeys(self.twins.get(name, [name]), recipe[:DIGEST_SIZE]))
 
+    def copy_tail(self, name: str, status: os.stat_result, target: Path) -> None:
+        """Copy what was appended to a placeholder into a new file."""
+        with _opened(f"{self.root}/{name}", status) as descriptor, open(target, "wb") as copy:
+            end = status.st_size
+            offsets = range(self.entries[name].size, end, 1 << 20)
+            copy.writelines(os.pread(descriptor, min(1 << 20, end - one), one) for one in offsets)
+
     def pin(self, path: str, status: os.stat_result) -> None:
         """Keep a new file from getting the inode of a placeholder that is about to be removed."""
         if len(self._pins) % _PINS_MAX == _PINS_MAX - 1:
@@ -191,7 +198,7 @@ class Tree:
         """Return what has changed since the last call. The caller restores or adopts it."""
         names, signatures = self._events.take(), self._signatures
         if names is None or any([signatures.get(name) == _FOLDER for name in names]):
-            return self._all_changes()
+            return self.all_changes()
         found: Changes = {}
         for name in sorted(names):
             status = _status(f"{self.root}/{name}")
@@ -200,9 +207,10 @@ class Tree:
                 if status and stat.S_ISDIR(status.st_mode):
                     found.update(self._walk(name))
         has_links = any([one and stat.S_ISREG(one.st_mode) and one.st_nlink > 1 for one in found.values()])
-        return self._all_changes() if has_links or found.keys() & self.twins.keys() else found
+        return self.all_changes() if has_links or found.keys() & self.twins.keys() else found
 
-    def _all_changes(self) -> Changes:
+    def all_changes(self) -> Changes:
+        """Return what differs from what the task was given, by a walk. The task may be running."""
         found: Changes = dict.fromkeys(self._signatures)
         os.makedirs(self.root, exist_ok=True)
         self._events.watch(self.root, "")
@@ -218,9 +226,13 @@ class Tree:
         waiting = [top]
         for folder in waiting:
             path = f"{self.root}/{folder}"
-            if not os.access(path, os.R_OK | os.W_OK | os.X_OK):
-                os.chmod(path, 0o700)
-            for last in sorted(os.listdir(path)):
+            try:
+                if not os.access(path, os.R_OK | os.W_OK | os.X_OK):
+                    os.chmod(path, 0o700)
+                names = os.listdir(path)
+            except (FileNotFoundError, NotADirectoryError):  # a running task has just removed it
+                continue
+            for last in sorted(names):
                 if last != _BYTECODE and (status := _status(f"{path}/{last}")):
                     yield (name := f"{folder}/{last}" if folder else last), status
                     if stat.S_ISDIR(status.st_mode) and name not in self.sealed:

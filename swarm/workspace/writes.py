@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import final
 
-from swarm.trees.changes import STAGING_PREFIX
+from swarm.trees.changes import STAGING_PREFIX, Written, written_at
 from swarm.trees.originals import APPENDED, DELETED, Original
 from swarm.workspace.tree import LOCKED, Changes, Tree
 
@@ -109,3 +109,28 @@ class Writes:
         place = self._target / name
         place.parent.mkdir(parents=True, exist_ok=True)
         return place
+
+
+def written_so_far(tree: Tree, tails: Path) -> dict[str, Written | None]:
+    """Return what a running task has changed, None for what it has deleted. All can be read without a fetch.
+
+    What it has appended to placeholders is copied into the folder `tails`.
+
+    Raises:
+        FileUnavailable: a renamed placeholder cannot be filled.
+    """
+    found: dict[str, Written | None] = {}
+    for name, status in tree.all_changes().items():
+        if status is None:
+            found[name] = None
+        elif one := written_at(Path(tree.root), name, status):
+            missing = tree.placeholder_at(str(one.path), status)
+            if missing != name or status.st_size < tree.entries[name].size:
+                if missing:
+                    tree.fill(str(one.path), status)
+                found[name] = one
+            elif status.st_size > tree.entries[name].size:
+                tail = tails / str(len(found))
+                tree.copy_tail(name, status, tail)
+                found[name] = Written(tail, tail.stat(), is_tail=True)
+    return found

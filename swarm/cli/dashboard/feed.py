@@ -14,6 +14,7 @@ import trio
 
 from swarm.client.mesh import Mesh
 from swarm.client.monitor import PRESENT, MeshView, Monitor, Row
+from swarm.client.views.scripts import call_counts
 from swarm.core.errors import SwarmError
 
 INTERVAL_S: Final = 1.0
@@ -124,7 +125,7 @@ class Feed:
 
     def _left_s(self, job: Row, now: float) -> float | None:
         """Return a running job's time left at its recent pace, or at its average one; None if unknown."""
-        tasks = job["tasks"]
+        tasks = call_counts(job) if "calls" in job else job["tasks"]
         ended = tasks["done"] + tasks["failed"]
         if job["state"] != "running" or job["reason"] or not 0 < ended < tasks["total"]:
             return None

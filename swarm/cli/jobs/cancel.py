@@ -18,9 +18,11 @@ from swarm.client.management.queries import locate_task
 @mesh_options
 @json_option
 def cancel_command(identity: str, task: str | None, home: Path | None, mesh: str, as_json: bool) -> None:
-    """Cancel a job: kill its running tasks and start no more.
+    """Cancel a job: stop its running tasks and start no more.
 
-    With TASK, only that task is killed. It fails without retries, as do the tasks that
+    A script or command gets a signal and 5 seconds to end. `swarm results` then saves what it wrote.
+
+    With TASK, only that task is stopped. It fails without retries, as do the tasks that
     depend on it. Other tasks continue if the job is a script or a map, or has `on_error = "continue"`.
     """
     asker = partial(ask, home=home, mesh=mesh)
@@ -34,3 +36,5 @@ def cancel_command(identity: str, task: str | None, home: Path | None, mesh: str
         click.echo(f"job {value.get('job')} had ended ({value.get('state')}): there was nothing to cancel")
     else:
         click.echo(f"job {value.get('job')} is cancelled")
+        if "script" in value:
+            complain(f"`swarm results {value['job']}` saves the files that it has written")

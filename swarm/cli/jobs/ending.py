@@ -7,8 +7,10 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.detached.destinations import remember_destination
-from swarm.cli.jobs.failed_files import save_failed_files
+from swarm.cli.jobs.unfinished.failed import save_failed_files
+from swarm.cli.jobs.unfinished.partial import drop_partial_files
 from swarm.cli.shared import complain, print_json, to_json
 from swarm.cli.text import counted, printable
 from swarm.client.management.queries import asker, job_details, job_row
@@ -16,7 +18,6 @@ from swarm.client.management.results import Listing, list_results
 from swarm.client.views.usage import job_usage_line
 
 if TYPE_CHECKING:
-    from swarm.cli.jobs.delivery import Delivery
     from swarm.client.jobs.job import ClientJob
     from swarm.client.mesh import Mesh
 
@@ -99,7 +100,10 @@ def show_end(
     delivery.report_fetched(opened, tasks)
     if failed:
         _show_failures(opened, job, shows_output, hint)
+    if failed or job.state == "cancelled":
         save_failed_files(opened, name, delivery.save)
+    elif delivery.places() and not delivery.lost:
+        drop_partial_files(name, None if delivery.save == default_folder(job.job) else delivery.save)
     if delivery.as_json:
         counts = {"total": total, "done": done, "failed": failed}
         report = {"job": name, "state": job.state, "tasks": counts, "attempts": job.attempts}

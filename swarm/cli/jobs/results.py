@@ -9,14 +9,15 @@ from typing import TYPE_CHECKING, Final
 import click
 
 from swarm.cli.jobs.delivery import Delivery, default_folder
-from swarm.cli.jobs.failed_files import save_failed_files
 from swarm.cli.jobs.result_text import described
 from swarm.cli.jobs.save_options import keep_newer_option, out_dir_option, save_options
 from swarm.cli.jobs.service_names import AMBIGUOUS_LENGTH_MAX
+from swarm.cli.jobs.unfinished.failed import save_failed_files
+from swarm.cli.jobs.unfinished.partial import drop_partial_files, save_partial_files
 from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json
 from swarm.cli.text import counted
 from swarm.client.errors import Refused
-from swarm.client.management.queries import asker, job_details
+from swarm.client.management.queries import asker, job_details, job_row
 from swarm.client.management.results import CREATED, FILE, Result, list_results
 
 if TYPE_CHECKING:
@@ -63,7 +64,9 @@ def results_command(
 ) -> int:
     """Show or save the results of a job, or of one TASK.
 
-    The results of a script are its standard output and the files that it wrote.
+    The results of a script are its standard output and the files that it wrote. While a script or
+    command runs, its files so far are saved in swarm-JOB-partial, and a later call fetches only what has
+    changed. After a failure or a stop they are saved in swarm-JOB-failed. Both are below any --save DIR.
 
     ID may also be the name of a schedule or service, and TASK that of a node. The files in its lasting
     folders are then saved as swarm-NAME/NODE/FILE, or below --save.
@@ -100,14 +103,14 @@ def results_command(
         delivery.default = default_folder(tasks[0][0].job) if out_dir and tasks else None
         delivery.prepare()
         delivery.deliver(opened, tasks)
-        if state == "failed" and save is not None:
-            save_failed_files(opened, identity, save)
+        unfinished = _save_unfinished(opened, identity, task, delivery)
         if task is None and state != "running":
             delivery.report_fetched(opened, tasks)
     if as_json:
         rows = [described(result, value) for pairs in delivery.values for result, value in pairs]
-        print_json({"job": identity, "state": state, "results": rows})
-    else:
+        more = {"unfinished": str(unfinished)} if unfinished else {}
+        print_json({"job": identity, "state": state, "results": rows, **more})
+    elif tasks or not unfinished:
         _show_summary(identity, state, task, tasks, delivery)
     return 1 if delivery.lost else 0
 
@@ -118,6 +121,24 @@ def _save_lasting(opened: Mesh, name: str, with_ended: bool = False) -> int | No
 
     found = find_command(opened, name, with_ended)
     return None if found is None else save_files(opened, found, click.get_current_context().params)
+
+
+def _save_unfinished(opened: Mesh, identity: str, task: str | None, delivery: Delivery) -> Path | None:
+    """Save the files of scripts and commands that have not succeeded, and return where they are."""
+    row, folder = job_row(asker(opened), identity), delivery.save or delivery.output
+    is_single = row["tasks"]["total"] == 1
+    if row["state"] == "done" and not row["tasks"]["failed"]:
+        if delivery.save and not delivery.lost:
+            drop_partial_files(row["job"], folder)
+        return None
+    if folder is None and (delivery.as_json or not is_single):
+        return None
+    if is_single and row["tasks"]["running"]:
+        running = job_details(asker(opened), identity)["tasks_detail"][0]
+        return save_partial_files(opened, row["job"], running, folder)
+    return (
+        save_failed_files(opened, identity, folder, task) if is_single or row["state"] != "running" else None
+    )
 
 
 def _show_summary(

@@ -91,8 +91,10 @@ def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None,
         raise click.UsageError(
             "leave out --with: a workflow, or a script with --working-dir, gets that folder"
         )
-    if given["checkpoint"] is not None:
-        raise click.UsageError("--checkpoint needs --command; in a workflow, give the task a 'checkpoint'")
+    if given["checkpoint"] is not None and not is_script:
+        raise click.UsageError(
+            "--checkpoint needs --command or a script; in a workflow, give the task a 'checkpoint'"
+        )
     if is_script:
         return launch(_script(words, options, given, stdin), given)
     return launch(_workflow(words, options), given)
@@ -133,6 +135,7 @@ def _script(
     from swarm.client.specs.scripts import script_payload
     from swarm.client.specs.sendable import readable
     from swarm.client.specs.source.module_script import module_payload
+    from swarm.client.specs.tasks import check_checkpoint
 
     if options.get("speculative"):
         raise click.UsageError(
@@ -152,6 +155,9 @@ def _script(
     use_workspace(workspace, options)
     if given.get("spread"):
         payload["spread"] = True
+    if (checkpoint := given.get("checkpoint")) is not None:
+        payload["checkpoint"] = checkpoint and Path(checkpoint).as_posix()
+        check_checkpoint(payload["checkpoint"], {}, ())
     if given["shows_output"]:
         payload["env"] = {OUTPUT_VARIABLE: "1"}
     piped = _inherited_input(words, payload, given["is_module"]) if stdin is None else piped_input(stdin)

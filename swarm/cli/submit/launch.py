@@ -18,6 +18,7 @@ from swarm.cli.jobs.follow import Follower
 from swarm.cli.jobs.repeated_errors import RepeatedErrors
 from swarm.cli.jobs.restarts import Restarts
 from swarm.cli.jobs.terminal import Terminal
+from swarm.cli.jobs.unfinished.failed import save_failed_files
 from swarm.cli.shared import ask, complain, connect, load_client
 from swarm.cli.submit.options import follow_settings
 from swarm.cli.text import counted, printable
@@ -217,7 +218,7 @@ def _run(opened: Mesh, job: ClientJob, work: Work, delivery: Delivery, shows_out
 
 
 def _interrupt(opened: Mesh, job: ClientJob, delivery: Delivery, home: Path | None, mesh: str) -> None:
-    """Cancel a job, and save what has ended."""
+    """Cancel a job, and save what has ended and what the stopped tasks have written."""
     from swarm.core.errors import SwarmError
     from swarm.core.ids import short
 
@@ -236,6 +237,8 @@ def _interrupt(opened: Mesh, job: ClientJob, delivery: Delivery, home: Path | No
     delivery.keep_up(opened, job, is_last=True)
     if job.counts[1] and delivery.places():
         complain(f"the results so far are in {' and '.join(delivery.places())}")
+    if not is_sending:
+        save_failed_files(opened, name, delivery.save)
 
 
 def _cancel(opened: Mesh, job: ClientJob) -> bool:

@@ -80,7 +80,7 @@ def job_options(command: C) -> C:
             "that are safe to run twice at once.",
         ),
         _quorum_options,
-        click.option("--checkpoint", metavar="FILE", help="Keep this state file for the next attempt."),
+        click.option("--checkpoint", metavar="PATH", help="Keep this state file for the next attempt."),
         click.option("--timeout", type=Duration(), help="Time limit per task, e.g. 90s or 1h30m."),
         click.option("--cpus", type=click.FloatRange(min=0), metavar="N", help="CPU cores per task."),
         size_option("--memory", "Memory limit per task, e.g. 500M (MB) or 500Mi (MiB)."),

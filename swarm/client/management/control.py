@@ -13,6 +13,7 @@ from swarm.core.errors import SwarmError
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
     from swarm.client.management.session import Session
+    from swarm.wire.job_part import TaskSpec
 
 CANCEL: Final = "cancel"
 SUSPEND: Final = "suspend"
@@ -104,7 +105,21 @@ def retry_job(opened: Session, identity: str) -> tuple[ClientJob, int, bytes]:
         script = next((task.payload for task in part.tasks if task.kind == KIND_SCRIPT), b"")
         if script and (path := opened.call("job", {"job": told["job"]}, ASK_TIMEOUT_S).get("script")):
             job.meta["script"] = path
-        job.builder.add_specs(part.tasks, brought)
+        job.builder.add_specs([_resuming(opened, told["job"], one) for one in part.tasks], brought)
         if job.builder.task_count() >= int(told["tasks"]) or not part.tasks:
             job.is_complete = True
             return job, int(told.get("total", told["tasks"])), script
+
+
+def _resuming(opened: Session, job: bytes, spec: TaskSpec) -> TaskSpec:
+    """Return a task of an ended job; a script with its last checkpoint, unless that breaks a signature."""
+    from swarm.core.ids import short
+    from swarm.wire.codec import pack, unpack_untrusted
+    from swarm.wire.job_part import TaskSpec
+    from swarm.wire.messages import KIND_SCRIPT
+
+    order: Any = unpack_untrusted(spec.payload) if spec.kind == KIND_SCRIPT and not spec.signature else {}
+    if "checkpoint" not in order or not (saved := opened.caches.last_checkpoint(short(job))):
+        return spec
+    work = (spec.kind, spec.name, spec.function, pack({**order, "resume": saved}), spec.inputs)
+    return TaskSpec(*work, spec.output_count, spec.options, spec.is_kept)

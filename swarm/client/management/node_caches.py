@@ -2,14 +2,31 @@
 
 from __future__ import annotations
 
-import functools
+import os
+import tempfile
+import time
+from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Any, final
+from typing import Any, Final, NamedTuple, final
 
 from swarm.client.inference.nodes import Nodes
+from swarm.core.errors import StorageError
 from swarm.core.ids import NODE_ID_SIZE, parse_short
+from swarm.exec.ipc.node_requests import ERROR
 from swarm.exec.ipc.wheels import wheel_name
-from swarm.net.transfer.object_client import ObjectClient
+
+_NOTICE_S: Final = 3.0
+_ORDER_S: Final = 15.0
+"""How long the order to stop a task may take to reach its node."""
+_SNAPSHOT_S: Final = 900.0
+
+
+class Cached(NamedTuple):
+    """An object in a cache: its hexadecimal digest, its bytes, and the row of its node."""
+
+    digest: str
+    size: int
+    node: dict[str, Any]
 
 
 @final
@@ -30,20 +47,78 @@ class NodeCaches:
         """Delete what only this job has used, given its short id."""
         self._ask(f"remove.{job}")
 
-    def fetch_failed(self, job: str, folder: Path) -> dict[int, Path]:
-        """Bring the packed directories that failed tasks have left into a folder; return them by task."""
-        left = [(one, row) for row in self._ask(f"failed.{job}") for one in row.get("files", ())]
-        last = {one[0]: (*one[2:], row) for one, row in sorted(left, key=lambda pair: pair[0])}
+    def wait_stopped(self, job: str, is_all: bool, say: Callable[[str], object] = len) -> None:
+        """Wait until the stopped scripts and commands of a job have stored their files.
 
-        async def fetch(name: str, size: int, row: dict[str, Any], client: ObjectClient) -> Path:
-            digest, addresses = bytes.fromhex(name), [(host, port) for host, port in row["addresses"]]
-            source = (
-                parse_short(row["id"], NODE_ID_SIZE),
-                self._nodes._addresses[: row["is_entry"]] + addresses,
-            )
-            return await client.fetch_object(wheel_name(digest), digest, size, [source], folder)
+        With `is_all`, those that still run are about to be stopped. `say` takes a line about a long wait.
+        """
+        notice = f"waiting for job {job} to stop; `swarm results {job} --save DIR` also saves its files later"
+        for waited_s in _polling(say, notice):
+            states = [one for one, _ in self._answers(f"running.{job}.0")]
+            if not (any(states) or (states and is_all and waited_s < _ORDER_S)):
+                return
 
-        return {task: self._nodes._run(functools.partial(fetch, *one)) for task, one in last.items()}
+    def failed(self, job: str) -> dict[int, Cached]:
+        """Return the packed directories that failed and stopped tasks have left, by task."""
+        return self._latest(f"failed.{job}")
+
+    def last_checkpoint(self, job: str) -> bytes:
+        """Return the last checkpoint of a script that has failed or was stopped, b"" if no node has one."""
+        self.wait_stopped(job, is_all=True)
+        for one in self._latest(f"resumable.{job}.0").values():
+            with tempfile.TemporaryDirectory(prefix="swarm-") as scratch:
+                return self.fetch(one, Path(scratch)).read_bytes()
+        return b""
+
+    def fetch_snapshot(
+        self, job: str, task: int, cursor: str, folder: Path, say: Callable[[str], object]
+    ) -> Path | None:
+        """Bring what a task has changed since a cursor into a folder; None if it is no running program."""
+        question = f"snapshot.{job}.{task}.{os.urandom(8).hex()}.{cursor}"
+        for waited_s in _polling(say, f"waiting for the node of job {job} to pack its files"):
+            answer, row = max(self._answers(question), key=lambda pair: pair[0], default=(ERROR, {}))
+            if answer == ERROR:
+                break
+            if answer.startswith(ERROR) or waited_s > _SNAPSHOT_S:
+                why = answer[1:] or "the task stands still"
+                raise StorageError(f"node {row['name']} cannot pack the files of job {job}: {why}")
+            if answer:
+                digest, _, size = answer.partition(".")
+                try:
+                    return self.fetch(Cached(digest, int(size), row), folder)
+                finally:
+                    self._ask(f"remove.{job}.{digest}")
+        return None
+
+    def fetch(self, cached: Cached, folder: Path) -> Path:
+        """Bring an object into a folder, and return its file."""
+        digest, row = bytes.fromhex(cached.digest), cached.node
+        addresses = self._nodes._addresses[: row["is_entry"]] + [
+            (host, port) for host, port in row["addresses"]
+        ]
+        source = (parse_short(row["id"], NODE_ID_SIZE), addresses)
+        return self._nodes._run(
+            lambda client: client.fetch_object(wheel_name(digest), digest, cached.size, [source], folder)
+        )
+
+    def _latest(self, question: str) -> dict[int, Cached]:
+        left = sorted(self._answers(question), key=lambda pair: pair[0])
+        return {task: Cached(digest, size, row) for (task, _, digest, size), row in left}
+
+    def _answers(self, question: str) -> list[tuple[Any, dict[str, Any]]]:
+        return [(one, row) for row in self._ask(question) for one in row.get("files", ())]
 
     def _ask(self, question: str) -> list[dict[str, Any]]:
         return self._nodes._rows(f"all.files.{question}", 15.0)
+
+
+def _polling(say: Callable[[str], object], notice: str) -> Iterator[float]:
+    """Yield the seconds waited, ever more slowly, and say a notice once they are many."""
+    began = time.monotonic()
+    while True:
+        yield time.monotonic() - began
+        waited_s = time.monotonic() - began
+        if notice and waited_s > _NOTICE_S:
+            say(notice)
+            notice = ""
+        time.sleep(min(0.1 + waited_s / 10, 2.0))

@@ -387,7 +387,7 @@ def program(
     _, name, checked = split_options(options)
     _check_writable(write, content)
     if checkpoint is not None:
-        _check_checkpoint(checkpoint, content, write)
+        check_checkpoint(checkpoint, content, write)
         env = {**(env or {}), CHECKPOINT_VARIABLE: checkpoint}
     return Program(
         words,
@@ -429,7 +429,8 @@ def _variants(
     return found
 
 
-def _check_checkpoint(path: object, inputs: Mapping[str, object], writable: Sequence[str]) -> None:
+def check_checkpoint(path: object, inputs: Mapping[str, object], writable: Sequence[str]) -> None:
+    """Raise ConfigError unless a task with these inputs can keep its state at a path."""
     if not isinstance(path, str) or path in ("", "."):
         raise ConfigError(f"checkpoint is the path of a file such as 'state.dat', not {path!r}")
     _check_paths([path])

@@ -30,18 +30,37 @@ def script_with_work(script: Row, rows: list[Row]) -> Row:
         row
         for row in rows
         if row.get("parent") == script["job"]
-        and (script["state"] in ACTIVE or row["state"] not in ACTIVE)  # what outlives it is a job of its own
+        # What outlives it is a job of its own.
+        and (script["state"] in ACTIVE or row["state"] not in ACTIVE or row.get("is_auxiliary"))
     ]
-    sessions, failures = _summed([row["tasks"] for row in children if row["is_session"]]), []
+    counted = [row for row in children if not row.get("is_auxiliary")]
+    sessions, failures = _summed([row["tasks"] for row in counted if row["is_session"]]), []
     if "sessions" in script and script["sessions"]["tasks"]["total"] > sessions["total"]:
         sessions, failures = script["sessions"]["tasks"], script["sessions"]["failures"]
-    tasks = _summed([sessions, *[row["tasks"] for row in children if not row["is_session"]]])
+    tasks = _summed(
+        [sessions, call_counts(script, children), *[row["tasks"] for row in counted if not row["is_session"]]]
+    )
     if not tasks["total"] and not children:
         return script
     reason = next((row["reason"] for row in children if row["state"] in ACTIVE and row["reason"]), "")
     work = {"tasks": tasks, "jobs": [row["job"] for row in children], "reason": reason, "failures": failures}
-    estimates = [row["left_s"] for row in children if row.get("left_s")]  # the dashboard's rows have them
+    estimates = [
+        row["left_s"] for row in [script, *counted] if row.get("left_s")
+    ]  # the dashboard's rows have them
     return {**script, "work": work, **({"left_s": max(estimates)} if estimates else {})}
+
+
+def call_counts(script: Row, children: Iterable[Row] = ()) -> Row:
+    """Return the calls of a script's pools as ``tasks``.
+
+    The script reports them itself. The jobs of its pools would count some calls twice and others never.
+    """
+    calls = script.get("calls", {"done": 0, "total": 0})
+    running = sum(
+        [row["tasks"]["running"] for row in children if row.get("is_auxiliary") and row["state"] == "running"]
+    )
+    unknown = {"total": calls["done"] + running, "is_total_unknown": True} if calls["total"] is None else {}
+    return {**calls, "failed": 0, "running": running, **unknown}
 
 
 def as_one(row: Row) -> Row:

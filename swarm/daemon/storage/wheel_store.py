@@ -15,7 +15,7 @@ import trio
 from swarm.core.errors import ProtocolError, TransportError
 from swarm.core.ids import NodeId, short
 from swarm.core.machines import trusted_ids
-from swarm.daemon.storage.job_files import answer_about_files
+from swarm.daemon.storage.job_files import Program, answer_about_files
 from swarm.exec.ipc.wheels import WHEEL_FILES, wheel_file, wheel_name
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime.packages.env_cache import PACKAGES, remove_unused
@@ -42,6 +42,7 @@ class WheelStore:
         make_room: returns whether so many bytes fit into the store.
         bound: returns how many it could hold at most; blocks.
         why_closed: returns why the owner forbids transfers now, "" if they are allowed.
+        programs_of: returns the running scripts and commands of a job.
     """
 
     def __init__(
@@ -53,7 +54,9 @@ class WheelStore:
         make_room: Callable[[int], Awaitable[bool]],
         bound: Callable[[], int],
         why_closed: Callable[[], str],
+        programs_of: Callable[[str], list[Program]],
     ) -> None:
+        self._programs_of = programs_of
         self._me, self._store, self._members, self._objects = me, store, members, objects
         self._make_room, self._bound, self._why_closed = make_room, bound, why_closed
         self._fetching = trio.Lock()
@@ -67,7 +70,10 @@ class WheelStore:
         """
         subject, _, name = subject.partition(".")
         if subject != "all" and name.startswith("files."):
-            return {"files": await trio.to_thread.run_sync(answer_about_files, self._store, name[6:])}
+            programs = self._programs_of(f"{name}.".split(".")[2])
+            return {
+                "files": await trio.to_thread.run_sync(answer_about_files, self._store, name[6:], programs)
+            }
         if subject != "all" and name:
             is_asked = re.fullmatch(r"[a-z0-9][a-z0-9-]{0,200}", name) and not self._why_closed()
             ask = partial(trio.to_thread.run_sync, abandon_on_cancel=True, limiter=self._one_pip)

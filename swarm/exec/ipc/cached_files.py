@@ -20,8 +20,10 @@ BASE_BYTES_MIN: Final = 256 * 1024
 """Smaller objects never travel as their difference to a cached one."""
 USED: Final = "used"
 FAILED: Final = "failed"
-"""In place of `USED`, for the files that a failed task left; its number and attempt follow the name."""
-_MARK: Final = re.compile(r"\w+\.(?:[\w-]+\.used|[0-9a-f]{32}\.[0-9]+\.[0-9]+\.failed)")
+"""In place of `USED`, for the files that a failed or stopped task left; its number and attempt follow."""
+RESUMABLE: Final = "resumable"
+"""Likewise, for the last checkpoint of a failed script."""
+_MARK: Final = re.compile(r"\w+\.(?:[\w-]+\.used|[0-9a-f]{32}\.[0-9]+\.[0-9]+\.(?:failed|resumable))")
 
 
 def mark_used(store: Path, job: str, name: str, kind: str = USED) -> Path:

@@ -35,7 +35,9 @@ import trio
 
 from swarm.core.effects import ExecutorTask
 from swarm.core.errors import DecodeError
+from swarm.core.ids import short
 from swarm.core.resources import whole_cores
+from swarm.exec.ipc.node_requests import announce_stop
 from swarm.exec.ipc.server_frames import ENDED, FREEZE, HOLD, KILL, PREPARE, SPAWN, TERMINATE, THROTTLE
 from swarm.exec.ipc.withdrawal import withdraw
 from swarm.exec.isolation.killing import kill_marked, reason_of_end
@@ -57,6 +59,7 @@ from swarm.wire.executor_frames import (
     HIBERNATE,
     LEFT,
     READY,
+    STOP_REASONS,
     STOPPED,
     WHEELS,
     WITHDRAWN,
@@ -73,6 +76,8 @@ REST_S: Final = 60.0
 """How long a fork server stays without executors."""
 STOP_S: Final = GRACE_S + 2.0
 """Between SIGTERM and SIGKILL for a process, which first gives its command `GRACE_S`."""
+STORE_S: Final = 900.0
+"""For storing the files of a stopped script or command: some gigabytes on an SD card."""
 _POLL_S: Final = 0.02
 
 _SERVER_LOST: Final = "the fork server of this node was killed, and with it all tasks that ran here"
@@ -242,7 +247,7 @@ class ExecutorPool:
         """Kill an executor and everything it started; `on_exit` tells `reason`.
 
         One that has ended, or is being killed, is no error. `with_grace`, a process that has asked for it
-        first gets SIGTERM and up to `STOP_S`.
+        first gets SIGTERM and up to `STOP_S`. So does a script or command, for one of `STOP_REASONS`.
         """
         link = self._links.get(executor)
         if executor in self._hibernations and self._nursery is not None:
@@ -255,6 +260,8 @@ class ExecutorPool:
         self._counts["killed"] += 1
         if with_grace and link.wants_grace and self._nursery is not None:
             self._nursery.start_soon(self._kill_when_stopped, link)
+        elif with_grace and reason in STOP_REASONS and link.program() and self._nursery is not None:
+            self._nursery.start_soon(self._stop_program, link)
         else:
             self._order([KILL, link.generation], [])
 
@@ -284,6 +291,23 @@ class ExecutorPool:
     async def _kill_when_stopped(self, link: ExecutorLink) -> None:
         await self._stop_process(link)
         self._order([KILL, link.generation], [])
+
+    async def _stop_program(self, link: ExecutorLink) -> None:
+        link.is_terminated, began = True, trio.current_time()
+        announce_stop(link.home)
+        self._order([TERMINATE, link.generation], [])
+        while link.program() and trio.current_time() - began < (STORE_S if link.wants_grace else STOP_S):  # noqa: ASYNC110 - it is rare
+            await trio.sleep(_POLL_S)
+        if link.is_open:
+            self._order([KILL, link.generation], [])
+
+    def programs_of(self, job: str) -> list[tuple[int, Path, bool]]:
+        """Return the scripts and commands of a job: task, scratch folder, and whether it is being stopped."""
+        return [
+            (key[1], link.home, bool(link.kill_reason))
+            for link in self._links.values()
+            if (key := link.program()) and short(key[0]) == job
+        ]
 
     def freeze_nowait(self, is_frozen: bool) -> None:
         """Let all executors and everything they started stand still, or go on."""

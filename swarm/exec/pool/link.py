@@ -19,7 +19,7 @@ import trio
 
 from swarm.core.effects import ExecutorTask
 from swarm.core.errors import DecodeError
-from swarm.core.ids import DIGEST_SIZE
+from swarm.core.ids import DIGEST_SIZE, AttemptKey
 from swarm.exec.ipc.outbox import FloodGauge, OutboxPage, create_page
 from swarm.exec.ipc.permits import PermitPipe
 from swarm.exec.pool.cgroups import ExecutorGroup
@@ -46,7 +46,7 @@ from swarm.wire.executor_frames import (
     pack_executor_frame,
 )
 from swarm.wire.live import STREAM_ITEMS, STREAM_PROGRESS
-from swarm.wire.messages import KIND_PROCESS
+from swarm.wire.messages import KIND_PROCESS, KIND_PROGRAM, KIND_SCRIPT
 
 _FRAME_SIZES: Final = {
     LEFT: 2,
@@ -62,6 +62,7 @@ _FRAME_SIZES: Final = {
     HIBERNATE: 8,
 }
 _ENDS: Final = (DONE, FAILED, DECLINED)
+_PROGRAMS: Final = (KIND_PROGRAM, KIND_SCRIPT)
 RECEIVE_SIZE: Final = 256 * 1024
 RAW_SIZE: Final = 65536
 TAIL_SIZE_MAX: Final = 4096
@@ -93,7 +94,7 @@ class ExecutorLink:
         offence: handle of the task for which it is killed, why, seconds it ran, and whose fault that is (one
             of the ERROR_ kinds).
         held: handle of the task for which it stands still (`swarm.exec.pool.cpu_throttle`), 0 for none.
-        wants_grace: it is a process that has to stop something before it is killed.
+        wants_grace: it has to stop something, or to store files, before it is killed.
         has_told_grace: the frames being delivered say so, or that it has stopped.
         is_terminated: it was sent SIGTERM for that.
         process: its task, if that is a process.
@@ -117,6 +118,7 @@ class ExecutorLink:
         self.process: ExecutorTask | None = None
         self.members: object = None
         self.is_hibernating = self.is_own = False
+        self._programs: dict[object, AttemptKey] = {}
         self._deliver = deliver
         self._gauge = FloodGauge(output_bytes)
         self._flooded = 0
@@ -172,6 +174,10 @@ class ExecutorLink:
         """Return whether it has a task, begun or not, and shall go on with it."""
         return self._open_count > 0 and self.is_open and not self.kill_reason
 
+    def program(self) -> AttemptKey | None:
+        """Return the attempt that it runs or is stopping, if that is a script or command."""
+        return self._programs.get(self._page.handle()) if self.is_open else None
+
     def pins(self) -> list[str]:
         """Return the numbers of the GPIO pins that its task holds."""
         return pins_in(self.resources + self.claimed)
@@ -205,6 +211,9 @@ class ExecutorLink:
             asked = Asked(task.memory_bytes, task.cpus, task.disk_bytes, task.kind == KIND_PROCESS)
             self._asked.append((task.handle, asked))
         self._frames.changes.clear()
+        for task in tasks:
+            if task.kind in _PROGRAMS:
+                self._programs[task.handle] = (task.job, task.task, task.attempt)
         self._permits.give(handles)
         self._open_count += len(tasks)
         sent = 0
@@ -237,6 +246,8 @@ class ExecutorLink:
             self._receive_gathered()
             recalled, self._recalled = self._recalled, []
             self._open_count -= len(recalled)
+            for handle in recalled:
+                self._programs.pop(handle, None)
             self._deliver(self, [[RECALLED, recalled]])
 
     async def write(self) -> None:
@@ -397,6 +408,7 @@ class ExecutorLink:
             if kind in _ENDS:
                 self._open_count -= 1
                 self._ended = frame[1]
+                self._programs.pop(frame[1], None)
                 if frame[1] == self._flooded:  # its very last bytes were too many: nobody else shall pay
                     self._flooded = 0
                 if frame[1] == self._tail_of:
@@ -405,7 +417,7 @@ class ExecutorLink:
                 self._remember(frame[1], frame[3])
             elif kind == GRACE:
                 self.has_told_grace = True
-                self.wants_grace = frame[1] != 0 and self._asked[-1][1].is_process
+                self.wants_grace = frame[1] != 0 and (self._asked[-1][1].is_process or self.is_terminated)
         if frames:
             self._permits.push()
             self._deliver(self, frames)

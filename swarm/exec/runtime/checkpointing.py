@@ -55,7 +55,7 @@ frames: Final[list[list[Any]]] = []
 _saving: Final[list[_Saving]] = [_Saving()]
 
 
-def _current() -> _Saving:
+def current_saving() -> _Saving:
     """Return the state of the task in progress. It is made on demand: most tasks never need one."""
     if _saving[0].frame is not frames[0]:
         _saving[0] = _Saving()
@@ -63,7 +63,8 @@ def _current() -> _Saving:
     return _saving[0]
 
 
-def _given() -> bytes:
+def given_checkpoint() -> bytes:
+    """Return the data of the checkpoint that the task in progress resumes from, b"" for none."""
     return frames[0][RESTORED_FIELD] if frames and len(frames[0]) > RESTORED_FIELD else b""
 
 
@@ -87,7 +88,7 @@ def checkpoint(state: object, *, every_s: float | None = None) -> bool:
     """
     if every_s is not None and not _is_duration(every_s):
         raise ConfigError(f"every_s is a number of seconds, 0 or more, not {every_s!r}")
-    if not frames or not _current().is_due(every_s) or not progress_reporting.is_executor():
+    if not frames or not current_saving().is_due(every_s) or not progress_reporting.is_executor():
         return False
     save_state(state, ORDINARY)
     return True
@@ -95,7 +96,7 @@ def checkpoint(state: object, *, every_s: float | None = None) -> bool:
 
 def save_state(state: object, kind: int) -> None:
     """Save the state of this task; `swarm.wire.task_checkpoints` has the kinds."""
-    _current().send(encode_state(state), kind)
+    current_saving().send(encode_state(state), kind)
 
 
 def encode_state(state: object) -> bytes:
@@ -115,10 +116,10 @@ def _is_duration(value: object) -> bool:
 
 def restored_state() -> Any:
     """Return the state that the task in progress resumes from, None if there is none that can be loaded."""
-    data = _given()
+    data = given_checkpoint()
     if not data:
         return None
-    saving = _current()
+    saving = current_saving()
     if not saving.restored:
         saving.restored.append(_load(data))
     return saving.restored[0]
@@ -140,7 +141,7 @@ def _load(data: bytes) -> Any:
 def restore_file(path: Path) -> None:
     """Put the checkpoint file of a program in place, if there is one; it replaces an input of that name."""
     path.parent.mkdir(parents=True, exist_ok=True)
-    data = memoryview(_given())[1:]
+    data = memoryview(given_checkpoint())[1:]
     if not data:
         return
     path.unlink(missing_ok=True)
@@ -158,7 +159,7 @@ class _FileWatch:
     def __init__(self, path: Path) -> None:
         self.is_over: Final = threading.Event()
         self._path = path
-        self._saving = _current()
+        self._saving = current_saving()
         self._seen = self._saved = self._version()
 
     def run(self) -> None:

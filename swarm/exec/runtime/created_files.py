@@ -14,7 +14,7 @@ from swarm.exec.ipc.environment import entered_folder
 from swarm.exec.runtime.calls.outside_writes import OutsideWrites
 from swarm.exec.runtime.data.files import keep_place
 from swarm.exec.runtime.data.task_data import OutputWriter
-from swarm.trees.changes import Snapshot
+from swarm.trees.changes import Snapshot, Written, written_at
 from swarm.trees.originals import Original, digest_and_size, original_of, pack_originals
 from swarm.trees.walk import Entry, walk
 from swarm.wire.facts import Output
@@ -67,6 +67,15 @@ class CreatedFiles:
         if not self._folder.is_dir() or not any(self._folder.iterdir()):
             return writer.keep(index, ENCODING_RAW, b"")
         return keep_place(self._folder, index, label, ".", writer, pack_originals(self._originals()))
+
+    def written(self, _tails: Path) -> dict[str, Written | None]:
+        """Return what the running task has created or changed so far."""
+        return {
+            entry.name: one
+            for before in filter(None, (self._working_dir, self._before))
+            for entry in before.changes()
+            if (one := written_at(before.root, entry.name, entry.status))
+        }
 
     def _originals(self) -> dict[str, Original]:
         """Return the versions that the task was sent of the files that are left in the folder."""

@@ -16,7 +16,7 @@ A program's payload is a msgpack map; all keys but argv may be left out:
 * ``variants``: maps with a ``condition`` (`swarm.core.variants`), and keys that replace those above.
 
 A script's payload is a map with ``name``, ``source``, ``args``, ``env``, ``files`` (path to bytes),
-``stdin`` and ``created``.
+``stdin``, ``created``, ``checkpoint`` (a path) and ``resume`` (the checkpoint of the job that it retries).
 
 What a program prints and nobody takes as an output is streamed; a program that ends badly fails the
 attempt with the last it said. What it left running is killed.
@@ -33,6 +33,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import time
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import ExitStack, closing, suppress
 from functools import cache, partial
@@ -41,11 +42,17 @@ from typing import IO, TYPE_CHECKING, Any, Final
 
 from swarm.core.errors import DecodeError
 from swarm.core.variants import first_met, why_no_variant
+from swarm.exec.ipc.node_requests import (
+    ERROR,
+    answer_snapshot_request,
+    clear_snapshot_requests,
+    take_snapshot_request,
+)
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE, SLOT_MARK, TRAITS_VARIABLE
 from swarm.exec.ipc.withdrawal import before_effect
 from swarm.exec.isolation.killing import kill_children
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
-from swarm.exec.isolation.usage import children_of
+from swarm.exec.isolation.usage import children_of, is_ending, process_tree
 from swarm.exec.runtime.calls.outside_writes import with_scripts
 from swarm.exec.runtime.calls.program_slots import held_slot
 from swarm.exec.runtime.calls.work_folder import unpack_selection
@@ -59,6 +66,8 @@ from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.python_path import path_with_own_python
 from swarm.exec.runtime.start_errors import is_shortage, missing_command, not_found, why_not_started
 from swarm.exec.runtime.startup import with_startup
+from swarm.exec.runtime.unfinished import stopping
+from swarm.exec.runtime.unfinished.task_files import TaskFiles
 from swarm.exec.runtime.workspace.input_status import restore, statuses_in
 from swarm.exec.runtime.workspace.program_files import TreeFiles
 from swarm.serialization.modules.package_versions import python_of_script
@@ -86,6 +95,9 @@ _PIECE_SIZE: Final = 65536
 READS_MAX: Final = 16
 """Pieces that are read of a pipe at its end: it holds no more, and somebody may print into it for ever."""
 _POLL_S: Final = 0.1
+_SERVE_S: Final = 0.25
+_EXIT_S: Final = 0.00005
+"""About how long a process takes to end after its pipes have closed."""
 
 HOME_VARIABLE: Final = "SWARM_HOME"
 _script_variables: Final[dict[str, str]] = {}
@@ -116,12 +128,7 @@ def run_program(
     order = _ProgramOrder(_own_variant(map_of(payload)), output_count)
     statuses = statuses_in(_tree[0].folder, order.writable) if _tree and order.created is not None else {}
     scratch, folder = folder, _place_for(folder, [*order.inputs, *order.outputs])
-    files = InputFiles(inputs, folder)
-    for path, index in order.inputs.items():
-        place = files.put(index, path, path in order.writable)
-        if path in order.writable and path in order.times:
-            with suppress(OSError, OverflowError):  # a time that this disk cannot store
-                os.utime(place, ns=(order.times[path], order.times[path]))
+    files = _put_inputs(order, inputs, folder)
     restore(statuses)
     argv = [_word(item, files, folder) for item in order.argv]
     if order.is_python:
@@ -139,14 +146,20 @@ def run_program(
         raise wrong(f"the stdin of {label} is a directory; give it one file")
     # Copying the variables costs a third of what it takes to start a short program.
     environment = {**os.environ, **order.environment} if order.environment else None
-    saved = _restored_file(order, folder)
     created = _track_files(
         scratch,
+        writer.store,
         None if order.created is None else with_scripts(folder, argv),
         files.as_sent,
         order.is_compared,
     )
-    try:
+    saved = _restored_file(order, folder)
+    with ExitStack() as ending:
+        ending.callback(files.close)
+        if stdout is not None:
+            ending.callback(stdout.unlink, missing_ok=True)
+        if created is not None:
+            ending.enter_context(created.kept_if_stopped(or_failed=bool(_tree or _beside)))
         with ExitStack() as stack:
             if any([SLOT_MARK in word for word in argv]):
                 slot = stack.enter_context(held_slot(writer.store.parent / ENVIRONMENTS))
@@ -155,6 +168,7 @@ def run_program(
             tracer = None if created is None or _tree else _tracer_for(order, writer.store.parent)
             guarded = _guard_output(scratch.parent, _tree[0] if _tree else tracer, stream)
             run = _Run(label, argv, folder, environment, order.is_shell, stdin, stdout, guarded, tracer)
+            run.files, run.home = created, scratch.parent
             if created is not None:
                 run.cpu_share = stack.enter_context(closing(CpuShare(run.pid(), scratch.parent)))
             run.finish(settle, _PIECE_SIZE if created is None else FAILED_STDOUT_SIZE_MAX)
@@ -165,10 +179,16 @@ def run_program(
         if created is not None and order.created is not None and 0 <= order.created < output_count:
             outputs[order.created] = created.keep(order.created, label, writer, stream)
         return outputs
-    finally:
-        files.close()
-        if stdout is not None:
-            stdout.unlink(missing_ok=True)
+
+
+def _put_inputs(order: _ProgramOrder, inputs: list[TaskInput], folder: Path) -> InputFiles:
+    files = InputFiles(inputs, folder)
+    for path, index in order.inputs.items():
+        place = files.put(index, path, path in order.writable)
+        if path in order.writable and path in order.times:
+            with suppress(OSError, OverflowError):  # a time that this disk cannot store
+                os.utime(place, ns=(order.times[path], order.times[path]))
+    return files
 
 
 def _guard_output(home: Path, watcher: TaskTree | ProgramTracer | None, stream: Stream) -> Stream:
@@ -245,18 +265,19 @@ def _place_for(scratch: Path, own: Iterable[str]) -> Path:
 
 
 def _track_files(
-    scratch: Path, words: list[str] | None, as_sent: AsSent, is_compared: bool = False
-) -> CreatedFiles | TreeFiles | None:
+    scratch: Path, store: Path, words: list[str] | None, as_sent: AsSent, is_compared: bool = False
+) -> TaskFiles | None:
     """Begin to note what a task writes, once its inputs are in place; `words` is None if nothing returns."""
     if _tree:
         _tree[0].adopt()
     if words is None:
         return None
-    return (
+    created = (
         TreeFiles(_tree[0], scratch, words, is_compared)
         if _tree
         else CreatedFiles(scratch, words, as_sent, *_beside)
     )
+    return TaskFiles(created, scratch.parent, store)
 
 
 def _link_beside(folder: Path, outputs: Iterable[str], returns_files: bool) -> None:
@@ -322,14 +343,31 @@ def run_script(
     environment = with_startup(environment, settings)
     argv = [sys.executable, "-u", name, *args]
     label = f"script {name!r}"
-    created = _track_files(scratch, None if order.get("created") is None else [*args, source], as_sent)
+    created = _track_files(
+        scratch, writer.store, None if order.get("created") is None else [*args, source], as_sent
+    )
     with ExitStack() as stack:
         stdin = _UNREADABLE if order.get("lacks_stdin") else None
         if order.get("stdin") is not None:  # outside its folder, where the script would list it
             apart = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=folder.parent)))
             stdin = InputFiles(list(inputs), apart).place(_index(order["stdin"], "stdin"))
-        _Run(label, argv, folder, environment, False, stdin, None, stream).finish(settle)
-    return [writer.keep(0, ENCODING_RAW, b"") if created is None else created.keep(0, label, writer, stream)]
+        inherited: list[int] = []
+        if created is not None:
+            stack.enter_context(created.kept_if_stopped(or_failed=True))
+        with ExitStack() as running:
+            if created is not None and (path := _text(order, "checkpoint", "")):
+                from swarm.exec.runtime.unfinished.script_checkpoints import ScriptCheckpoints  # few have any
+
+                saver = ScriptCheckpoints(folder, inside(folder, path), created, order.get("resume", b""))
+                running.enter_context(saver.watching())
+                environment |= {**saver.variables, CHECKPOINT_VARIABLE: str(folder / path)}
+                inherited.append(saver.line.fileno())
+            run = _Run(label, argv, folder, environment, False, stdin, None, stream, inherited=inherited)
+            run.files, run.home = created, scratch.parent
+            run.finish(settle)
+        return [
+            writer.keep(0, ENCODING_RAW, b"") if created is None else created.keep(0, label, writer, stream)
+        ]
 
 
 # The description
@@ -473,11 +511,15 @@ class _Run:
         stdout: Path | None,
         stream: Stream,
         tracer: ProgramTracer | None = None,
+        inherited: Sequence[int] = (),
     ) -> None:
         self._label, self._tracer = label, tracer
         self._command = (["sh", "-c", *argv] if is_shell else argv, folder, environment)
         self._stream = stream
         self.cpu_share: CpuShare | None = None
+        self.files: TaskFiles | None = None
+        self.home: Path | None = None
+        self._kill_at, self._serve_at = 0.0, time.monotonic() + _SERVE_S
         self._tail = {1: b"", 2: b""}
         self._stdout = stdout
         self._used: resource.struct_rusage | None = None
@@ -503,6 +545,7 @@ class _Run:
                     stdin=source,
                     stdout=target,
                     stderr=subprocess.PIPE,
+                    pass_fds=inherited,
                 )
                 self._process = spawn() if tracer is None else tracer.start(spawn, folder, self._siblings)
             except (OSError, ValueError) as error:
@@ -522,7 +565,7 @@ class _Run:
 
     def finish(self, settle: Settle | None = None, logged_max: int = _PIECE_SIZE) -> None:
         """Wait for the end; after a bad one, log so many bytes of standard output and raise AttemptFailed."""
-        process = self._process
+        process, serve_at = self._process, self._serve_at
         with selectors.DefaultSelector() as selector:
             for number, pipe in ((1, process.stdout), (2, process.stderr)):
                 if pipe is not None:
@@ -535,6 +578,8 @@ class _Run:
         for pipe in (process.stdout, process.stderr):
             if pipe is not None:
                 pipe.close()
+        if self._serve_at != serve_at:
+            self._finish_serving()
         if self._tracer is not None:
             self._tracer.finish()
         self._check_files()
@@ -543,7 +588,7 @@ class _Run:
             # A pipeline ends with the status of its last program, so there the shell's complaint must do.
             if name and (name if status == 127 else f": {name}: ") in said:
                 raise AttemptFailed(not_found(name, said, status_text(127)))
-        if status:
+        if status or self._kill_at:
             words, ended = verdict(self._label, status), status_text(status)
             if (size := self._log_stdout(logged_max)) >= _PIECE_SIZE:
                 words += f" after {size} bytes of standard output"
@@ -577,14 +622,20 @@ class _Run:
         return process.returncode is not None
 
     def _pass_on(self, selector: selectors.BaseSelector) -> None:
-        """Stream until the pipes end, or the program does while something it left behind holds them."""
+        """Stream until the program has ended; something that it left behind may still hold the pipes."""
         wait_s = 0.001
         left = READS_MAX
-        while selector.get_map():
+        while True:
             is_over = self._reap(os.WNOHANG)
+            if self.files is not None and stopping.is_requested[0]:
+                is_over = self._stop(self.files, is_over)
+            elif self.home is not None and time.monotonic() >= self._serve_at:
+                self._serve(self.home)
             if self.cpu_share is not None and not is_over:
                 self.cpu_share.look()
-            events = selector.select(0 if is_over else wait_s)
+            if not (is_over or selector.get_map()):
+                time.sleep(wait_s)  # a selector rounds up to milliseconds
+            events = selector.select(0 if is_over else wait_s) if selector.get_map() else []
             wait_s = min(2 * wait_s, _POLL_S)
             for key, _ in events:
                 data = os.read(key.fd, _PIECE_SIZE)
@@ -593,9 +644,38 @@ class _Run:
                     self._stream(key.data, _tree[0].printed(data) if _tree else data)
                 else:
                     selector.unregister(key.fileobj)
+                    wait_s = _EXIT_S
             left -= is_over
             if is_over and (not events or left == 0):
                 return
+
+    def _serve(self, home: Path) -> None:
+        """Take the node's request for the files so far, if there is one."""
+        self._serve_at = time.monotonic() + _SERVE_S
+        if self.files is not None:
+            self.files.serve()
+        elif request := take_snapshot_request(home):
+            answer_snapshot_request(home, request[0], ERROR)
+
+    def _finish_serving(self) -> None:
+        if self.files is not None:
+            self.files.finish_serving()
+        if self.home is not None:
+            clear_snapshot_requests(self.home)
+
+    def _stop(self, files: TaskFiles, has_ended: bool) -> bool:
+        """Signal the program's processes once, and return whether they have ended or their time is up."""
+        own = [pid for pid in children_of(os.getpid()) if pid not in self._siblings]
+        alive = [pid for top in own for pid in process_tree(top) if not is_ending(pid)]
+        alive = alive or [self._process.pid] * (not has_ended)
+        if not self._kill_at:
+            with files.around_stop():
+                stopping.interrupt(alive)
+            self._kill_at = time.monotonic() + stopping.STOP_GRACE_S
+        if time.monotonic() < self._kill_at:
+            return not alive
+        self._process.kill()
+        return True
 
     def _log_stdout(self, size_max: int) -> int:
         """Stream the end of a standard output that was to be a result, and return its whole size."""

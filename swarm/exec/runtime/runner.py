@@ -50,6 +50,7 @@ from swarm.exec.runtime.programs import Settle, helper_pids, run_program, run_sc
 from swarm.exec.runtime.progress_reporting import Teller
 from swarm.exec.runtime.ranges import run_items
 from swarm.exec.runtime.this_task import enter_task, is_last
+from swarm.exec.runtime.unfinished.stopping import stoppable
 from swarm.wire.executor_frames import (
     CPU_SHARE,
     DECLINED,
@@ -431,7 +432,8 @@ class Runner:
             return outputs
 
         try:
-            return [one.to_wire() for one in (tree.run_program(run, folder, self._say) if tree else run())]
+            with stoppable():
+                return [one.to_wire() for one in (tree.run_program(run, self._say) if tree else run())]
         except NeedsPrivileges as obstacle:
             self._say(
                 2, os.fsencode(f"swarm: starting again without a check for missed files, as {obstacle}\n")

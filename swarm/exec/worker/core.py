@@ -68,6 +68,7 @@ from swarm.exec.worker.reports import (
 from swarm.exec.worker.runs import Runs
 from swarm.exec.worker.slots import Slots
 from swarm.exec.worker.states import ExecutorState, Run, RunState
+from swarm.wire.executor_frames import CANCELLED, JOB_OVER, OUT_OF_TIME
 from swarm.wire.facts import Completion, Failure, Output, digest_of_inputs
 from swarm.wire.messages import INLINE_SIZE_MIN, KIND_COMPARISON, KIND_PROCESS, KIND_PROGRAM
 from swarm.wire.orders import Assignment, InputRef
@@ -173,7 +174,7 @@ class ExecCore:
             if run is None:
                 self._counts.unknown += 1
             else:
-                self.lifecycle.drop(run, "cancelled")
+                self.lifecycle.drop(run, CANCELLED)
 
     def retract(self, attempts: list[AttemptKey], now: float) -> list[AttemptKey]:
         """Drop those of the attempts that no executor was given yet, and return them."""
@@ -205,7 +206,7 @@ class ExecCore:
         """Drop everything of a job: attempts, completions remembered, and objects but those `staying`."""
         self._advance_clock(now)
         for run in self._runs.of_job(job):
-            self.lifecycle.drop(run, "its job is over")
+            self.lifecycle.drop(run, JOB_OVER)
         if staying is None:
             self._table.forget_job(job)
         else:
@@ -457,7 +458,7 @@ class ExecCore:
         executor = self._slots.executors[number]
         run = self._dispatcher.sent[executor.queue[0]]
         self._dispatcher.detach(run)
-        self._dispatcher.kill(executor, "its task ran out of time")
+        self._dispatcher.kill(executor, OUT_OF_TIME)
         took_s = max(0.0, now - executor.head_since)
         self.lifecycle.end(run, took_s, None, failure_of_timeout(run.assignment.timeout_s), now)
 

@@ -177,7 +177,7 @@ class Job:
         self.scope: Scope | None = None
         self.next_checkpoint: Checkpoint | None = None
         self.checkpoint_part, self.next_checkpoint_part = -1, -1
-        self.forgotten, self.items = (0, 0, 0), (-1, -1)
+        self.forgotten, self.items, self.pool_calls = (0, 0, 0), (-1, -1), (-1, -1)
         self.checkpointed: list[Task] = []
         self._pinned: dict[int, bool] = {}
         self.parts_added, self.parts_total = 0, 0

@@ -20,7 +20,7 @@ from swarm.scheduler.jobs.task_pages import selector
 from swarm.scheduler.jobs.task_states import DONE, FAILED
 from swarm.scheduler.jobs.task_table import ANY
 from swarm.wire.job_part import digest_of_task
-from swarm.wire.messages import ERROR_CANCELLED, ERROR_TASK
+from swarm.wire.messages import AUXILIARY, ERROR_CANCELLED, ERROR_TASK, ERROR_TIMEOUT
 
 DIGESTS_MAX: Final = 50_000
 """Tasks of a job that a script is told of: what is behind them it submits again."""
@@ -45,14 +45,21 @@ def has_caller_finished(jobs: dict[JobId, Job], caller: AttemptKey) -> bool:
 
 
 def is_script_cancelled(jobs: dict[JobId, Job], job: Job) -> bool:
-    """Return whether this is the session of a script that was cancelled, be it by its job or by its task."""
+    """Return whether this is the session of a script that was cancelled or ran out of time.
+
+    A pool's job is of no use after any end of its script.
+    """
     script = jobs.get(parent_of(job.meta))
     if script is None or script.is_cancelled:
         return script is not None
-    if job.caller is not None or not script.verdict or not script.failed:
+    if job.caller is not None or not script.verdict:
         return False  # functions are many in one job, and `is_caller_gone` tells of each
+    if job.meta.get(AUXILIARY) is True or not script.failed:
+        return job.meta.get(AUXILIARY) is True
     failures = [task.failure for task in script.tasks.read(script.tasks.find(_FAILED, 0, job.slice_tasks))]
-    return any([failure is not None and failure.kind == ERROR_CANCELLED for failure in failures])
+    return any(
+        [failure is not None and failure.kind in (ERROR_CANCELLED, ERROR_TIMEOUT) for failure in failures]
+    )
 
 
 def submitted(jobs: dict[JobId, Job], args: dict[str, object]) -> list[object] | None:

@@ -19,10 +19,10 @@ from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.recovery.loading import verdict_of
 from swarm.scheduler.recovery.script_starts import restarts_of
-from swarm.wire.messages import KIND_SCRIPT
+from swarm.wire.messages import AUXILIARY, KIND_SCRIPT
 from swarm.wire.processes import META_KEY
 
-LASTING: Final = ("wall_s", "submitted_at", "ended_at", "sessions", "restarts", "usage")
+LASTING: Final = ("wall_s", "submitted_at", "ended_at", "sessions", "restarts", "usage", "calls")
 """The fields that only the leader that ended a job knows. They travel with its end and into its tombstone."""
 UPLOAD_S_MAX: Final = 3600.0
 """A job that seems to have taken longer to reach the leader has met a wrong clock."""
@@ -37,9 +37,14 @@ def row_of(job: Job, records: JobRecords, now: float) -> dict[str, object]:
     parent, path = parent_of(job.meta), job.meta.get("script")
     if parent and META_KEY not in job.meta:
         row["parent"], row["is_session"] = short(parent), job.is_session
+        if job.meta.get(AUXILIARY) is True:
+            row["is_auxiliary"] = True
     if is_script(job):
         row["script"] = path[:1000] if isinstance(path, str) else ""
         row["restarts"] = restarts_of(records.facts_of(job.job).of_task(job.task_count - 1))
+        done, total = job.pool_calls
+        if done >= 0:
+            row["calls"] = {"done": done, "total": None if total < 0 else total}
     if record is not None and record.ended and job.is_loading:
         return {**row, **record.summary, "state": verdict_of(record)}
     if record is not None and job.verdict:
@@ -62,7 +67,7 @@ def final_row(job: Job, jobs: dict[JobId, Job], records: JobRecords, now: float)
     for one in [one for one in jobs.values() if one.is_session and one.meta.get("parent") == name]:
         if one.is_loading:
             return row
-        if META_KEY not in one.meta:
+        if META_KEY not in one.meta and AUXILIARY not in one.meta:
             told = one.counts()
             counts = [counts[at] + told[at] for at in range(3)]
             for task in one.tasks.read(one.tasks.find(_FAILED, 0, FAILURES_KEPT_MAX)):

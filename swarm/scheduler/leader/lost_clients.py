@@ -31,7 +31,10 @@ from swarm.scheduler.term import Part, Term
 from swarm.wire.messages import AUXILIARY, INTENT_CANCEL, SESSION_EXPIRED
 
 _TIMER_ORPHAN: Final = 1
+_TIMER_SCRIPT: Final = 2
 _AUXILIARY_ORPHAN_S: Final = 3.0
+SIGNAL_FIRST_S: Final = 2.0
+"""The tasks of a stopped script go on for so long: it is to get its signal before their errors."""
 
 
 @final
@@ -110,9 +113,14 @@ class LostClients(Part):
         """End the jobs that nobody has watched for long."""
         jobs = self.term.jobs
         while (due := self._timers.pop_due(now)) is not None:
-            job = jobs[due[1]]
+            job = jobs.get(due[1])
+            if job is None:
+                continue
+            if due[0] == _TIMER_SCRIPT:
+                if not (job.verdict or job.is_cancelled):
+                    self._end(job.job, now, True)
             # Nobody knows who watches at a node that has not reported.
-            if job.is_loading or may_run_again(jobs, job) or not self._dispatcher.has_all_reports():
+            elif job.is_loading or may_run_again(jobs, job) or not self._dispatcher.has_all_reports():
                 self.watch(job.job, now)
             elif self._is_orphan(job):
                 self._end(job.job, now, False)
@@ -125,7 +133,10 @@ class LostClients(Part):
         owner = jobs.get(job.owner)
         is_disowned = (self.term.records.verdict(job.owner) if owner is None else owner.verdict) != ""
         is_scripts = job.life[0] != "" or (job.is_session and not job.owner and caller is None)
-        if is_disowned or (is_scripts and is_script_cancelled(jobs, job)):
+        if is_scripts and not is_disowned and is_script_cancelled(jobs, job):
+            if not self._timers.is_set(_TIMER_SCRIPT, job.job):
+                self._timers.set(_TIMER_SCRIPT, job.job, now + SIGNAL_FIRST_S)
+        elif is_disowned:
             self._end(job.job, now, True)
         elif caller is not None and self._dispatcher.has_all_reports() and is_caller_gone(jobs, caller):
             is_unread = jobs[caller[0]].is_loading or self._pending.has(caller[0])

@@ -143,11 +143,16 @@ class Requests:
         )
 
     def answer_items(self, asked: Request, now: float) -> Answer:
-        """Take how many items of a job its client counts as done, and in all."""
-        job = find_job(self._jobs, asked.args.get("session"))
+        """Take how many items of a job its client counts as done, and in all; or the calls of a script."""
+        script = asked.args.get("script")
+        job = find_job(self._jobs, script or asked.args.get("session"))
         done, total = asked.args.get("done"), asked.args.get("total")
         if isinstance(job, Job) and isinstance(done, int) and done >= 0:
-            job.items = (done, max(done, total) if isinstance(total, int) else -1)
+            counts = (done, max(done, total) if isinstance(total, int) else -1)
+            if script:
+                job.pool_calls = counts
+            else:
+                job.items = counts
         return (True, None)
 
     def answer_only_on(self, asked: Request, now: float) -> Answer:

@@ -35,7 +35,8 @@ def usage_of(job: Job, is_script: bool, jobs: dict[JobId, Job], dispatcher: Disp
     """Return the usage of a job. A script that has started tasks counts those instead of itself."""
     started = _descendants(job, jobs) if is_script else []
     seconds: dict[NodeId, float] = {}
-    is_timed = True  # an actor waits for calls, and the caller of nested tasks for those
+    # The jobs of early pools expire. An actor waits for calls, and the caller of nested tasks for those.
+    is_timed = sum([max(one.items[0], 0) for one in started]) >= job.pool_calls[0]
     for one in started or [job]:
         for node, run_s in one.history.run_s.items():
             seconds[node] = seconds.get(node, 0.0) + run_s

@@ -72,7 +72,7 @@ from swarm.wire.checkpoint import Scope
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import LENT, TASKS_MAX, JobPart, Read, TaskOptions, TaskSpec, digest_of_task
 from swarm.wire.lent_calls import without_payloads
-from swarm.wire.levels import LEVEL_0_3, LEVEL_0_5, PACKAGES_LEVEL, WORKSPACE_LEVEL
+from swarm.wire.levels import LEVEL_0_3, LEVEL_0_5, LEVEL_0_6, PACKAGES_LEVEL, WORKSPACE_LEVEL
 from swarm.wire.messages import INLINE_SIZE_MAX, KIND_DATA, KIND_GROUP, KIND_PYTHON, KIND_SCRIPT
 from swarm.wire.orders import REFERRED_BYTES_MIN
 from swarm.wire.ranges import MARK
@@ -408,6 +408,8 @@ class JobBuilder:
         inputs = Inputs(self)
         if stdin is not None:
             payload, options = {**payload, "stdin": inputs.add(stdin)}, at_level(options, LEVEL_0_5)
+        if "checkpoint" in payload:
+            options = at_level(options, LEVEL_0_6)
         content = packed(dict(payload), f"the script {name!r}")
         return self._add(KIND_SCRIPT, checked_text(name, "the name"), None, content, inputs, options, ())
 

@@ -211,6 +211,10 @@ class OutputWriter:
             self._give_up(temporary, error)
         return Output(digest, size, encoding, None)
 
+    def path_of(self, index: int) -> Path:
+        """Return where output `index` is, unless it is inline."""
+        return self._store / f"{self._stem}.{index}"
+
     def temporary_path(self, index: int) -> Path:
         """Return where output `index` is written before it gets its name."""
         return self._store / f".{self._stem}.{index}.{os.getpid()}"
@@ -219,7 +223,7 @@ class OutputWriter:
         with contextlib.suppress(OSError, AttributeError):  # not every file system has attributes, nor system
             os.setxattr(temporary, DIGEST_ATTRIBUTE, digest)
         temporary.chmod(OBJECT_MODE)
-        temporary.replace(self._store / f"{self._stem}.{index}")
+        temporary.replace(self.path_of(index))
 
     def _give_up(self, temporary: Path, error: OSError) -> NoReturn:
         with contextlib.suppress(OSError):

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, final
 from swarm.exec.runtime.calls.outside_writes import OutsideWrites
 from swarm.exec.runtime.data.files import keep_place
 from swarm.exec.runtime.data.task_data import OutputWriter
+from swarm.trees.changes import Written
 from swarm.trees.originals import pack_originals
 from swarm.wire.facts import Output
 from swarm.wire.messages import ENCODING_RAW
@@ -28,6 +29,10 @@ class TreeFiles:
         self._since = None if is_compared else time.time()  # runs of a quorum must give equal bytes
         self._tree, self._scratch = tree, scratch
         self._outside = OutsideWrites(scratch, arguments)
+
+    def written(self, tails: Path) -> dict[str, Written | None]:
+        """Return what the running task has changed so far; see `swarm.workspace.writes.written_so_far`."""
+        return self._tree.written(tails)
 
     def keep(
         self, index: int, label: str, writer: OutputWriter, stream: Callable[[int, bytes], None]

@@ -19,9 +19,8 @@ from typing import Any, Final, NoReturn, TypeVar, final
 
 from swarm.core.errors import SwarmError
 from swarm.core.ids import DIGEST_SIZE
-from swarm.exec.ipc.cached_files import FAILED, USED, mark_used
+from swarm.exec.ipc.cached_files import USED, mark_used
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, NODE_VARIABLE
-from swarm.exec.ipc.wheels import wheel_file
 from swarm.exec.isolation import priority
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.scratch_removal import remove_folder
@@ -29,12 +28,13 @@ from swarm.exec.runtime import listing_order, progress_reporting
 from swarm.exec.runtime.checkpointing import frames
 from swarm.exec.runtime.client_requests import call_watcher, is_traced, return_files, tell_waiting, ticket
 from swarm.exec.runtime.data import relocated
-from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
+from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, missing_object, node_failure, sendable
 from swarm.exec.runtime.this_task import RunningTask, was_asked
 from swarm.exec.runtime.workspace import locked_opens
 from swarm.exec.runtime.workspace.open_files import open_to_write
 from swarm.exec.runtime.workspace.watcher import Watcher
+from swarm.trees.changes import Written
 from swarm.trees.originals import Original
 from swarm.trees.walk import listed, walk
 from swarm.wire.facts import CANNOT_FETCH, Failure, digest_of
@@ -255,7 +255,7 @@ class TaskTree:
 
     # Programs and scripts
 
-    def run_program(self, run: Callable[[], T], scratch: Path, say: Callable[[int, bytes], None]) -> T:
+    def run_program(self, run: Callable[[], T], say: Callable[[int, bytes], None]) -> T:
         """Run a program or script in the tree, which is restored afterwards."""
         try:
             return (
@@ -265,12 +265,7 @@ class TaskTree:
             say(2, os.fsencode(f"swarm: starting again with the files sent ahead, as {obstacle}\n"))
             self._call("reset", False)
             self._stop_watching()
-            return self.run_program(run, scratch, say)
-        except AttemptFailed:
-            if not self.header.is_in_place:
-                with contextlib.suppress(AttemptFailed, OSError, ValueError):  # the first failure matters
-                    self._keep_failed(scratch)
-            raise
+            return self.run_program(run, say)
         finally:
             self._call("reset", False)
 
@@ -318,16 +313,9 @@ class TaskTree:
             why = "it cannot arrive on demand" if self.only_job else CANNOT_FETCH
             self._call("refuse", name, f"{why}: {self._why_unwatched}")
 
-    def _keep_failed(self, scratch: Path) -> None:
-        """Keep what a failed task wrote in the store, where its client looks for it."""
-        self.gather(scratch, len)
-        if any(scratch.iterdir()):
-            task, stem = RunningTask(frames[0]), f".failed-{os.getpid()}"
-            output = OutputWriter(self._store, stem).keep_path(0, scratch)
-            if output.data is not None:
-                (self._store / f"{stem}.0").write_bytes(output.data)
-            mark_used(self._store, task.job, f"{output.digest.hex()}.{task.number}.{task.attempt}", FAILED)
-            (self._store / f"{stem}.0").replace(self._store / wheel_file(output.digest))
+    def written(self, tails: Path) -> dict[str, Written | None]:
+        """Return what `written_so_far` does; any thread may call it."""
+        return dict(self._call("written", tails))
 
     # The watcher
 

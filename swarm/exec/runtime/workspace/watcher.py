@@ -25,6 +25,7 @@ from swarm.core.errors import SwarmError
 from swarm.exec.ipc.cached_files import cache_if_pack, mark_used
 from swarm.exec.ipc.downloads import keep_to_rates, why_none
 from swarm.exec.ipc.missed_files import PLACEHOLDER, MissNotes
+from swarm.exec.ipc.node_requests import is_stop_announced
 from swarm.exec.ipc.store_quota import check_room
 from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.ipc.wheels import wheel_file
@@ -37,6 +38,7 @@ from swarm.exec.runtime.workspace import locked_opens
 from swarm.exec.runtime.workspace.open_files import OpenFiles, has_proc, held_among, open_in, open_in_group
 from swarm.exec.runtime.workspace.outside_effects import guard_effects
 from swarm.serialization.folders.directories import pack_directory
+from swarm.trees.changes import Written
 from swarm.trees.originals import CLAIMED, Original, pack_originals
 from swarm.wire.codec import pack
 from swarm.wire.facts import digest_of
@@ -61,7 +63,7 @@ from swarm.workspace.source import EXISTING, VERSION, WRITES
 from swarm.workspace.tracer import Tracer
 from swarm.workspace.tracer_process import receive, send
 from swarm.workspace.tree import Tree
-from swarm.workspace.writes import Writes
+from swarm.workspace.writes import Writes, written_so_far
 
 if TYPE_CHECKING:
     from swarm.workspace.confinement import Confinement
@@ -321,6 +323,10 @@ class Watcher:
             self._gate.claims.clear()
         return writes.originals, writes.warnings
 
+    def written(self, tails: Path) -> dict[str, Written | None]:
+        """Return what `written_so_far` does."""
+        return written_so_far(self._tree, tails)
+
     def _with_those_of_children(self, files: OpenFiles) -> OpenFiles:
         has_children = (
             self._tree.is_locked
@@ -425,10 +431,15 @@ class Watcher:
     def _ask(self, topic: str, payload: bytes, name: str) -> bytes:
         if client_requests.ticket[0] and (reason := why_none(self._store.parent / ENVIRONMENTS)):
             raise PermissionError(f"the owner of this node forbids transfers now ({name}): {reason}")
-        ask = partial(client_requests.ask_client, topic, payload, name, partial(send, self._side))
+        ask = partial(client_requests.ask_client, topic, payload, name, self._tell_waiting)
         answer = self._tracer.run_blocking(ask)
         keep_to_rates(self._store.parent / ENVIRONMENTS, len(payload), len(answer))
         return answer
+
+    def _tell_waiting(self, text: str) -> None:
+        if text and self._scratch is not None and is_stop_announced(self._scratch):
+            raise ClientGone("the task was stopped")  # its files cannot be stored while the tracer waits
+        send(self._side, text)
 
     def _ask_peer(self, *place: object) -> bytes:
         ask = importlib.import_module("swarm.client.processes.peer_chunks").ask_peer

@@ -10,6 +10,7 @@ from swarm.core.ids import DIGEST_SIZE, short
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.parentage import NO_LIFE, life_of
 from swarm.scheduler.jobs.reruns import may_run_again, submitted
+from swarm.scheduler.leader.lost_clients import SIGNAL_FIRST_S
 from swarm.scheduler.leader.retention.periods import ttl_of
 from swarm.wire.job_part import TaskOptions, digest_of_task
 from tests.unit.scheduler.scheduler_builder import JOB, OTHER_JOB, JobBuilder, bag, task
@@ -87,13 +88,15 @@ def test_a_session_without_a_client_lives_as_long_as_its_script() -> None:
 
 
 @pytest.mark.parametrize("index", [None, 0], ids=["its job", "its task"])
-def test_what_a_script_submitted_ends_at_once_when_it_is_cancelled(index: int | None) -> None:
+def test_what_a_script_submitted_ends_when_it_is_cancelled(index: int | None) -> None:
     env = SchedulerEnv()
     env.submit(bag(1), total=1, job=OTHER_JOB)
     env.submit(bag(1, **META), total=0)
     env.take_given(2)
     env.ask("cancel", job=OTHER_JOB, task=index)
     env.wait(1.0)
+    assert not env.job().verdict, "the script gets its signal first"
+    env.wait(SIGNAL_FIRST_S)
     assert env.job().verdict == "cancelled"
 
 

@@ -6,6 +6,7 @@ import pytest
 
 from swarm.core.ids import short
 from swarm.scheduler.jobs.parentage import caller_of
+from swarm.scheduler.leader.lost_clients import SIGNAL_FIRST_S
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import JobPart, TaskOptions
 from swarm.wire.messages import COMPLETIONS, INVENTORY, JOB_FORGET, REPORT_WANTED, RETRACTED, TASKS_BESIDE
@@ -207,4 +208,5 @@ def test_the_pool_of_a_script_is_cancelled_with_it_but_no_detached_job(is_sessio
     env.submit(bag(1, session=is_session, parent=short(JOB)), OTHER_JOB, total=int(not is_session))
     env.ask("cancel", job=JOB)
     env.wait(1.0)
+    env.wait(SIGNAL_FIRST_S)
     assert env.states(OTHER_JOB) == [state]

@@ -1,0 +1,66 @@
+"""What a node asks of an executor while that runs a script or command, and so does not read its channel.
+
+Requests and answers are the targets of links in the executor's scratch folder. A link appears whole, and the
+node follows none that a task has made.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from pathlib import Path
+from typing import Final
+
+_STOP: Final = ".swarm-stop"
+_SNAPSHOT: Final = ".swarm-snapshot"
+ERROR: Final = "!"
+"""Begins an answer that is an error. Alone, it says that the task returns no files. Others are
+``DIGEST.SIZE``."""
+
+
+def announce_stop(home: Path) -> None:
+    """On the node: let the executor's watcher, which takes no signals, know that the task is stopped."""
+    with contextlib.suppress(OSError):
+        (home / _STOP).symlink_to("stop")
+
+
+def is_stop_announced(home: Path) -> bool:
+    """Return whether :func:`announce_stop` was called."""
+    return bool(_read(home / _STOP))
+
+
+def request_snapshot(home: Path, token: str, cursor: str) -> str:
+    """On the node: ask for the changes since a cursor; repeat the call until the answer is not ""."""
+    if not (answer := _read(home / f"{_SNAPSHOT}-{token}")):
+        with contextlib.suppress(OSError):  # one request at a time
+            (home / _SNAPSHOT).symlink_to(f"{token}.{cursor}")
+    return answer
+
+
+def take_snapshot_request(home: Path) -> tuple[str, str] | None:
+    """In the executor: return the token and the cursor of a request that has no answer yet."""
+    token, _, cursor = _read(home / _SNAPSHOT).partition(".")
+    if not token:
+        return None
+    (home / _SNAPSHOT).unlink(missing_ok=True)
+    return None if _read(home / f"{_SNAPSHOT}-{token}") else (token, cursor)
+
+
+def answer_snapshot_request(home: Path, token: str, answer: str) -> None:
+    """In the executor: answer a request."""
+    with contextlib.suppress(OSError):
+        (home / f"{_SNAPSHOT}-{token}").symlink_to(answer[:250])
+
+
+def clear_snapshot_requests(home: Path) -> None:
+    """In the executor: remove the requests and answers of a task that has ended."""
+    with contextlib.suppress(OSError):
+        for link in home.glob(f"{_SNAPSHOT}*"):
+            link.unlink()
+
+
+def _read(link: Path) -> str:
+    try:
+        return os.readlink(link)  # noqa: PTH115 - it is no path
+    except OSError:
+        return ""

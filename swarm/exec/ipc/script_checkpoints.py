@@ -1,0 +1,25 @@
+"""What a script with ``--checkpoint`` and its executor share."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Final
+
+from swarm.trees.walk import walk
+
+LINE_VARIABLE: Final = "SWARM_CHECKPOINT_LINE"
+"""``DESCRIPTOR:INODE`` of the script's end of a socket to its executor."""
+BEGIN: Final = b"["
+"""The script is about to commit the files of calls. The executor echoes it once the checkpoint is safe."""
+END: Final = b"]"
+
+
+def checkpoint_files(path: Path) -> dict[Path, os.stat_result]:
+    """Return the files of a checkpoint, which is one file or a folder; none if it is missing."""
+    try:
+        if path.is_dir():
+            return {one.path: one.status for one in walk(path, is_strict=False) if one.is_file}
+        return {path: path.stat()} if path.is_file() else {}
+    except OSError:
+        return {}

@@ -1,0 +1,75 @@
+"""Stopping a script or command that is cancelled or out of time, which the node says by SIGTERM.
+
+An executor whose task returns no files dies at once. Another signals the task's processes, waits for them,
+stores the files and then dies. It reports nothing, since the node has dropped the attempt already.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+import threading
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from typing import Final
+
+from swarm.exec.runtime.progress_reporting import tell_grace
+
+STOP_GRACE_S: Final = 5.0
+"""Between the signal and SIGKILL."""
+
+is_requested: Final = [False]
+_is_deferred: Final = [False]
+
+
+@contextlib.contextmanager
+def stoppable() -> Iterator[None]:
+    """Run a task in this block, which the main thread enters; :func:`deferring` works within it."""
+    before = signal.signal(signal.SIGTERM, _on_signal)
+    try:
+        yield
+    finally:
+        if is_requested[0]:
+            _die()
+        signal.signal(signal.SIGTERM, before or signal.SIG_DFL)
+
+
+@contextlib.contextmanager
+def deferring() -> Iterator[None]:
+    """Within this block a stop only sets `is_requested`."""
+    _is_deferred[0] = True
+    try:
+        yield
+    finally:
+        _is_deferred[0] = False
+
+
+def interrupt(pids: Iterable[int]) -> None:
+    """Send SIGTERM to the processes that handle it or ignore SIGINT, and SIGINT to the others.
+
+    Without a handler, SIGTERM would end Python with neither its `finally` blocks run nor its files flushed.
+    """
+    for pid in pids:
+        masks: dict[bytes, int] = {}
+        with contextlib.suppress(OSError):
+            rows = map(bytes.split, Path(f"/proc/{pid}/status").read_bytes().splitlines())
+            masks = {row[0]: int(row[1], 16) << 1 for row in rows if row[0] in (b"SigCgt:", b"SigIgn:")}
+        wanted = masks.get(b"SigCgt:", 0) >> signal.SIGTERM | masks.get(b"SigIgn:", 0) >> signal.SIGINT
+        with contextlib.suppress(OSError):
+            os.kill(pid, signal.SIGTERM if wanted & 1 else signal.SIGINT)
+
+
+def _on_signal(_number: int, _frame: object) -> None:
+    if is_requested[0]:
+        return
+    if not _is_deferred[0]:
+        _die()
+    is_requested[0] = True
+    with contextlib.suppress(RuntimeError):  # the interrupted code may be in the midst of a frame
+        threading.Thread(target=tell_grace, args=(True,), daemon=True).start()
+
+
+def _die() -> None:
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)
+    signal.raise_signal(signal.SIGTERM)
