@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 import os
+import runpy
 import re
 import subprocess
 from pathlib import Path
@@ -97,7 +99,7 @@ def test_commands_can_be_pasted_into_bash_and_zsh(tmp_path: Path) -> None:
 
 
 def test_the_index_of_examples_has_them_all() -> None:
-    index = (DOCS / "faq.md").read_text(encoding="utf-8").partition("\n## Examples\n")[2]
+    index = (ROOT / "examples/README.md").read_text(encoding="utf-8")
     rows = re.findall(r"^\| (`.*?) \|", index, re.MULTILINE)
     listed = {name.strip("`/") for row in rows for name in row.split(", ")}
     assert listed == {path.name for path in (ROOT / "examples").glob("[a-z]*")}
@@ -123,6 +125,19 @@ def test_pages_that_the_source_names_exist() -> None:
     assert [name for name in named if not (ROOT / name).exists()] == []
 
 
-def test_the_readme_shows_the_example_that_it_runs() -> None:
+def test_the_quickstart_shows_the_example_that_the_readme_runs() -> None:
     _, _, code = (ROOT / "examples/primes.py").read_text(encoding="utf-8").partition('"""\n\n')
-    assert ("python", code) in BLOCK.findall((ROOT / "README.md").read_text(encoding="utf-8"))
+    assert "$ swarm python examples/primes.py" in (ROOT / "README.md").read_text(encoding="utf-8")
+    assert ("python", f"# primes.py\n{code}") in BLOCK.findall((DOCS / "quickstart.md").read_text(encoding="utf-8"))
+
+
+def test_the_plot_of_the_readme_has_every_run_of_its_data() -> None:
+    pytest.importorskip("matplotlib")
+    script = runpy.run_path(str(ROOT / "tools/plot_gain.py"))
+    results = json.loads(script["DATA"].read_text())["results"]
+    runs = [run for name, row in results.items() if not name.startswith("away") for run in row["medians"].values()]
+    panels = script["draw"](results).axes
+    assert sorted([bar.get_width() for one in panels for bar in one.patches]) == sorted(map(script["gain_of"], runs))
+    shown = re.findall(r"<!-- (.*?) -->", (DOCS / "figures/gain.svg").read_text(encoding="utf-8"))
+    texts = [text.get_text() for one in panels for text in (*one.texts, *one.get_yticklabels())]
+    assert set("\n".join(texts).splitlines()) <= set(shown), "run tools/plot_gain.py"

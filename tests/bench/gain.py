@@ -237,7 +237,7 @@ def parse() -> argparse.Namespace:
     add("--round-trip-ms", type=float, default=0)
     add("--cpu-count", type=int, default=1, help="the workers of Pool() on the laptop's one core")
     add("--flags", default="", help="of `swarm python`")
-    add("--json", type=Path, help="write all runs and the medians here")
+    add("--json", type=Path, help="write all runs and the medians here; its other rows are kept")
     add("--keep", type=Path, metavar="FOLDER", help="keep the first house up, with scripts for it in FOLDER")
     return parser.parse_args()
 
@@ -249,10 +249,12 @@ def main() -> int:
         race.report()
         results[race.title] = {"calls": race.count, "medians": race.medians(), "pairs": race.pairs}
         if options.json:
-            options.json.write_text(json.dumps({"arguments": sys.argv[1:], "results": results}, indent=1))
+            options.json.write_text(json.dumps({"arguments": sys.argv[1:], "results": results}, indent=1) + "\n")
 
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     options, results, everything = parse(), {}, []
+    if options.json and options.json.exists():
+        results.update(json.loads(options.json.read_text() or "{}").get("results", {}))
     chosen = [one for word in options.program for one in (SHORT if word == "short" else [word])]
     for name in options.house:
         programs = chosen or TABLE[name]

@@ -1,6 +1,6 @@
 """The owner comes first, measured: what a program loses, how soon tasks stop, what stopped ones cost.
 
-The figures and the machine they come from are in docs/reference/benchmarks.md. What a program loses is told
+What a program loses is told
 apart from what others take from it: it is the share of the tasks in the time that both had together, and the
 work that the program does less in each second of its own, as caches are shared.
 """

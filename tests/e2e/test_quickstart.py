@@ -32,7 +32,7 @@ def run(host: Host, shell: str, machine: str, line: str) -> str:
     url = visit(process) if line == "swarm dashboard" else ""
     output, errors = process.communicate(timeout=120)
     assert process.returncode == 0, f"{machine}$ {line}\n{output}{errors}"
-    return url + output
+    return url + output + errors
 
 
 def visit(dashboard: subprocess.Popen[str]) -> str:
@@ -58,7 +58,9 @@ def test_the_quickstart(host: Host, shell: str) -> None:
         pytest.skip(f"{shell} is not installed")
     nodes = {name: host.node(name) for name in ("laptop", "attic")}  # killed in the end, whatever happens
     invitation, job, commands = "", "", []
-    for language, text in BLOCK.findall((ROOT / "docs/quickstart.md").read_text(encoding="utf-8")):
+    page = (ROOT / "docs/quickstart.md").read_text(encoding="utf-8")
+    page = page.replace("5_000_000", "100_000").replace("348513", "9592")  # it would take half a minute
+    for language, text in BLOCK.findall(page):
         if language == "python":
             (host.folder / text.split()[1]).write_text(text, encoding="utf-8")  # "# name.py" comes first
             continue
@@ -70,4 +72,4 @@ def test_the_quickstart(host: Host, shell: str) -> None:
             job = output[:8] if "--detach" in line else job
             assert_shown(expected.replace(JOB, job), output)
             commands.append(line)
-    assert {"swarm submit --detach primes.py", "swarm dashboard"} <= set(commands)
+    assert {"swarm python primes.py", "swarm submit --spread --detach primes.py", "swarm dashboard"} <= set(commands)

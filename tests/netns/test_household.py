@@ -81,9 +81,10 @@ def test_quickstart(either):
         packed = (either.work / f"packed/{name}.gz").read_bytes()
         assert gzip.decompress(packed) == (either.work / name).read_bytes()
     page = (REPOSITORY / "docs/quickstart.md").read_text()
-    either.write("primes.py", re.search(r"# primes.py\n(.*?)```", page, re.DOTALL)[1])
-    assert either.sh("python primes.py")[0] == "9592 primes\n"
-    assert either.sh("swarm attach $(swarm submit --detach primes.py)")[0] == "9592 primes\n"
+    script = re.search(r"# primes.py\n(.*?)```", page, re.DOTALL)[1]
+    either.write("primes.py", script.replace("5_000_000", "100_000"))
+    assert either.sh("swarm python --remote primes.py")[0] == "9592 primes\n"
+    assert either.sh("swarm attach $(swarm submit --spread --detach primes.py)")[0] == "9592 primes\n"
 
 
 def test_ray(either):

@@ -1,4 +1,4 @@
-"""Frames between an executor and an external executor, defined in docs/guide/external-executors.md.
+"""Frames between an executor and an external executor, defined in docs/internals/executor-protocol.md.
 
 A frame is a u32 size (little-endian, of what follows), a u8 kind, and fields up to its end, each a u32 size
 and its bytes. Numbers are decimal text. An argument or an output is a field that begins with ``d`` and has

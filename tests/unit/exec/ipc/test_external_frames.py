@@ -1,4 +1,4 @@
-"""The protocol of own executors, byte for byte, as docs/guide/external-executors.md has it."""
+"""The protocol of own executors, byte for byte, as docs/internals/executor-protocol.md has it."""
 
 from __future__ import annotations
 
