@@ -40,6 +40,8 @@ EXECUTORS = "swarm/executors"
 """Links to the folders with the pipes by process group, for children that were started without variables."""
 PIPES_VARIABLE = "SWARM_IMPORT_PIPES"
 REQUESTS = "requests"
+FOR_SWARM = "for-swarm"
+"""Follows the name of a module that only the import of swarm itself asks for."""
 _LINE_SIZE_MAX = 512
 """Bytes that every system writes into a pipe at once."""
 
@@ -60,6 +62,14 @@ def start(prefix: str) -> None:
         for folder in hook.settings["node_sites"]:
             site.addsitedir(folder)
         hook.install()
+
+
+def _request_for(name: str) -> str:
+    frame: Any = sys._getframe()  # noqa: SLF001 - documented
+    while frame := frame.f_back:
+        if frame.f_code.co_name == "<module>" and str(frame.f_globals.get("__name__")).startswith("swarm."):
+            return f"{name} {FOR_SWARM}"
+    return name
 
 
 class _SharedFolder:
@@ -127,7 +137,7 @@ class ImportHook:
             return kept
         names = self._pending.get(name)
         if names and not self._is_shadowed(name, path) and not self._is_exempt(name):
-            reason = "" if all(map(self._has_arrived, names)) else self._ask("import", name)
+            reason = "" if all(map(self._has_arrived, names)) else self._ask("import", _request_for(name))
             if not reason:
                 self._pending.pop(name, None)
                 self._refresh()

@@ -14,7 +14,14 @@ from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.runtime.calls.child_processes import call_namespaces
 from swarm.exec.runtime.client_requests import ask_client
 from swarm.exec.runtime.packages.env_cache import EnvironmentFailed, full_disk_explained
-from swarm.exec.runtime.packages.import_hook import ARRIVED, EXECUTORS, PIPES_VARIABLE, REQUESTS, ImportHook
+from swarm.exec.runtime.packages.import_hook import (
+    ARRIVED,
+    EXECUTORS,
+    FOR_SWARM,
+    PIPES_VARIABLE,
+    REQUESTS,
+    ImportHook,
+)
 from swarm.exec.runtime.packages.node_wheels import NodeWheels
 from swarm.exec.runtime.packages.recipe import Recipe
 from swarm.exec.runtime.progress_reporting import note
@@ -145,9 +152,9 @@ class LateImports:
 
     def _answer(self, verb: str, name: str, text: str) -> str:
         if verb in ("import", "distribution"):
-            key = f"{verb} {name}"
+            key = f"{verb} {name} {text}"
             if key not in self._answers:
-                self._answers[key] = self._bring(name, verb == "import")
+                self._answers[key] = self._bring(name, verb == "import", text == FOR_SWARM)
             return self._answers[key]
         top = name.partition(".")[0]
         if verb == "kept":
@@ -166,7 +173,7 @@ class LateImports:
     def _arrived(self) -> set[str]:
         return {path.name for path in (self._prefix / ARRIVED).iterdir()}
 
-    def _bring(self, name: str, is_module: bool) -> str:
+    def _bring(self, name: str, is_module: bool, is_for_swarm: bool) -> str:
         from swarm.exec.runtime.packages.building import add  # most executors find all installed
 
         names: list[str] = self._settings["pending"][name] if is_module else [name]
@@ -183,7 +190,8 @@ class LateImports:
         except EnvironmentFailed as error:
             self.is_tied |= self._is_own_request and isinstance(error, Detached)
             if not {*names} <= self._own.keys():
-                return self._refused(name, error)
+                # The node runs swarm without it, so it is an optional import and no concern of the user.
+                return f"-{_reason_of(name, error)}" if is_for_swarm else self._refused(name, error)
             self._keep({*names}, _reason_of(name, error))
         return "+"
 
