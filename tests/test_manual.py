@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 import os
-import runpy
 import re
+import runpy
 import subprocess
 from pathlib import Path
 
@@ -128,16 +128,22 @@ def test_pages_that_the_source_names_exist() -> None:
 def test_the_quickstart_shows_the_example_that_the_readme_runs() -> None:
     _, _, code = (ROOT / "examples/primes.py").read_text(encoding="utf-8").partition('"""\n\n')
     assert "$ swarm python examples/primes.py" in (ROOT / "README.md").read_text(encoding="utf-8")
-    assert ("python", f"# primes.py\n{code}") in BLOCK.findall((DOCS / "quickstart.md").read_text(encoding="utf-8"))
+    assert ("python", f"# primes.py\n{code}") in BLOCK.findall(
+        (DOCS / "quickstart.md").read_text(encoding="utf-8")
+    )
 
 
 def test_the_plot_of_the_readme_has_every_run_of_its_data() -> None:
     pytest.importorskip("matplotlib")
     script = runpy.run_path(str(ROOT / "tools/plot_gain.py"))
     results = json.loads(script["DATA"].read_text())["results"]
-    runs = [run for name, row in results.items() if not name.startswith("away") for run in row["medians"].values()]
+    runs = [
+        run for name, row in results.items() if not name.startswith("away") for run in row["medians"].values()
+    ]
     panels = script["draw"](results).axes
-    assert sorted([bar.get_width() for one in panels for bar in one.patches]) == sorted(map(script["gain_of"], runs))
+    assert sorted([bar.get_width() for one in panels for bar in one.patches]) == sorted(
+        map(script["gain_of"], runs)
+    )
     shown = re.findall(r"<!-- (.*?) -->", (DOCS / "figures/gain.svg").read_text(encoding="utf-8"))
     texts = [text.get_text() for one in panels for text in (*one.texts, *one.get_yticklabels())]
     assert set("\n".join(texts).splitlines()) <= set(shown), "run tools/plot_gain.py"

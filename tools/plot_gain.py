@@ -69,7 +69,8 @@ def draw_house(axes: Axes, rows: dict[str, Any], height: int) -> None:
 def draw(results: dict[str, Any]) -> Figure:
     """Return the plot, with a panel for each house."""
     houses = [
-        {name: results[f"{house} {name}"] for name in PROGRAMS if f"{house} {name}" in results} for house in HOUSES
+        {name: results[f"{house} {name}"] for name in PROGRAMS if f"{house} {name}" in results}
+        for house in HOUSES
     ]
     heights = [max(2, *map(len, pair)) for pair in (houses[:2], houses[2:])]
     figure = Figure((9, 1.9 + 0.32 * sum(heights)), layout="constrained")
@@ -83,7 +84,8 @@ def draw(results: dict[str, Any]) -> Figure:
         handles=[Patch(color=colour, label=f"{run} run") for run, colour in COLOURS.items()], frameon=False
     )
     figure.supxlabel(
-        "Single runs unless marked. Seconds are those of plain python; ~ is extrapolated from samples.", fontsize=9
+        "Single runs unless marked. Seconds are those of plain python; ~ is extrapolated from samples.",
+        fontsize=9,
     )
     return figure
 

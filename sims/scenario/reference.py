@@ -1,6 +1,7 @@
 """The tables of keys in docs/simulator, made from the dataclasses that scenarios are bound to.
 
 docs/conf.py puts them in place of the markers ``<!-- keys: NAME -->`` when the manual is built.
+Run as a module, this prints them.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import importlib
 import inspect
 import itertools
 import re
+import sys
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
@@ -176,3 +178,9 @@ def _default_text(field: dataclasses.Field[Any]) -> str:
         return ""
     text = toml_text({"v": default}).removeprefix("v = ").strip()
     return f"`{text}`"
+
+
+if __name__ == "__main__":
+    sys.stdout.writelines(
+        [f"## {one}\n\n{table(one)}\n\n" for one in (*CLASSES, "fault-kinds", "generators")]
+    )

@@ -32,7 +32,7 @@ def run(host: Host, shell: str, machine: str, line: str) -> str:
     url = visit(process) if line == "swarm dashboard" else ""
     output, errors = process.communicate(timeout=120)
     assert process.returncode == 0, f"{machine}$ {line}\n{output}{errors}"
-    return url + output + errors
+    return url + output + "".join(re.findall(r"swarm: .*\n", errors))  # without the prompts
 
 
 def visit(dashboard: subprocess.Popen[str]) -> str:
@@ -72,4 +72,6 @@ def test_the_quickstart(host: Host, shell: str) -> None:
             job = output[:8] if "--detach" in line else job
             assert_shown(expected.replace(JOB, job), output)
             commands.append(line)
-    assert {"swarm python primes.py", "swarm submit --spread --detach primes.py", "swarm dashboard"} <= set(commands)
+    assert {"swarm python primes.py", "swarm submit --spread --detach primes.py", "swarm dashboard"} <= set(
+        commands
+    )

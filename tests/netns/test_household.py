@@ -84,7 +84,9 @@ def test_quickstart(either):
     script = re.search(r"# primes.py\n(.*?)```", page, re.DOTALL)[1]
     either.write("primes.py", script.replace("5_000_000", "100_000"))
     assert either.sh("swarm python --remote primes.py")[0] == "9592 primes\n"
-    assert either.sh("swarm attach $(swarm submit --spread --detach primes.py)")[0] == "9592 primes\n"
+    out, err = either.sh("swarm attach $(swarm submit --spread --detach primes.py)")
+    assert out == "9592 primes\n"
+    assert "warning" not in err
 
 
 def test_ray(either):

@@ -5,6 +5,8 @@ from __future__ import annotations
 import dataclasses
 import os
 import re
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -24,6 +26,11 @@ def test_markers_become_tables() -> None:
     built = with_tables(DOCUMENT)
     assert "<!--" not in built
     assert f"\n\n{table('gossip')}\n\n" in built
+
+
+def test_the_tables_can_be_read_without_building_the_manual() -> None:
+    printed = subprocess.check_output([sys.executable, "-m", "sims.scenario.reference"], text=True)
+    assert all(table(name) in printed for name in re.findall(r"<!-- keys: (\S+) -->", DOCUMENT))
 
 
 def test_every_section_has_a_table() -> None:
