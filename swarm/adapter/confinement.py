@@ -28,6 +28,7 @@ __all__ = [
     "can_trace",
     "end",
     "is_audited_test",
+    "path_to_top",
     "report",
     "stop_signal",
 ]
@@ -46,6 +47,11 @@ EVENTS: Final = frozenset(
 def can_trace() -> bool:
     """Return whether this executor's system calls are seen. If not, only what is reported is confined."""
     return is_traced[0]
+
+
+def path_to_top() -> str:
+    """Return the path from the project to where the names of a footprint begin; "." with one folder."""
+    return str(call_watcher[0]("path_to_top"))
 
 
 def stop_signal() -> int:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import os
 from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -14,6 +16,9 @@ from swarm.trees.selection import Selection, mentions_of
 from swarm.trees.walk import walk
 from swarm.workspace.capture import is_unlisted
 from swarm.workspace.errors import CHANGED, Outdated, Refused
+from swarm.workspace.folders.added import folders_among
+from swarm.workspace.folders.advice import is_users, path_to_send
+from swarm.workspace.folders.layout import FOLDERS_VARIABLE
 from swarm.workspace.project import Workspace
 
 if TYPE_CHECKING:
@@ -28,10 +33,14 @@ __all__ = [
     "Snapshot",
     "Workspace",
     "can_use_workspace",
+    "folders_among",
     "holding_writes",
+    "inherited_folders",
     "is_home",
     "is_unlisted",
+    "is_users",
     "mentions_of",
+    "path_to_send",
     "save_files",
     "walk",
     "with_version",
@@ -43,6 +52,11 @@ __all__ = [
 def can_use_workspace(mesh: Mesh) -> bool:  # noqa: ARG001 - the argument is released
     """Return whether tasks can see the current folder, as they can unless it is a home folder."""
     return not is_home(Path.cwd())
+
+
+def inherited_folders() -> list[str]:
+    """In a submitted script: return the folders of its workspace, if that has several."""
+    return list(filter(os.path.exists, json.loads(os.environ.get(FOLDERS_VARIABLE, "[]"))))
 
 
 def with_version(workspace: Workspace, version: Any = None) -> AbstractContextManager[None]:

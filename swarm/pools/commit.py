@@ -2,19 +2,31 @@
 
 from __future__ import annotations
 
+import ast
 import contextlib
 import os
+import re
 import shlex
 from pathlib import Path, PurePosixPath
 from typing import Final, final
 
 import swarm
-from swarm.adapter.files import CHANGED, HeldWrites, Outdated, Refused, Workspace, is_unlisted
+from swarm.adapter.files import (
+    CHANGED,
+    HeldWrites,
+    Outdated,
+    Refused,
+    Workspace,
+    is_unlisted,
+    is_users,
+    path_to_send,
+)
 from swarm.adapter.reruns import between_checkpoints
 from swarm.pools.calls import Conflict, NeedsClient, UnfitNode
 from swarm.pools.worker.transaction import Record
 
 _LINE_BYTES_MAX: Final = 4096
+_OUTSIDE: Final = re.compile(r"""it uses (['"].*['"]), which is outside the workspace""")
 
 
 @final
@@ -22,7 +34,7 @@ class Committer:
     """Commits the batches of one pool, one at a time."""
 
     def __init__(self, workspace: Workspace) -> None:
-        self._workspace, self._root = workspace, workspace.root
+        self._workspace, self._root = workspace, workspace.top
         self._updated: set[str] = set()
         self._transient: set[str] = set()
 
@@ -35,15 +47,40 @@ class Committer:
                 if finding.base == "program":
                     raise UnfitNode(f"a node lacks the program {finding.name!r}")
                 is_setting_of_node = finding.base == "home" and finding.name[0] == "." and finding.state
-                raise (UnfitNode if is_setting_of_node else NeedsClient)(
-                    f"it uses {path!r}, which is outside the workspace"
-                )
-        for name in sorted(record.footprint.seen.missed - self._workspace.returned):
+                if is_setting_of_node:
+                    raise UnfitNode(f"it uses {path!r}, which is outside the workspace")
+                raise _outside(Path(path), self._workspace.root)
+        workspace, seen = self._workspace, record.footprint.seen
+        if self._root != workspace.root:
+            self._screen_beside(record)
+        for name in sorted(seen.missed):
             if os.path.lexists(self._root / name):
+                layout = workspace.header.layout
                 for top in map(str, reversed(PurePosixPath(name, "_").parents[:-1])):
-                    if is_unlisted(self._root, top):
-                        cure = f"to send it, add --with {shlex.quote(top)}"
-                        raise NeedsClient(f"it uses {top!r}, which is hidden; {cure}")
+                    is_new = layout.own_name(name) not in workspace.returned
+                    if (
+                        is_new
+                        and layout.covers(top)
+                        and is_unlisted((self._root / top).parent, Path(top).name)
+                    ):
+                        cure = f"to send it, add --with {shlex.quote(layout.shown(top))}"
+                        raise NeedsClient(f"it uses {layout.shown(top)!r}, which is hidden; {cure}")
+
+    def with_advice(self, reason: str) -> str:
+        """Add to a node's reason for refusing a batch the option that helps, which only the client knows."""
+        if not (found := _OUTSIDE.fullmatch(reason)):
+            return reason
+        path = Path(os.path.normpath(self._root / os.path.expanduser(ast.literal_eval(found[1]))))
+        return str(_outside(path, self._workspace.root)) if is_users(path, self._workspace.root) else reason
+
+    def _screen_beside(self, record: Record) -> None:
+        """Check what a batch has done in the folders around the added ones, whose files its node lacks."""
+        workspace, seen = self._workspace, record.footprint.seen
+        for name in seen.written:
+            workspace.include_output(name)
+        for name in sorted({*seen.missed, *seen.listed}, reverse=True):
+            if os.path.lexists(path := self._root / name) and not workspace.covers(path):
+                raise _outside(path, workspace.root)
 
     def commit(self, record: Record, writes: HeldWrites, is_serial: bool) -> None:
         """Put the files of a batch in place; `is_serial` if no other call of the pool runs meanwhile.
@@ -101,6 +138,17 @@ def why_failed(error: BaseException) -> NeedsClient:
         return Conflict(text)
     is_of_node = isinstance(error, swarm.TaskError) and not getattr(error, "failure_code", "")
     return UnfitNode(text) if is_of_node else NeedsClient(text)
+
+
+def _outside(path: Path, root: Path) -> NeedsClient:
+    """Return that a call uses a path outside the workspace, with the option that adds it if there is one."""
+    wanted = path_to_send(path, root, is_wide=True)
+    if not wanted.exists() and is_users(wanted.parent, root):  # the call creates it
+        wanted = wanted.parent
+    if not (wanted.is_file() or (wanted.is_dir() and is_users(wanted, root))):
+        return NeedsClient(f"it uses {str(path)!r}, which is outside the workspace")
+    cure = f"to send it, add --with {shlex.quote(str(wanted))}"
+    return NeedsClient(f"it uses {str(wanted)!r}, which is outside the workspace; {cure}")
 
 
 def _begin_alike(part: Path, target: Path) -> bool:

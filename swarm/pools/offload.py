@@ -100,7 +100,7 @@ class Offload:
         attempt = self._attempts.setdefault(batch, _Attempt())
         if effect == core.SEND:
             if batch.is_check() and attempt.check is None:
-                attempt.check = Check(self._remote.workspace.root)
+                attempt.check = Check(self._remote.workspace.top)
                 with contextlib.suppress(swarm.SwarmError):  # before the local call can write
                     attempt.version = self._remote.workspace.refresh()
             self._sends.put(partial(self._send, batch, attempt))
@@ -212,7 +212,7 @@ class Offload:
             if reply.record is not None:
                 self._committer.screen(reply.record, attempt.writes)
             if reply.cause is not None:
-                self._fail(batch, reply.cause, reply.reason)
+                self._fail(batch, reply.cause, self._committer.with_advice(reply.reason))
                 return
             attempt.values = [_loaded(*one) for one in reply.results]
         except BaseException as error:

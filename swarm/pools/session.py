@@ -5,6 +5,7 @@ from __future__ import annotations
 import atexit
 import contextlib
 import os
+import sys
 import threading
 import time
 from pathlib import Path
@@ -12,7 +13,7 @@ from typing import Any, Final, final
 
 import swarm
 from swarm.adapter import current_mesh, make_private
-from swarm.adapter.files import Workspace, is_home
+from swarm.adapter.files import Workspace, folders_among, inherited_folders, is_home
 from swarm.adapter.nodes import WORKSPACE_LEVEL, feature_level, own_node_id, why_unavailable
 from swarm.adapter.reruns import cancel_earlier_runs, report_calls
 from swarm.adapter.variables import without_secrets
@@ -21,6 +22,7 @@ from swarm.errors import ConnectionLost, LocalProtocolError
 from swarm.pools.calls import NeedsClient
 from swarm.pools.driver import call_counts, stop_all
 from swarm.pools.options import may_spread, options
+from swarm.pools.summary import say
 
 NODES_AGE_S: Final = 2.0
 _ANSWER_S: Final = 20.0
@@ -112,12 +114,30 @@ def workspace_for(folder: Path) -> Workspace:
         raise NeedsClient(f"{root} is no project folder; run the program in a folder of its own")
     with _lock:
         if root not in _workspaces:
-            workspace = Workspace(root, in_place=True, live=True)
-            for path in options.paths if root == first else ():
-                workspace.add(first / path, path)
+            workspace = new_workspace(root)
+            workspace.needs_tracing = False  # a batch itself says that its node is unfit
             workspace.send_ahead(filter(None, [vars(one).get("__file__") for one in own_modules().values()]))
             _workspaces[root] = workspace
-        return _workspaces[root]
+    # This describes the added folders now, while no local call waits for it.
+    lines = _workspaces[root].skipped()
+    while lines:
+        say(lines.pop())
+    return _workspaces[root]
+
+
+def new_workspace(root: Path) -> Workspace:
+    """Return a workspace with the paths of ``--with`` and the program's arguments; raises ConfigError."""
+    workspace, first = Workspace(root, in_place=True, live=True), Path(options.root or root)
+    for path in sorted(options.paths):
+        if root == first and not Path(path).is_absolute():
+            workspace.add(first / path, path)
+        else:
+            workspace.include(first / path)
+    for path in inherited_folders():
+        workspace.include(path)
+    if options.root and not options.is_extension:
+        workspace.include_arguments(map(str, folders_among(sys.argv[1:], first)))
+    return workspace
 
 
 def follow_options() -> None:

@@ -48,10 +48,11 @@ def _own(name: str) -> Any:
 
 @functools.cache
 def _dask_scheduler() -> Any:
+    from pathlib import Path
+
     import swarm
     from swarm.adapter.files import can_use_workspace
-    from swarm.pools.options import options
-    from swarm.pools.session import current_session
+    from swarm.pools.session import current_session, new_workspace
     from swarm.pools.summary import say
 
     try:
@@ -60,9 +61,8 @@ def _dask_scheduler() -> Any:
         say(f"running on this computer only: {error}")
         return importlib.import_module("dask.threaded").get
     if session.mesh.is_private:  # else the program has opened one
-        mesh = swarm.connect(
-            workspace=can_use_workspace(session.mesh) and (options.paths or True), output=True
-        )
+        workspace: Any = can_use_workspace(session.mesh) and new_workspace(Path.cwd())
+        mesh = swarm.connect(workspace=workspace, output=True)
         atexit.register(mesh.close)
     return importlib.import_module("swarm.compat.dask").get
 

@@ -109,6 +109,7 @@ class IgnoreRules:
         self._by_folder: dict[Path, dict[str, _Rules]] = {}
         self._matchers: dict[Path, Callable[[str, bool], bool] | None] = {}
         self._asks_git = False
+        self._without_git: IgnoreRules | None = None
         self._in_git: dict[Path, _InGit | None] = {}
 
     @classmethod
@@ -123,9 +124,16 @@ class IgnoreRules:
         rules._asks_git = True
         return rules
 
+    def without_git(self) -> IgnoreRules:
+        """Return only the rules of `IGNORE_FILE`."""
+        if self._without_git is None:
+            self._without_git = IgnoreRules(self._root)
+            self._without_git.top = self.top
+        return self._without_git
+
     def reload(self) -> None:
         """Read the ignore files again when they are next needed."""
-        self._by_folder, self._matchers, self._in_git = {}, {}, {}
+        self._by_folder, self._matchers, self._in_git, self._without_git = {}, {}, {}, None
 
     def is_hidden(self, path: Path) -> bool:
         """Return whether a dot in a path keeps its content here: it does unless git tracks the path."""

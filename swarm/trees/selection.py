@@ -13,7 +13,7 @@ import posixpath
 import re
 import shlex
 import sys
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, Final, final
 
@@ -43,7 +43,8 @@ _COMPANIONS: Final = (".data", "_data", "-wal")
 """Endings of files that are read with the one whose name they extend: ONNX's weights, SQLite's log."""
 _TOO_LARGE: Final = "over the limit of"
 _COMPUTED: Final = "the script computes the name of a folder that it reads"
-_OUTSIDE: Final = "absolute, or outside the current folder"
+ELSEWHERE: Final = "absolute, or outside the current folder"
+_WORK_ABOVE: Final = "to send it, work in a folder above it and use a relative path"
 
 
 @final
@@ -124,7 +125,7 @@ class Selection:
             if _is_below(pattern):
                 self._add_pattern(pattern, mentions.makes_unknown)
             elif pattern not in without and self._is_users(pattern):
-                self.withheld[pattern] = _OUTSIDE
+                self.withheld[pattern] = ELSEWHERE
         if not in_home:
             self._add_adrift(mentions, self.files.keys() - asked)
         for name in list(dict.fromkeys([*sorted({*named, *mentions.streamed, *without}), *self.files]))[
@@ -180,7 +181,9 @@ class Selection:
         list(walk(folder, skip=skip, is_strict=False))
         return found
 
-    def report(self, with_large: bool = True) -> list[str]:
+    def report(
+        self, with_large: bool = True, cure_outside: Callable[[str], str] = lambda _path: ""
+    ) -> list[str]:
         """Return a line about what is sent unasked, and one for each reason why something is not."""
         size = f"{self._size / 1e6:.1f} MB" if self._size >= 10**6 else f"{max(self._size / 1e3, 0.1):.1f} kB"
         lines = [f"sending {listed(self._shown)} ({size})"] if self._shown else []
@@ -189,9 +192,9 @@ class Selection:
         ]
         for reason in dict.fromkeys(reasons):
             names = [name for name, why in self.withheld.items() if why == reason]
-            cure = "nodes use their own; to send it, work in a folder above it and use a relative path"
-            if reason != _OUTSIDE:
-                cure = f"to send it, add {self._option(names[0])}"
+            cure = f"to send it, add {self._option(names[0])}"
+            if reason == ELSEWHERE:
+                cure = f"nodes use their own; {cure_outside(names[0]) or _WORK_ABOVE}"
             lines.append(f"not sending {listed(names)} ({reason}); {cure}")
         if self._backslashed:
             lines.append(

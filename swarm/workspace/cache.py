@@ -14,7 +14,8 @@ from typing import IO, Any, Final, final
 
 from swarm.wire.codec import pack, unpack_untrusted
 from swarm.workspace.errors import CHANGED, ClientGone, ClientRefused, FileUnavailable
-from swarm.workspace.manifest import IGNORED, ON_DEMAND, OUTSIDE, WITHHELD, Entry, Manifest
+from swarm.workspace.folders.layout import is_within
+from swarm.workspace.manifest import ON_DEMAND, WITHHELD, Entry, Manifest
 from swarm.workspace.packs import CHUNK_BYTES_MAX, MAGIC, Pack, chunks_in
 from swarm.workspace.source import CHUNKS, RECIPES
 
@@ -71,20 +72,19 @@ class ContentCache:
 
     def unavailable(self, name: str, reason: str) -> FileUnavailable:
         """Return the error for a file that the user has to send."""
-        cure = self.cure(name)[1]
-        error = FileUnavailable(f"the task needs {name!r}, which was not sent ({reason}); {cure}")
+        cure, shown = self.cure(name)[1], self._manifest.header.layout.shown(name)
+        error = FileUnavailable(f"the task needs {shown!r}, which was not sent ({reason}); {cure}")
         error.name, error.reason = name, reason
         return error
 
     def cure(self, name: str) -> tuple[str, str]:
-        """Return what to send for a file, which is the topmost folder that is withheld with it, and how."""
-        entries, top = self._manifest.entries, name
-        state = entries[name].state if name in entries else ON_DEMAND
-        while state in (IGNORED, OUTSIDE) and (folder := top.rpartition("/")[0]):
-            inside = [one for key, one in entries.items() if key.startswith(f"{folder}/") and one.is_file]
-            if any([one.size and one.state != state for one in inside]):
-                break
-            top = folder
+        """Return what to send for a file and for those that stay on the client with it, and how."""
+        from swarm.workspace.folders.advice import entry_to_send  # few tasks need it
+
+        layout = self._manifest.header.layout
+        place = min([one for one in layout.places if is_within(name, one)], key=len, default="")
+        floor = layout.project if is_within(name, layout.project) or not place else place.rpartition("/")[0]
+        top = layout.shown(entry_to_send(self._manifest.entries, name, floor))
         return top, self._manifest.header.cure.replace("{}", shlex.quote(top)).replace("{!r}", repr(top))
 
     def recipe(self, name: str) -> bytes:
@@ -136,14 +136,16 @@ class ContentCache:
 
     def _read_ahead(self, name: str) -> list[str]:
         """Return the next small files of the same kind. Each miss, and each hit among them, allows more."""
-        entries = self._manifest.entries
+        entries, project = self._manifest.entries, f"{self._manifest.header.layout.project}/".lstrip("/")
+        if not name.startswith(project):  # of an added folder, only what is opened leaves the client
+            return []
         self._miss_count += _is_small(entries[name])
         if self._miss_count < _MISSES_MIN or not _is_small(entries[name]):
             return []
         if self._small is None:
             self._small = {}
             for other in sorted(entries):
-                if _is_small(entries[other]):
+                if _is_small(entries[other]) and other.startswith(project):
                     self._small.setdefault(_suffix(other), []).append(other)
         self._credit_bytes = min(self._credit_bytes + _ROUND_TRIP_BYTES, _BATCH_BYTES)
         waiting, chosen = self._small[_suffix(name)], []

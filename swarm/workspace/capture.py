@@ -6,7 +6,7 @@ import contextlib
 import itertools
 import os
 import stat
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final, NamedTuple, final
@@ -16,6 +16,7 @@ from swarm.formats.file_names import IS_WINDOWS, mode_for_nodes
 from swarm.trees.ignore_files import IGNORE_FILE, IGNORE_FILES, IgnoreRules, is_cache
 from swarm.trees.privacy import OTHERS_READ, composed, leads_to_private
 from swarm.workspace import manifest
+from swarm.workspace.folders.layout import steps_to
 from swarm.workspace.manifest import HIDDEN, IGNORED, ON_DEMAND, OUTSIDE, PRIVATE, UNREADABLE, WITHHELD, Entry
 from swarm.workspace.paths import is_filled
 
@@ -35,6 +36,7 @@ class Rules(NamedTuple):
         left_out: what tasks are not to find.
         spelled: the paths that the work names, as it spells them.
         is_on_node: the folder is a task's copy of a workspace, so what has arrived there may leave.
+        asked: folders whose content is sent even if git ignores it, or if they are links.
     """
 
     ignore: IgnoreRules
@@ -43,6 +45,7 @@ class Rules(NamedTuple):
     left_out: Collection[str]
     spelled: Collection[str] = ()
     is_on_node: bool = False
+    asked: Collection[str] = ()
 
 
 def entry_of(path: str, status: os.stat_result, state: int = ON_DEMAND, rank: float = 0) -> Entry:
@@ -108,11 +111,11 @@ class Capture:
         self._root, self._rules, self._watch = root, rules, watch
         self._folders: dict[str, _Folder] = {}
 
-    def entries(self) -> dict[str, Entry]:
-        """Return everything below the folder; ConfigError if that is too much."""
-        return self._content("", Entry(stat.S_IFDIR), manifest.ENTRIES_MAX)
+    def entries(self, used: int = 0) -> dict[str, Entry]:
+        """Return everything below the folder; ConfigError if that is too much beside `used` other entries."""
+        return self._content("", Entry(stat.S_IFDIR), manifest.ENTRIES_MAX - used)
 
-    def changes(self, entries: dict[str, Entry], touched: Iterable[str]) -> dict[str, Entry | None] | None:
+    def changes(self, entries: Mapping[str, Entry], touched: Iterable[str]) -> dict[str, Entry | None] | None:
         """Return what is now at some names and below them, given the last version; raises as `entries`.
 
         Returns:
@@ -130,7 +133,7 @@ class Capture:
         return found
 
     def _update(
-        self, folder: str, lasts: set[str], entries: dict[str, Entry], found: dict[str, Entry | None]
+        self, folder: str, lasts: set[str], entries: Mapping[str, Entry], found: dict[str, Entry | None]
     ) -> bool:
         path, prefix, known = f"{self._root}/{folder}", f"{folder}/" if folder else "", self._folders[folder]
         has_accents = self._rules.spelled and not "".join(lasts).isascii()
@@ -177,7 +180,7 @@ class Capture:
             if inside is None and not seal:
                 raise ConfigError(
                     f"{self._root} has more than {manifest.ENTRIES_MAX:,} files and folders; name the "
-                    f"folders that the work does not need in {IGNORE_FILE}, or start in a smaller folder"
+                    f"folders that the work does not need in {IGNORE_FILE}, or use a smaller folder"
                 )
             found[name] = found[name]._replace(state=seal if inside is None else ON_DEMAND)
             found.update(inside or {})
@@ -188,9 +191,12 @@ class Capture:
         """Return why the content of a folder is withheld, apart from what git tracks; 0 if it is not."""
         if folder.state or self._rules.is_whole:
             return folder.state
-        if self._rules.ignore.is_excluded(Path(self._root, name)):
+        if self._rules.ignore.is_excluded(Path(self._root, name)) and not self._is_asked(name):
             return IGNORED
         return HIDDEN if "/." in f"/{name}" else ON_DEMAND
+
+    def _is_asked(self, folder: str) -> bool:
+        return any([step in self._rules.asked for step in steps_to(folder)]) if self._rules.asked else False
 
     def _stays_sealed(self, name: str, folder: Entry, inherited: int) -> bool:
         # A link behind a link may lead in a circle.
@@ -237,13 +243,16 @@ class Capture:
         """Return the entries for some names in a folder, given the state that they inherit."""
         prefix, rules = f"{folder}/" if folder else "", self._rules
         is_free = state == IGNORED or (rules.is_on_node and not rules.is_whole)
-        is_ignored = None if is_free else rules.ignore.matcher(Path(self._root, folder))
+        ignore = rules.ignore.without_git() if self._is_asked(folder) else rules.ignore
+        is_ignored = None if is_free else ignore.matcher(Path(self._root, folder))
         found: dict[str, Entry] = {}
         in_hidden = "/." in f"/{folder}"
         for last in sorted(ranks):
             if (entry := self._entry(name := prefix + last, last, state, ranks[last])) is None:
                 continue
-            if is_ignored and is_ignored(last, entry.is_folder):
+            if name in rules.asked and entry.state != UNREADABLE:
+                entry = entry._replace(state=ON_DEMAND)
+            elif is_ignored and is_ignored(last, entry.is_folder):
                 if rules.is_whole:
                     continue
                 entry = entry._replace(state=IGNORED)
@@ -330,7 +339,7 @@ def _count_public(listing: dict[str, Entry]) -> int:
 
 
 def _ranks(
-    names: list[str], prefix: str, new: Collection[str], entries: dict[str, Entry]
+    names: list[str], prefix: str, new: Collection[str], entries: Mapping[str, Entry]
 ) -> dict[str, float] | None:
     """Return ranks for the `new` paths of a folder that lie between those of their neighbours in its listing.
 

@@ -19,11 +19,10 @@ from swarm.workspace.manifest import Entry
 from swarm.workspace.observations import Footprint
 from swarm.workspace.observer import TaskObserver, absolute
 from swarm.workspace.opens import CHANGE, LIST, LOCK, NETWORK, OPEN, REMOVE, RUN, SIGNAL, Request
+from swarm.workspace.paths import UNOBSERVED
 from swarm.workspace.surroundings import Surroundings
 from swarm.workspace.tree import Tree
 
-_BY_IMPORTER: Final = "/././."
-"""Ends the path of a folder that Python's importer lists; `swarm.exec.runtime.listing_order` adds it."""
 _PYTHON_STARTED: Final = f"/{os.path.dirname(ORDERS)}/sitecustomize.py"
 """A new Python looks at this file before it runs any code of the task."""
 _NAME_SERVICES: Final = (
@@ -173,7 +172,7 @@ class Confinement:
             raise Refused(f"it locks the file {name!r}")
 
     def _judge_named(self, request: Request) -> None:
-        if request.given.endswith(_BY_IMPORTER):
+        if request.given.endswith(UNOBSERVED):
             self._importers.add(request.pid)
         elif request.given.endswith(_PYTHON_STARTED):
             self._early.pop(request.pid, None)
@@ -181,9 +180,7 @@ class Confinement:
             if request.action == RUN:
                 self._note_listings(request.pid)
             self._importers.discard(request.pid)
-            self._judge_path(
-                absolute(request.path if request.changed else request.given, request.path), request
-            )
+            self._judge_path(absolute(request.used, request.path), request)
 
     def _judge_path(self, path: str, request: Request) -> None:
         if "/__pycache__" in path:

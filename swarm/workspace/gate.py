@@ -47,6 +47,7 @@ class Gate:
         self.claims: set[str] = set()
         self._stored: dict[str, str] | None = None
         self._roots = tuple([f"{root}/" for root in header.roots.splitlines()])
+        self._by_name = {os.path.basename(one): one for one in header.layout.by_name}
 
     def answer(self, request: Request | None) -> int | None:
         """Make the file of a call ready; see `Tracer`.
@@ -61,6 +62,8 @@ class Gate:
             raise NeedsPrivileges(obstacle)
         elif request.action in (LIST, NETWORK, CHANGE, LOCK, SIGNAL):
             return None
+        elif request.changed:
+            self._prepare(request)
         elif (given := f"{os.path.normpath(request.given)}/").startswith(self._roots):
             return self._redirect(request, given)
         else:
@@ -70,7 +73,8 @@ class Gate:
     def _redirect(self, request: Request, given: str) -> int | None:
         """Answer a call with a path of the client, such as one from a data file, from the tree."""
         name = given.removeprefix(next(filter(given.startswith, self._roots)))[:-1]
-        path = f"{self._tree.root}/{self._spellings.stored(name) if self._header.folds_case else name}"
+        inner = self._header.layout.tree_name(name)
+        path = f"{self._tree.root}/{self._spellings.stored(inner) if self._header.folds_case else inner}"
         is_there = os.path.lexists(path) or (
             request.flags & os.O_CREAT and not os.path.lexists(os.path.dirname(request.path))
         )
@@ -105,6 +109,14 @@ class Gate:
                 return
         raise FileUnavailable(_OTHER_CASE.format(name, stored))
 
+    def _match_base_name(self, request: Request) -> None:
+        """Let a task read an added folder by its base name, under which 0.5.0 put it into the project."""
+        if any([name in request.given for name in self._by_name]) and not os.path.lexists(request.path):
+            layout, root = self._header.layout, self._tree.root
+            first, slash, rest = layout.own_name(self._name_of(request.path)).partition("/")
+            if first in self._by_name and not os.path.lexists(f"{root}/{layout.project}/{first}"):
+                request.redirect(f"{root}/{self._by_name[first]}{slash}{rest}")
+
     def why_misspelled(self, paths: list[str]) -> str:
         """Name the first of the paths that an unwatched task has missed which exists in another case."""
         for name in filter(None, map(self._name_of, dict.fromkeys(paths))):
@@ -115,6 +127,8 @@ class Gate:
     def _prepare(self, request: Request) -> None:
         if self._header.folds_case:
             self._match_case(request)
+        if self._by_name and not request.is_change and request.action != RUN:
+            self._match_base_name(request)
         tree, action, path, flags = self._tree, request.action, request.path, request.flags
         if action in (LOOK, READ_LINK, USE):
             if (tree.sealed or self._header.folds_names) and not os.path.lexists(path):

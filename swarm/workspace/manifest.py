@@ -13,6 +13,7 @@ import msgpack
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE
+from swarm.workspace.folders.layout import Layout, layout_untrusted, steps_to
 
 ENTRIES_MAX: Final = 200_000
 UNASKED_BYTES_MAX: Final = 100_000_000
@@ -26,12 +27,14 @@ OUTSIDE: Final = 3
 PRIVATE: Final = 4
 UNREADABLE: Final = 5
 HIDDEN: Final = 6
+UNASKED: Final = 7
 WITHHELD: Final = {
     IGNORED: "ignored",
     OUTSIDE: "a link out of the folder",
     PRIVATE: "private",
     UNREADABLE: "not readable",
     HIDDEN: "hidden",
+    UNASKED: "outside the workspace",
 }
 """Why content stays on the client, by state."""
 
@@ -82,6 +85,7 @@ class Header(NamedTuple):
         folds_names: whether the client's disk finds a name in either Unicode form.
         is_live: whether a call also sees what the calls that it depends on have written.
         folds_case: whether the client's disk finds a name in any letter case.
+        layout: where its folders lie, if it has several.
     """
 
     roots: str = ""
@@ -94,13 +98,14 @@ class Header(NamedTuple):
     folds_names: bool = False
     is_live: bool = False
     folds_case: bool = False
+    layout: Layout = Layout()
 
 
 class Manifest(NamedTuple):
     """One version of a workspace.
 
     Attributes:
-        entries: by relative path, each folder before its content.
+        entries: by relative path, each folder before its content. Packing gives them a node's names.
         cached: sizes, by digest, of the packs of earlier jobs that have content which is sent ahead.
         base: the entries of the job's first version. If given, only what differs from them is packed.
     """
@@ -112,7 +117,7 @@ class Manifest(NamedTuple):
 
     def packed(self) -> bytes:
         """Return its bytes. Columns compress better than rows, and differences better than times."""
-        entries, base = self.entries, self.base
+        entries, base, layout = self.entries, self.base, self.header.layout
         # Nodes of 0.5.0 read the manifests of services, and take no longer header or further column.
         more: dict[str, object] = {"folds_case": self.header.folds_case}
         if base is not None:
@@ -123,13 +128,17 @@ class Manifest(NamedTuple):
             moved = itertools.compress(entries.items(), differs)
             entries = {name: entry for name, entry in moved if entry is not base.get(name)}
             has_all = len(self.entries) == len(base) + sum([name not in base for name in entries])
-            more["removed"] = [] if has_all else sorted(base.keys() - self.entries.keys())
-        columns: list[Any] = [
-            list(map(operator.itemgetter(at), entries.values())) for at in range(len(Entry._fields))
-        ]
+            removed = [] if has_all else sorted(base.keys() - self.entries.keys())
+            more["removed"] = list(map(layout.tree_name, removed))
+        if layout.top:
+            more["layout"] = layout
+        names = steps_to(layout.project)
+        rows = [*[Entry(stat.S_IFDIR | 0o755)] * len(names), *entries.values()]
+        names += map(layout.tree_name, entries) if layout.top else entries
+        columns: list[Any] = [list(map(operator.itemgetter(at), rows)) for at in range(len(Entry._fields))]
         columns[2] = [after - before for before, after in itertools.pairwise((0, *columns[2]))]
         more["ranks"] = columns.pop()
-        fields = [self.header[:-1], self.cached, list(entries), columns, more]
+        fields = [self.header[:-2], self.cached, names, columns, more]
         return zlib.compress(msgpack.packb(fields, unicode_errors="surrogatepass"), 3)
 
 
@@ -146,7 +155,7 @@ def manifest_untrusted(data: bytes, base: dict[str, Entry] | None = None) -> Man
         fields: Any = msgpack.unpackb(plain, unicode_errors="surrogatepass")
         header, cached, names, columns = fields[:4]
         more = fields[4] if len(fields) > 4 else {}
-        header.append(more.get("folds_case", False))
+        header += [more.get("folds_case", False), layout_untrusted(more.get("layout", ()))]
         columns[2] = list(itertools.accumulate(columns[2]))
         for column, example in zip(columns, Entry(0)[:-1], strict=True):
             _require({*map(type, column)} <= {type(example)})
@@ -172,6 +181,7 @@ def manifest_untrusted(data: bytes, base: dict[str, Entry] | None = None) -> Man
             _require(parent in folders and last not in ("", ".", "..") and name[0] != "/" and entry.size >= 0)
             if stat.S_ISDIR(entry.mode):
                 folders.add(name)
+        _require(header[-1].project in folders)
         return Manifest(Header(*header), entries, cached)
     except (zlib.error, ValueError, TypeError, LookupError, AttributeError, OverflowError) as error:
         raise DecodeError(f"the manifest of the workspace is malformed: {error}") from None

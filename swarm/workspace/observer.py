@@ -9,9 +9,11 @@ import sys
 from collections.abc import Container, Iterator, Mapping
 from typing import Final, final
 
+from swarm.workspace.folders.layout import Layout
 from swarm.workspace.manifest import ENTRIES_MAX, Entry
 from swarm.workspace.observations import Observations, version_of
 from swarm.workspace.opens import CHANGING_FLAGS, LIST, NETWORK, OPEN, REMOVE, RUN, Request
+from swarm.workspace.paths import UNOBSERVED
 
 _READ, _LISTED, _TESTED, _MISSED, _WRITTEN, _CREATED, _BY_RELATIVE_PATH = (1 << bit for bit in range(7))
 _VIRTUAL: Final = ("/dev/", "/proc/", "/sys/")
@@ -27,16 +29,24 @@ class TaskObserver:
         root: the task's folder, without links.
         skipped: beginnings of outside paths at which only writes count; by default the node's installation.
         is_full: record everything, and not only what :meth:`lacking` needs.
+        layout: of the workspace at `root`.
 
     Attributes:
         has_news: whether :meth:`lacking` is worth calling.
     """
 
-    def __init__(self, root: str, skipped: tuple[str, ...] | None = None, is_full: bool = False) -> None:
+    def __init__(
+        self,
+        root: str,
+        skipped: tuple[str, ...] | None = None,
+        is_full: bool = False,
+        layout: Layout | None = None,
+    ) -> None:
         self.is_full, self.has_news = is_full, False
         self._root = f"{root}/"
         self._skipped = _VIRTUAL + (installation() if skipped is None else skipped)
         self._uses: dict[str, int] = {}
+        self._layout, self._unobserved = layout or Layout(), -1
         self._uses_network, self._is_complete = False, True
 
     @property
@@ -52,15 +62,20 @@ class TaskObserver:
             elif request.action == NETWORK:
                 self._uses_network |= request.reaches_network()
             elif request.action == LIST:
-                self._add(request.given or os.readlink(request.path[:-1]), _LISTED)
+                if self.is_full or request.pid != self._unobserved:
+                    self._add(request.given or os.readlink(request.path[:-1]), _LISTED)
             elif request.given:
+                if request.given.endswith(UNOBSERVED):
+                    self._unobserved = request.pid
+                elif request.pid == self._unobserved and request.flags & os.O_DIRECTORY:
+                    self._unobserved = -1
                 self._note_path(request)
         except OSError:  # the caller has died, or has passed a bad descriptor
             return
 
     def _note_path(self, request: Request) -> None:
         action, flags, path = request.action, request.flags, request.path
-        given = path if request.changed else request.given
+        given = request.used
         use = _WRITTEN if flags & CHANGING_FLAGS or action == REMOVE else 0
         if not use and self._is_skipped(given):
             return
@@ -93,7 +108,9 @@ class TaskObserver:
         if use and "/__pycache__" not in path:
             name = f"{path}/".removeprefix(self._root)[:-1] or "."
             self._uses[name] = self._uses.get(name, 0) | use
-            self.has_news |= bool(use & _MISSED or (use & _LISTED and name == path))
+            self.has_news |= bool(
+                use & _MISSED or (use & _LISTED and (name == path or not self._layout.covers(name)))
+            )
 
     def observations(self, entries: Mapping[str, Entry]) -> Observations:
         """Return a full record, given the version of the workspace that the task had."""
@@ -135,6 +152,8 @@ class TaskObserver:
                 end = None if name in (entries or ()) or os.path.lexists(path) else ""
             elif not is_inside:  # a folder with content keeps its meaning on the node
                 end = None if _names_in(path) else "/*"
+            elif not self._layout.covers(name):
+                end = "\0".join(["/*", *_names_in(path)[:_LISTED_NAMES_MAX]])
             else:
                 end = self._listing(name, use) if entries is None else None
             for place in () if end is None else [name] if is_inside else self._on_client(path, node_home):

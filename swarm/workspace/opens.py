@@ -38,9 +38,15 @@ CHANGE: Final = 10
 """Of a name or its attributes, for which no content is needed."""
 LOCK: Final = 11
 SIGNAL: Final = 12
+WHERE: Final = 13
+"""The task asks for its current directory."""
+OTHER: Final = 14
+"""A use of a path that matters only where paths are translated."""
 _NEW: Final = os.O_CREAT | os.O_EXCL
 CHANGING_FLAGS: Final = os.O_ACCMODE | os.O_CREAT | os.O_TRUNC
 TREE_ACTIONS: Final = (OPEN, RUN, REMOVE, LOOK, LIST, READ_LINK, USE, TRACE, NETWORK, CHANGE, LOCK, SIGNAL)
+VIEW_ACTIONS: Final = (ATTRIBUTES, WHERE, OTHER)
+"""What a `ClientView` has to see as well."""
 ALL_ACTIONS: Final = range(9)
 """Where files have no placeholders, every use of a name has to be seen."""
 
@@ -97,8 +103,8 @@ _NUMBERS: Final[Any] = (  # on x86_64, x86, arm, and both aarch64 and riscv64
     (_Call(USE, -1, 0, name="chmod"), 90, 15, 15, None),
     (_Call(USE, 0, 1, name="chmod"), 268, 306, 333, 53),
     (_Call(CHANGE, 0, 1), *[452] * 4),  # fchmodat2
-    (_Call(CHANGE, -1, 1, -1, _NEW), 88, 83, 83, None),  # symlink
-    (_Call(CHANGE, 1, 2, -1, _NEW), 266, 304, 331, 36),  # symlinkat
+    (_Call(CHANGE, -1, 1, -1, _NEW, name="symlink"), 88, 83, 83, None),
+    (_Call(CHANGE, 1, 2, -1, _NEW, name="symlink"), 266, 304, 331, 36),
     (_Call(CHANGE, -1, 0, -1, _NEW), 133, 14, 14, None),  # mknod
     (_Call(CHANGE, 0, 1, -1, _NEW), 259, 297, 324, 33),  # mknodat
     (_Call(CHANGE, 0, 1), 280, 320, 348, 88),  # utimensat
@@ -108,6 +114,14 @@ _NUMBERS: Final[Any] = (  # on x86_64, x86, arm, and both aarch64 and riscv64
     (_Call(CHANGE, 0, 1), 260, 298, 325, 54),  # fchownat
     (_Call(CHANGE, -1, 0), 188, 226, 226, 5),  # setxattr
     (_Call(CHANGE, -1, 0), 197, 235, 235, 14),  # removexattr
+    (_Call(WHERE, -1, -1), 79, 183, 183, 17),  # getcwd
+    (_Call(OTHER, -1, 0), 137, 99, 99, 43),  # statfs
+    (_Call(OTHER, -1, 0), None, 268, 266, None),  # statfs64
+    (_Call(OTHER, -1, 0), 132, 30, None, None),  # utime
+    (_Call(OTHER, -1, 0), 235, 271, 269, None),  # utimes
+    (_Call(OTHER, -1, 0), 189, 227, 227, 6),  # lsetxattr
+    (_Call(OTHER, -1, 0), 198, 236, 236, 15),  # lremovexattr
+    (_Call(OTHER, -1, 1), 254, 292, 317, 27),  # inotify_add_watch
     (_Call(LOCK, 0, -1), 73, 143, 143, 32),  # flock
     (_Call(LOCK, 0, -1, name="fcntl"), 72, 221, 221, 25),
     (_Call(SIGNAL, -1, -1), 62, 37, 37, 129),  # kill
@@ -332,7 +346,7 @@ class Request:
         changed: the arguments that it is to get instead, by position.
     """
 
-    given_source = source = ""
+    given_source = source = _other = ""
     changed: dict[int, int] | None = None
     _peer: tuple[str, int | None] | None = None
 
@@ -370,6 +384,11 @@ class Request:
         return request
 
     @property
+    def used(self) -> str:
+        """Its path as the kernel gets it: `given`, unless it was redirected."""
+        return self.path if self.changed and self._call.path in self.changed else self.given
+
+    @property
     def is_change(self) -> bool:
         """Whether it may create, change or remove something that has a name."""
         is_write = self.flags & CHANGING_FLAGS and not self.flags & _O_TMPFILE
@@ -390,9 +409,21 @@ class Request:
         """Return the creation of the second name, if it makes a hard link."""
         if self._call.name != "link":
             return None
-        at = 2 * self._call.path + 1
-        path = self._path(at - 1 if at > 1 else -1, _memory().text(self.pid, self.arguments[at]))[1]
+        path = self._other or (self.other_path() or ("", ""))[1]
         return Request.of_python(CHANGE, os.path.realpath(path), _NEW, os.path.realpath(self.path))
+
+    def other_path(self) -> tuple[str, str] | None:
+        """Return, like `given` and `path`, what it renames, a new hard link, or a link's absolute target."""
+        if self._call.renames:
+            return (self.given_source, self.source) if self.given_source else None
+        if self._call.name not in ("link", "symlink"):
+            return None
+        text = _memory().text(self.pid, self.arguments[at := self._other_at()])
+        return self._path(at - 1 if at > 1 else -1, text) if text and (at or text[:1] == b"/") else None
+
+    def _other_at(self) -> int:
+        call = self._call
+        return call.path // 2 if call.renames else 2 * call.path + 1 if call.name == "link" else 0
 
     def locks_exclusively(self) -> bool:
         """Return whether a `LOCK` call asks for a lock that no other process may share."""
@@ -456,14 +487,27 @@ class Request:
 
     def redirect(self, path: str) -> None:
         """Let a call use another absolute path when it goes on."""
-        short = path
-        if len(os.fsencode(path)) > _PATH_BYTES_MAX:
-            folder = os.open(os.path.dirname(path), os.O_PATH)
-            weakref.finalize(self, os.close, folder)
-            short = f"/proc/{os.getpid()}/fd/{folder}/{os.path.basename(path)}"
-        data = os.fsencode(short) + b"\0"
-        self.write(address := self._stack - _RED_ZONE - len(data), data)
-        self.path, self.changed = path, {self._call.path: address}
+        self._pass(self._call.path, path)
+        self.path = path
+
+    def redirect_other(self, path: str) -> None:
+        """Do the same for :meth:`other_path`."""
+        self._pass(self._other_at(), path, may_shorten=self._call.name != "symlink")
+        self._other = path
+        if self._call.renames:
+            self.given_source = self.source = path
+
+    def _pass(self, at: int, path: str, may_shorten: bool = True) -> None:
+        if may_shorten and len(os.fsencode(path)) > _PATH_BYTES_MAX:
+            above = os.path.dirname(path.rstrip("/"))
+            while not os.path.isdir(above):
+                above = os.path.dirname(above)
+            weakref.finalize(self, os.close, folder := os.open(above, os.O_PATH))
+            path = f"/proc/{os.getpid()}/fd/{folder}/{path[len(above) :].lstrip('/')}"
+        data = os.fsencode(path) + b"\0"
+        self._stack -= len(data)
+        self.write(address := self._stack - _RED_ZONE, data)
+        self.changed = {**(self.changed or {}), at: address}
 
     def write(self, address: int, data: bytes) -> None:
         """Write into the caller's memory."""

@@ -12,7 +12,11 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final, final
 
+from swarm.workspace.folders.layout import FOLDERS_VARIABLE
+
 TREE_PREFIX: Final = "workspace-"
+UNOBSERVED: Final = "/././."
+"""Ends the path of a folder that Python's importer or swarm lists, and not the task."""
 _BEFORE: Final = r"(?:(?<![\w.~)}-])|(?<=-[A-Za-z]))"
 _AFTER: Final = r"(?![\w.+@~-])"
 _PICKLE_START: Final = pickle.PROTO + b"\5"
@@ -21,7 +25,8 @@ _PICKLE_START: Final = pickle.PROTO + b"\5"
 def is_filled(path: Path) -> bool:
     """Return whether there is a file that can be read without fetching it: placeholders have no blocks."""
     with contextlib.suppress(OSError, ValueError):
-        return path.is_file() and (TREE_PREFIX not in str(path) or _has_content(path.stat()))
+        is_on_node = TREE_PREFIX in str(path) or FOLDERS_VARIABLE in os.environ
+        return path.is_file() and (not is_on_node or _has_content(path.stat()))
     return False
 
 
@@ -44,7 +49,7 @@ class Relocation:
 
     def __init__(self, sources: Sequence[str], target: str, of_trees: bool = False) -> None:
         self.target, self.last = target, ""
-        name = target[target.rfind("/") :]
+        name = target[target.rfind(f"/{TREE_PREFIX}") :]
         forms = [re.escape(one) for one in sorted(sources, key=len, reverse=True)]
         forms[:0] = [r"(?:/[^/\n\0:'\"]+){1,32}?" + re.escape(name)] * of_trees
         self._marks = [os.fsencode(one) for one in (*sources, *[name] * of_trees)]

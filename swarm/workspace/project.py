@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import functools
 import glob
+import itertools
 import os
 import shlex
+import shutil
 import stat
 import sys
 import threading
@@ -18,12 +21,15 @@ from typing import Any, Final, final
 from swarm.core.errors import ConfigError
 from swarm.trees.ignore_files import IGNORE_FILES, IgnoreRules
 from swarm.trees.privacy import OTHERS_READ, composed, is_home, is_key
-from swarm.trees.selection import Selection, mentions_of
+from swarm.trees.selection import ELSEWHERE, Selection, mentions_of
 from swarm.trees.walk import listed
 from swarm.wire.facts import digest_of
 from swarm.workspace.capture import Capture, Rules, entry_of, is_unlisted
 from swarm.workspace.errors import CHANGED
 from swarm.workspace.folder_orders import ORDERS
+from swarm.workspace.folders.added import AddedFolders, folders_among, is_above
+from swarm.workspace.folders.advice import entry_to_send, is_users, path_to_send
+from swarm.workspace.folders.layout import FOLDERS_VARIABLE, is_within, steps_to
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import (
     AHEAD,
@@ -78,6 +84,7 @@ class Workspace:
         returned: names that tasks have written, which are no secrets of this computer.
         has_edits: whether a call has appended to a file or changed one, which must not happen twice.
         is_for_one_task: whether its job is one script or command.
+        needs_tracing: whether a node that cannot serve added folders has to refuse the tasks.
     """
 
     def __init__(
@@ -93,7 +100,7 @@ class Workspace:
         relocate: bool = True,
         scan_bytes: int = UNASKED_BYTES_MAX,
     ) -> None:
-        self.is_for_one_task = self.has_edits = False
+        self.is_for_one_task = self.has_edits = self.needs_tracing = False
         self.root: Final = Path(root or ".").resolve()
         self.is_detached, self.is_in_place, self.is_whole, self.is_live = detached, in_place, whole, live
         self.selection: Final = Selection(flag, scan_bytes)
@@ -104,6 +111,7 @@ class Workspace:
         )
         self.serial: Final = os.urandom(8)
         self._flag, self._is_partial = flag, not whole and is_home(self.root)
+        self._can_include = relocate and flag == "--with"  # snapshots and adapters have one folder
         self._relocates = relocate and not self._is_partial
         self._added: dict[str, Path] = {}
         self._links: dict[str, Entry] = {}
@@ -117,6 +125,8 @@ class Workspace:
         self._inputs: set[str] = set()
         self._entries: dict[str, Entry] | None = None
         self._events = FolderEvents() if live else None
+        self._folders = AddedFolders(self.root, self._is_partial, self._events and self._events.watch)
+        self._asked: set[str] = set()  # folders of the project that are arguments
         self._scan_due_s = 0.0
         self._skipped_at = 0.0  # when a task last got a version that was not checked
         self._explained: set[str] = set()  # changes that tasks have made, or that were reported
@@ -138,6 +148,63 @@ class Workspace:
                 raise ConfigError(f"{own} and {self._added[place]} would both be called {place!r}")
         self.selection.files.update(added.files)
 
+    def include(self, path: Path | str, is_argument: bool = False) -> None:
+        """Let tasks use a folder or file where it is. Hidden and private files in a folder stay here.
+
+        Raises:
+            ConfigError: it cannot be read, is a home folder, or is on another drive of Windows.
+        """
+        path = Path(os.path.normpath(self.root / path))
+        real, place = Path(os.path.realpath(path)), Path(os.path.realpath(path.parent), path.name)
+        if why := _why_not_included(real, self.root):
+            if is_argument:
+                return
+            raise ConfigError(f"cannot send {str(path)!r}: {why}")
+        inner = [one for one in (real, path) if self.root in one.parents and not self._is_partial]
+        if inner and real.is_dir():
+            self._asked.add(name := self._folders.name_of(inner[0]))
+            self.selection.named.add(composed(name))
+        if not inner or self.root not in path.parents:
+            self._folders.add(path, is_argument)
+            self.needs_tracing = True
+        outer = [one for one in self._folders.places if one in place.parents]
+        if real.is_file():
+            self._added[self._folders.name_of(place if outer else real)] = real
+        elif outer and "/." in f"/{place.relative_to(outer[0]).as_posix()}":
+            self.add(path, self._folders.name_of(place))
+
+    def include_arguments(self, words: Iterable[str]) -> None:
+        """Include the user's folders that are among the arguments of a program."""
+        for path in folders_among(words, self.root):
+            self.include(path, is_argument=True)
+
+    def include_output(self, name: str) -> None:
+        """List the folder beside an added one in which a task has tried to write, given a node's name."""
+        if not self.covers(self.top / name):
+            layout = self.header.layout
+            steps = [one for one in steps_to(name) if not any([is_within(at, one) for at in layout.places])]
+            if steps and (path := self.top / steps[0]).is_dir() and is_users(path, self.root):
+                with self._lock:
+                    if layout.own_name(steps[0]) in self.refresh():
+                        self._folders.outputs.add(path)
+                        self._capturing = None
+                        self._touched.add("")
+
+    def covers(self, path: Path) -> bool:
+        """Return whether an absolute path lies in the project, or in what was included."""
+        places = [*[self.root] * (not self._is_partial), *self._folders.places, *self._folders.outputs]
+        return any(map(path.is_relative_to, places)) or any(map(path.resolve().is_relative_to, places))
+
+    def included(self) -> list[Path]:
+        """Return the folders and files that were included from outside the project."""
+        layout = self.header.layout
+        return [self.top / name for name in layout.places if not is_within(name, layout.project)]
+
+    @property
+    def top(self) -> Path:
+        """The folder from which nodes name what they observe and write: `root`, or one above it."""
+        return Path(self.header.layout.top or self.root) if self._folders.places else self.root
+
     def add_link(self, name: str, target: str) -> None:
         """Put a symbolic link into a folder that was added; each node resolves it on its own disk."""
         self._links[name] = Entry(stat.S_IFLNK | 0o777, data=os.fsencode(target))
@@ -154,6 +221,13 @@ class Workspace:
                 del self.selection.withheld[path]
                 self._wanted += [path, *(glob.glob(path) if self.is_detached else ())]
                 self.selection.named.add(composed(path.removeprefix(f"{root}/")))
+        for path, why in list(self.selection.withheld.items()):
+            is_added = self._folders.places and self.covers(Path(os.path.abspath(os.path.expanduser(path))))
+            is_asked = why not in ("hidden", "private") and any(
+                [is_within(path, one) or is_within(one, path) for one in self._asked]
+            )
+            if is_asked or (is_added and why == ELSEWHERE):
+                del self.selection.withheld[path]
         self._inputs.update(without)
         self._made |= mentions.made - self._left_out
         self._left_out |= mentions.made
@@ -212,7 +286,8 @@ class Workspace:
 
     def report(self) -> list[str]:
         """Return the lines to show before the work starts; ConfigError if the folder has too many entries."""
-        (ahead, rest), lines = self.listing(), self.selection.report(with_large=self._is_partial)
+        (ahead, rest), lines = self.listing(), self.selection.report(self._is_partial, self._cure_outside)
+        lines += self._folders.skipped
         if self.is_whole:
             lines += self._report_whole([*ahead, *rest])
         elif hidden := self._hidden_names():
@@ -225,7 +300,7 @@ class Workspace:
             lines.append(f"{self.root} is no project folder, so tasks see only the files that are named")
         elif self.is_detached and rest:
             why = "detached work cannot fetch files, and fails if it opens one"
-            lines.append(f"not sending {listed(rest)} ({why}); {self._cure(rest[0])}")
+            lines.append(f"not sending {listed(rest)} ({why}); {self._cure(self._to_send(rest[0]))}")
         return lines
 
     def _report_whole(self, sent: list[str]) -> list[str]:
@@ -266,7 +341,26 @@ class Workspace:
             {_hidden_top(one) for one in names if one not in told and not self._is_input(one)} - told.keys()
         )
 
+    def _cure_outside(self, pattern: str) -> str:
+        path = Path(os.path.abspath(os.path.expanduser(pattern)))
+        there = next(filter(os.path.exists, (path, *path.parents)))
+        wanted = path_to_send(there, self.root, is_wide=False)
+        if not self._can_include or is_home(wanted):
+            return ""
+        return self.header.cure.replace("{}", shlex.quote(str(wanted)))
+
+    def _to_send(self, name: str) -> str:
+        around = [one for one in map(self._folders.name_of, self._folders.places) if is_within(name, one)]
+        return around[0] if around else entry_to_send(self.entries(), name)
+
+    def skipped(self) -> list[str]:
+        """Return a line for each argument that is too large to be included; it raises as :meth:`entries`."""
+        if self._folders.places or self._asked or self._added:
+            self.entries()
+        return self._folders.skipped
+
     def _cure(self, name: str) -> str:
+        name = self.header.layout.shown(self.header.layout.tree_name(name))
         return self.header.cure.replace("{}", shlex.quote(name)).replace("{!r}", repr(name))
 
     # What nodes get
@@ -286,6 +380,8 @@ class Workspace:
         has_local_paths = any([self.source.has_text(root) for root in roots]) or (
             folds_names and any([composed(name) != name for name in entries])
         )
+        layout = self._folders.layout(self._added, self.needs_tracing, self.is_live)
+        has_local_paths |= bool(layout.top)
         return Header(
             "\n".join(sorted(roots)),
             str(self.root.stat().st_ino),
@@ -297,6 +393,7 @@ class Workspace:
             folds_names,
             self.is_live,
             folds_case,
+            layout,
         )
 
     def _roots(self) -> set[str]:
@@ -313,7 +410,7 @@ class Workspace:
 
     def named_content(self) -> bytes:
         """Return a digest of the files that the work names."""
-        named = {*self._wanted, *self.selection.files}
+        named = {*self._wanted, *self.selection.files, *self._of_folders(self.entries(), True)}
         files = [(name, one) for name, one in self.entries().items() if self.is_whole or name in named]
         return digest_of(ascii([(name, one.size, one.data) for name, one in files if one.is_file]).encode())
 
@@ -363,6 +460,10 @@ class Workspace:
         }
         capture, self._capturing = self._capturing, None  # an error leaves it half updated
         changes, self._capturing = capture.changes(before, names) if capture else None, capture
+        if changes is not None and self._folders.places:
+            self._capturing = None
+            outside, self._capturing = self._folders.changes(before, names), capture
+            changes = None if outside is None else changes | outside
         if changes is None:
             return None
         added = self._added.keys() & {*changes, *names}
@@ -436,6 +537,7 @@ class Workspace:
 
     def recipe(self, name: str, size: int, mtime_ns: int, stamp: int) -> bytes | str:
         """Return the recipe of a version of a file for a node, or why it gets none."""
+        name = self.header.layout.own_name(name)
         entry, recipe = self.entries().get(name), self.source.recipes.get((name, size, mtime_ns, stamp))
         if entry is not None and entry.is_file and not recipe:
             if state := self._why_kept(name, entry):
@@ -446,7 +548,7 @@ class Workspace:
     def preserve(self, path: Path) -> None:
         """Keep the version of a file that tasks may still ask for; call this before changing the file."""
         with self._lock, contextlib.suppress(OSError, ValueError):
-            name, status = path.resolve().relative_to(self.root).as_posix(), path.stat()
+            name, status = self._folders.name_of(path.resolve()), path.stat()
             entry = self.entries().get(name)
             self._explained.add(name)
             if (
@@ -461,9 +563,11 @@ class Workspace:
                     self._kept(name, entry)
 
     def note_returned(self, names: Iterable[str]) -> None:
-        """Record the names that a task has created or replaced in the folder."""
+        """Record the names that a task has created or replaced in the folder, from :attr:`top` on."""
         with self._lock:
-            for name in names:
+            for name in map(self.header.layout.own_name, names) if self._folders.places else names:
+                if is_above(name) or (is_within(name, "..") and self.entries().get(name, Entry(0)).is_folder):
+                    continue
                 self.returned.add(name)
                 self._touched.add(name)
                 if self.is_live and not (path := self.root / name).is_symlink():
@@ -478,14 +582,19 @@ class Workspace:
         accented = [PurePosixPath(name) for name in self.selection.files if not name.isascii()]
         spelled = {str(step) for path in accented for step in (path, *path.parents)}
         trees = [one for one in (self.root, *self.root.parents) if one.name.startswith(TREE_PREFIX)]
-        is_on_node = any([os.path.isdir(one.parent / ORDERS) for one in trees])
-        rules = Rules(self.ignore, self.is_whole, self.selection.named, self._left_out, spelled, is_on_node)
+        is_on_node = FOLDERS_VARIABLE in os.environ or any(
+            [os.path.isdir(one.parent / ORDERS) for one in trees]
+        )
+        rules = Rules(
+            self.ignore, self.is_whole, self.selection.named, self._left_out, spelled, is_on_node, self._asked
+        )
         entries, self._capturing = {}, None
         if self._is_partial:
             self._added.update(self.selection.files)
         else:
             capture = Capture(str(self.root), rules, self._events.watch if self._events else None)
             entries, self._capturing = capture.entries(), capture
+        self._folders.describe(entries, rules)
         self._amend(entries, entries, self._added)
         return entries
 
@@ -504,7 +613,7 @@ class Workspace:
             else:
                 if self.is_live and (seen[:4] != entry[:4] or path.is_symlink()):
                     self._unwatched.add(name)
-                for folder in map(str, reversed(PurePosixPath(name).parents[:-1])):
+                for folder in itertools.filterfalse(is_above, steps_to(name)[:-1]):
                     if folder not in entries or not entries[folder].is_folder or entries[folder].state:
                         entries[folder] = Entry(stat.S_IFDIR | 0o755, mtime_ns=entry.mtime_ns)
                 if entry.is_file and name in entries and entries[name].is_folder:
@@ -521,6 +630,11 @@ class Workspace:
         named = [*self._wanted, *self.selection.files]
         named = [name if name in sizes else self._behind_links(name) for name in named]
         steps: list[tuple[Iterable[str], int]] = [(named, AHEAD_BYTES_MAX)]
+        if self.is_detached:
+            steps.append((self._of_folders(sizes, True), AHEAD_BYTES_MAX))
+        if self.is_detached and self._can_include:
+            added = () if self._is_partial else self._added.keys() & sizes.keys()
+            self._keep_all({*added, *self._of_folders(sizes, False)}, entries, sizes)
         if self.is_whole or (self.is_detached and self._is_project()):
             steps.append((list(sizes), AHEAD_BYTES_MAX if self.is_whole else UNASKED_BYTES_MAX))
         total = 0
@@ -528,6 +642,26 @@ class Workspace:
             for name in smallest_first({one: sizes[one] for one in names if one in sizes}, limit - total):
                 entries[name] = self._kept(name, entries[name]._replace(state=AHEAD))
                 total += sizes.pop(name)
+
+    def _of_folders(self, names: Iterable[str], with_arguments: bool) -> list[str]:
+        """Return those of some names that lie in what was included."""
+        places = [
+            one for one, is_argument in self._folders.places.items() if with_arguments or not is_argument
+        ]
+        tops = [*map(self._folders.name_of, places), *(self._asked if with_arguments else ())]
+        starts = tuple(["" if one == "." else "../" if is_above(one) else f"{one}/" for one in tops])
+        return [name for name in names if f"{name}/".startswith(starts)] if starts else []
+
+    def _keep_all(self, names: set[str], entries: dict[str, Entry], sizes: dict[str, int]) -> None:
+        """Send ahead what the user has asked for, whatever its size, and take it out of `sizes`."""
+        size = sum(map(sizes.pop, names))
+        if size and 2 * size > shutil.disk_usage(self.source.folder).free:  # a copy, and the pack
+            raise ConfigError(
+                f"detached work takes {size / 1e9:.1f} GB along, and {self.source.folder.parent} lacks room "
+                "for twice that; leave out --detach, or set TMPDIR to a larger disk"
+            )
+        for name in sorted(names):
+            entries[name] = self._kept(name, entries[name]._replace(state=AHEAD))
 
     def _with_recent(self, entries: dict[str, Entry], names: Iterable[str]) -> dict[str, Entry]:
         """Copy the newest small files among some names, and remember them with the newest large ones."""
@@ -593,7 +727,16 @@ def _reuse(
 
 def _hidden_top(name: str) -> str:
     """Return a path up to its first hidden part."""
-    return name[: f"{name}/".index("/", f"/{name}".index("/."))]
+    return next(one for one in steps_to(name) if one.rpartition("/")[2][0] == "." and not is_above(one))
+
+
+def _why_not_included(path: Path, root: Path) -> str:
+    if not (os.path.isfile(path) or os.path.isdir(path)) or not os.access(path, os.R_OK):
+        return "it is no readable file or folder" if os.path.lexists(path) else os.strerror(errno.ENOENT)
+    if is_home(path):
+        return "it has your whole home folder; name the folders in it that the work needs"
+    is_apart = path.anchor != root.anchor or root == root.parent
+    return f"it has no folder in common with {root}; start in a folder on its drive" * is_apart
 
 
 def _folds_case(root: Path, entries: dict[str, Entry]) -> bool:

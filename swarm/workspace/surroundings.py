@@ -126,11 +126,9 @@ class Surroundings:
 
     def shown(self, path: str) -> str:
         """Return a path as the user knows it."""
-        return (
-            os.path.relpath(path, self._root)
-            if f"{path}/".startswith(f"{os.path.dirname(self._root)}/")
-            else path
-        )
+        if f"{path}/".startswith(f"{os.path.dirname(os.path.dirname(self._root))}/"):
+            return os.path.relpath(path, self._root)
+        return f"~{path[len(self._home) :]}" if self._home and path.startswith(f"{self._home}/") else path
 
     def findings(self) -> Iterator[Finding]:
         """Yield what the task has found, for each path of the client that it may have meant."""

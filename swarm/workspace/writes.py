@@ -11,6 +11,7 @@ from typing import final
 
 from swarm.trees.changes import STAGING_PREFIX, Written, written_at
 from swarm.trees.originals import APPENDED, DELETED, Original
+from swarm.workspace.folders.layout import Layout
 from swarm.workspace.tree import LOCKED, Changes, Tree
 
 
@@ -23,13 +24,15 @@ class Writes:
         target: that folder.
         appends: if other tasks may append to the same files, whether it has opened a name only to append.
             Then only the new bytes are gathered.
+        layout: gives the files their names in that folder.
 
     Attributes:
         originals: by name.
         warnings: about what cannot travel, such as sockets and links that lead outside.
     """
 
-    def __init__(self, tree: Tree, target: Path, appends: Mapping[str, bool] | None) -> None:
+    def __init__(self, tree: Tree, target: Path, appends: Mapping[str, bool] | None, layout: Layout) -> None:
+        self._rename = layout.result_name
         self._tree, self._target, self._appends = tree, target, appends
         self.originals: dict[str, Original] = {}
         self.warnings: list[str] = []
@@ -43,13 +46,11 @@ class Writes:
             if status is None or stat.S_ISDIR(status.st_mode):
                 original = original and original._replace(change=DELETED)
                 if status is not None:
-                    (self._target / name).mkdir(parents=True, exist_ok=True)
-                    (self._target / name).chmod(status.st_mode & 0o777 | stat.S_IRWXU)
+                    self._place(name).mkdir(exist_ok=True)
+                    self._place(name).chmod(status.st_mode & 0o777 | stat.S_IRWXU)
             elif stat.S_ISREG(status.st_mode):
                 original = self._take_file(name, path, status)
-            elif stat.S_ISLNK(status.st_mode) and Path(os.path.realpath(path)).is_relative_to(
-                self._tree.root
-            ):
+            elif stat.S_ISLNK(status.st_mode) and self._can_return_link(name, path):
                 goal = path.readlink()
                 self._place(name).symlink_to(
                     os.path.relpath(goal, path.parent) if goal.is_absolute() else goal
@@ -60,7 +61,18 @@ class Writes:
             if name in self._tree.entries and not self._tree.entries[name].is_file:
                 original = Original(b"", 0, DELETED)  # a folder or a link has made way
             if original is not None:
-                self.originals[name] = original
+                self.originals[self._rename(name)] = original
+
+    def _can_return_link(self, name: str, path: Path) -> bool:
+        """Return whether a link leads into the tree, and the same way among the gathered files."""
+        real = Path(os.path.realpath(path))
+        if not real.is_relative_to(self._tree.root):
+            return False
+        goal, folder = (
+            self._rename(str(real.relative_to(self._tree.root))),
+            os.path.dirname(self._rename(name)),
+        )
+        return os.path.relpath(f"/{goal}", f"/{folder}") == os.path.relpath(real, path.parent)
 
     def _take_file(self, name: str, path: Path, status: os.stat_result) -> Original | None:
         tree, entry, mode = self._tree, self._tree.entries.get(name), stat.S_IMODE(status.st_mode)
@@ -106,7 +118,7 @@ class Writes:
             os.fchmod(target.fileno(), mode | stat.S_IRUSR)
 
     def _place(self, name: str) -> Path:
-        place = self._target / name
+        place = self._target / self._rename(name)
         place.parent.mkdir(parents=True, exist_ok=True)
         return place
 

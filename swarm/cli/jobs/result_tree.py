@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import functools
+import os
 from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import Final, final
 
 from swarm.cli.shared import complain
 from swarm.client.management.result_files import file_name, output_path, stage_result, writing_into
-from swarm.client.management.results import Result
+from swarm.client.management.results import CREATED, Result
 from swarm.trees.changes import version_at
 from swarm.trees.staging import Staged
+from swarm.workspace.folders.layout import PARENT, from_result_name, is_within
 
 
 @final
@@ -47,7 +49,10 @@ class ResultTree:
 
         self.filled: Final[set[str]] = set()
         self._root, self._only, self._is_output, self._was_sent = root, only, is_output, was_sent
-        self._writer = ResultWriter(root, complain, Home(default_home()).saved, submitted_at, before_change)
+        log = Home(default_home()).saved
+        self._writer_for = functools.cache(
+            lambda top: ResultWriter(top, complain, log, submitted_at, before_change)
+        )
         self._is_users = functools.cache(functools.partial(_contains_any, root))
 
     def save(self, result: Result) -> bool:
@@ -58,6 +63,18 @@ class ResultTree:
         """
         filled, others = set[str](), list[str]()
 
+        outside: dict[str, Path] = {}
+
+        def unless_outside(name: str) -> str:
+            if (
+                result.role == CREATED
+                and not self._only
+                and (path := self._place_outside(name, result.origins))
+            ):
+                outside[name] = path
+                return "."
+            return name
+
         def is_wanted(name: str, is_folder: bool) -> bool:
             if not self._only:
                 return True
@@ -67,9 +84,9 @@ class ResultTree:
             return bool(folders)
 
         with writing_into(self._root / min(self._only, default=""), "--save"), Staged(self._root) as staged:
-            stage_result(result, output_path(result), staged, is_wanted)
+            stage_result(result, output_path(result), staged, is_wanted, unless_outside)
             is_users = self._is_users((".", *result.origins))
-            self._writer.commit(
+            self._writer_for(self._root).commit(
                 staged,
                 file_name(result.name),
                 f"{result.job.hex()} {result.task}",
@@ -80,8 +97,31 @@ class ResultTree:
                     or (not staged.originals and self._was_sent(result.name, name, self._root / name))
                 ),
             )
+        if outside:
+            self._save_outside(result, outside)
         self.filled.update(filled)
         return bool(others)
+
+    def _place_outside(self, name: str, origins: tuple[str, ...]) -> Path | None:
+        """Return where a name belongs that is in or beside a folder which was added to this project."""
+        if not is_within(name, PARENT) or not origins or str(root := self._root.resolve()) != origins[0]:
+            return None
+        added = [one for one in map(Path, origins) if not one.is_relative_to(root) and one != one.parent]
+        path = Path(os.path.normpath(root / from_result_name(name)))
+        for folder in [*added, root] if added else ():
+            is_beside = len(folder.parts) > 2 and folder.parent in path.parents
+            if path.is_relative_to(folder) or folder.is_relative_to(path):
+                return path
+            if is_beside and not path.parts[len(folder.parts) - 1].startswith("."):
+                return path
+        return None
+
+    def _save_outside(self, result: Result, places: dict[str, Path]) -> None:
+        top = Path(os.path.commonpath([*places.values(), *[Path(one).parent for one in result.origins]]))
+        names = {name: path.relative_to(top).as_posix() for name, path in places.items()}
+        with writing_into(top, "--save"), Staged(top, [self._root]) as staged:
+            stage_result(result, "", staged, rename=lambda name: names.get(name, "."))
+            self._writer_for(top).commit(staged, file_name(result.name), f"{result.job.hex()} {result.task}")
 
 
 def _contains_any(root: Path, folders: tuple[str, ...]) -> bool:

@@ -63,7 +63,8 @@ class _SubmitCommand(JobCommand):
 def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None, **given: Any) -> int:
     """Run a script (.py), a workflow (.json, .toml) or, with --command, a program in the mesh.
 
-    A script or command sees the current folder. Hidden, ignored and private files need --with.
+    A script or command sees the current folder. Other folders, and hidden, ignored and private files, need
+    --with.
 
     A script's output is printed here. Output of the tasks it submits goes to standard error, prefixed with
     the task name. Files that a script or command writes into its folder are saved in a new folder, or in
@@ -106,8 +107,10 @@ def _command(
     from swarm.client.specs.program_orders import CREATED
     from swarm.client.specs.tasks import program
 
-    inputs = shared_inputs(given["shared"], words)
-    workspace = None if given["working_dir"] else workspace_for(words, given, inputs)
+    workspace, shared = (None, given["shared"]) if given["working_dir"] else workspace_for(words, given)
+    inputs = shared_inputs(shared, words)
+    if workspace is not None:
+        workspace.scan(words, given["env"], list(inputs))
     use_workspace(workspace, options)
     outputs = {"files": CREATED}
     is_live = not (
@@ -148,7 +151,9 @@ def _script(
     name = Path(words[0]).name
     if given["is_module"]:
         payload, words = module_payload(words[0], list(words[1:])), ("python", "-m", *words)
-        workspace = None if given["working_dir"] else workspace_for(words, given, (), shared=given["shared"])
+        workspace = None if given["working_dir"] else _workspace_with_files(words, given)
+        if workspace is not None:
+            workspace.scan(words, given["env"])
     else:
         payload = script_payload(Path(words[0]), list(words[1:]))
         workspace = None if given["working_dir"] else _workspace_of_script(words, payload, given)
@@ -203,16 +208,19 @@ def _as_input(piped: bytes | None) -> Data | None:
     return Data(piped, ENCODING_RAW, "stdin") if piped else None
 
 
+def _workspace_with_files(words: tuple[str, ...], given: dict[str, Any]) -> Workspace:
+    workspace, shared = workspace_for(words, given)
+    for path in shared:
+        workspace.add(path)
+    return workspace
+
+
 def _workspace_of_script(words: tuple[str, ...], payload: dict[str, Any], given: dict[str, Any]) -> Workspace:
     """Return the workspace of a script, and move its payload to the script's place there."""
-    from swarm.workspace.project import Workspace
-
-    workspace = Workspace(detached=bool(given["word"]) or not given["is_attached"])
+    workspace = _workspace_with_files(words, given)
     script = absolute(Path(words[0]))
     script = script.relative_to(Path.cwd()) if script.is_relative_to(Path.cwd()) else script
     modules = {(script.parent / name).as_posix(): data for name, data in payload["files"].items()}
-    for path in given["shared"]:
-        workspace.add(path)
     others = [Path(path).as_posix() for path in given["py_modules"]]
     workspace.scan([script.as_posix(), *words[1:]], given["env"], [script.as_posix(), *modules, *others])
     workspace.send_ahead([script.as_posix(), *modules])

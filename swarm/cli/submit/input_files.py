@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import sys
 import threading
@@ -16,6 +17,7 @@ from swarm.cli.shared import complain
 
 if TYPE_CHECKING:
     from swarm.client.specs.parts import Data
+    from swarm.trees.mentions import Mentions
     from swarm.workspace.project import Workspace
 
 STDIN_PATIENCE_S: Final = 5.0
@@ -46,21 +48,44 @@ def shared_inputs(paths: Iterable[Path], command: Sequence[str]) -> dict[str, Da
 
 
 def workspace_for(
-    words: Sequence[str],
-    given: dict[str, Any],
-    inputs: Iterable[str],
-    in_place: bool = False,
-    shared: Iterable[Path] = (),
-) -> Workspace:
-    """Return the workspace of a command line; `inputs` are the paths that its tasks get in another way."""
+    words: Sequence[str], given: dict[str, Any], in_place: bool = False
+) -> tuple[Workspace, list[Path]]:
+    """Return the workspace of a command line, not scanned yet, and what ``--with`` puts into the project.
+
+    A path outside stays where it is. If the work uses its base name instead, as it had to up to 0.5.0, the
+    project gets a copy too.
+    """
+    from swarm.trees.privacy import is_home
+    from swarm.trees.selection import mentions_of
     from swarm.workspace.project import Workspace
 
     workspace = Workspace(detached=bool(given["word"]) or not given["is_attached"], in_place=in_place)
     workspace.leave_out([Path(given["checkpoint"]).as_posix()] if given["checkpoint"] else [])
-    for path in shared:
-        workspace.add(path)
-    workspace.scan(words, given["env"], list(inputs))
-    return workspace
+    here, copied, needs_tracing = Path.cwd(), list[Path](), False
+    mentions = functools.cache(lambda: mentions_of(words, given["env"]))
+    for path in sorted([Path(os.path.expanduser(one)) for one in given["shared"]], key=absolute):  # noqa: PTH111 - a Path may raise
+        whole = absolute(path)
+        is_inside = path == Path() or (here in whole.parents and not (path.is_absolute() and is_home(here)))
+        if is_inside or (whole.anchor != here.anchor or here == here.parent):
+            copied.append(path)
+            continue
+        is_nested = workspace.covers(whole)
+        workspace.include(whole)
+        if not is_nested and here not in whole.parents and _is_used_by_name(whole, mentions()):
+            copied.append(path)
+        else:
+            needs_tracing = True
+    workspace.needs_tracing = needs_tracing
+    workspace.include_arguments(words[1:])
+    return workspace, copied
+
+
+def _is_used_by_name(path: Path, mentions: Mentions) -> bool:
+    paths = mentions.read | mentions.written
+    if any([absolute(Path(os.path.expanduser(one))).is_relative_to(path) for one in paths]):  # noqa: PTH111 - likewise
+        return False
+    names = {one.partition("/")[0] for one in paths} | {one.partition(".")[0] for one in mentions.modules}
+    return path.is_file() or (path.name in names and not os.path.lexists(path.name))
 
 
 def use_workspace(workspace: Workspace | None, options: dict[str, Any]) -> None:

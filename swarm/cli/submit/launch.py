@@ -181,7 +181,8 @@ def _origins(work: Work, given: dict[str, Any]) -> tuple[str, ...]:
     from swarm.client.specs.sendable import readable
 
     folders = [Path(), given["working_dir"] or Path(), *work.origins]
-    return tuple(dict.fromkeys([readable(str(folder.resolve())) for folder in folders]))
+    folders = [*map(Path.resolve, folders), *(work.workspace.included() if work.workspace else ())]
+    return tuple(dict.fromkeys([readable(str(folder)) for folder in folders]))
 
 
 def _run(opened: Mesh, job: ClientJob, work: Work, delivery: Delivery, shows_output: bool) -> None:

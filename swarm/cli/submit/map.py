@@ -6,6 +6,7 @@ import itertools
 import math
 import os
 import re
+import shlex
 import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -181,6 +182,7 @@ def _warn_of_cells(rows: Sequence[Row], columns: set[int], is_split: bool) -> No
 
 def _choose_layout(given: dict[str, Any], rows: Sequence[Row], has_columns: bool) -> None:
     """Turn ``--in-place`` into ``--save`` and ``--tree``."""
+    from swarm.trees.privacy import is_home
 
     def files() -> Iterator[Item]:
         return (item for row in rows for item in row if item.origin)
@@ -195,8 +197,12 @@ def _choose_layout(given: dict[str, Any], rows: Sequence[Row], has_columns: bool
     here = Path.cwd()
     outside = next((item.file for item in files() if item.origin != here), None)
     if outside and (has_columns or given["keep_paths"]):
+        cure = "run it from there"
+        if given["workspace"]:
+            folder = common_folder(item.file for item in files() if item.origin != here)
+            cure = cure if is_home(folder) else f"to send it, add --with {shlex.quote(str(folder))}"
         flag = "--workspace" if given["workspace"] else "--in-place"
-        raise click.UsageError(f"{flag} needs {outside} inside the current directory; run it from there")
+        raise click.UsageError(f"{flag} needs {outside} inside the current directory; {cure}")
     given["save"] = common_folder(item.file for item in files()) if outside else Path()
     given["is_tree"] = True
 
@@ -232,7 +238,10 @@ def _rows(given: dict[str, Any], lists: list[list[str]]) -> tuple[Sequence[Row],
     if lists and len(set(map(len, first))) > 1:
         raise click.UsageError("the rows have different numbers of columns, so ':::' cannot add one")
     check_count(len(first) * math.prod(map(len, lists)))
-    items = [[cell_item(value, given["are_files"]) for value in values] for values in lists]
+    items = [
+        [_in_added_folder(cell_item(value, given["are_files"]), value, given) for value in values]
+        for values in lists
+    ]
     return ShrunkList((*row, *more) for row in first for more in itertools.product(*items)), names
 
 
@@ -248,6 +257,11 @@ def _listed_rows(
             lines or sys.stdin.buffer, given["colsep"], given["is_csv"], given["header"]
         )
         rows = table_rows(cells, given["are_files"], given["shared"])
+        if given["workspace"] and given["are_files"]:
+            rows = [
+                tuple(map(_in_added_folder, *pair, itertools.repeat(given)))
+                for pair in zip(rows, cells, strict=True)
+            ]
     elif given["are_files"]:
         rows = _file_rows(read_lines(lines or sys.stdin.buffer), given, has_lists)
     else:
@@ -261,4 +275,17 @@ def _listed_rows(
 def _file_rows(names: list[str], given: dict[str, Any], has_lists: bool) -> list[Row]:
     here = Path.cwd()
     is_here = given["in_place"] and all([here in absolute(Path(name)).parents for name in names])
-    return [(item,) for item in file_items(names, given["keep_paths"] or has_lists or is_here)]
+    items = file_items(names, given["keep_paths"] or has_lists or is_here)
+    return [(_in_added_folder(item, name, given),) for item, name in zip(items, names, strict=True)]
+
+
+def _in_added_folder(item: Item, name: str, given: dict[str, Any]) -> Item:
+    """Return an input that the workspace has outside the project as plain text, and any other as it is."""
+    if not given["workspace"] or item.origin in (None, Path.cwd()):
+        return item
+    from swarm.workspace.folders.added import folders_among
+
+    added = [os.path.realpath(os.path.expanduser(one)) for one in given["shared"]]  # noqa: PTH111 - a Path may raise
+    is_added = any(map((item.file.parent.resolve() / item.file.name).is_relative_to, added))
+    is_argument = given["in_place"] and folders_among([name], Path.cwd())
+    return Item(name.replace(os.sep, "/")) if is_added or is_argument else item

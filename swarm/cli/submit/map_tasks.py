@@ -51,12 +51,16 @@ class MapTasks:
         from swarm.trees.selection import Selection
 
         self._template, self._rows, self._options, self._given = template, rows, options, given
-        self._shared = shared_inputs(given["shared"], template.words)
         self._read = functools.lru_cache(CACHED_MAX)(read_input)  # combinations repeat their files
         self._selection = Selection()
         self._is_plain = not (given["working_dir"] or given["workspace"])
         has_values = given["are_files"] is not False
         self._files = NamedFiles(template, self._selection, has_values, given["word"])
+        self._workspace: Workspace | None = None
+        shared = given["shared"]
+        if given["workspace"]:
+            self._workspace, shared = workspace_for(self._files.words_to_scan(rows), given, given["in_place"])
+        self._shared = shared_inputs(shared, template.words)
         results = [folder for folder in (given["save"], given["output"]) if folder is not None]
         is_guessed = self._is_plain and not given["verbatim"]
         self._folders = NamedFolders(
@@ -69,7 +73,8 @@ class MapTasks:
             self._selection.may_send,
         )
         self._others: dict[str, list[Item]] = {}
-        self._workspace = self._make_workspace() if given["workspace"] else None
+        if self._workspace is not None:
+            self._scan(self._workspace)
         # Tasks that cannot fetch a file get it as an input.
         self._sends_named = self._is_plain or bool(
             self._workspace and (self._workspace.is_detached or is_home(Path.cwd()))
@@ -80,13 +85,14 @@ class MapTasks:
             if self._selection.files:
                 options["environment"] = self._selection.environment(options.get("environment"))
 
-    def _make_workspace(self) -> Workspace:
-        words = self._files.words_to_scan(self._rows)
-        workspace = workspace_for(words, self._given, self._shared, self._given["in_place"])
+    def _scan(self, workspace: Workspace) -> None:
+        if self._given["are_files"] is not False:
+            values = (item.text for row in self._rows for item in row if not item.origin)
+            workspace.include_arguments(text for text in values if "/" in text)
+        workspace.scan(self._files.words_to_scan(self._rows), self._given["env"], list(self._shared))
         workspace.note_inputs([item.place for row in self._rows for item in row if item.origin])
         for number, row in enumerate(self._rows, 1) if workspace.is_detached else ():
             workspace.note_inputs([item.place for item in self._files.of_task(row, number)])
-        return workspace
 
     def work(self) -> Work:
         """Return what is submitted."""

@@ -45,7 +45,7 @@ def job_options(command: C) -> C:
             multiple=True,
             type=path,
             metavar="FILE",
-            help="Send this file or directory along with the command. Repeatable.",
+            help="Give tasks this file or folder, which may be outside the current one. Repeatable.",
         ),
         save_options,
         wait_option,

@@ -56,8 +56,8 @@ def _worker_count(_ctx: click.Context, _parameter: click.Parameter, text: str | 
     "--with",
     "paths",
     multiple=True,
-    type=click.Path(exists=True),
-    help="Let workers read a hidden, ignored or private path (repeatable).",
+    type=click.Path(),
+    help="Let workers use another folder, or a hidden, ignored or private path (repeatable).",
 )
 @click.option(
     "--env",
@@ -104,16 +104,22 @@ def settings_of(
         "remote": remote,
         "unchecked": unchecked,
         "same_python": same_python,
-        "paths": list(map(_inside, paths)),
+        "paths": list(map(_added_path, paths)),
         "variables": names,
     }
     return settings, environment
 
 
-def _inside(path: str) -> str:
-    whole = Path(os.path.normpath(Path.cwd() / path))
-    if not whole.is_relative_to(Path.cwd()):
-        raise click.UsageError(
-            f"--with {path} is outside the current folder; run the program from a folder above it"
-        )
+def _added_path(path: str) -> str:
+    """Return a path of ``--with``: relative if it is in the current folder, else absolute."""
+    from swarm.trees.privacy import is_home
+
+    given = os.path.expanduser(path)  # noqa: PTH111 - a Path may raise
+    whole = Path(os.path.normpath(Path.cwd() / given))
+    if not os.access(whole, os.R_OK):
+        raise click.UsageError(f"--with {path} does not exist, or cannot be read")
+    if Path.cwd() not in whole.parents and Path(given) != Path():
+        if is_home(whole):
+            raise click.UsageError(f"--with {path} has your whole home folder; name the folders in it")
+        return str(whole)
     return whole.relative_to(Path.cwd()).as_posix()

@@ -114,14 +114,18 @@ class ResultFolder:
 
 
 def stage_result(
-    result: Result, name: str, staged: Staged, is_wanted: Callable[[str, bool], bool] = lambda *_: True
+    result: Result,
+    name: str,
+    staged: Staged,
+    is_wanted: Callable[[str, bool], bool] = lambda *_: True,
+    rename: Callable[[str], str] = str,
 ) -> None:
     """Stage a fetched file or directory under a name; see `stage_directory`."""
     from swarm.serialization.folders.directories import stage_directory
     from swarm.wire.messages import ENCODING_DIRECTORY
 
     if result.encoding == ENCODING_DIRECTORY:
-        stage_directory(io.BytesIO(result.data or b""), staged, name, is_wanted)
+        stage_directory(io.BytesIO(result.data or b""), staged, name, is_wanted, rename)
         if result.role != CREATED:  # the comment is a user's
             staged.originals.clear()
     elif name and is_wanted(name, False):

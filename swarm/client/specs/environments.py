@@ -65,6 +65,7 @@ from swarm.trees.walk import listed
 from swarm.wire.facts import digest_of
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import ENCODING_PICKLE, ENCODING_RAW, KIND_PYTHON
+from swarm.workspace.folders.layout import Layout
 from swarm.workspace.manifest import AHEAD, Entry, Manifest, manifest_untrusted
 from swarm.workspace.packs import manifest_in
 from swarm.workspace.project import Workspace
@@ -227,10 +228,12 @@ def module_digests(environment: bytes) -> dict[str, bytes]:
     if isinstance(found, Workspace):
         entries = found.entries()
     else:
-        entries = {}
+        entries, layout = {}, Layout()
         for one in found:
             with io.BytesIO(one.data) if one.file is None else Path(one.file.path).open("rb") as file:
-                entries = manifest_untrusted(manifest_in(file), entries).entries
+                manifest = manifest_untrusted(manifest_in(file), entries)
+            entries, layout = manifest.entries, manifest.header.layout
+        entries = {layout.own_name(name): one for name, one in entries.items() if name.endswith(".py")}
     return {
         name: one.data[:DIGEST_SIZE] or digest_of(b"")
         for name, one in entries.items()
@@ -240,11 +243,13 @@ def module_digests(environment: bytes) -> dict[str, bytes]:
 
 def with_live_workspace(environment: Mapping[str, Any] | None, more: object) -> dict[str, Any]:
     """Return an environment for ``workspace=True``, or for a list of further paths; raises ConfigError."""
-    paths = [] if more is True else more
+    paths = [] if more is True or isinstance(more, Workspace) else more
     if not isinstance(paths, list | tuple) or not all([isinstance(one, str | os.PathLike) for one in paths]):
         raise ConfigError(f"workspace is True, or a list of further paths to send, not {more!r}")
     forget_environments()
-    workspace = Workspace(in_place=True, live=True, flag="workspace=[{!r}]")
+    workspace = (
+        more if isinstance(more, Workspace) else Workspace(in_place=True, live=True, flag="workspace=[{!r}]")
+    )
     for path in paths:
         workspace.add(path)
     files = [str(getattr(one, "__dict__", {}).get("__file__")) for one in list(sys.modules.values())]

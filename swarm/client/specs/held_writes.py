@@ -90,7 +90,7 @@ class HeldWrites:
                 raise Outdated("its files were discarded")
             if not self.names():
                 return
-            root = workspace.root
+            root = workspace.top
             try:
                 for name in self.names():
                     self._check(root, name, name in unconditional)

@@ -23,6 +23,7 @@ from swarm.trees.staging import why_not_saved
 from swarm.wire.codec import pack, unpack_untrusted
 from swarm.wire.facts import digest_of
 from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX
+from swarm.workspace.folders.added import is_above
 from swarm.workspace.manifest import AHEAD, Entry, Manifest
 from swarm.workspace.packs import chunks_in, pack_start, record_of, split_digests
 from swarm.workspace.project import Workspace
@@ -180,18 +181,20 @@ class SessionFiles:
         whole = [
             one for one in names if one in originals and originals[one].change not in (APPENDED, CLAIMED)
         ]
-        own = [one for one in names if not os.path.lexists(workspace.root / one)]
-        own += [one for one in whole if originals[one].is_at(workspace.root / one)]
+        own = [one for one in names if not os.path.lexists(workspace.top / one)]
+        own += [one for one in whole if originals[one].is_at(workspace.top / one)]
         if whole or workspace not in self._writers:  # a writer keeps what an earlier task has written
             from swarm.trees.results import ResultWriter  # it loads SQLite
 
             self._writers[workspace] = ResultWriter(
-                workspace.root, lambda line: say(f"swarm: {line}\n"), before_change=workspace.preserve
+                workspace.top, lambda line: say(f"swarm: {line}\n"), before_change=workspace.preserve
             )
         workspace.has_edits |= bool(originals)
         self._writers[workspace].commit(staged, label, key)
         workspace.note_returned(own)
-        self._written.setdefault(workspace, set()).update(names, originals)
+        self._written.setdefault(workspace, set()).update(
+            map(workspace.header.layout.own_name, [*names, *originals])
+        )
 
     def _take_writes(self, payload: bytes) -> bytes:
         fields: Any = unpack_untrusted(payload)
@@ -205,7 +208,7 @@ class SessionFiles:
             arrived = self._arrived.setdefault(key, {})
             if run in arrived and not offset and arrived[run].is_restarted_by(piece):
                 arrived.pop(run).discard()
-            incoming = arrived[run] = arrived.get(run) or IncomingWrites(workspace.root, apart)
+            incoming = arrived[run] = arrived.get(run) or IncomingWrites(workspace.top, apart)
         incoming.feed(offset, size, piece)
         try:
             if incoming.error is not None:
@@ -263,7 +266,7 @@ class SessionFiles:
 
     def _existing(self, payload: bytes) -> bytes:
         fields: Any = unpack_untrusted(payload)
-        roots = {one.root for one in list(self._packs) if one.header.inode == fields[0]}
+        roots = {one.top for one in list(self._packs) if one.header.inode == fields[0]}
         names = [Path(os.fsdecode(name)) for name in fields[1]]
         if any([name.anchor or ".." in name.parts for name in names]):
             raise ConfigError("a name leads out of the workspace")
@@ -304,7 +307,9 @@ def _overlaid(lower: dict[str, Entry], upper: dict[str, Entry], names: set[str])
         old, new, parent = found.get(name), upper.get(name), name.rpartition("/")[0]
         if old is not None and old.is_folder and not (new and new.is_folder):
             found = {key: one for key, one in found.items() if not key.startswith(f"{name}/")}
-        if new is not None and (not parent or (parent in found and found[parent].is_folder)):
+        if new is not None and (
+            not parent or is_above(parent) or (parent in found and found[parent].is_folder)
+        ):
             found[name] = new
         else:
             found.pop(name, None)

@@ -117,6 +117,8 @@ class ExecutorEnvironment:
             except EnvironmentFailed as error:
                 raise build_failure(error) from None
             self._entered = key
+        if self.tree is not None:
+            self.tree.check_folders()
         self._keep_for_scripts(key, archives)
         return count
 
@@ -213,6 +215,8 @@ class ExecutorEnvironment:
         if self.folder and description.modules and IMPORT_FOLDERS_VARIABLE in description.variables:
             first = str(importable[-len(description.modules)])
             self._import_from(self.folder, description.variables[IMPORT_FOLDERS_VARIABLE], first)
+        if self.tree is not None:
+            self.tree.use_client_paths()
 
     def _import_from(self, root: Path, names: str, module: str) -> None:
         """Put folders of the project before the modules, unless this node cannot fetch their files."""

@@ -349,7 +349,7 @@ def run_script(
     with ExitStack() as stack:
         stdin = _UNREADABLE if order.get("lacks_stdin") else None
         if order.get("stdin") is not None:  # outside its folder, where the script would list it
-            apart = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=folder.parent)))
+            apart = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=scratch.parent)))
             stdin = InputFiles(list(inputs), apart).place(_index(order["stdin"], "stdin"))
         inherited: list[int] = []
         if created is not None:

@@ -73,7 +73,8 @@ class Transaction:
     _footprint: Footprint
 
     def __init__(self, root: str) -> None:
-        self.root: Final = root
+        self.root: Final = os.path.normpath(os.path.join(root, confinement.path_to_top()))
+        self._has_folders = self.root != root
         self._is_on = self._is_checked = self._forbids_effects = self._has_other_bits = False
         self._is_traced, self._pid = confinement.can_trace(), os.getpid()
         self._others = {thread.ident for thread in threading.enumerate()} - {threading.get_ident()}
@@ -95,6 +96,8 @@ class Transaction:
         """
         self._is_checked, self._has_other_bits = is_checked, is_checked and client_bits != _BITS
         self._verdict, self._ensured, self._compiled = None, {}, set()
+        if self._has_folders and not self._is_traced:
+            raise UnfitNode("it has folders outside the project, and the node cannot observe files")
         self._check_word_size()
         confinement.begin(allows_network=not is_checked)
         self._is_on = True
@@ -164,7 +167,9 @@ class Transaction:
                 self._note_folder(args[0], sys._getframe(1))
             elif event == "os.rename" and _is_below(sys._getframe(1), ("py_compile",)):
                 path = os.path.abspath(os.fsdecode(args[1]))
-                self._compiled.update([path] * (path.startswith(f"{self.root}/") and "/__pycache__/" in path))
+                self._compiled.update(
+                    [path] * (Path(path).is_relative_to(self.root) and "/__pycache__/" in path)
+                )
             elif event == "import" and self._has_other_bits:
                 self._check_module(*args[:2])
             if not self._is_traced and (event in confinement.EVENTS or event in _PROGRAMS):

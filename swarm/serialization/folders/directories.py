@@ -138,8 +138,11 @@ def stage_directory(
     staged: Staged,
     top: str = "",
     is_wanted: Callable[[str, bool], bool] = lambda _name, _is_folder: True,
+    rename: Callable[[str], str] = str,
 ) -> None:
     """Stage a packed directory under the name `top`, with the originals in its comment.
+
+    `rename` returns the name under which to stage a member, or "." to leave it out.
 
     Raises:
         ValueError, OSError: as :func:`unpack_directory`.
@@ -150,8 +153,9 @@ def stage_directory(
         staged.add(top, stat.S_IFDIR)
     for number, (member, file) in enumerate(_members(source)):
         if not number:
-            staged.originals = read_originals(member.pax_headers.get("comment", ""))
-        name = posixpath.normpath(posixpath.join(top, member.name))
+            originals = read_originals(member.pax_headers.get("comment", ""))
+            staged.originals = {new: one for name, one in originals.items() if (new := rename(name)) != "."}
+        name = rename(posixpath.normpath(posixpath.join(top, member.name)))
         mode = stat.S_IFREG | 0o600 | member.mode & 0o777
         if name == "." or not is_wanted(name, member.isdir()):
             continue

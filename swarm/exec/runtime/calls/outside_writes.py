@@ -24,10 +24,8 @@ from swarm.exec.ipc.withdrawal import CLAIM, WAITS
 from swarm.exec.runtime.client_requests import is_traced
 from swarm.formats.terminal import printable
 from swarm.trees.changes import version_at, version_of
+from swarm.workspace.folders.layout import PARENT
 from swarm.workspace.paths import is_filled
-
-PARENT: Final = "_parent"
-"""The folder among a task's created files that has what it wrote into ``..``."""
 
 _OF_EXECUTOR: Final = re.compile(r"work|working_dir|workspace-\w{8}|environment|own-.*|\.tmp")
 _IN_WORD: Final = re.compile(r"""(?:^-\w|^|[\s<>|;&(='":,])((?:/|\.\./|~/|\$HOME/)[^\s<>|;&()'"]*)""")

@@ -38,6 +38,8 @@ from swarm.wire.facts import Output, digest_of
 from swarm.wire.live import WARNING
 from swarm.wire.messages import ENCODING_RAW
 from swarm.wire.task_checkpoints import CHECKPOINT_SIZE_MAX
+from swarm.workspace.folder_orders import ORDERS
+from swarm.workspace.folders.layout import from_result_name
 
 _RAW_BYTES_MAX: Final = 16 * CHECKPOINT_SIZE_MAX
 _PAUSE_FACTOR: Final = 20
@@ -182,8 +184,10 @@ class ScriptCheckpoints:
 
 
 def _restore(data: bytes, folder: Path) -> None:
-    writer = TreeWriter(folder)
-    for name, mode, is_tail, pieces in SnapshotReader(io.BytesIO(data)):
+    top = next((one for one in folder.parents if (one.parent / ORDERS).is_dir()), folder)  # of a workspace
+    writer = TreeWriter(top)
+    for given, mode, is_tail, pieces in SnapshotReader(io.BytesIO(data)):
+        name = given if top == folder else os.path.relpath(folder / from_result_name(given), top)
         place = writer.place(name)
         is_same = place.exists() and (place.lstat().st_mode, place.lstat().st_nlink) == (mode, 1)
         if is_tail or (is_same and stat.S_ISREG(mode) and mode & stat.S_IWUSR):  # an append stays one

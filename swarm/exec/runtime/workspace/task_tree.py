@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import importlib
+import json
 import os
 import select
 import signal
@@ -43,6 +44,7 @@ from swarm.wire.messages import ENCODING_RAW, ERROR_TASK, KIND_PYTHON
 from swarm.workspace import opens
 from swarm.workspace.errors import NeedsPrivileges
 from swarm.workspace.folder_orders import ORDERS
+from swarm.workspace.folders.layout import FOLDERS_VARIABLE
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import Header
 from swarm.workspace.paths import TREE_PREFIX, Relocation
@@ -69,7 +71,8 @@ class TaskTree:
         fetch: has the node copy objects from its peers, given digests and sizes.
 
     Attributes:
-        folder: where the tree is.
+        root: where the tree is.
+        folder: the project in it.
         is_newer: whether the tree has another version than the last task was submitted with.
         is_managed: whether the function itself gathers what it wrote, and handles `NeedsPrivileges`.
         watcher: the id of that process.
@@ -79,7 +82,7 @@ class TaskTree:
     def __init__(
         self, identity: bytes, home: Path, store: Path, fetch: Callable[[list[object]], str]
     ) -> None:
-        self.folder: Final = home.resolve() / f"{TREE_PREFIX}{identity[:4].hex()}"
+        self.root = self.folder = home.resolve() / f"{TREE_PREFIX}{identity[:4].hex()}"
         self.header, self.is_entered, self._path = Header(), False, os.fsencode(self.folder)
         self._store, self._fetch, self._returned = store, fetch, home / "returned"
         self._originals: dict[str, Original] | None = None
@@ -91,7 +94,8 @@ class TaskTree:
         call_watcher[:] = [self._call]
         self._why_unwatched = self._denied = self.only_job = ""
         self._locked: list[str] = []
-        self._checks_case = False
+        self._checks_case = self._is_nested = False
+        self._own_home: str | None = None  # while tasks use the client's paths
         self.is_managed = False
         self._unfiltered: ThreadPoolExecutor | None = None
         self._events = FolderEvents()
@@ -137,18 +141,20 @@ class TaskTree:
                 raise AttemptFailed(missing_object(given.path))
         self._version = None
         self.header, lacking = self._call("load", job, ticket[0], ahead, manifest)
+        self.folder, self._is_nested = self.root / self.header.layout.project, is_nested
+        self._path = os.fsencode(self.folder)
         for one in lacking:
             self._fetch([one])  # what no peer has comes from the client
         self._events.is_complete = self._call("build", job, ahead)
         importlib.invalidate_caches()
-        self._relocate(is_nested)
+        self._relocate()
         if self._why_unwatched:
             self._lock(self._why_unwatched)
         self._version = (job, ahead.digest + manifest.digest)
 
     def order_listings(self) -> None:
         """Have this Python and those that it starts list folders in the client's order."""
-        orders = self.folder.parent / ORDERS
+        orders = self.root.parent / ORDERS
         orders.mkdir(parents=True, exist_ok=True)
         with contextlib.suppress(FileExistsError):
             (orders.parent / "sitecustomize.py").symlink_to(listing_order.__file__)
@@ -169,15 +175,46 @@ class TaskTree:
             self._unfiltered.submit(int).result()  # a thread inherits the filter only when it starts
             opens.allow_tracer(self.watcher)
             self._call("trace", threading.get_native_id())
-            opens.install_filter(is_strict=self.header.is_watched)
+            more = opens.VIEW_ACTIONS if self.header.layout.top else ()
+            opens.install_filter((*opens.TREE_ACTIONS, *more), self.header.is_watched)
             is_traced[0] = True
         except OSError as error:
             self._unfiltered = None
             self._lock(str(error.strerror))
 
+    def use_client_paths(self) -> None:
+        """Let tasks find the folders of a workspace that has several where the client has them."""
+        layout = self.header.layout
+        if layout.top and self.is_tracing() and not self._shares_folders():
+            self._call("translate", True, [one for one in sys.path if "-packages" in one])
+            self._own_home = str(Path.home())
+            self._relocate()
+            if layout.top[0] == "/":
+                _relocate_variables(relocated.outward)
+                os.environ[FOLDERS_VARIABLE] = json.dumps([layout.top + name for name in layout.places])
+                os.environ["HOME"] = layout.home or self._own_home
+
+    def check_folders(self) -> None:
+        """Leave a task to another node if it would not find the added folders here."""
+        if self._why_unwatched and self.header.layout.needs_tracing and not self._shares_folders():
+            layout = self.header.layout
+            name = layout.shown(next((one for one in layout.places if one != layout.project), layout.project))
+            why = f"{CANNOT_FETCH} ({self._why_unwatched})"
+            text = f"the task has {name!r} outside its project, but {why}; move it into the project"
+            raise AttemptFailed(Failure(ERROR_TASK, "FileUnavailable", sendable(text), "", b""))
+
+    def _shares_folders(self) -> bool:
+        layout = self.header.layout
+        pairs = [
+            (layout.top + name, one) for name, one in zip(layout.places, layout.inodes, strict=False) if one
+        ]
+        return bool(pairs) and all([_is_visible(*pair) for pair in pairs])
+
     def can_read(self, folder: str) -> bool:
         """Return False if a relative folder has files that are unreadable because opens are not seen."""
-        return not any([Path(name).is_relative_to(folder) for name in self._locked])
+        return not any(
+            [Path(name).is_relative_to(self.header.layout.tree_name(folder)) for name in self._locked]
+        )
 
     # Functions
 
@@ -265,6 +302,7 @@ class TaskTree:
             say(2, os.fsencode(f"swarm: starting again with the files sent ahead, as {obstacle}\n"))
             self._call("reset", False)
             self._stop_watching()
+            self.check_folders()
             return self.run_program(run, say)
         finally:
             self._call("reset", False)
@@ -319,18 +357,26 @@ class TaskTree:
 
     # The watcher
 
-    def _relocate(self, is_nested: bool) -> None:
-        roots = self.header.roots.splitlines()
-        with contextlib.suppress(OSError):  # a node that sees the very folder needs no other paths
-            is_here = roots and str(Path(roots[0]).stat().st_ino) == self.header.inode
-            if is_here and not self.header.is_in_place:
-                os.close(os.open(roots[0], os.O_RDONLY))  # a sandbox hides it only from this
-                roots = []
+    def _relocate(self) -> None:
+        roots, is_nested, top = self.header.roots.splitlines(), self._is_nested, self.header.layout.top[:-1]
+        if self._own_home is not None:
+            of_windows = [top, top.replace("/", "\\")] if top[:1] not in ("", "/") else []
+            relocated.inward[:] = [Relocation(of_windows, str(self.root))]
+            relocated.outward[:] = [Relocation([str(self.root)], top)]
+            return
+        if roots and not self.header.is_in_place and _is_visible(roots[0], self.header.inode):
+            roots = []  # a node that sees the very folder needs no other paths
         relocated.inward[:] = [Relocation(roots, str(self.folder), is_nested)] if roots or is_nested else []
         relocated.outward[:] = [Relocation([str(self.folder)], roots[0])] if roots else []
 
     def _stop_watching(self) -> None:
         self.only_job = f"{RunningTask(frames[0]).job}."
+        if self._own_home is not None:
+            self._call("translate", False, [])
+            os.environ["HOME"], self._own_home = self._own_home, None
+            os.environ.pop(FOLDERS_VARIABLE, None)
+            self._relocate()
+            _relocate_variables(relocated.inward)
         self._lock("the task starts a setuid program or a debugger")
 
     def _lock(self, reason: str) -> None:
@@ -344,12 +390,12 @@ class TaskTree:
                 raise AttemptFailed(node_failure(f"{text}; run the node as an ordinary user"))
             _warn(text)
         self._checks_case = (
-            self.header.folds_case and not self.folder.with_name(self.folder.name.upper()).exists()
+            self.header.folds_case and not self.root.with_name(self.root.name.upper()).exists()
         )
         if (self._locked or self._checks_case or self.header.is_in_place) and not self._hooks.exists():
             self._hooks.mkdir(parents=True)
             if self.header.is_in_place:
-                (self._hooks / locked_opens.TREE).symlink_to(self.folder)
+                (self._hooks / locked_opens.TREE).symlink_to(self.root)
             if self._checks_case:
                 (self._hooks / locked_opens.MISSES).touch()
             (self._hooks / "sitecustomize.py").symlink_to(locked_opens.__file__)
@@ -410,13 +456,27 @@ class TaskTree:
             signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())  # a task may signal its group
             priority.die_with_parent()
             priority.set_process_name("swarm-files")
-            Watcher(self.folder, self._events, self._store, calls, side, alarm).serve()
+            Watcher(self.root, self._events, self._store, calls, side, alarm).serve()
         except (EOFError, ConnectionError):
             pass
         except BaseException:
             traceback.print_exc(file=sys.__stderr__)
         finally:
             os._exit(1)
+
+
+def _is_visible(folder: str, inode: str) -> bool:
+    """Return whether this node has the very folder of the client."""
+    with contextlib.suppress(OSError):
+        if str(Path(folder).stat().st_ino) == inode:
+            os.close(os.open(folder, os.O_RDONLY))  # a sandbox hides it only from this
+            return True
+    return False
+
+
+def _relocate_variables(relocations: list[Relocation]) -> None:
+    for one in relocations:
+        os.environ.update({name: one.text(value) for name, value in os.environ.items()})
 
 
 def _warn(text: str) -> None:

@@ -52,12 +52,14 @@ from swarm.workspace.errors import (
     Outdated,
     Refused,
 )
+from swarm.workspace.folders.layout import Layout
+from swarm.workspace.folders.view import ClientView
 from swarm.workspace.gate import Gate
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import WITHHELD, Header, Manifest, manifest_untrusted
 from swarm.workspace.observations import Footprint, Observations
 from swarm.workspace.observer import TaskObserver, installation
-from swarm.workspace.opens import Request
+from swarm.workspace.opens import VIEW_ACTIONS, Request
 from swarm.workspace.packs import LOG, manifest_in
 from swarm.workspace.source import EXISTING, VERSION, WRITES
 from swarm.workspace.tracer import Tracer
@@ -99,6 +101,7 @@ class Watcher:
         self._manifest, self._digest = Manifest(Header(), {}, {}), b""
         self._first = (self._manifest, self._digest)  # of the job, to which later versions refer
         self._gate = Gate(self._tree, Header())
+        self._view: ClientView | None = None
         self._content: ContentCache | None = None
         self._tracer = Tracer(self._judge)
         self._failure: Exception | None = None
@@ -135,7 +138,6 @@ class Watcher:
         if ticket != client_requests.ticket[0] or not ticket:
             self._warned = ""
         client_requests.ticket[0], self._job = ticket, job
-        self.forget_observations()
         if first.digest != self._first[1]:
             with first.open() as file:
                 self._first, self._digest = (manifest_untrusted(manifest_in(file)), first.digest), b""
@@ -146,9 +148,12 @@ class Watcher:
                 self._manifest = manifest_untrusted(manifest_in(file), self._first[0].entries)
             self._digest = manifest.digest
         self._gate = Gate(self._tree, self._manifest.header)
+        self.forget_observations()
+        layout = self._manifest.header.layout
         self._tracer.pass_libraries(
             self._tree.root,
             *self._manifest.header.roots.splitlines(),
+            *[layout.top + name for name in layout.places],
             packages=str(self._store.parent / ENVIRONMENTS),
         )
         lacking: list[object] = []
@@ -196,6 +201,15 @@ class Watcher:
     def trace(self, thread: int) -> None:
         """Trace a thread of the executor, which then installs the filter."""
         self._tracer.attach(thread)
+
+    def translate(self, is_on: bool, libraries: list[str]) -> None:
+        """Begin or cease to let tasks use the client's paths, given the folders of the node's packages."""
+        own = [self._node_home, str(self._store.parent), *libraries]
+        self._view = ClientView(self._tree.root, self._manifest.header.layout, own) if is_on else None
+
+    def path_to_top(self) -> str:
+        """Do `swarm.adapter.confinement.path_to_top`."""
+        return self._manifest.header.layout.own_name(".")
 
     def lock(self) -> list[str]:
         """Prepare the tree for tasks whose opens are not seen; return the names that they cannot read."""
@@ -259,7 +273,7 @@ class Watcher:
 
     def forget_observations(self) -> None:
         """Begin a record of misses."""
-        self._observer = TaskObserver(self._tree.root, self._skipped)
+        self._observer = TaskObserver(self._tree.root, self._skipped, layout=self._manifest.header.layout)
 
     def check(self) -> str:
         """Raise why the task in progress must fail, once; else return the note about its misses, or ""."""
@@ -271,7 +285,7 @@ class Watcher:
         header = self._manifest.header
         patterns = list(self._observer.lacking(self._node_home, self._tree.entries))
         self.forget_observations()
-        for root in header.roots.splitlines()[:1]:
+        for root in [header.layout.top[:-1]] if header.layout.top else header.roots.splitlines()[:1]:
             patterns = [
                 one if one.startswith(("/", "~/")) else f"{glob.escape(root)}/{one}" for one in patterns
             ]
@@ -309,11 +323,13 @@ class Watcher:
         tree.held = {*held} & {*changes, *was_held}
         appends = {**self._take_untraced_appends(), **self._gate.appends, **held}
         kept, tree.held = tree.held, tree.held.union(changes if goes_on else ())
-        writes = Writes(tree, target, appends if is_in_place else None)
+        # The client commits what calls write from the top of the tree.
+        layout = Layout() if self._manifest.header.is_live else self._manifest.header.layout
+        writes = Writes(tree, target, appends if is_in_place else None, layout)
         try:
             writes.gather(changes)
             for name in self._gate.claims & changes.keys():
-                writes.originals.setdefault(name, Original(b"", 0, CLAIMED))
+                writes.originals.setdefault(layout.result_name(name), Original(b"", 0, CLAIMED))
         finally:
             tree.adopt({name: status for name, status in changes.items() if name in tree.held})
             tree.held = kept
@@ -325,7 +341,8 @@ class Watcher:
 
     def written(self, tails: Path) -> dict[str, Written | None]:
         """Return what `written_so_far` does."""
-        return written_so_far(self._tree, tails)
+        rename = self._manifest.header.layout.result_name
+        return {rename(name): one for name, one in written_so_far(self._tree, tails).items()}
 
     def _with_those_of_children(self, files: OpenFiles) -> OpenFiles:
         has_children = (
@@ -356,12 +373,18 @@ class Watcher:
         finally:
             packed.unlink(missing_ok=True)
 
+    def _answer(self, request: Request | None) -> int | None:
+        result = self._view.answer(request) if self._view and request else None
+        is_answered = result is not None or (request is not None and request.action in VIEW_ACTIONS)
+        return result if is_answered else self._gate.answer(request)
+
     def _judge_confined(
         self, confinement: Confinement, request: Request | None, is_traced: bool = True
     ) -> int | None:
         try:
-            result = self._gate.answer(request) if is_traced and request else None
-            confinement.judge(request)
+            result = self._answer(request) if is_traced and request else None
+            if request is None or request.action not in VIEW_ACTIONS:
+                confinement.judge(request)
         except (SwarmError, OSError) as error:
             if self._refusal is None:
                 self._refusal = self._as_refusal(error)
@@ -400,7 +423,7 @@ class Watcher:
         if self._refusal is not None and (request is None or request.pid != os.getppid()):
             return -errno.EIO  # a thread of the refused task
         try:
-            result = self._gate.answer(request)
+            result = self._answer(request)
         except (SwarmError, OSError) as error:
             if self._failure is None:
                 self._failure = error
@@ -408,6 +431,8 @@ class Watcher:
             send(self._side, error)
             kill_descendants(os.getppid(), [os.getpid()])
             return -errno.EIO
+        if request is not None and request.action in VIEW_ACTIONS:
+            return result
         if self._scratch is not None and (request is None or request.pid != os.getppid()):
             guard_effects(request, self._scratch)
         observer, had_news = self._observer, self._observer.has_news

@@ -1,0 +1,156 @@
+"""Work uses folders outside its project, on nodes that have another home and see nothing of the client's."""
+
+from __future__ import annotations
+
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.e2e.test_laptop_apart import tree, write
+from tests.e2e.test_workspace import apart, laptop  # noqa: F401 - fixtures
+
+pytestmark = pytest.mark.slow
+# ruff: noqa: F811 - fixtures
+
+IN_PLACE = ("--save", ".", "--tree")
+UNTRACED = ("--env", "SWARM_WATCH_OPENS=0")
+PHOTOS = {"Pictures/2024/a.jpg": "a", "Pictures/2024/b.jpg": "bb", "Pictures/2025/c.jpg": "ccc"}
+EVERY_WAY = """
+import os, shutil, sqlite3, subprocess
+from pathlib import Path
+
+photos, drive = Path.home() / "Pictures", Path(Path("drive.txt").read_text())
+print(sorted(photos.rglob("*.jpg")), os.listdir(), Path("../Pictures").resolve(strict=True), __file__)
+print(os.path.relpath(drive), (drive / "d").read_text(), shutil.disk_usage(drive).total > 0, flush=True)
+(out := Path.home() / "Thumbs").mkdir()
+shutil.copy2(photos / "2024/a.jpg", out)
+(out / "index").write_text(str(sorted(photos.glob("*/*"))))
+(out / ("long" * 60)).write_text("x")
+os.symlink(photos / "2025/c.jpg", out / "link")
+os.rename(photos / "2024/b.jpg", drive / "b.jpg")
+sqlite3.connect(drive / "db").execute("create table t (a)").connection.close()
+os.remove(drive / "db")
+line = "cat ~/Thumbs/link; cd; cd Pictures; /bin/pwd; rm 2024/a.jpg; echo + >> ../../drive/d; ls > ~/code/o"
+subprocess.run(line, shell=True, check=True)
+"""
+POOL = """
+import multiprocessing, os, sys
+from pathlib import Path
+
+def shrink(path):
+    target = Path(os.path.expanduser("{target}"), path.name)
+    target.exists()
+    target.write_text(path.read_text().upper())
+    return "SWARM_NODE" in os.environ
+
+if __name__ == "__main__":
+    os.makedirs(os.path.expanduser("{target}"), exist_ok=True)
+    with multiprocessing.Pool(2) as pool:
+        print(all(pool.map(shrink, sorted(Path("{source}").expanduser().rglob("*.jpg")), 1)))
+"""
+ON_NODES = ("python", "--remote", "--unchecked")
+THUMBS = {"a.jpg": "A", "b.jpg": "BB", "c.jpg": "CCC"}
+
+
+@pytest.fixture
+def home(laptop, monkeypatch):
+    """Give a home folder with photos, and start in its folder `code`."""
+    folder = laptop.project / "me"
+    write({f"me/{name}": text for name, text in PHOTOS.items()})
+    (folder / "code").mkdir()
+    monkeypatch.setenv("HOME", str(folder))
+    monkeypatch.chdir(folder / "code")
+    return folder
+
+
+def advice_in(errors):
+    """Return the words of the one option that is advised."""
+    (option,) = set(re.findall(r"to send it, add (--[^,;(\n]*)", errors))
+    return shlex.split(option)
+
+
+@pytest.mark.parametrize("is_detached", [False, True])
+def test_a_script_does_in_added_folders_what_it_does_at_home(laptop, home, is_detached):
+    drive = laptop.project / "drive"
+    write({"job.py": EVERY_WAY, "drive.txt": str(drive), drive / "d": "d"})
+    before = tree(laptop.project)
+    expected = subprocess.check_output([sys.executable, "job.py"], text=True), tree(laptop.project)
+    shutil.rmtree(home / "Thumbs")
+    for path in (drive / "b.jpg", Path("o")):
+        path.unlink()
+    write({laptop.project / name: text for name, text in before.items()})
+    words = ["submit", "--with=~/Pictures", "--with", "../../drive", "job.py"]
+    if is_detached:
+        words = ["attach", laptop.run(*words, "--detach")[0].strip()]
+    assert (laptop.run(*words, *IN_PLACE)[0], tree(laptop.project)) == expected
+
+
+def test_a_plain_submit_leaves_the_folders_alone(laptop, home):
+    line = "echo 1 > own; echo 2 > $0/2024/a.jpg"
+    laptop.run("submit", "--save", "out", "--command", "--", "sh", "-c", line, str(home / "Pictures"))
+    assert tree("out/sh") == {"own": "1\n", "_parent/Pictures/2024/a.jpg": "2\n"}
+    assert (home / "Pictures/2024/a.jpg").read_text() == "a"
+
+
+def test_hidden_files_and_the_home_folder_stay_here(laptop, home):
+    write({"../Pictures/.token": "secret"})
+    command = ("--command", "--", "sh", "-c", "cat $0/.tok*", "../Pictures")
+    out, err = laptop.run("submit", *command, code=1)
+    assert "secret" not in out
+    assert laptop.run("submit", *advice_in(err), *command)[0] == "secret"
+    assert "home folder" in laptop.run("python", "--with", "..", "-c", "", code=2)[1]
+
+
+def test_a_map_takes_its_inputs_from_a_folder_behind_a_link(laptop, home):
+    (home / "Pictures").rename(laptop.project / "disk")
+    (home / "Pictures").symlink_to(laptop.project / "disk")
+    (home / "Thumbs").mkdir()
+    words = [*[str(home / name) for name in PHOTOS], "--", "sh", "-c", "tr a-z A-Z < {} > ~/Thumbs/{/}"]
+    option = advice_in(laptop.run("map", "--workspace", *words, code=2)[1])
+    laptop.run("map", "--workspace", *option, *words)
+    assert (option, tree(home / "Thumbs")) == (["--with", str(home / "Pictures")], THUMBS)
+
+
+@pytest.mark.parametrize(
+    ("source", "target", "wanted"),
+    [
+        ("~/Pictures", "~/Thumbs", "../Pictures"),
+        ("../Pictures", "out", "../Pictures"),
+        ("ignored", "out", "ignored"),
+        ("own", "../Thumbs", "../Thumbs"),
+    ],
+)
+def test_one_option_brings_a_pool_to_the_nodes(laptop, home, source, target, wanted):
+    for name in ("own", "ignored"):
+        shutil.copytree(home / "Pictures", name)
+    write({"job.py": POOL.format(source=source, target=target), ".gitignore": "ignored/**/*.jpg"})
+    write({"ignored/2024/README": "text"})
+    out, err = laptop.run(*ON_NODES, "job.py")
+    assert (out, Path(advice_in(err)[1]).resolve()) == ("False\n", Path(wanted).resolve())
+    for path in Path(target).expanduser().iterdir():
+        path.write_text("old")
+    out, err = laptop.run(*ON_NODES, *advice_in(err), "job.py")
+    assert (out, tree(Path(target).expanduser())) == ("True\n", THUMBS), err
+
+
+def test_the_pool_of_a_submitted_script_has_its_folders(laptop, home):
+    write({"job.py": POOL.format(source="~/Pictures", target="~/Thumbs")})
+    err = laptop.run("submit", "--spread", *IN_PLACE, "job.py", "../Pictures")[1]
+    assert (tree(home / "Thumbs"), "runs on the script's node" in err) == (THUMBS, False), err
+
+
+def test_a_node_that_cannot_trace_refuses_added_folders(laptop, home):
+    command = ("--command", "--", "sh", "-c", "ls ~/Pictures | wc -l")
+    out, err = laptop.run("submit", *UNTRACED, "--with", "../Pictures", *command, code=1)
+    assert (out, "SWARM_WATCH_OPENS" in err) == ("", True)
+
+
+@pytest.mark.parametrize(("options", "name"), [(UNTRACED, "'Pictures'"), ((), "'PICTURES'.title()")])
+def test_an_added_folder_is_still_found_by_its_base_name(laptop, home, options, name):
+    write({"job.py": f"print(open({name} + '/2024/b.jpg').read())"})
+    assert laptop.run("submit", *options, "--with", "../Pictures", "job.py")[0] == "bb\n"
