@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 
 PARENT: Final = "_parent"
 """Stands for ``..`` among the files that a program returns."""
-FOLDERS_VARIABLE: Final = "SWARM_FOLDERS"
+FOLDERS_VARIABLE: Final = "SWARM_WORKSPACE_FOLDERS"
 """In a task that sees the client's paths: its folders, as a JSON list."""
 
 
