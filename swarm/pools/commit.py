@@ -39,7 +39,7 @@ class Committer:
         self._transient: set[str] = set()
 
     def screen(self, record: Record, writes: HeldWrites) -> None:
-        """Raise NeedsClient or UnfitNode if a batch would not count on any version of the workspace."""
+        """Raise NeedsClient or UnfitNode if a batch cannot count, or Conflict if it has lacked a name."""
         if record.must_not_write and (names := writes.names()):
             raise UnfitNode(f"it writes {min(names)!r}, and the node cannot observe that")
         for finding in record.footprint.outside:
@@ -50,21 +50,9 @@ class Committer:
                 if is_setting_of_node:
                     raise UnfitNode(f"it uses {path!r}, which is outside the workspace")
                 raise _outside(Path(path), self._workspace.root)
-        workspace, seen = self._workspace, record.footprint.seen
-        if self._root != workspace.root:
+        if self._root != self._workspace.root:
             self._screen_beside(record)
-        for name in sorted(seen.missed):
-            if os.path.lexists(self._root / name):
-                layout = workspace.header.layout
-                for top in map(str, reversed(PurePosixPath(name, "_").parents[:-1])):
-                    is_new = layout.own_name(name) not in workspace.returned
-                    if (
-                        is_new
-                        and layout.covers(top)
-                        and is_unlisted((self._root / top).parent, Path(top).name)
-                    ):
-                        cure = f"to send it, add --with {shlex.quote(layout.shown(top))}"
-                        raise NeedsClient(f"it uses {layout.shown(top)!r}, which is hidden; {cure}")
+        self._screen_unlisted(record.footprint.seen.missed)
 
     def with_advice(self, reason: str) -> str:
         """Add to a node's reason for refusing a batch the option that helps, which only the client knows."""
@@ -72,6 +60,20 @@ class Committer:
             return reason
         path = Path(os.path.normpath(self._root / os.path.expanduser(ast.literal_eval(found[1]))))
         return str(_outside(path, self._workspace.root)) if is_users(path, self._workspace.root) else reason
+
+    def _screen_unlisted(self, missed: frozenset[str]) -> None:
+        """Check the misses of what no workspace lists. Tools find the top of a project by testing `.git`."""
+        workspace, layout, tested = self._workspace, self._workspace.header.layout, ""
+        for name in sorted(missed):
+            if os.path.lexists(self._root / name) and layout.own_name(name) not in workspace.returned:
+                for top in map(str, reversed(PurePosixPath(name, "_").parents[:-1])):
+                    if layout.covers(top) and is_unlisted((self._root / top).parent, Path(top).name):
+                        if top != name:
+                            cure = f"to send it, add --with {shlex.quote(layout.shown(top))}"
+                            raise NeedsClient(f"it uses {layout.shown(top)!r}, which is hidden; {cure}")
+                        workspace.add_sealed(layout.own_name(tested := name))
+        if tested:
+            raise Conflict(f"it looks for {layout.shown(tested)!r}, which is hidden")
 
     def _screen_beside(self, record: Record) -> None:
         """Check what a batch has done in the folders around the added ones, whose files its node lacks."""

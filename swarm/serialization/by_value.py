@@ -351,6 +351,7 @@ def _reduce_class(kind: type, unfinished: Unfinished) -> Any:
             if name not in members and any([vars(base).get(name, kind) is value for base in kind.__bases__])
         }
     members = {name: value for name, value in members.items() if not _is_made_with_class(name, value)}
+    members.pop("__builtins__", None)  # of a module that was copied into the class; they are this process's
     members = with_annotation_values(kind, members)
     if vars(kind).get("_is_protocol"):
         members = {name: value for name, value in members.items() if name not in _OF_PROTOCOLS}

@@ -112,6 +112,18 @@ def dump_named(value: object, inspect: Inspect = id, *, script_by_value: bool = 
     return Pickled(with_needs(file.getvalue(), pickler.needs), views, pickler.python, names, cuts)
 
 
+def _is_installed_class_method(method: MethodType) -> bool:
+    """Return whether to send it by name. By value, it would set a copy of its library's variables."""
+    owner, function = method.__self__, method.__func__
+    return (
+        isinstance(owner, type)
+        and isinstance(function, FunctionType)
+        and is_installed(owner)
+        and not LOCAL_MODULES.is_local(str(function.__globals__.get("__name__")))
+        and getattr(owner, function.__name__, None) == method
+    )
+
+
 def _is_imported(item: object, module: str, name: str) -> bool:
     with contextlib.suppress(AttributeError, KeyError):
         found = functools.reduce(getattr, filter(None, name.split(".")), sys.modules[module])
@@ -152,6 +164,8 @@ class ImageWriter(ByValuePickler):
         if type(item) is FunctionType and LOCAL_MODULES.is_local(str(item.__globals__.get("__name__"))):
             if is_installed(item):  # a wrapper that has taken the name and the place of a library's function
                 return self._reduce_function(item)
+        if type(item) is MethodType and _is_installed_class_method(item):
+            return getattr, (item.__self__, item.__name__)
         reduced = super().reducer_override(item)
         if type(item) is ModuleType and isinstance(reduced, tuple) and len(reduced) > 2:
             self._drop_earlier(reduced[2], vars(item))

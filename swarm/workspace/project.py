@@ -114,6 +114,7 @@ class Workspace:
         self._can_include = relocate and flag == "--with"  # snapshots and adapters have one folder
         self._relocates = relocate and not self._is_partial
         self._added: dict[str, Path] = {}
+        self._sealed: set[str] = set()
         self._links: dict[str, Entry] = {}
         self._wanted: list[str] = []
         self._left_out: set[str] = set()
@@ -204,6 +205,14 @@ class Workspace:
     def top(self) -> Path:
         """The folder from which nodes name what they observe and write: `root`, or one above it."""
         return Path(self.header.layout.top or self.root) if self._folders.places else self.root
+
+    def add_sealed(self, name: str) -> None:
+        """Let later versions show that an unlisted name such as ``.git`` exists, without its content."""
+        with self._lock:
+            if name not in self._sealed:
+                self._sealed.add(name)
+                self._touched.add("")
+                self._capturing = None
 
     def add_link(self, name: str, target: str) -> None:
         """Put a symbolic link into a folder that was added; each node resolves it on its own disk."""
@@ -619,11 +628,19 @@ class Workspace:
                 if entry.is_file and name in entries and entries[name].is_folder:
                     raise ConfigError(f"{path} and {self.root / name} would both be called {name!r}")
                 entries[name] = entry
+        self._list_sealed(entries)
         for name, link in self._links.items():
             if name in entries and entries[name].is_folder:
                 raise ConfigError(f"a link and {self.root / name} would both be called {name!r}")
             entries[name] = link
         return is_exact
+
+    def _list_sealed(self, entries: dict[str, Entry]) -> None:
+        for name in self._sealed:
+            folder = name.rpartition("/")[0]
+            if name not in entries and (not folder or folder in entries):
+                with contextlib.suppress(OSError):
+                    entries[name] = entry_of(self._path_of(name), os.stat(self._path_of(name)), HIDDEN)
 
     def _choose_ahead(self, entries: dict[str, Entry]) -> None:
         sizes = {name: one.size for name, one in entries.items() if one.size and one.state == ON_DEMAND}

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import time
+from pathlib import Path
 
 import pytest
 
@@ -12,6 +14,8 @@ from tests.netns.household import Household, needs_household
 from tests.netns.pool_programs import EFFECTS, PACKAGES, PHOTOS, PROGRAMS
 
 pytestmark = needs_household()
+
+TOOLS = ("black", "isort", "pylint", "pytest-xdist")
 
 
 def outcome(house, output, folder):
@@ -42,7 +46,7 @@ class TestEverydayPrograms:
     @pytest.fixture(scope="class")
     @classmethod
     def own(cls):
-        with Household("--cores", "1", pythons=("3.11", "3.13", "3.14"), packages=PACKAGES) as made:
+        with Household("--cores", "1", pythons=("3.11", "3.13", "3.14"), packages=PACKAGES + TOOLS) as made:
             made.start()
             made.write("photos.py", PHOTOS)
             made.sh("python photos.py")
@@ -57,6 +61,30 @@ class TestEverydayPrograms:
         for name, source in PROGRAMS.items():
             own.write(f"library/{name}.py", source)
         compare(own, "-m compileall -j0 library", "library/__pycache__", left_out=2)  # other Pythons
+
+    @pytest.mark.parametrize(
+        "command", ["black -q --no-cache -W2 .", "isort -q -j2 .", "pylint -E -j2 --exit-zero m*.py"]
+    )
+    def test_a_console_script_gives_the_local_answer_from_the_boards(self, own, command):
+        outcomes = []
+        for start in ("python -m", "swarm python --remote"):
+            own.write("code/.git/HEAD", "ref: refs/heads/main\n")
+            files = [
+                own.write(f"code/m{n}.py", f"import sys, argparse\nx=argparse.no{n}\n") for n in range(8)
+            ]
+            output, errors = own.sh(f"cd code; {start} {command}")
+            outcomes.append([output, *map(Path.read_text, files)])
+        assert outcomes[0] == outcomes[1]
+        assert "% of the work" in errors, errors
+        assert "on this computer" not in errors, errors
+        assert errors.count("does not run on") == errors.count("swarm upgrade --python 3.14"), errors
+
+    def test_the_advice_for_pytest_xdist_uses_the_boards(self, own):
+        for name in "ab":
+            own.write(f"suite/tests/test_{name}.py", "def test_sum(): assert 1 + 1 == 2")
+        advice = re.search("`(.*)`", own.sh("cd suite; swarm python pytest -n1")[1])[1]
+        with own.boards_work():
+            assert own.sh(f"cd suite; {advice}")[0].count("1 passed") == 2
 
     def test_each_call_takes_effect_once_through_faults(self, own):
         """A pool with --remote and one without run side by side, so that the laptop sleeps only once."""

@@ -74,6 +74,11 @@ class _Extension:
 
     def _end_cell(self, _result: object = None) -> None:
         seconds, account = time.monotonic() - self._began_s, summary.account.since(self._account)
+        if options.remote:  # what the user has asked for is not taken from the budget of later cells
+            summary.account.spent_s, summary.account.packages_s = (
+                self._account.spent_s,
+                self._account.packages_s,
+            )
         has_work = account.local_s + account.remote_s > 0
         if has_work and summary.TOO_SHORT not in summary.reasons:  # the pool is from an earlier cell
             summary.reasons.update(self._reasons | summary.reasons)

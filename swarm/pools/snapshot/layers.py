@@ -13,6 +13,7 @@ from swarm.pools.options import options
 from swarm.pools.snapshot.inspection import Inspector, Mentions
 from swarm.pools.snapshot.libraries.settings import SIBLING, Ask, Libraries, Settings, unsendable
 from swarm.pools.snapshot.process_state import ProcessState, current_state
+from swarm.pools.snapshot.shell import detach_plots
 from swarm.pools.snapshot.worker_values import digests_of, unseeded_among
 
 
@@ -45,6 +46,7 @@ class LayerWriter:
     """Writes the layers of this process, the first of them with the initializer."""
 
     def __init__(self, ask: Ask, initializer: object, is_forked: bool) -> None:
+        detach_plots()
         self._ask, self._is_forked, self._compared = ask, is_forked, set[Name]()
         self._state, self._initializer = current_state(True), initializer
         self._inspector = Inspector(options.is_extension and bool(sys.flags.hash_randomization))

@@ -278,7 +278,7 @@ def run_batch(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: byt
             workers.retire_executor()
         if isinstance(error, NeedsRerun):
             return Reply(lacked=error.args[0])
-        reason = error if isinstance(error, NeedsClient) else UnfitNode(f"it fails there with {error!r}")
+        reason = error if isinstance(error, NeedsClient) else _unfit(error, worker)
         return Reply(cause=cause_of(reason), reason=str(reason))
     # What an initializer has written or printed belongs to its worker's first batch that counts.
     is_changed = (
@@ -291,6 +291,12 @@ def run_batch(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: byt
     if (is_changed and (order.is_trial or reply.cause)) or 0 < order.tasks_max <= worker.task_count:
         workers.retire_executor()
     return reply._replace(output=output, record=record)
+
+
+def _unfit(error: BaseException, worker: _Worker | None) -> UnfitNode:
+    minor = worker._state.minor if worker else sys.version_info.minor
+    cure = f"; if it needs your Python, run `swarm upgrade --python 3.{minor}`"
+    return UnfitNode(f"it fails there with {error!r}{cure * (minor != sys.version_info.minor)}")
 
 
 def _dumped(values: list[Any], script_by_value: bool) -> tuple[bytes, ...]:

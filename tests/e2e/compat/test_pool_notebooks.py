@@ -101,6 +101,13 @@ def test_advice_can_be_followed_and_faulty_options_are_one_line(run):
         assert words.split()[-1] in line
 
 
+def test_calls_save_plots_beside_inline_ones(run):
+    assert run("%matplotlib inline\nimport matplotlib.pyplot as plt\nplt.plot([1]); plt.show()")["displays"]
+    run("def draw(name): plt.plot([2]); plt.savefig(name) if name else plt.show(); plt.close()")
+    assert from_nodes(run("by_pool(draw, ['a.png']); print(os.path.exists('a.png'))")) == "True"
+    assert "shows a figure" in run("by_pool(draw, [''])")["stderr"]
+
+
 def test_hashes_are_those_of_the_kernel(run):
     seen = run("def bucket(word): return hash(word)\nprint(by_pool(bucket, ['a']) == [hash('a')])")
     assert (seen["stdout"], "PYTHONHASHSEED=0" in seen["stderr"]) == ("True\n", True)

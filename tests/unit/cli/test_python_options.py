@@ -47,5 +47,6 @@ def test_a_wrong_number_of_workers_is_refused(count):
     assert (ended.returncode, repr(count) in ended.stderr) == (2, True)
 
 
-def test_a_program_starts_without_slow_imports():
-    assert not {"click", "json", "pathlib", "re", "typing"} & set(json.loads(launched("job.py").stdout)[2])
+@pytest.mark.parametrize("program", [__file__, "pytest"], ids=["script", "console script"])
+def test_a_program_starts_without_slow_imports(program):
+    assert not {"click", "json", "pathlib", "re", "typing"} & set(json.loads(launched(program).stdout)[2])

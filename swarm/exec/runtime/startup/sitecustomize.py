@@ -44,6 +44,7 @@ class AfterImport:
             then(sys.modules[name])
 
     def find_spec(self, name: str, path: Any = None, target: Any = None) -> Any:
+        """Return the spec of a watched module, else None."""
         if ".popen_" in name and self.starter is None:  # `Process.start` loads it, also in other packages
             self.starter = _starter()
         if name not in self._names:

@@ -103,6 +103,13 @@ class Libraries:
         self._paths: dict[int, Path] = {}
         self._graphs: list[Graph] = []  # which keep the ids of `_paths` valid
         self._pending = Settings([], [], [], [], {})
+        # Where a package has wrapped a standard stream, as colorama and kernels do, a node uses its own.
+        self._streams = {
+            id(getattr(sys, variable)): name
+            for name in ("stderr", "stdout")
+            if package_of(type(getattr(sys, name)).__module__) in installed | shell_packages()
+            for variable in (name, f"__{name}__")
+        }
         self._owners = {
             id(value): package
             for package in self._unchecked & self._program.imports
@@ -121,6 +128,8 @@ class Libraries:
 
     def reduce(self, item: Any) -> Any:
         """Return how a worker finds or makes a library's object; NotImplemented for others."""
+        if stream := self._streams.get(id(item)):
+            return getattr, (sys, stream)
         if (package := self._owners.get(id(item))) in self._unchecked:
             self._check({package})
         is_shared = id(item) in self._paths and not issubclass(type(item), type | FunctionType | ModuleType)

@@ -1,0 +1,75 @@
+"""A real Jupyter kernel and installed tools on the laptop, whose pools run on the boards."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+from tests import notebooks
+from tests.netns.household import needs_household
+from tests.wheels import make_wheel
+
+pytestmark = needs_household()
+
+RAN = "% of the work"
+CELLS = """
+    from sklearn.datasets import load_iris
+    from sklearn.model_selection import GridSearchCV
+    from sklearn.tree import DecisionTreeClassifier
+    def search(n_jobs):
+        grid = GridSearchCV(DecisionTreeClassifier(random_state=0), {"max_depth": [1, 2, 3]}, n_jobs=n_jobs)
+        print(grid.fit(*load_iris(return_X_y=True)).cv_results_["mean_test_score"].tolist())
+    search(1)
+    # cell
+    import os
+    from swarm.compat.multiprocessing import Pool
+    def user(): return os.getuid()
+    with Pool() as pool: print(pool.apply(user) != user())
+    # cell
+    %load_ext swarm
+    %swarm --remote
+    # cell
+    search(-1)
+"""
+MARKER = """
+import contextvars, os, sys
+mode = contextvars.ContextVar("mode")
+class Tool:
+    @classmethod
+    def start(cls): mode.set("started")
+class Stream:
+    def __getattr__(self, name): return getattr(original, name)
+def wrap():
+    global original
+    original, sys.stdout = sys.stdout, Stream()
+def look(name): return mode.get(), os.path.exists(name)
+"""
+
+
+def test_a_kernel_runs_a_grid_search_on_the_boards(house):
+    house.write("run.py", Path(notebooks.__file__).read_text())
+    house.write("cells", CELLS)
+    with house.boards_work():
+        here, pool, _, there = json.loads(house.sh("python run.py cells")[0])
+    assert pool["stdout"] == "True\n", pool
+    assert there["stdout"] == here["stdout"] != ""
+    assert RAN in there["stderr"], there
+
+
+def test_a_tool_may_wrap_its_output_start_by_a_class_method_and_look_for_git(house):
+    house.publish(make_wheel(house.index.parent / "made", "marker", source=MARKER))
+    house.sh("pip install -q marker")
+    house.write(".git/HEAD", "ref: refs/heads/main\n")
+    program = """
+        import marker, multiprocessing
+        marker.wrap()
+        with multiprocessing.get_context("fork").Pool(None, marker.Tool.start) as pool:
+            print(*pool.apply(marker.look, [".git"]), *pool.apply(marker.look, [".git/HEAD"]))
+    """
+    house.write("job.py", program)
+    output, errors = house.sh("swarm python --remote --unchecked job.py")
+    assert output == "started True started True\n"
+    assert RAN in errors, errors
+    assert "--with .git" in errors  # its content stays on the laptop
+    house.write("job.py", program.partition("print")[0] + "print(pool.apply(marker.os.listdir, ['.git']))")
+    assert house.sh("swarm python --remote --unchecked job.py")[0] == "['HEAD']\n"
