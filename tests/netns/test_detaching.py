@@ -8,7 +8,7 @@ import os
 
 import pytest
 
-from tests.mesh_processes import finished
+from tests.mesh_processes import agreed_leader, finished, wait_for
 from tests.netns.boards import Boards, needs_boards
 
 pytestmark = [needs_boards(), pytest.mark.slow]
@@ -55,3 +55,17 @@ def test_it_says_whether_the_laptop_may_be_closed() -> None:
         assert not runs_elsewhere("--tag=node=n0")
         boards.power_off(boards[1])
         assert not runs_elsewhere(), "although the board may still count as a member"
+
+
+def test_a_strict_mesh_may_need_the_laptops_vote(lab) -> None:
+    laptop, *others = nodes = lab.nodes(("laptop", "attic", "cellar"), "--cores", "1")
+    invitation = laptop.join("--new", "--quorum", "strict")["invitation"]
+    for node in others:
+        node.join(invitation)
+    wait_for(lambda: [len(node.ask("status")["quorum"]["voters"]) for node in nodes] == [3] * 3, 90.0)
+    leader = wait_for(lambda: agreed_leader(nodes))
+    words = ("map", "--range=600", "--detach", f"--home={laptop.home.root}", "--", "sleep")
+    assert "majority" not in finished(lab.hosts[0].swarm(*words))[2]
+    next(node for node in others if node.name != leader).kill()
+    wait_for(lambda: laptop.ask("status")["quorum"]["reachable"] == 2, 60.0)
+    assert "majority" in finished(lab.hosts[0].swarm(*words))[2]
