@@ -27,7 +27,7 @@ from swarm.pools.summary import say
 NODES_AGE_S: Final = 2.0
 _ANSWER_S: Final = 20.0
 _RECONNECT_S: Final = 20.0
-_SCRIPT_EXIT_S: Final = 5.0
+_SCRIPT_EXIT_S: Final = 2.5
 """A submitted script's last count of its calls is kept with its job."""
 _REPORT_S: Final = 1.0
 _EXIT_S: Final = 0.25

@@ -12,12 +12,12 @@ from typing import Any, Final, NamedTuple, final
 from swarm.client.inference.nodes import Nodes
 from swarm.core.errors import StorageError
 from swarm.core.ids import NODE_ID_SIZE, parse_short
-from swarm.exec.ipc.node_requests import ERROR
+from swarm.exec.ipc.node_requests import ERROR, PACKING
 from swarm.exec.ipc.wheels import wheel_name
 
 _NOTICE_S: Final = 3.0
 _ORDER_S: Final = 15.0
-"""How long the order to stop a task may take to reach its node."""
+"""How long a stop or a request may take to reach a task."""
 _SNAPSHOT_S: Final = 900.0
 
 
@@ -79,10 +79,13 @@ class NodeCaches:
             answer, row = max(self._answers(question), key=lambda pair: pair[0], default=(ERROR, {}))
             if answer == ERROR:
                 break
+            if not answer and waited_s > _ORDER_S:
+                say(f"job {job} cannot show its files while it waits or is paused; `swarm jobs` says why")
+                break
             if answer.startswith(ERROR) or waited_s > _SNAPSHOT_S:
                 why = answer[1:] or "the task stands still"
                 raise StorageError(f"node {row['name']} cannot pack the files of job {job}: {why}")
-            if answer:
+            if answer not in ("", PACKING):
                 digest, _, size = answer.partition(".")
                 try:
                     return self.fetch(Cached(digest, int(size), row), folder)

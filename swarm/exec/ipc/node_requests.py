@@ -13,6 +13,8 @@ from typing import Final
 
 _STOP: Final = ".swarm-stop"
 _SNAPSHOT: Final = ".swarm-snapshot"
+PACKING: Final = "~"
+"""The answer while the executor works on a request."""
 ERROR: Final = "!"
 """Begins an answer that is an error. Alone, it says that the task returns no files. Others are
 ``DIGEST.SIZE``."""
@@ -30,7 +32,7 @@ def is_stop_announced(home: Path) -> bool:
 
 
 def request_snapshot(home: Path, token: str, cursor: str) -> str:
-    """On the node: ask for the changes since a cursor; repeat the call until the answer is not ""."""
+    """On the node: ask for the changes since a cursor; the answer is "" until the executor has seen that."""
     if not (answer := _read(home / f"{_SNAPSHOT}-{token}")):
         with contextlib.suppress(OSError):  # one request at a time
             (home / _SNAPSHOT).symlink_to(f"{token}.{cursor}")
@@ -49,7 +51,8 @@ def take_snapshot_request(home: Path) -> tuple[str, str] | None:
 def answer_snapshot_request(home: Path, token: str, answer: str) -> None:
     """In the executor: answer a request."""
     with contextlib.suppress(OSError):
-        (home / f"{_SNAPSHOT}-{token}").symlink_to(answer[:250])
+        (draft := home / f"{_SNAPSHOT}-{token}.new").symlink_to(answer[:250])
+        draft.replace(draft.with_suffix(""))
 
 
 def clear_snapshot_requests(home: Path) -> None:

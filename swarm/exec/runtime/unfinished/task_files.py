@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import final
 
 from swarm.exec.ipc.cached_files import FAILED, mark_used
-from swarm.exec.ipc.node_requests import ERROR, answer_snapshot_request, take_snapshot_request
+from swarm.exec.ipc.node_requests import ERROR, PACKING, answer_snapshot_request, take_snapshot_request
 from swarm.exec.ipc.store_quota import check_room
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.exec.isolation.usage import process_tree
@@ -99,6 +99,7 @@ class TaskFiles:
             self._packer.join()
 
     def _answer(self, token: str, cursor: str) -> None:
+        answer_snapshot_request(self._home, token, PACKING)
         packed = self._store / f".snapshot-{os.getpid()}.0"
         try:
             digest, size = self._pack(cursor, packed)
