@@ -12,7 +12,7 @@ from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.result_text import described
 from swarm.cli.jobs.save_options import keep_newer_option, out_dir_option, save_options
 from swarm.cli.jobs.service_names import AMBIGUOUS_LENGTH_MAX
-from swarm.cli.jobs.unfinished.failed import save_failed_files
+from swarm.cli.jobs.unfinished.failed import fetch_failed_files
 from swarm.cli.jobs.unfinished.partial import drop_partial_files, save_partial_files
 from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json
 from swarm.cli.text import counted
@@ -75,6 +75,8 @@ def results_command(
     SWARM_TASK_STATE, SWARM_TASK_ERROR and SWARM_RESULT_DIR; {} also stands for that directory, which holds
     the task's files. Running the same command again for the same job continues where it stopped.
     """
+    from swarm.core.ids import short
+
     if restart and command is None:
         raise click.UsageError("--restart applies only to --exec")
     if follow or command is not None:
@@ -103,7 +105,9 @@ def results_command(
         delivery.default = default_folder(tasks[0][0].job) if out_dir and tasks else None
         delivery.prepare()
         delivery.deliver(opened, tasks)
-        unfinished = _save_unfinished(opened, identity, task, delivery)
+        unfinished = None if state == "done" else _save_unfinished(opened, identity, task, delivery)
+        if state == "done" and tasks and save is not None and not delivery.lost:
+            drop_partial_files(short(tasks[0][0].job), save)
         if task is None and state != "running":
             delivery.report_fetched(opened, tasks)
     if as_json:
@@ -127,17 +131,13 @@ def _save_unfinished(opened: Mesh, identity: str, task: str | None, delivery: De
     """Save the files of scripts and commands that have not succeeded, and return where they are."""
     row, folder = job_row(asker(opened), identity), delivery.save or delivery.output
     is_single = row["tasks"]["total"] == 1
-    if row["state"] == "done" and not row["tasks"]["failed"]:
-        if delivery.save and not delivery.lost:
-            drop_partial_files(row["job"], folder)
-        return None
     if folder is None and (delivery.as_json or not is_single):
         return None
     if is_single and row["tasks"]["running"]:
         running = job_details(asker(opened), identity)["tasks_detail"][0]
         return save_partial_files(opened, row["job"], running, folder)
     return (
-        save_failed_files(opened, identity, folder, task) if is_single or row["state"] != "running" else None
+        fetch_failed_files(opened, identity, folder, task) if is_single or row["state"] != "running" else None
     )
 
 

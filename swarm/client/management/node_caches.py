@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple, final
 
 from swarm.client.inference.nodes import Nodes
-from swarm.core.errors import StorageError
+from swarm.core.errors import ConfigError, StorageError
 from swarm.core.ids import NODE_ID_SIZE, parse_short
 from swarm.exec.ipc.node_requests import ERROR, PACKING
 from swarm.exec.ipc.wheels import wheel_name
@@ -109,7 +109,10 @@ class NodeCaches:
         return {task: Cached(digest, size, row) for (task, _, digest, size), row in left}
 
     def _answers(self, question: str) -> list[tuple[Any, dict[str, Any]]]:
-        return [(one, row) for row in self._ask(question) for one in row.get("files", ())]
+        try:
+            return [(one, row) for row in self._ask(question) for one in row.get("files", ())]
+        except ConfigError:  # nodes before 0.4.0 keep no such files
+            return []
 
     def _ask(self, question: str) -> list[dict[str, Any]]:
         return self._nodes._rows(f"all.files.{question}", 15.0)

@@ -170,12 +170,12 @@ def _stop_traced_threads(pid: int, number: signal.Signals) -> None:
     """Stop each thread: a traced one stops the others only through its tracer, which is stopped too."""
     if number == signal.SIGSTOP and _is_traced(pid):
         for thread in Path(f"/proc/{pid}/task").iterdir():
-            _signal_thread(pid, int(thread.name), number)
+            signal_thread(pid, int(thread.name), number)
 
 
 def signal_main_thread(pid: int, number: signal.Signals) -> None:
     """Signal the main thread, which `kill` passes over while it waits for a tracer; raises OSError."""
-    if not (_is_traced(pid) and _signal_thread(pid, pid, number)):
+    if not (_is_traced(pid) and signal_thread(pid, pid, number)):
         os.kill(pid, number)
 
 
@@ -186,7 +186,8 @@ def _is_traced(pid: int) -> bool:
         return False
 
 
-def _signal_thread(pid: int, thread: int, number: signal.Signals) -> bool:
+def signal_thread(pid: int, thread: int, number: signal.Signals) -> bool:
+    """Signal one thread, on Linux only; return whether that was possible."""
     calls = _TGKILL.get(os.uname().machine[:3])
     return bool(calls and ctypes.CDLL(None).syscall(calls[sys.maxsize > 2**32], pid, thread, number) == 0)
 

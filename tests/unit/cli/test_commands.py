@@ -283,7 +283,8 @@ class FakeMesh:
 
     def call(self, op: str, args: dict[str, Any], timeout: float) -> Any:
         if op == "job":
-            return {"job": "jobid", "tasks_detail": [{"task": task, "name": "x"} for task in (1, 2, 3)]}
+            details = [{"task": task, "name": "x"} for task in (1, 2, 3)]
+            return {"job": "jobid", "tasks": {"total": 3}, "tasks_detail": details}
         if self.state != "done":
             return {"state": self.state, "job": b"j" * 10, "results": []}
         rows = [

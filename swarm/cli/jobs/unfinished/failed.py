@@ -12,35 +12,44 @@ if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
 
 
-def save_failed_files(
+def save_failed_files(opened: Mesh, identity: str, folder: Path | None) -> None:
+    """Do :func:`fetch_failed_files` for a command that fails anyway, and only report errors."""
+    from swarm.core.errors import SwarmError
+
+    try:
+        fetch_failed_files(opened, identity, folder)
+    except (SwarmError, OSError) as error:
+        complain(f"cannot save the files of the unfinished tasks: {error}")
+
+
+def fetch_failed_files(
     opened: Mesh, identity: str, folder: Path | None, task: str | None = None
 ) -> Path | None:
     """Save the files of a job's failed and stopped tasks, or of one, and return where; None without any.
 
     They go to ``swarm-JOB-failed`` below a folder, or below the current one.
+
+    Raises:
+        SwarmError: they cannot be fetched or saved.
     """
     from swarm.client.management.queries import asker, job_details, job_row
-    from swarm.client.management.result_files import ResultFolder
-    from swarm.core.errors import SwarmError
+    from swarm.client.management.result_files import ResultFolder, writing_into
     from swarm.serialization.folders.directories import unpack_directory
 
-    try:
-        row = job_row(asker(opened), identity)
-        job = row["job"]
-        opened.caches.wait_stopped(job, row["state"] != "running" and not row["tasks"]["running"], complain)
-        left = opened.caches.failed(job)
-        rows = job_details(asker(opened), job, task)["tasks_detail"] if left else []
-        rows = [one for one in rows if one["task"] in left and one["state"] not in ("done", "running")]
-        target = ResultFolder(Path(folder or "", f"swarm-{job}-failed"), complain)
-        for one in rows:
-            with (
-                tempfile.TemporaryDirectory(prefix="swarm-") as scratch,
-                opened.caches.fetch(left[one["task"]], Path(scratch)).open("rb") as file,
-            ):
-                unpack_directory(file, target.folder_of(one["task"], one["name"]))
-    except (SwarmError, OSError, ValueError) as error:
-        complain(f"cannot save the files of the unfinished tasks: {error}")
-        return None
+    row = job_row(asker(opened), identity)
+    job = row["job"]
+    opened.caches.wait_stopped(job, row["state"] != "running" and not row["tasks"]["running"], complain)
+    left = opened.caches.failed(job)
+    rows = job_details(asker(opened), job, task)["tasks_detail"] if left else []
+    rows = [one for one in rows if one["task"] in left and one["state"] not in ("done", "running")]
+    target = ResultFolder(Path(folder or "", f"swarm-{job}-failed"), complain)
+    for one in rows:
+        with (
+            writing_into(target.root, "--save"),
+            tempfile.TemporaryDirectory(prefix="swarm-") as scratch,
+            opened.caches.fetch(left[one["task"]], Path(scratch)).open("rb") as file,
+        ):
+            unpack_directory(file, target.folder_of(one["task"], one["name"]))
     if rows:
         end = "failure" if row["state"] == "failed" else "stop"
         complain(f"the files that were written before the {end} are in {target.root}")

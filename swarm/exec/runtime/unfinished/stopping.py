@@ -14,10 +14,13 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final
 
+from swarm.exec.isolation.freezing import signal_thread
 from swarm.exec.runtime.progress_reporting import tell_grace
 
 STOP_GRACE_S: Final = 5.0
 """Between the signal and SIGKILL."""
+
+_MASKS: Final = (b"SigCgt:", b"SigIgn:", b"SigBlk:")
 
 is_requested: Final = [False]
 _is_deferred: Final = [False]
@@ -54,10 +57,13 @@ def interrupt(pids: Iterable[int]) -> None:
         masks: dict[bytes, int] = {}
         with contextlib.suppress(OSError):
             rows = map(bytes.split, Path(f"/proc/{pid}/status").read_bytes().splitlines())
-            masks = {row[0]: int(row[1], 16) << 1 for row in rows if row[0] in (b"SigCgt:", b"SigIgn:")}
+            masks = {row[0]: int(row[1], 16) << 1 for row in rows if row[0] in _MASKS}
         wanted = masks.get(b"SigCgt:", 0) >> signal.SIGTERM | masks.get(b"SigIgn:", 0) >> signal.SIGINT
-        with contextlib.suppress(OSError):
-            os.kill(pid, signal.SIGTERM if wanted & 1 else signal.SIGINT)
+        number = signal.SIGTERM if wanted & 1 else signal.SIGINT
+        # If another thread took it, as in a stopped process, Python's waiting main thread would not wake.
+        if masks.get(b"SigBlk:", -1) >> number & 1 or not signal_thread(pid, pid, number):
+            with contextlib.suppress(OSError):
+                os.kill(pid, number)
 
 
 def _on_signal(_number: int, _frame: object) -> None:
