@@ -41,9 +41,7 @@ class OrderedGroup(click.Group):
         return list(self.commands)
 
 
-@click.group(
-    cls=OrderedGroup, name="sim", short_help="Simulate meshes: run, sweep, replay, plot, compare, shrink."
-)
+@click.group(cls=OrderedGroup, name="sim", short_help="Simulate meshes, and predict what more machines gain.")
 def sim_command() -> None:
     """Simulate meshes on a virtual clock.
 
@@ -391,6 +389,63 @@ def shrink_command(target: str, profile: str, runs: int, out: str | None) -> int
         write_scenario(found.scenario, Path(out))
     else:
         write_whole(Path(out), found.text)
+    return 0
+
+
+@sim_command.command("predict", short_help="Predict the time of a job or program on other machines.")
+@click.argument("target", default="", metavar="[JOB|SCRIPT|DIR]")
+@click.option(
+    "--add",
+    multiple=True,
+    metavar="[Nx]MACHINE",
+    help="Add zero2, pi3, pi4 or pi5 boards, copies of a node, or e.g. 2xspeed=0.5,cores=4. Repeatable.",
+)
+@click.option("--remove", multiple=True, metavar="NAME|all", help="Remove a node, or all others. Repeatable.")
+@click.option("--link", metavar="RATE", help="Rate of the link that the nodes share, e.g. 40Mbit.")
+@click.option("--round-trip", type=_seconds, metavar="DURATION", help="Round trip of the link, e.g. 10ms.")
+@click.option("--plot", type=click.Path(dir_okay=False), help="Plot time against machines (PNG, SVG or PDF).")
+@click.option("--out", type=click.Path(file_okay=False), help="Write the scenario and workload here.")
+@click.option("--json", "is_json", is_flag=True, help="Print the result as one line of JSON.")
+@click.option("--home", type=click.Path(file_okay=False), help="Node home directory (default: SWARM_HOME).")
+@click.option("--mesh", metavar="INVITATION", help="The mesh that ran the job (default: SWARM_MESH).")
+def predict_command(
+    target: str,
+    add: tuple[str, ...],
+    remove: tuple[str, ...],
+    link: str | None,
+    round_trip: float | None,
+    plot: str | None,
+    out: str | None,
+    is_json: bool,
+    home: str | None,
+    mesh: str | None,
+) -> int:
+    """Predict how long the last run of `swarm python` would take on other machines.
+
+    That run needs no mesh. Or name a finished JOB, a SCRIPT that ran lately, or a DIR that --out has written.
+    A speed of 1 is a core of the machine that submitted the work.
+    """
+    from dataclasses import replace
+
+    from sims.plotting.canvas import new_figure, save_figure
+    from sims.prediction.machines import link_rate
+    from sims.prediction.report import draw_report, report_lines, report_of
+    from sims.prediction.study import load_study, write_study
+
+    figure = new_figure() if plot else None  # says before the runs that matplotlib is missing
+    study = load_study(target, {key: one for key, one in (("SWARM_HOME", home), ("SWARM_MESH", mesh)) if one})
+    machines = study.machines.changed(add, remove)
+    if link is not None:
+        study, machines = replace(study, is_link_known=True), replace(machines, bytes_per_s=link_rate(link))
+    if round_trip is not None:
+        machines = replace(machines, round_trip_s=round_trip)
+    if out:
+        write_study(study, machines, Path(out))
+    report = report_of(study, machines, bool(plot))
+    click.echo(json.dumps(report, ensure_ascii=False) if is_json else "\n".join(report_lines(report)))
+    if plot:
+        draw_report(figure, report)
+        save_figure(figure, Path(plot))
     return 0
 
 

@@ -44,6 +44,8 @@ class Workload:
         at: where the clients attach: a host, a group, "random", "leader", "followers" or "all" (in turn).
         arrivals: when jobs are submitted; a table of `Arrivals`, and `file` for a trace.
         noise: on run times; a table of `Noise`.
+        client: "job" or "map" if the client runs on the host `at`, as for `swarm submit` or `swarm map`.
+            Tasks named "(input)" are then its files, and those named "(client)" its serial parts.
     """
 
     name: str = ""
@@ -54,6 +56,7 @@ class Workload:
     at: str = "random"
     arrivals: Arrivals = field(default_factory=Arrivals)
     noise: Noise = field(default_factory=Noise)
+    client: str = ""
 
     def __post_init__(self) -> None:
         if isinstance(self.graph, PathLike):
@@ -66,6 +69,8 @@ class Workload:
             )
         if self.parameters and not self.generator:
             raise ConfigError("parameters belong to a generator, and a graph is given; remove them")
+        if self.client not in ("", "job", "map"):
+            raise ConfigError(f"client is {self.client!r}, it must be 'job' or 'map', or be left out")
         if self.graph_seed < 0:
             raise ConfigError(f"graph_seed is {self.graph_seed}, it must be at least 0")
 

@@ -16,6 +16,7 @@ from sims.scenario.parts import Workload
 from sims.scenario.policy import SWARM
 from sims.scenario.toml_lines import Path
 from sims.staging.agenda import Agenda
+from sims.staging.submission import submitted_from
 from sims.workload.convert import job_part_of_graph
 from sims.workload.graph import TaskGraph
 from sims.workload.noise import with_noise
@@ -147,7 +148,12 @@ class Jobs:
         part = job_part_of_graph(
             graph, told=told_graph(graph, policy.imode) if policy.placement == SWARM else None
         )
-        job.client = SimulatedClient(self._cluster, f"{self._scenario.seed}:job:{number}", part, attached)
+        rest = None
+        if client := job.plan.workload.client:
+            part, rest = submitted_from(self._cluster.hosts[attached], graph, part, client == "map")
+        job.client = SimulatedClient(
+            self._cluster, f"{self._scenario.seed}:job:{number}", part, attached, rest
+        )
         job.submitted_s = now
         self._tasks.numbers[job.client.job] = number
         self._following[number] = job

@@ -8,12 +8,13 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any, Final, TypeAlias
 
+from swarm.pools.recording.usage import Usage, begin_sample, end_sample
 from swarm.pools.sharing import digest_of
 
 MAP, STARMAP, ARGUMENTS, KEYWORDS = range(4)
 """What an item is: the argument of `Pool.map`, those of `starmap` or of an executor, or (args, kwargs)."""
-PieceResult: TypeAlias = tuple[list[Any], int, float, float, float]
-"""The values, how many calls they stand for, their wall and CPU seconds, and `Chunk.piece_min_s`."""
+PieceResult: TypeAlias = tuple[list[Any], int, float, float, float, Usage | None]
+"""The values, the calls that they stand for, wall and CPU seconds, `Chunk.piece_min_s`, and a sample."""
 
 _PICKLING_SHARE: Final = 0.005
 _SHORT_CHUNK_S: Final = 0.5
@@ -86,6 +87,7 @@ def run_piece(style: int, calls: tuple[Any, Sequence[Any]], count: int, budget_s
     if rest := items[count:]:
         began_cpu_s, before = time.thread_time(), digest_of((function, rest))
         piece_min_s = (time.thread_time() - began_cpu_s) / _PICKLING_SHARE
+    counters = begin_sample()
     began_cpu_s, began_s = time.thread_time(), time.perf_counter()
     if budget_s and not rest:
         values, count = run_until(style, function, items, began_s + budget_s)
@@ -95,4 +97,5 @@ def run_piece(style: int, calls: tuple[Any, Sequence[Any]], count: int, budget_s
         is_quick = budget_s and (time.perf_counter() - began_s) * len(rest) < max(_SHORT_CHUNK_S, piece_min_s)
         if is_quick or before is None or before != digest_of((function, rest)):
             values, count = values + run_calls(style, function, rest), len(items)
-    return values, count, time.perf_counter() - began_s, time.thread_time() - began_cpu_s, piece_min_s
+    run_s, cpu_s = time.perf_counter() - began_s, time.thread_time() - began_cpu_s
+    return values, count, run_s, cpu_s, piece_min_s, end_sample(counters) if counters else None

@@ -28,6 +28,7 @@ from swarm.pools.core.scheduler import CONNECT, DELIVER, RUN, Scheduler
 from swarm.pools.core.state import Chunk, Piece
 from swarm.pools.driver import drivers, retire
 from swarm.pools.options import Placement, may_spread, options
+from swarm.pools.recording.recorder import recorder
 from swarm.pools.work import Work
 
 if TYPE_CHECKING:
@@ -84,6 +85,7 @@ class Dispatcher:
         self._wake_at, self._shown_at = math.inf, 0.0
         self._thread = threading.Thread(target=self._run, name="swarm pool", daemon=True)
         drivers.add(self)
+        recorder.on_pool()
         self._thread.start()
         summary.reasons[summary.TOO_SHORT] = (
             "too few seconds of calls were waiting; --remote uses the nodes anyway"
@@ -112,7 +114,10 @@ class Dispatcher:
                 scheduler.on_local_error,
             ):
                 return
+            recorder.on_input(scheduler, handler, args)
             handler(*args, time.monotonic())
+            if not scheduler.open_count:
+                recorder.on_idle(scheduler)
             effects, scheduler.effects = scheduler.effects, []
             for kind, subject in effects:
                 if kind == RUN:
@@ -272,7 +277,9 @@ class Dispatcher:
         if isinstance(result, BaseException):
             self.apply(self.scheduler.on_local_error, piece, result, is_lack(result))
             return
-        values, count, run_s, cpu_s, piece.chunk.piece_min_s = result
+        values, count, run_s, cpu_s, piece.chunk.piece_min_s, usage = result
+        if usage is not None:
+            recorder.on_usage(usage, count, run_s)
         if piece.check is not None and (offload := self._offload) is not None:
             offload.keep_local_result(piece.check, values[: piece.count])
         count = count if len(values) == count else piece.chunk.size - piece.start

@@ -13,7 +13,7 @@ from swarm.scheduler.leader.resubmit import again
 from swarm.scheduler.leader.results import arguments_of, calls_of, captured_stdout, outcomes_of, results_of
 from swarm.scheduler.leader.subscriptions import Watches, details_of
 from swarm.scheduler.leader.suspension import SUSPENDING_OPS
-from swarm.scheduler.leader.timeline import history_of
+from swarm.scheduler.leader.timeline import costs_of, history_of
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import JobRecords
 from swarm.wire.live import NO_TASK
@@ -151,6 +151,8 @@ def _tell_tasks(
     if op == "job" and "history" in args:
         page = history_of(job, args["history"], names, records.archived.wall_offset_s, now)
         return (True, {**row_of(job, records, now), "id": job.job, "history": page})
+    if op == "job" and "costs" in args:
+        return (True, costs_of(job, args["costs"], names))
     if op == "job" and "calls" in args:
         return (True, {"calls": arguments_of(job, args["calls"])})
     without = args.get("without")

@@ -48,6 +48,27 @@ def history_of(
     return page
 
 
+def costs_of(job: Job, first: object, names: dict[NodeId, str]) -> dict[str, object]:
+    """Return [index, cpus, output sizes, inputs] of tasks and data from one on; ``next`` is None at the end."""
+    rows: list[object] = []
+    page: dict[str, object] = {
+        "costs": rows,
+        "next": None,
+        "is_map": job.is_map(),
+        "is_session": job.is_session,
+    }
+    page["home"] = [names.get(node, "") for node in job.home]
+    room, start = TASKS_PAGE, min(max(first, 0), job.task_count) if isinstance(first, int) else 0
+    for task in job.tasks.read(job.tasks.find(ANY, start, TASKS_PAGE + 1)):
+        if room <= 0:
+            page["next"] = task.index
+            break
+        inputs, sizes = leaf_inputs(job, task), [output.size for output in task.outputs or []]
+        rows.append([task.index, task.spec.options.cpus, sizes, inputs])
+        room -= 1 + (len(inputs) + len(sizes)) // 32
+    return page
+
+
 def running_of(job: Job, workers: dict[NodeId, Worker], names: dict[NodeId, str]) -> list[object]:
     """Return [task, attempt, node, its name, since when] of the attempts that nodes have probably begun."""
     rows: list[object] = []

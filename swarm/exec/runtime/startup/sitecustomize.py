@@ -131,6 +131,9 @@ def _say_last_line(pid: int, began_s: float, times: os.times_result, finder: Aft
         os.write(2, f"swarm: {seconds:.{int(seconds < 10)}f} s{verdict}\n".encode())
     except (OSError, ValueError, AttributeError):
         return
+    finally:
+        if recording := sys.modules.get("swarm.pools.recording.recorder"):
+            recording.recorder.save(seconds)
 
 
 def _spread(text: str) -> None:

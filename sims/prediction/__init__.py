@@ -1,0 +1,1 @@
+"""`swarm sim predict`: how long a recorded job or program would take on other machines."""

@@ -1,0 +1,230 @@
+"""Predicts the time of a program with process pools, by `sims.pools`."""
+
+from __future__ import annotations
+
+import bisect
+import itertools
+import math
+from collections import defaultdict
+from dataclasses import dataclass, fields, replace
+from typing import Final, NamedTuple
+
+from sims.pools import Faults, House, Machine, PoolSimulation, Stage, Workload, time_alone
+from sims.prediction.machines import ADDED, Machines, check_range
+from sims.prediction.result import Prediction, split
+from swarm.core.errors import ConfigError
+from swarm.packages.pacing import PACKED_PER_S
+from swarm.pools.core.account import CONNECT_CPU_S
+
+_SIMULATED_S: Final = 120.0
+_ROUND_S: Final = 5.0
+_CALLS_MAX: Final = 10_000
+_CALLS_PER_SLOT: Final = 40
+"""A larger program is simulated at this scale; see `_scaled`."""
+_COMPILING: Final = 3.0
+"""How many times longer an import takes without cached bytecode."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Round(Stage):
+    """A time in which a program has unfinished calls, such as one `Pool.map`.
+
+    Attributes:
+        counts, calls_s: in the program's order, so many calls take a local worker so many seconds each.
+        main_s: the program's own CPU time meanwhile. The round cannot be shorter.
+        extra_s: what the real pool adds to the calls, such as the start of its workers.
+        is_local: whether no node may run the calls.
+        repeat: for how many such rounds it stands; `serial_s` is their total.
+    """
+
+    counts: tuple[int, ...]
+    calls_s: tuple[float, ...]
+    main_s: float = 0.0
+    extra_s: float = 0.0
+    is_local: bool = False
+    repeat: float = 1.0
+
+    def __post_init__(self) -> None:
+        _check_numbers(self, counts=(1, 1e12), workers=(1, 4096), wait_share=(0, 1), repeat=(1, 1e12))
+        if not 0 < len(self.counts) == len(self.calls_s):
+            raise ConfigError(
+                f"counts has {len(self.counts)} numbers and calls_s {len(self.calls_s)}; "
+                "give both the same number, at least one"
+            )
+
+    def work_s(self) -> float:
+        """Return the seconds of all calls."""
+        return sum([count * call_s for count, call_s in zip(self.counts, self.calls_s, strict=True)])
+
+    def merged(self, count: int) -> tuple[list[float], int]:
+        """Return the seconds of at most so many groups of consecutive calls, and the groups in a chunk."""
+        starts = [0, *itertools.accumulate(self.counts)]
+        sums = [
+            0.0,
+            *itertools.accumulate([n * one for n, one in zip(self.counts, self.calls_s, strict=True)]),
+        ]
+        count, totals = min(count, starts[-1]), [0.0]
+        for group in range(1, count + 1):
+            end = group * starts[-1] // count
+            at = bisect.bisect_left(starts, end) - 1
+            totals.append(sums[at] + (end - starts[at]) * self.calls_s[at])
+        groups = [max(after - before, 1e-9) for before, after in itertools.pairwise(totals)]
+        return groups, math.ceil(self.chunk_size * count / starts[-1])
+
+    def alone_s(self) -> float:
+        """Return the seconds that the local workers need for the calls."""
+        calls, chunk_size = self.merged(_CALLS_MAX)
+        return time_alone(
+            Workload([calls], chunk_size=chunk_size), min(self.limit or self.workers, self.workers)
+        )
+
+
+@dataclass(frozen=True, kw_only=True)
+class Program:
+    """What a program does besides its rounds.
+
+    Attributes:
+        serial_s: the seconds before the first round and after the last.
+        short_s: how many of all serial seconds are rounds that were too short for nodes.
+        core_share: how much of a core a computing local worker gets.
+        setup_s: the CPU seconds for loading swarm and the program's modules.
+        package_bytes: the size of its installed packages.
+        is_remote, is_checked: `--remote`, and the opposite of `--unchecked`.
+    """
+
+    serial_s: float = 0.0
+    short_s: float = 0.0
+    core_share: float = 1.0
+    setup_s: float = CONNECT_CPU_S
+    package_bytes: int = 0
+    is_remote: bool = False
+    is_checked: bool = True
+
+    def __post_init__(self) -> None:
+        _check_numbers(self, core_share=(0.01, 1), setup_s=(0, 600))
+
+
+def _check_numbers(record: Round | Program, **ranges: tuple[float, float]) -> None:
+    for field in fields(record):
+        value = getattr(record, field.name)
+        for one in value if isinstance(value, tuple) else () if isinstance(value, str) else (value,):
+            check_range(field.name, one, *ranges.get(field.name, (0, 1e12)))
+
+
+class _Scaled(NamedTuple):
+    """A round as it is simulated, and how often that time counts."""
+
+    calls: list[float]
+    stage: Stage
+    weight: float
+
+
+@dataclass(frozen=True)
+class PoolModel:
+    """A program and its rounds."""
+
+    program: Program
+    rounds: tuple[Round, ...]
+
+    def predict(self, machines: Machines) -> Prediction:
+        """Return its time on some machines; ConfigError if it cannot run there."""
+        program, first = self.program, machines.hosts[0]
+        if not first.cores or first.speed != 1 or first.count > 1:
+            raise ConfigError(
+                f"{first.name!r} runs the program; keep it as one machine with cores and speed 1"
+            )
+        house = self._house(machines)
+        spread = {at: one for at, one in enumerate(self.rounds) if house.nodes and not one.is_local}
+        scaled = [_scaled(one, house, len(spread)) for one in spread.values()]
+        # The first pass has the start of the nodes, which must count only once.
+        passes = scaled + [one for one in scaled if one.weight > 1]
+        times = self._simulate(house, passes, scaled, 0)
+        again = iter(times[len(scaled) :])
+        simulated = {
+            at: seconds + (next(again) * (one.weight - 1) if one.weight > 1 else 0.0)
+            for at, one, seconds in zip(spread, scaled, times, strict=False)
+        }
+        serial_s = program.serial_s + sum([one.serial_s for one in self.rounds])
+        parts = defaultdict(
+            float, serial=max(serial_s - program.short_s, 0), short=min(program.short_s, serial_s)
+        )
+        for at, one in enumerate(self.rounds):
+            seconds = simulated[at] / one.repeat if at in simulated else one.alone_s()
+            bounds = {"local": seconds} if one.is_local else _bounds_s(one, house)
+            for cause, part_s in split(max(seconds + one.extra_s, one.main_s), bounds).items():
+                parts[cause] += part_s * one.repeat
+        if not any([one.install_s for one in house.nodes]):
+            return Prediction(dict(parts))
+        first_s = sum(self._simulate(house, passes, scaled, program.package_bytes))
+        return Prediction(dict(parts), max(first_s - sum(times), 0.0))
+
+    def _house(self, machines: Machines) -> House:
+        program = self.program
+        compile_s = _COMPILING * max(program.setup_s - CONNECT_CPU_S, 0.0)
+        install_s = program.package_bytes and program.package_bytes / PACKED_PER_S + compile_s
+        nodes = [
+            Machine(
+                name,
+                host.speed / program.core_share,
+                math.ceil(host.cores),
+                start_s=program.setup_s / host.speed,
+                install_s=install_s / host.speed * (ADDED in host.tags),
+                cpu_s=1 / host.speed,
+            )
+            for host in machines.hosts[1:]
+            for name in host.host_names()
+            if host.cores
+        ]
+        cores = math.ceil(machines.hosts[0].cores)
+        return House(cores, nodes, machines.bytes_per_s, machines.round_trip_s, program.core_share)
+
+    def _simulate(
+        self, house: House, passes: list[_Scaled], scaled: list[_Scaled], package_bytes: int
+    ) -> list[float]:
+        workload = Workload(
+            [one.calls for one in passes],
+            stages=[one.stage for one in passes],
+            setup_s=self.program.setup_s,
+            package_bytes=package_bytes,
+            omitted_s=sum([sum(one.calls) * (one.weight - 1) / one.stage.workers for one in scaled]),
+        )
+        placement = self.program.is_remote, self.program.is_checked
+        try:
+            return PoolSimulation(house, workload, Faults(), 0, *placement).run().rounds_s
+        except RuntimeError:
+            raise ConfigError(
+                "the pool would stall for an hour; use faster machines or a faster link"
+            ) from None
+
+
+def _bounds_s(one: Round, house: House) -> dict[str, float]:
+    """Return the times below which a round cannot go, by their causes."""
+    speeds = [1.0] * one.workers + [one.speed_on(node) for node in house.nodes for _ in range(node.slots)]
+    speeds.sort(reverse=True)
+    work_s, count = one.work_s(), sum(one.counts)
+    carried = house.bytes_per_s * work_s / count / one.size_bytes if one.size_bytes else math.inf
+    return {
+        "cores": work_s / sum(speeds),
+        "size": work_s / sum(speeds[: one.limit or None]),
+        "tasks": max(max(one.calls_s) / speeds[0], work_s / sum(speeds[:count])),
+        "link": work_s / (one.workers + carried),
+        "serial": one.main_s,
+    }
+
+
+def _scaled(one: Round, house: House, round_count: int) -> _Scaled:
+    """Shrink a long round: first the number of its calls, then their times and sizes."""
+    factor = max(max(_bounds_s(one, house).values()) / max(_SIMULATED_S / round_count, _ROUND_S), 1.0)
+    count, slots = sum(one.counts), one.workers + sum([node.slots for node in house.nodes])
+    calls, chunk_size = one.merged(
+        max(int(min(count / factor, _CALLS_MAX / round_count)), _CALLS_PER_SLOT * slots)
+    )
+    share = count / len(calls) / factor
+    stage = replace(
+        one,
+        serial_s=min(one.serial_s / one.repeat, _SIMULATED_S),
+        chunk_size=chunk_size,
+        size_bytes=round(one.size_bytes * share),
+        read_bytes=round(one.read_bytes * share),
+    )
+    return _Scaled([call_s / factor for call_s in calls], stage, factor * one.repeat)

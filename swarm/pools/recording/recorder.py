@@ -1,0 +1,300 @@
+"""Collects a program's record from the inputs of its schedulers, in bounded memory and without any value.
+
+A *round* lasts while any pool has unfinished calls. Its fields are those of `sims.prediction.program.Round`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import os
+import sys
+import threading
+import time
+from collections import defaultdict
+from typing import Any, Final, final
+
+from swarm.pools.core.account import ROUND_MIN_S
+from swarm.pools.core.estimates import Mean, NodeCosts
+from swarm.pools.core.scheduler import Scheduler
+from swarm.pools.core.state import Batch, Chunk, Piece
+from swarm.pools.options import options
+from swarm.pools.recording.sizes import object_sizes
+from swarm.pools.recording.store import runs_folder, save_record
+from swarm.pools.recording.usage import Usage
+from swarm.pools.summary import NOT_READY, account, reasons
+
+VERSION: Final = 1
+ROUNDS_MAX: Final = 48
+_BUCKETS_MAX: Final = 128
+_SIZES_AFTER_S: Final = 0.1
+_WAIT_SHARE_MAX: Final = 0.5
+"""Calls that wait for more of their time say little about a node's speed."""
+
+
+@final
+class _Times:
+    """The times of calls in order. Neighbours share a bucket, which keeps its slowest piece apart."""
+
+    def __init__(self) -> None:
+        self._width = 1
+        self._buckets: dict[int, list[Any]] = {}  # count and seconds; the same for the slowest piece
+
+    def add(self, position: int, count: int, seconds: float) -> None:
+        self._merge(position // self._width, [count, seconds, count, seconds])
+        while len(self._buckets) > _BUCKETS_MAX:
+            self._width, self._buckets, before = 2 * self._width, {}, self._buckets
+            for key, bucket in before.items():
+                self._merge(key // 2, bucket)
+
+    def _merge(self, key: int, new: list[Any]) -> None:
+        if (old := self._buckets.setdefault(key, new)) is not new:
+            old[0] += new[0]
+            old[1] += new[1]
+            if new[3] * old[2] > old[3] * new[2]:
+                old[2:] = new[2:]
+
+    def runs(self) -> list[tuple[int, float]]:
+        """Return numbers of calls, and the seconds of each."""
+        pairs = []
+        for _, (count, seconds, slow_count, slow_s) in sorted(self._buckets.items()):
+            pairs += [(slow_count, slow_s), (count - slow_count, max(seconds - slow_s, 0.0))]
+        return [(count, float(f"{seconds / count:.4g}")) for count, seconds in pairs if count]
+
+
+@final
+class _Round:
+    """The round in progress."""
+
+    def __init__(self, pool: int) -> None:
+        self.began_at, self.began_cpu_s = time.monotonic(), _own_cpu_s()
+        self.pool, self.times, self.sizes_at = pool, _Times(), self.began_at + _SIZES_AFTER_S
+        self.workers = self.limit = self.chunk_size = self.chunk_count = self.open_max = 0
+        self.is_independent, self.is_helped, self.is_inline, self.has_source = True, False, False, False
+        self.work_s: defaultdict[str, float] = defaultdict(float)
+        self.means: defaultdict[str, Mean] = defaultdict(lambda: Mean(1.0))
+        self.kept_here: set[str] = set()
+        self.sampled_s = self.waited_s = self.shared_bytes = 0.0
+
+    def add_calls(self, piece: Piece, count: int, seconds: float) -> None:
+        self.times.add(piece.chunk.number * self.chunk_size + piece.start, count, seconds)
+        self.work_s[piece.function.name] += seconds
+        if piece.function.is_local:
+            self.kept_here.add(piece.function.name)
+
+    def add_sizes(self, piece: Piece, values: list[Any]) -> None:
+        """Sample a call. What it shares with a waiting one is sent to each node once."""
+        work, later = piece.chunk.calls, piece.function.queue.pieces
+        own = object_sizes(work.items[piece.start])
+        other = object_sizes(later[-1].chunk.calls.items[-1]) if later else {}
+        shared = sum([size for key, size in own.items() if key in other])
+        if later or "values" not in self.means:
+            result = sum(object_sizes(values[:1]).values())
+            self.means["values"].add(1, sum(own.values()) - shared + result)
+            self.shared_bytes = shared + sum(object_sizes(work.function).values())
+
+    def to_json(self, seconds: float) -> dict[str, Any]:
+        name, runs, means = max(self.work_s, key=self.work_s.__getitem__), self.times.runs(), self.means
+        read = means["read" if "read" in means else "read with imports"].value
+        size = account.costs[name].size_bytes.value or read + means["written"].value + means["values"].value
+        # A program that submits a call whenever one ends has a limit of its own.
+        window = self.open_max if 2 * self.open_max < self.chunk_count and not self.has_source else 0
+        own_s = 0.0 if self.is_inline else max(_own_cpu_s() - self.began_cpu_s, 0.0)
+        return {
+            "function": name[:100],
+            "pool": self.pool,
+            "counts": [count for count, _ in runs],
+            "calls_s": [call_s for _, call_s in runs],
+            "workers": self.workers,
+            "limit": min(filter(None, (self.limit, window)), default=0),
+            "chunk_size": self.chunk_size,
+            "is_independent": self.is_independent,
+            "is_local": name in self.kept_here,
+            "size_bytes": round(size),
+            "read_bytes": round(min(read, size)),
+            "shared_bytes": round(self.shared_bytes),
+            "wait_share": round(self.waited_s / (self.sampled_s or 1.0), 3),
+            "main_s": round(min(own_s, seconds), 4),
+            "alone_s": 0.0 if self.is_helped else round(seconds, 4),
+            "repeat": 1.0,
+        }
+
+
+@final
+class Recorder:
+    """All pools of a program. Each dispatcher calls it under its own lock."""
+
+    def __init__(self) -> None:
+        self._lock = threading.RLock()
+        self._round: _Round | None = None
+        self._busy: set[Scheduler] = set()
+        self._rounds: list[tuple[float, dict[str, Any]]] = []  # each with its seconds of work
+        self._nodes: dict[str, dict[str, Any]] = {}
+        self._packages: set[str] = set()
+        self._pool_count = self._module_count = self._added_count = self._done_count = 0
+        self._ended_at = self._first_at = self._short_s = self._cpu_s = self._queued_s = 0.0
+
+    def on_pool(self) -> None:
+        """Handle the start of a pool."""
+        self._pool_count += 1
+        if NOT_READY not in reasons and len(sys.modules) != self._module_count:  # else the client is loaded
+            self._module_count = len(sys.modules)
+            self._packages.update([str(name).partition(".")[0] for name in list(sys.modules)])
+
+    def on_input(self, scheduler: Scheduler, handler: object, args: tuple[Any, ...]) -> None:
+        """Handle an input, before the scheduler gets it."""
+        with self._lock:
+            if handler == scheduler.on_local_result:
+                self._on_local(args[0], args[1], args[2], args[4])
+            elif handler == scheduler.add and args[1]:
+                self._on_chunks(scheduler, args[1])
+            elif handler == scheduler.on_committed:
+                self._on_committed(args[0])
+
+    def on_usage(self, usage: Usage, count: int, run_s: float) -> None:
+        """Handle a sample of so many local calls."""
+        cpu_s, queued_s, read, written, packages, process = usage
+        with self._lock:
+            if (current := self._round) is not None and count:
+                self._cpu_s, self._queued_s = self._cpu_s + cpu_s, self._queued_s + queued_s
+                current.sampled_s += run_s
+                current.waited_s += max(run_s - cpu_s - queued_s, 0.0)
+                current.means["read with imports" if packages else "read"].add(count, read)
+                current.means["written"].add(count, written)
+                current.is_inline |= process == os.getpid()
+                if not (current.is_inline and NOT_READY in reasons):
+                    self._packages.update(packages)
+
+    def on_idle(self, scheduler: Scheduler) -> None:
+        """Handle that a pool has no unfinished call."""
+        with self._lock:
+            if scheduler in self._busy:
+                self._busy.remove(scheduler)
+                for node in scheduler.backlog.nodes.values():
+                    self._nodes.setdefault(node.name, {"name": node.name, "cores": node.slots, "speed": 0})
+                if not self._busy:
+                    self._end_round()
+
+    def save(self, seconds: float) -> None:
+        """Store the record of a program that has run for so long. No failure here is the program's."""
+        with contextlib.suppress(Exception):
+            folder = runs_folder(options.environ)
+            if self._added_count and not folder.startswith("~"):  # the system may not know the user
+                save_record(os.path.join(options.root, folder), self.to_json(seconds))
+
+    def to_json(self, seconds: float) -> dict[str, Any]:
+        """Return the record of a program that has run for so long."""
+        with self._lock:
+            self._end_round()
+            program = {
+                "serial_s": round(max(seconds - (self._ended_at - self._first_at), 0.0), 4),
+                "short_s": round(self._short_s, 4),
+                "core_share": self._core_share(),
+                "setup_s": round(account.setup_s, 3),
+                "is_remote": options.remote,
+                "is_checked": not options.unchecked,
+                "rounds": [one for _, one in self._rounds],
+            }
+            return {
+                "version": VERSION,
+                "name": _NAME,
+                "ended_at": time.time(),
+                "seconds": round(seconds, 3),
+                "unfinished": max(self._added_count - self._done_count, 0),
+                "cores": account.cores,
+                "nodes": list(self._nodes.values()),
+                "modules": sorted(self._packages - sys.stdlib_module_names - {"swarm"}),
+                "path": [one for one in map(str, sys.path) if one.endswith("-packages")],
+                "program": program,
+            }
+
+    def _core_share(self) -> float:
+        return max(round(self._cpu_s / (self._cpu_s + self._queued_s), 3), 0.01) if self._cpu_s else 1.0
+
+    def _on_chunks(self, scheduler: Scheduler, chunks: list[Chunk]) -> None:
+        current = self._round = self._round or _Round(self._pool_count)
+        if scheduler not in self._busy:
+            self._busy.add(scheduler)
+            limits = [one.backlog.limit for one in self._busy]
+            if (workers := sum([one.backlog.workers for one in self._busy])) > current.workers:
+                current.workers, current.limit = workers, sum(limits) * all(limits)
+        if chunks[0].size > current.chunk_size:
+            current.chunk_size, current.is_independent = chunks[0].size, chunks[0].is_independent
+        current.chunk_count += len(chunks)
+        current.open_max = max(current.open_max, scheduler.open_count + len(chunks))
+        current.has_source |= scheduler.has_sources()
+        for chunk in chunks:
+            self._added_count += chunk.size
+
+    def _on_local(self, piece: Piece, count: int, run_s: float, values: list[Any]) -> None:
+        self._done_count += count
+        if (current := self._round) is not None:
+            current.add_calls(piece, count, run_s)
+            if (now := time.monotonic()) >= current.sizes_at:
+                current.sizes_at = 2 * now - current.began_at
+                with contextlib.suppress(Exception):  # the program's objects may be anything
+                    current.add_sizes(piece, values)
+
+    def _on_committed(self, batch: Batch) -> None:
+        count = sum([piece.count for piece in batch.pieces])
+        self._done_count += count
+        if (current := self._round) is not None and count:
+            current.is_helped, costs = True, batch.function.costs
+            speed = _speed(costs.nodes[batch.node.name])
+            call_s = batch.run_s / count * speed or costs.local.value or batch.run_s / count
+            for piece in batch.pieces:
+                current.add_calls(piece, piece.count, piece.count * call_s)
+
+    def _end_round(self) -> None:
+        current, self._round, now = self._round, None, time.monotonic()
+        if current is None:
+            return
+        seconds, work_s = now - current.began_at, sum(current.work_s.values())
+        if work_s <= 0 or (seconds < ROUND_MIN_S and not current.is_helped):
+            self._short_s += seconds * (work_s > 0)
+            return
+        if not self._rounds:
+            self._first_at = self._ended_at = current.began_at
+        new = current.to_json(seconds) | {"serial_s": round(max(current.began_at - self._ended_at, 0.0), 4)}
+        self._ended_at = now
+        for name, costs in list(account.costs[new["function"]].nodes.items()):
+            if name in self._nodes and _speed(costs) and (waits := new["wait_share"]) < _WAIT_SHARE_MAX:
+                speed = (1 - waits) / max(1 / _speed(costs) - waits, 0.01)
+                self._nodes[name]["speed"] = speed * self._core_share()
+        if len(self._rounds) < ROUNDS_MAX:
+            self._rounds.append((work_s, new))
+        else:
+            self._fold(work_s, new)
+
+    def _fold(self, work_s: float, new: dict[str, Any]) -> None:
+        """Add a round, and count one of the two most similar rounds as a repetition of the other."""
+        self._rounds.append((work_s, new))
+        rounds = self._rounds
+        order = sorted(range(len(rounds)), key=lambda at: (rounds[at][1]["function"], rounds[at][0]))
+
+        def distance(pair: tuple[int, int]) -> tuple[bool, float]:
+            (first_s, first), (second_s, second) = rounds[pair[0]], rounds[pair[1]]
+            return first["function"] != second["function"], max(first_s / second_s, second_s / first_s)
+
+        earlier, later = sorted(min(itertools.pairwise(order), key=distance))
+        (kept_s, kept), (gone_s, gone) = rounds[earlier], rounds.pop(later)
+        more = gone["repeat"] * gone_s / kept_s
+        alone_s = (kept["alone_s"] * kept["repeat"] + gone["alone_s"] * gone["repeat"]) / (
+            kept["repeat"] + more
+        )
+        kept["alone_s"] = kept["alone_s"] and gone["alone_s"] and alone_s
+        kept["repeat"] += more
+        kept["serial_s"] += gone["serial_s"]
+
+
+def _speed(costs: NodeCosts) -> float:
+    """Return a node's speed over a local worker's, 0 if it is unknown."""
+    return costs.reference.value / costs.run.value if costs.run.count else 0.0
+
+
+def _own_cpu_s() -> float:
+    return time.process_time() - account.spent_s - account.packages_s
+
+
+_NAME: Final = os.path.basename(str(sys.argv[0])) if sys.argv else ""
+recorder: Final = Recorder()

@@ -1,0 +1,162 @@
+"""Predictions for workloads whose times can be worked out, and for edited and faulty files."""
+
+import json
+
+import pytest
+
+from sims.__main__ import main
+from sims.prediction.machines import Machines, link_rate
+from sims.prediction.program import PoolModel, Program, Round
+from sims.prediction.study import study_of, write_study
+from sims.scenario.mesh import HostGroup
+
+LAPTOP = Machines((HostGroup(name="laptop"),))
+BAG = {"counts": (400,), "calls_s": (0.5,)}
+
+
+def predicted(added="3xspeed=1", program=None, **fields):
+    model = PoolModel(program or Program(), (Round(**BAG | fields),))
+    return model.predict(LAPTOP.changed((added,), ()))
+
+
+@pytest.mark.parametrize(
+    ("fields", "least_s", "limit"),
+    [
+        ({}, 50, "cores"),
+        ({"serial_s": 5000}, 5050, "serial"),
+        ({"main_s": 150}, 150, "serial"),
+        ({"limit": 2, "workers": 2}, 100, "size"),
+        ({"is_local": True}, 200, "local"),
+        ({"size_bytes": 6_250_000}, 100, "link"),
+        ({"counts": (1, 20), "calls_s": (100, 0.5), "chunk_size": 1}, 100, "tasks"),
+        ({"added": "3xspeed=0.2"}, 125, "cores"),
+        ({"added": "3xspeed=0.2", "wait_share": 1}, 50, "cores"),
+        ({"added": "speed=1", "program": Program(core_share=0.5)}, 200 / 3, "cores"),
+        ({"repeat": 100}, 5000, "cores"),
+        ({"counts": (10**9,), "calls_s": (0.001,)}, 250_000, "cores"),
+        ({"calls_s": (7200,)}, 720_000, "cores"),
+    ],
+)
+def test_a_pool_comes_close_to_the_bound_that_is_named(fields, least_s, limit):
+    result = predicted(**fields)
+    assert result.limit == limit
+    assert least_s - 1e-6 <= result.seconds <= (1.5 if limit == "link" else 1.15) * least_s
+
+
+def test_packages_delay_only_the_first_run_on_new_machines():
+    program = Program(package_bytes=200_000_000)
+    result = predicted(program=program)
+    assert (result.seconds, result.packages_s > 10) == (predicted().seconds, True)
+    owned = Machines((*LAPTOP.hosts, HostGroup(name="pi")))
+    assert PoolModel(program, (Round(**BAG),)).predict(owned).packages_s == 0
+
+
+def test_a_short_program_gains_nothing():
+    assert predicted(counts=(4,)).seconds == pytest.approx(2)
+
+
+@pytest.mark.parametrize("text", ["40Mbit", "40 mbit/s", "40Mbps", ".04Gbit", "5MB/s", "5000kB"])
+def test_rates(text):
+    assert link_rate(text) == pytest.approx(5e6)
+
+
+def written(folder, kind):
+    """Write 200 s of work on one core."""
+    record = {"name": "a $b$ \x1b", "seconds": 200, "speed": 2.0, "notes": []}
+    record["hosts"] = [{"name": "laptop", "cores": 1, "speed": 1}]
+    if kind == "pool":
+        record["program"] = {"rounds": [{"counts": [40], "calls_s": [5.0], "size_bytes": 10**6}]}
+    else:
+        tasks = [{"name": "(input)", "duration_s": 0, "outputs": [{"size_bytes": 10**6}]}] * 40
+        tasks += [{"name": "f", "duration_s": 5.0, "inputs": [[at, 0]]} for at in range(40)]
+        record |= {"tasks": [one | {"id": at} for at, one in enumerate(tasks)], "serial_s": 0}
+        record["is_map"] = kind == "map"
+    study = study_of(record)
+    write_study(study, study.machines, folder)
+    return folder
+
+
+@pytest.fixture
+def predict(capsys):
+    def run(*words):
+        assert main(["predict", "--json", *map(str, words)]) == 0
+        return json.loads(capsys.readouterr().out)
+
+    return run
+
+
+def edit(path, old, new):
+    assert old in path.read_text()
+    path.write_text(path.read_text().replace(old, new))
+
+
+@pytest.mark.parametrize("kind", ["pool", "map", "job"])
+def test_written_files_run_again_after_editing(tmp_path, predict, kind):
+    out = tmp_path / "out"
+    first = predict(written(tmp_path, kind), "--add", "speed=3", "--out", out)
+    assert first["before"]["seconds"] == pytest.approx(200, 0.02)
+    assert 50 <= first["seconds"] < 62
+    assert predict(out)["seconds"] == first["seconds"]
+    assert predict(out, "--link", "1Mbit")["seconds"] > 110
+    edit(next(out.glob("workload.*")), "5.0", "50.0")
+    edit(out / "scenario.toml", "speed = 3.0", "speed = 1.0")
+    assert 1000 <= predict(out / "scenario.toml")["seconds"] < 1150
+    assert predict(out, "--remove", "all")["seconds"] == pytest.approx(2000, 0.02)
+    if kind != "pool":
+        assert predict(out, "--remove", "laptop")["seconds"] == pytest.approx(2000, 0.02)
+        assert main(["run", str(tmp_path / "scenario.toml")]) == 0
+
+
+def test_boards_are_estimates_relative_to_the_laptop_and_are_plotted(tmp_path, predict):
+    pytest.importorskip("matplotlib")
+    report = predict(written(tmp_path, "pool"), "--add", "2xPi4", "--plot", tmp_path / "a.svg")
+    assert [(one["speed"], one["is_estimate"]) for one in report["machines"]] == [
+        (1, False),
+        *[(0.1, True)] * 2,
+    ]
+    times = {one["machines"]: one["seconds"] for one in report["series"]}
+    assert times[1] > times[3] == report["seconds"] > times[7]
+    assert "(estimate)" in (tmp_path / "a.svg").read_text()
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        *[
+            ["--add", one]
+            for one in ("4xpi9", "0xpi5", "999xpi5", "speed=0", "speed=nan", "cores=1,cores=2", "")
+        ],
+        *[["--link", one] for one in ("40", "40Mb", "fast")],
+        ["--remove", "nobody"],
+        ["--add", "pi5", "--remove", "laptop"],
+        ["--round-trip", "50"],
+    ],
+)
+def test_a_faulty_option_gets_one_line_with_its_value(tmp_path, capsys, words):
+    assert main(["predict", str(written(tmp_path, "pool")), *words]) == 2
+    (line,) = capsys.readouterr().err.splitlines()
+    assert words[-1] in line
+
+
+@pytest.mark.parametrize(
+    ("file", "old", "new"),
+    [
+        ("workload.toml", "[5.0]", "[5.0, 1.0]"),
+        ("workload.toml", "[5.0]", "[-5.0]"),
+        ("workload.toml", "workers = 1", "workers = 0"),
+        ("workload.toml", "[[rounds]]", "[rounds]"),
+        ("scenario.toml", "cores =", "loss ="),
+        ("scenario.toml", "benchmark=2.0", "benchmark=x"),
+    ],
+)
+def test_a_faulty_edit_gets_one_line_with_its_file(tmp_path, capsys, file, old, new):
+    edit(written(tmp_path, "pool") / file, old, new)
+    assert main(["predict", str(tmp_path)]) == 2
+    (line,) = capsys.readouterr().err.splitlines()
+    assert file in line
+
+
+def test_edited_files_are_not_overwritten(tmp_path):
+    before = (written(tmp_path, "pool") / "scenario.toml").read_text()
+    assert main(["predict", str(tmp_path), "--add", "pi5", "--out", str(tmp_path)]) == 2
+    assert (tmp_path / "scenario.toml").read_text() == before
