@@ -449,6 +449,18 @@ def predict_command(
     return 0
 
 
+@sim_command.command("keys", short_help="List the keys of a scenario's table.")
+@click.argument("name", metavar="TABLE")
+def keys_command(name: str) -> int:
+    """List the keys of a TABLE of scenario files, such as mesh.hosts, with their defaults and meanings."""
+    from sims.scenario.reference import NAMES, table
+
+    if name not in NAMES:
+        raise click.UsageError(f"there is no table {name!r}; use one of {', '.join(NAMES)}")
+    click.echo(table(name))
+    return 0
+
+
 def chosen_scenario(
     file: str | None,
     nodes: int | None,

@@ -98,7 +98,7 @@ class Workload:
         chunk_size: 0 for that of `Pool.map`.
         changing, raising: the positions of the calls that change a shared object, and of those that raise.
         stages: one for each map, if they differ. They replace the values here and the pool's size.
-        setup_s: the CPU time that the client needs to connect and to take a snapshot.
+        setup_s: the CPU time that the client needs to connect and, if it `has_snapshot`, to take that.
         package_bytes: the size of the installed packages, for the nodes that lack them.
         omitted_s: local time that is not simulated, but counts when the scheduler asks what pays.
     """
@@ -111,6 +111,7 @@ class Workload:
     raising: frozenset[int] = frozenset()
     stages: Sequence[Stage] = ()
     setup_s: float = CONNECT_CPU_S
+    has_snapshot: bool = True
     package_bytes: int = 0
     omitted_s: float = 0.0
 
@@ -250,8 +251,9 @@ class PoolSimulation:
                 values = [] if isinstance(subject.results[-1], Exception) else subject.results
                 self._outcome.delivered.update([(subject.calls[0], at) for one in values for at in one])
             elif kind == core.CONNECT:
-                self._outcome.account.spent_s += self._workload.setup_s
-                self._after(seconds := self._spend(self._workload.setup_s), self._list_nodes, True)
+                cpu_s = self._workload.setup_s if self._workload.has_snapshot else CONNECT_CPU_S
+                self._outcome.account.spent_s += cpu_s
+                self._after(seconds := self._spend(cpu_s), self._list_nodes, True)
                 if self._lacking:
                     self._after(seconds, self._pack)
             else:

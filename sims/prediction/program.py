@@ -9,7 +9,7 @@ from collections import defaultdict
 from dataclasses import dataclass, fields, replace
 from typing import Final, NamedTuple
 
-from sims.pools import Faults, House, Machine, PoolSimulation, Stage, Workload, time_alone
+from sims.pools import Faults, House, Machine, Outcome, PoolSimulation, Stage, Workload, time_alone
 from sims.prediction.machines import ADDED, Machines, check_range
 from sims.prediction.result import Prediction, split
 from swarm.core.errors import ConfigError
@@ -88,6 +88,7 @@ class Program:
         short_s: how many of all serial seconds are rounds that were too short for nodes.
         core_share: how much of a core a computing local worker gets.
         setup_s: the CPU seconds for loading swarm and the program's modules.
+        has_snapshot: whether the client loads them once more, too.
         package_bytes: the size of its installed packages.
         is_remote, is_checked: `--remote`, and the opposite of `--unchecked`.
     """
@@ -96,6 +97,7 @@ class Program:
     short_s: float = 0.0
     core_share: float = 1.0
     setup_s: float = CONNECT_CPU_S
+    has_snapshot: bool = True
     package_bytes: int = 0
     is_remote: bool = False
     is_checked: bool = True
@@ -138,7 +140,8 @@ class PoolModel:
         scaled = [_scaled(one, house, len(spread)) for one in spread.values()]
         # The first pass has the start of the nodes, which must count only once.
         passes = scaled + [one for one in scaled if one.weight > 1]
-        times = self._simulate(house, passes, scaled, 0)
+        outcome = self._simulate(house, passes, scaled, 0)
+        times = outcome.rounds_s
         again = iter(times[len(scaled) :])
         simulated = {
             at: seconds + (next(again) * (one.weight - 1) if one.weight > 1 else 0.0)
@@ -151,11 +154,13 @@ class PoolModel:
         for at, one in enumerate(self.rounds):
             seconds = simulated[at] / one.repeat if at in simulated else one.alone_s()
             bounds = {"local": seconds} if one.is_local else _bounds_s(one, house)
+            if at in simulated and not outcome.account.spent_s and max(bounds.values()) < seconds * 0.9:
+                bounds = {"short": seconds}  # the scheduler has not even connected
             for cause, part_s in split(max(seconds + one.extra_s, one.main_s), bounds).items():
                 parts[cause] += part_s * one.repeat
         if not any([one.install_s for one in house.nodes]):
             return Prediction(dict(parts))
-        first_s = sum(self._simulate(house, passes, scaled, program.package_bytes))
+        first_s = sum(self._simulate(house, passes, scaled, program.package_bytes).rounds_s)
         return Prediction(dict(parts), max(first_s - sum(times), 0.0))
 
     def _house(self, machines: Machines) -> House:
@@ -180,17 +185,18 @@ class PoolModel:
 
     def _simulate(
         self, house: House, passes: list[_Scaled], scaled: list[_Scaled], package_bytes: int
-    ) -> list[float]:
+    ) -> Outcome:
         workload = Workload(
             [one.calls for one in passes],
             stages=[one.stage for one in passes],
             setup_s=self.program.setup_s,
+            has_snapshot=self.program.has_snapshot,
             package_bytes=package_bytes,
             omitted_s=sum([sum(one.calls) * (one.weight - 1) / one.stage.workers for one in scaled]),
         )
         placement = self.program.is_remote, self.program.is_checked
         try:
-            return PoolSimulation(house, workload, Faults(), 0, *placement).run().rounds_s
+            return PoolSimulation(house, workload, Faults(), 0, *placement).run()
         except RuntimeError:
             raise ConfigError(
                 "the pool would stall for an hour; use faster machines or a faster link"

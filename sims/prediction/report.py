@@ -23,10 +23,16 @@ def report_of(study: Study, machines: Machines, has_series: bool) -> dict[str, A
     series = [
         one for one in machines.series() if has_series and any(host.cores >= cpus for host in one.hosts)
     ]
+    before_s, notes = predict(study.machines).seconds, list(study.notes)
+    if study.recorded_s and abs(before_s - study.recorded_s) > max(0.25 * study.recorded_s, 1.0):
+        notes.append(
+            "The simulation does not match the recorded time, so the prediction is uncertain. "
+            "Nodes may have been busy, left out or installing packages."
+        )
     return {
         "name": study.name,
         "recorded_s": study.recorded_s,
-        "before": {"machines": study.machines.count(), "seconds": predict(study.machines).seconds},
+        "before": {"machines": study.machines.count(), "seconds": before_s},
         "seconds": result.seconds,
         "first_run_s": result.seconds + result.packages_s,
         "limit": result.limit,
@@ -51,7 +57,7 @@ def report_of(study: Study, machines: Machines, has_series: bool) -> dict[str, A
             }
             for one in series
         ],
-        "notes": list(study.notes),
+        "notes": notes,
     }
 
 
@@ -63,7 +69,7 @@ def report_lines(report: dict[str, Any]) -> list[str]:
         rows.append(("Recorded", f"{text} (simulated: {seconds_text(before['seconds'])})"))
     text = f"{seconds_text(seconds)} on {_counted(len(report['machines']), 'machine')}"
     if seconds and seconds != before["seconds"]:
-        text += f", {before['seconds'] / seconds:.2f} times as fast"
+        text += f", {(report['recorded_s'] or before['seconds']) / seconds:.2f} times as fast"
     rows.append(("Predicted", text))
     if report["first_run_s"] > 1.02 * seconds:
         rows.append(

@@ -8,9 +8,9 @@ from typing import Final
 LIMITS: Final = {
     "cores": "computing, which more or faster machines shorten",
     "serial": "serial parts, which no node shortens",
-    "short": "maps that end too soon for nodes to help; use fewer, larger ones",
+    "short": "maps that end too soon for nodes to help; they need more or longer calls",
     "local": "calls that had to stay on this computer, as the run said",
-    "size": "the number of calls that the program runs at once; try `swarm python --workers all`",
+    "size": "the number of calls that the program runs at once; `--workers all` lifts a pool's size",
     "link": "moving data; use a faster link, or compute more for each byte",
     "tasks": "too few tasks that can run at once; split the long ones",
     "overhead": "starting nodes, handing out work and waiting for the last tasks",

@@ -1,7 +1,6 @@
 """The tables of keys in docs/simulator, made from the dataclasses that scenarios are bound to.
 
-docs/conf.py puts them in place of the markers ``<!-- keys: NAME -->`` when the manual is built.
-Run as a module, this prints them.
+docs/conf.py puts them in place of the lines ``swarm sim keys NAME``, a command that prints them.
 """
 
 from __future__ import annotations
@@ -12,7 +11,6 @@ import importlib
 import inspect
 import itertools
 import re
-import sys
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
@@ -55,8 +53,9 @@ CLASSES: Final[dict[str, tuple[type, tuple[str, ...]]]] = {
     "exec": (ExecConfig, ()),
 }
 """Table -> the dataclass that documents its keys, and which of its fields are shown: all for ()."""
+NAMES: Final = (*CLASSES, "fault-kinds", "generators")
 
-_MARKER: Final = re.compile(r"<!-- keys: (\S+) -->")
+_MARKER: Final = re.compile(r"^`swarm sim keys (\S+)`$", re.MULTILINE)
 _WORDS: Final = {bool: "boolean", int: "integer", float: "number", str: "text"}
 
 
@@ -178,9 +177,3 @@ def _default_text(field: dataclasses.Field[Any]) -> str:
         return ""
     text = toml_text({"v": default}).removeprefix("v = ").strip()
     return f"`{text}`"
-
-
-if __name__ == "__main__":
-    sys.stdout.writelines(
-        [f"## {one}\n\n{table(one)}\n\n" for one in (*CLASSES, "fault-kinds", "generators")]
-    )

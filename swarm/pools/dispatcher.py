@@ -85,7 +85,7 @@ class Dispatcher:
         self._wake_at, self._shown_at = math.inf, 0.0
         self._thread = threading.Thread(target=self._run, name="swarm pool", daemon=True)
         drivers.add(self)
-        recorder.on_pool()
+        recorder.on_pool(standby is not None)
         self._thread.start()
         summary.reasons[summary.TOO_SHORT] = (
             "too few seconds of calls were waiting; --remote uses the nodes anyway"
@@ -116,8 +116,7 @@ class Dispatcher:
                 return
             recorder.on_input(scheduler, handler, args)
             handler(*args, time.monotonic())
-            if not scheduler.open_count:
-                recorder.on_idle(scheduler)
+            recorder.after_input(scheduler)
             effects, scheduler.effects = scheduler.effects, []
             for kind, subject in effects:
                 if kind == RUN:

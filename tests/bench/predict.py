@@ -1,7 +1,7 @@
 """Compares `swarm sim predict` with measured runs in the houses of `tests.bench.houses`, in about 11 minutes.
 
-Each program runs on the house's laptop without a mesh. The prediction gets that record, and the quotas and link
-of the house. Then the program runs with the house's nodes, twice if the first run has to send packages.
+Each program runs on the house's laptop without a mesh. The prediction gets that record, and the quotas and
+link of the house. Then the program runs with the nodes, twice if the first run has to send packages.
 """
 
 from __future__ import annotations

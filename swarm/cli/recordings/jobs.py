@@ -61,7 +61,7 @@ def read_job(call: Callable[[str, dict[str, Any]], Any], identity: str) -> dict[
     runs = _runs(models)
     if problem := _problem(job, models, runs, bool(children)):
         raise SwarmError(f"job {row['job']} {problem}")
-    costs: dict[Key, _Costs] = {}
+    costs, page = dict[Key, _Costs](), dict[str, Any]()
     for number, model in enumerate(models):
         first = 0
         while first is not None:

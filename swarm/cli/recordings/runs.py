@@ -7,7 +7,7 @@ import json
 import os
 import time
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 from swarm.cli.shared import ask
 from swarm.core.errors import ConfigError, SwarmError
@@ -16,6 +16,8 @@ from swarm.packages.installed import Installed, providers_of
 from swarm.packages.platforms import installed_folders
 from swarm.pools.recording.recorder import VERSION
 from swarm.pools.recording.store import record_paths, runs_folder
+
+_BUSY_SHARE: Final = 0.8
 
 
 def run_record(name: str) -> dict[str, Any] | None:
@@ -54,6 +56,10 @@ def _completed(record: dict[str, Any]) -> dict[str, Any]:
         node.update(speed=(told.get(node["name"]) or speed) / speed, is_estimate=True)
     if record["unfinished"]:
         notes.append(f"{record['unfinished']:,} calls failed or did not finish, and are left out.")
+    if (share := record["program"]["core_share"]) < _BUSY_SHARE:
+        notes.append(
+            f"Each local worker got only {share:.0%} of a core, and the prediction assumes the same."
+        )
     if not Path("/proc/self/io").exists():
         notes.append("This system does not count the bytes of files that local calls read and write.")
     return {

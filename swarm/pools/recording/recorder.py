@@ -12,6 +12,7 @@ import sys
 import threading
 import time
 from collections import defaultdict
+from collections.abc import Callable
 from typing import Any, Final, final
 
 from swarm.pools.core.account import ROUND_MIN_S
@@ -21,12 +22,13 @@ from swarm.pools.core.state import Batch, Chunk, Piece
 from swarm.pools.options import options
 from swarm.pools.recording.sizes import object_sizes
 from swarm.pools.recording.store import runs_folder, save_record
-from swarm.pools.recording.usage import Usage
 from swarm.pools.summary import NOT_READY, account, reasons
+from swarm.pools.usage import Usage
 
 VERSION: Final = 1
 ROUNDS_MAX: Final = 48
 _BUCKETS_MAX: Final = 128
+_LOCK_S: Final = 2.0
 _SIZES_AFTER_S: Final = 0.1
 _WAIT_SHARE_MAX: Final = 0.5
 """Calls that wait for more of their time say little about a node's speed."""
@@ -122,7 +124,7 @@ class _Round:
 
 @final
 class Recorder:
-    """All pools of a program. Each dispatcher calls it under its own lock."""
+    """All pools of a program. Any thread may call its handlers."""
 
     def __init__(self) -> None:
         self._lock = threading.RLock()
@@ -133,9 +135,11 @@ class Recorder:
         self._packages: set[str] = set()
         self._pool_count = self._module_count = self._added_count = self._done_count = 0
         self._ended_at = self._first_at = self._short_s = self._cpu_s = self._queued_s = 0.0
+        self._has_failed = self._has_snapshot = False
 
-    def on_pool(self) -> None:
-        """Handle the start of a pool."""
+    def on_pool(self, has_snapshot: bool) -> None:
+        """Handle the start of a pool; those of joblib take no snapshot."""
+        self._has_snapshot |= has_snapshot
         self._pool_count += 1
         if NOT_READY not in reasons and len(sys.modules) != self._module_count:  # else the client is loaded
             self._module_count = len(sys.modules)
@@ -143,70 +147,89 @@ class Recorder:
 
     def on_input(self, scheduler: Scheduler, handler: object, args: tuple[Any, ...]) -> None:
         """Handle an input, before the scheduler gets it."""
-        with self._lock:
-            if handler == scheduler.on_local_result:
-                self._on_local(args[0], args[1], args[2], args[4])
-            elif handler == scheduler.add and args[1]:
-                self._on_chunks(scheduler, args[1])
-            elif handler == scheduler.on_committed:
-                self._on_committed(args[0])
+        if handler == scheduler.on_local_result:
+            self._guarded(self._on_local, *args)
+        elif handler == scheduler.add and args[1]:
+            self._guarded(self._on_chunks, scheduler, args[1])
+        elif handler == scheduler.on_committed:
+            self._guarded(self._on_committed, args[0])
+
+    def after_input(self, scheduler: Scheduler) -> None:
+        """Notice that a pool has no unfinished call any more."""
+        if not scheduler.open_count and scheduler in self._busy:
+            self._guarded(self._on_idle, scheduler)
+            self._busy.discard(scheduler)
 
     def on_usage(self, usage: Usage, count: int, run_s: float) -> None:
         """Handle a sample of so many local calls."""
-        cpu_s, queued_s, read, written, packages, process = usage
-        with self._lock:
-            if (current := self._round) is not None and count:
-                self._cpu_s, self._queued_s = self._cpu_s + cpu_s, self._queued_s + queued_s
-                current.sampled_s += run_s
-                current.waited_s += max(run_s - cpu_s - queued_s, 0.0)
-                current.means["read with imports" if packages else "read"].add(count, read)
-                current.means["written"].add(count, written)
-                current.is_inline |= process == os.getpid()
-                if not (current.is_inline and NOT_READY in reasons):
-                    self._packages.update(packages)
-
-    def on_idle(self, scheduler: Scheduler) -> None:
-        """Handle that a pool has no unfinished call."""
-        with self._lock:
-            if scheduler in self._busy:
-                self._busy.remove(scheduler)
-                for node in scheduler.backlog.nodes.values():
-                    self._nodes.setdefault(node.name, {"name": node.name, "cores": node.slots, "speed": 0})
-                if not self._busy:
-                    self._end_round()
+        self._guarded(self._on_usage, usage, count, run_s)
 
     def save(self, seconds: float) -> None:
-        """Store the record of a program that has run for so long. No failure here is the program's."""
-        with contextlib.suppress(Exception):
-            folder = runs_folder(options.environ)
-            if self._added_count and not folder.startswith("~"):  # the system may not know the user
-                save_record(os.path.join(options.root, folder), self.to_json(seconds))
+        """Store the record of a program that has run for so long, if the home can be written."""
+        self._guarded(self._save, seconds)
 
     def to_json(self, seconds: float) -> dict[str, Any]:
         """Return the record of a program that has run for so long."""
-        with self._lock:
+        self._end_round()
+        program = {
+            "serial_s": round(max(seconds - (self._ended_at - self._first_at), 0.0), 4),
+            "short_s": round(self._short_s, 4),
+            "core_share": self._core_share(),
+            "setup_s": round(account.setup_s, 3),
+            "has_snapshot": self._has_snapshot,
+            "is_remote": options.remote,
+            "is_checked": not options.unchecked,
+            "rounds": [one for _, one in self._rounds],
+        }
+        return {
+            "version": VERSION,
+            "name": _NAME,
+            "ended_at": time.time(),
+            "seconds": round(seconds, 3),
+            "unfinished": max(self._added_count - self._done_count, 0),
+            "cores": account.cores,
+            "nodes": list(self._nodes.values()),
+            "modules": sorted(self._packages - sys.stdlib_module_names - {"swarm"}),
+            "path": [one for one in map(str, sys.path) if one.endswith("-packages")],
+            "program": program,
+        }
+
+    def _guarded(self, function: Callable[..., None], *args: Any) -> None:
+        """Call a function under the lock. Any failure ends the recording, and never reaches the program."""
+        # The holder may be in a finalizer or signal handler that waits for the caller's dispatcher.
+        if self._has_failed or not self._lock.acquire(True, _LOCK_S):
+            self._has_failed = True
+            return
+        try:
+            function(*args)
+        except Exception:
+            self._has_failed = True
+        finally:
+            self._lock.release()
+
+    def _save(self, seconds: float) -> None:
+        folder = runs_folder(options.environ)
+        if self._added_count and not folder.startswith("~"):  # the system may not know the user
+            save_record(os.path.join(options.root, folder), self.to_json(seconds))
+
+    def _on_usage(self, usage: Usage, count: int, run_s: float) -> None:
+        cpu_s, queued_s, read, written, packages, process = usage
+        if (current := self._round) is not None and count:
+            self._cpu_s, self._queued_s = self._cpu_s + cpu_s, self._queued_s + queued_s
+            current.sampled_s += run_s
+            current.waited_s += max(run_s - cpu_s - queued_s, 0.0)
+            current.means["read with imports" if packages else "read"].add(count, read)
+            current.means["written"].add(count, written)
+            current.is_inline |= process == os.getpid()
+            if not (current.is_inline and NOT_READY in reasons):
+                self._packages.update(packages)
+
+    def _on_idle(self, scheduler: Scheduler) -> None:
+        self._busy.discard(scheduler)
+        for node in scheduler.backlog.nodes.values():
+            self._nodes.setdefault(node.name, {"name": node.name, "cores": node.slots, "speed": 0})
+        if not self._busy:
             self._end_round()
-            program = {
-                "serial_s": round(max(seconds - (self._ended_at - self._first_at), 0.0), 4),
-                "short_s": round(self._short_s, 4),
-                "core_share": self._core_share(),
-                "setup_s": round(account.setup_s, 3),
-                "is_remote": options.remote,
-                "is_checked": not options.unchecked,
-                "rounds": [one for _, one in self._rounds],
-            }
-            return {
-                "version": VERSION,
-                "name": _NAME,
-                "ended_at": time.time(),
-                "seconds": round(seconds, 3),
-                "unfinished": max(self._added_count - self._done_count, 0),
-                "cores": account.cores,
-                "nodes": list(self._nodes.values()),
-                "modules": sorted(self._packages - sys.stdlib_module_names - {"swarm"}),
-                "path": [one for one in map(str, sys.path) if one.endswith("-packages")],
-                "program": program,
-            }
 
     def _core_share(self) -> float:
         return max(round(self._cpu_s / (self._cpu_s + self._queued_s), 3), 0.01) if self._cpu_s else 1.0
@@ -226,7 +249,7 @@ class Recorder:
         for chunk in chunks:
             self._added_count += chunk.size
 
-    def _on_local(self, piece: Piece, count: int, run_s: float, values: list[Any]) -> None:
+    def _on_local(self, piece: Piece, count: int, run_s: float, _cpu_s: float, values: list[Any]) -> None:
         self._done_count += count
         if (current := self._round) is not None:
             current.add_calls(piece, count, run_s)
@@ -276,7 +299,8 @@ class Recorder:
             (first_s, first), (second_s, second) = rounds[pair[0]], rounds[pair[1]]
             return first["function"] != second["function"], max(first_s / second_s, second_s / first_s)
 
-        earlier, later = sorted(min(itertools.pairwise(order), key=distance))
+        closest = min(itertools.pairwise(order), key=distance)
+        earlier, later = sorted(closest)
         (kept_s, kept), (gone_s, gone) = rounds[earlier], rounds.pop(later)
         more = gone["repeat"] * gone_s / kept_s
         alone_s = (kept["alone_s"] * kept["repeat"] + gone["alone_s"] * gone["repeat"]) / (

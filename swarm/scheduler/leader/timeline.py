@@ -49,7 +49,7 @@ def history_of(
 
 
 def costs_of(job: Job, first: object, names: dict[NodeId, str]) -> dict[str, object]:
-    """Return [index, cpus, output sizes, inputs] of tasks and data from one on; ``next`` is None at the end."""
+    """Return [index, cpus, output sizes, inputs] of tasks and data from one on; ``next`` follows, if any."""
     rows: list[object] = []
     page: dict[str, object] = {
         "costs": rows,

@@ -29,7 +29,7 @@ def test_many_rounds_and_calls_keep_their_totals_and_the_longest_call(monkeypatc
         for at, call_s in enumerate(calls):
             now, piece = now + call_s, Piece(scheduler.function("f"), chunk, at, 1)
             recorder.on_input(scheduler, scheduler.on_local_result, (piece, 1, call_s, call_s, []))
-        recorder.on_idle(scheduler)
+        recorder.after_input(scheduler)
     program = recorder.to_json(now)["program"]
     kept = program["rounds"]
     assert len(json.dumps(program)) < 25_000

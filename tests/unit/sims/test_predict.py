@@ -7,7 +7,8 @@ import pytest
 from sims.__main__ import main
 from sims.prediction.machines import Machines, link_rate
 from sims.prediction.program import PoolModel, Program, Round
-from sims.prediction.study import study_of, write_study
+from sims.prediction.report import report_of
+from sims.prediction.study import Study, study_of, write_study
 from sims.scenario.mesh import HostGroup
 
 LAPTOP = Machines((HostGroup(name="laptop"),))
@@ -51,8 +52,14 @@ def test_packages_delay_only_the_first_run_on_new_machines():
     assert PoolModel(program, (Round(**BAG),)).predict(owned).packages_s == 0
 
 
+def test_a_record_that_the_model_cannot_explain_gets_a_note():
+    studies = [Study("a", PoolModel(Program(), (Round(**BAG),)), LAPTOP, seconds) for seconds in (210, 400)]
+    assert [len(report_of(one, LAPTOP, False)["notes"]) for one in studies] == [0, 1]
+
+
 def test_a_short_program_gains_nothing():
-    assert predicted(counts=(4,)).seconds == pytest.approx(2)
+    result = predicted(counts=(4,))
+    assert (result.seconds, result.limit) == (pytest.approx(2), "short")
 
 
 @pytest.mark.parametrize("text", ["40Mbit", "40 mbit/s", "40Mbps", ".04Gbit", "5MB/s", "5000kB"])

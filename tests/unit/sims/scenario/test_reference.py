@@ -5,13 +5,12 @@ from __future__ import annotations
 import dataclasses
 import os
 import re
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
 from sims import Scenario
+from sims.__main__ import main
 from sims.scenario.binding import key_of, types_of
 from sims.scenario.faults import KINDS, Fault
 from sims.scenario.reading import GROUPED, PLAIN, SECTIONS
@@ -24,17 +23,17 @@ DOCUMENT = (ROOT / "docs/simulator/scenarios.md").read_text(encoding="utf-8")
 
 def test_markers_become_tables() -> None:
     built = with_tables(DOCUMENT)
-    assert "<!--" not in built
+    assert "\n`swarm sim keys" not in built
     assert f"\n\n{table('gossip')}\n\n" in built
 
 
-def test_the_tables_can_be_read_without_building_the_manual() -> None:
-    printed = subprocess.check_output([sys.executable, "-m", "sims.scenario.reference"], text=True)
-    assert all(table(name) in printed for name in re.findall(r"<!-- keys: (\S+) -->", DOCUMENT))
+def test_a_command_prints_a_table(capsys: pytest.CaptureFixture[str]) -> None:
+    assert [main(["keys", name]) for name in ("time", "nothing")] == [0, 2]
+    assert capsys.readouterr().out == table("time") + "\n"
 
 
 def test_every_section_has_a_table() -> None:
-    tables = re.findall(r"<!-- keys: (\S+) -->", DOCUMENT)
+    tables = re.findall(r"(?m)^`swarm sim keys (\S+)`$", DOCUMENT)
     assert sorted(tables) == sorted([*CLASSES, "fault-kinds", "generators"])
     for section in SECTIONS:
         if section not in ("name", "description"):
@@ -87,7 +86,7 @@ def test_texts_of_attributes_are_read_from_docstrings() -> None:
 
 def test_an_unknown_table_is_refused() -> None:
     with pytest.raises(KeyError):
-        with_tables("<!-- keys: nothing -->")
+        with_tables("`swarm sim keys nothing`")
 
 
 @pytest.mark.parametrize(
