@@ -59,7 +59,11 @@ class Committer:
         if not (found := _OUTSIDE.fullmatch(reason)):
             return reason
         path = Path(os.path.normpath(self._root / os.path.expanduser(ast.literal_eval(found[1]))))
-        return str(_outside(path, self._workspace.root)) if is_users(path, self._workspace.root) else reason
+        return (
+            str(_outside(path, self._workspace.root))
+            if is_users(path, self._workspace.root, True)
+            else reason
+        )
 
     def _screen_unlisted(self, missed: frozenset[str]) -> None:
         """Check the misses of what no workspace lists. Tools find the top of a project by testing `.git`."""
@@ -145,9 +149,11 @@ def why_failed(error: BaseException) -> NeedsClient:
 def _outside(path: Path, root: Path) -> NeedsClient:
     """Return that a call uses a path outside the workspace, with the option that adds it if there is one."""
     wanted = path_to_send(path, root, is_wide=True)
-    if not wanted.exists() and is_users(wanted.parent, root):  # the call creates it
+    if not wanted.exists() and is_users(wanted.parent, root, True):  # the call creates it
         wanted = wanted.parent
-    if not (wanted.is_file() or (wanted.is_dir() and is_users(wanted, root))):
+    # What `tempfile` makes is private, and has another name in the next run.
+    is_lasting = wanted.exists() and (is_users(wanted, root) or wanted.stat().st_mode & 0o077)
+    if not is_lasting or not (wanted.is_file() or is_users(wanted, root, True)):
         return NeedsClient(f"it uses {str(path)!r}, which is outside the workspace")
     cure = f"to send it, add --with {shlex.quote(str(wanted))}"
     return NeedsClient(f"it uses {str(wanted)!r}, which is outside the workspace; {cure}")

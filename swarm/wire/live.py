@@ -29,6 +29,8 @@ WAITS_FOR: Final = "waits for the submitting computer: "
 """Begins the progress of a task that needs a file or package from there."""
 WARNING: Final = "swarm: warning: "
 """Begins a note that the submitter is shown; once for all that are equal up to their first semicolon."""
+MISSED: Final = "swarm: warning: a task found no files at "
+"""Begins a note of `swarm.exec.ipc.missed_files`. It is stored with the log, for a later client."""
 
 PIECE_SIZE_MAX: Final = 60_000
 ITEM_SIZE_MAX: Final = 8 * 1024 * 1024
@@ -51,6 +53,14 @@ def warning_rows(rows: list[object]) -> list[object]:
             if isinstance(data, bytes) and data.startswith(WARNING.encode()):
                 found.append(row)
     return found
+
+
+def is_miss(row: object) -> bool:
+    """Return whether a row is a note about missed files."""
+    if not isinstance(row, list) or row[2] != STREAM_NOTES:
+        return False
+    data = row[4]
+    return isinstance(data, bytes) and data.startswith(MISSED.encode())
 
 
 def pack_progress(fraction: float, text: str) -> bytes:

@@ -184,7 +184,7 @@ class Workspace:
         if not self.covers(self.top / name):
             layout = self.header.layout
             steps = [one for one in steps_to(name) if not any([is_within(at, one) for at in layout.places])]
-            if steps and (path := self.top / steps[0]).is_dir() and is_users(path, self.root):
+            if steps and (path := self.top / steps[0]).is_dir() and is_users(path, self.root, True):
                 with self._lock:
                     if layout.own_name(steps[0]) in self.refresh():
                         self._folders.outputs.add(path)
@@ -252,6 +252,26 @@ class Workspace:
     def send_ahead(self, names: Iterable[str]) -> None:
         """Send files of the folder ahead, given their relative paths, unless they have to stay here."""
         self._wanted += names
+
+    def complete(self, names: Collection[str]) -> bool:
+        """Send the files of a module ahead, even after the capture; False if tasks see none of them."""
+        with self._lock:
+            before = self.entries()
+            if not any([name in before for name in names]):
+                return False
+            usable = (AHEAD,) if self.is_detached else (AHEAD, ON_DEMAND)
+            known = {name: before.get(name) for name in names}
+            lacking = [
+                name for name, one in known.items() if not one or (one.size and one.state not in usable)
+            ]
+            if lacking:
+                entries = before.copy()
+                self._added.update({name: self.root / name for name in lacking})
+                self._amend(entries, (), lacking)
+                for name in [one for one in lacking if entries.get(one, Entry(0)).size]:
+                    entries[name] = self._kept(name, entries[name]._replace(state=AHEAD))
+                self._entries = entries
+            return True
 
     def environment(self, given: dict[str, Any] | None = None) -> dict[str, Any]:
         """Return an environment whose tasks run in this workspace."""

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shlex
 import shutil
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -13,6 +15,7 @@ import pytest
 
 from tests.e2e.test_laptop_apart import tree, write
 from tests.e2e.test_workspace import apart, laptop  # noqa: F401 - fixtures
+from tests.mesh_processes import thread_states, wait_for
 
 pytestmark = pytest.mark.slow
 # ruff: noqa: F811 - fixtures
@@ -154,3 +157,91 @@ def test_a_node_that_cannot_trace_refuses_added_folders(laptop, home):
 def test_an_added_folder_is_still_found_by_its_base_name(laptop, home, options, name):
     write({"job.py": f"print(open({name} + '/2024/b.jpg').read())"})
     assert laptop.run("submit", *options, "--with", "../Pictures", "job.py")[0] == "bb\n"
+
+
+def count_in(folder):
+    write({"where": folder})
+    code = "print(len(list(Path(Path('where').read_text()).expanduser().resolve().rglob('*.jpg'))))"
+    write({"job.py": f"from pathlib import Path\n{code}\nopen('made', 'w').close()"})
+
+
+@pytest.mark.parametrize(
+    ("start", "folder"),
+    [("code", "~/Pictures"), ("code", "../Pictures"), ("code", "{}/Pictures")]
+    + [(start, "~/Pictures") for start in ("Pictures", ".")],
+)
+def test_missed_data_fails_with_an_option_that_sends_it(laptop, home, monkeypatch, start, folder):
+    monkeypatch.chdir(home / start)
+    count_in(folder.format(home))
+    option = advice_in(laptop.run("submit", *IN_PLACE, "job.py", code=1)[1])
+    assert (option, Path("made").exists()) == (["--with", str(home / "Pictures")], True)
+    assert laptop.run("submit", *option, "job.py")[0] == "3\n"
+
+
+def test_later_commands_check_detached_work(laptop, home):
+    count_in("~/Pictures")
+    job = laptop.run("submit", "--detach", "job.py")[0].strip()
+    write({"../Pictures/new.jpg": "", "../new": ""})
+    for command in (["attach"], ["results"], ["results", "--follow"]):
+        assert advice_in(laptop.run(*command, job, code=1)[1]) == ["--with", str(home / "Pictures")]
+    assert laptop.run("results", "--allow-missing", job)[0] == "0\n"
+    assert "Pictures" not in "".join(laptop.run("logs", job))
+    laptop.run("attach", laptop.run("submit", "--detach", "--allow-missing", "job.py")[0].strip())
+
+
+def test_what_is_hidden_new_or_made_by_the_task_is_not_missed(laptop, home):
+    write({"../.settings": "1", "../log": "1", "../pyproject.toml": "", "../requirements.txt": ""})
+    code = "import os, swarm; os.system('cat ~/.settings ../later ../log; echo > ../log')"
+    write({"job.py": f"{code}\nwith swarm.connect() as mesh: mesh.submit(lambda: os.sep).result()"})
+    job = laptop.run("submit", "--detach", "job.py")[0].strip()
+    write({"../later": "1"})
+    laptop.run("attach", job)
+
+
+@pytest.mark.parametrize("words", [["job.py"], ["--command", "--", "sh", "-c", "ls ~/Pictures | wc -l"]])
+def test_a_node_that_cannot_trace_reports_misses_too(laptop, home, words):
+    count_in("~/Pictures")
+    assert advice_in(laptop.run("submit", *UNTRACED, *words, code=1)[1]) == ["--with", str(home / "Pictures")]
+
+
+def test_a_folder_beside_an_added_one_is_not_taken_for_empty(laptop, home):
+    count_in("~/Pictures")
+    (home / "Other").mkdir()
+    err = laptop.run("submit", "--with", "../Other", "job.py", code=1)[1]
+    assert advice_in(err) == ["--with", str(home / "Pictures")]
+
+
+@pytest.mark.parametrize("folder", ["labels", "~/labels"])
+def test_a_plain_map_is_advised_the_folder_of_all_that_it_misses(laptop, home, folder):
+    write({Path(folder, str(number)).expanduser(): "x" for number in (1, 2)})
+    write({"job.sh": f"cat {folder}/$1; true"})
+    words = ["--range", "1-2", "--", "sh", "job.sh", "{}"]
+    option = advice_in(laptop.run("map", *words, code=1)[1])
+    assert (Path(option[-1]).name, laptop.run("map", *option, *words)[0]) == ("labels", "xx")
+
+
+def test_detached_work_is_advised_the_folder_that_it_could_not_fetch(laptop, home):
+    shutil.copytree(home / "Pictures", "data")
+    words = ["--id", "once", "--command", "--", "sh", "-c", "cat $(echo atad | rev)/*/*.j$(echo pg)"]
+    option = advice_in(laptop.run("submit", *words, code=1)[1])
+    assert (option, laptop.run("submit", *option, *words)[0]) == (["--with", "data"], "abbccc")
+
+
+def test_a_checkpoint_has_what_was_written_into_an_added_folder(laptop, home):
+    first = "open('../Pictures/new', 'w').write('1'); open('state', 'w').write('1'); exit(1)"
+    write({"job.py": f"import os\nif not os.path.exists('state'): {first}\nos.system('cat ~/Pictures/new')"})
+    job = laptop.run("submit", "--detach", "--checkpoint", "state", "job.py", "../Pictures")[0].strip()
+    laptop.run("attach", job, code=1)
+    assert (laptop.run("retry", job, *IN_PLACE)[0], (home / "Pictures/new").read_text()) == ("1", "1")
+
+
+def test_a_miss_outlasts_a_restart_of_the_mesh(laptop, home):
+    count_in("~/Pictures")
+    job = laptop.run("submit", "--detach", "job.py")[0].strip()
+    laptop.run("attach", job, code=1)
+    os.kill(pid := (node := laptop.host.nodes[0]).pid, signal.SIGTERM)
+    wait_for(lambda: thread_states(pid) <= {"Z"}, 60.0)
+    node.join()
+    laptop.invitation = node.ask("invite", {"client": True})["invitation"]
+    err = laptop.run("attach", job, code=1)[1]
+    assert advice_in(err) == ["--with", str(home / "Pictures")]

@@ -31,7 +31,11 @@ LOOKS_FOR_GIT = "import os; os.path.exists('.GIT'.lower())"
 
 
 def flags_in(errors):
-    return [word for one in re.findall(r"warning: .* add (--[^,;\n]*)", errors) for word in shlex.split(one)]
+    return [
+        word
+        for one in re.findall(r"this computer has; .* add (--[^,;\n]*)", errors)
+        for word in shlex.split(one)
+    ]
 
 
 @pytest.mark.parametrize(
@@ -48,7 +52,8 @@ def flags_in(errors):
 def test_a_plain_map_names_a_missed_file_with_flags_that_send_it(laptop, item, line, missed):
     names = ["a.txt", "runs/a.txt", "runs/gain", "my [1].ini", ".env", ".git/HEAD", "more/1"]
     write(dict.fromkeys(names, "found\n") | {"job.sh": f"{line}; cat nowhere; true"})
-    out, err = laptop.run("map", item, "--", "sh", "job.sh", "{}")
+    is_data = missed is not None and not missed.startswith(".")
+    out, err = laptop.run("map", item, "--", "sh", "job.sh", "{}", code=int(is_data))
     assert (out, flags_in(err)[:2]) == ("", ["--with", missed] if missed else ["--workspace"])
     out, err = laptop.run("map", *flags_in(err), item, "--", "sh", "job.sh", "{}")
     assert (out, flags_in(err)) == ("found\n", [])
@@ -73,7 +78,9 @@ def test_a_script_and_a_call_name_what_they_miss_beside_the_project(laptop, monk
     write({"photos/1.jpg": "", "code/job.py": "import os; os.path.exists(os.pardir + '/PHOTOS'.lower())"})
     monkeypatch.chdir("code")
     done = subprocess.run(
-        [sys.executable, "-m", "swarm", "submit", "job.py"], capture_output=True, check=True
+        [sys.executable, "-m", "swarm", "submit", "--allow-missing", "job.py"],
+        capture_output=True,
+        check=True,
     )
     assert flags_in(done.stderr.decode()) == ["--with", photos := f"{laptop.project}/photos"]
     with swarm.connect(workspace=True) as mesh:

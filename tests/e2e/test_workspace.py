@@ -375,7 +375,7 @@ def test_a_cell_sends_no_private_file_and_names_an_ignored_one(laptop):
     write({**files, "t.csv": "".join(f"{name},1\n" for name in files), ".gitignore": "data"})
     Path("closed").chmod(0o600)
     words = ("--lines", "t.csv", "--csv", "--", "sh", "-c", "cat {1} 2>/dev/null; echo")
-    output, errors = laptop.run("map", *words)[:2]
+    output, errors = laptop.run("map", *words, code=1)[:2]
     assert output.split() == ["ignored", "plain"]
     assert all(name in errors for name in (".env", ".ssh/id", "closed", "data/a", "--files"))
     assert laptop.run("map", "--files", *words)[0].split() == [*files.values()]

@@ -70,9 +70,11 @@ def test_detached_work_takes_the_project_along(project, way):
 def test_a_package_arrives_whole_when_the_workspace_lacks_a_part(project, flag):
     project.write(".gitignore", "" if "--env" in flag else "_version.py")
     project.write("src/weather/_version.py", "BUILT = 7")
-    project.write("job.py", "from weather import _version\nprint(_version.BUILT)")
+    project.write("job.py", "from weather import _version, report\nprint(_version.BUILT)\nreport.main()")
+    project.write("src/weather/.notes", "stays at home")
+    expected = project.sh(f"{ACTIVATE}python job.py")[0]
     line = f"swarm submit --no-stdin {flag} job.py"
-    assert project.sh(ACTIVATE + (f"swarm attach $({line})" if flag == "--detach" else line))[0] == "7\n"
+    assert project.sh(ACTIVATE + (f"swarm attach $({line})" if flag == "--detach" else line))[0] == expected
 
 
 def test_a_package_on_pythonpath_is_found_when_its_files_are_sent(house):

@@ -81,6 +81,51 @@ def received(house, line):
     return house.sh(line)[0], sum(board.received_bytes() for board in house) - before
 
 
+THUMBNAILS = """
+    import multiprocessing, sys
+    from pathlib import Path
+
+    def shrink(photo):
+        if not (small := Path.home() / "Thumbs" / photo.name).exists():
+            small.write_bytes(photo.read_bytes()[::100])
+
+    if __name__ == "__main__":
+        (Path.home() / "Thumbs").mkdir(exist_ok=True)
+        with multiprocessing.Pool() as pool:
+            pool.map(shrink, [*map(Path, sys.argv[1:])] or sorted(Path.home().glob("Pictures/*.jpg")), 1)
+"""
+SUBMIT = "swarm submit --no-stdin --with ~/Pictures --save . --tree {} thumbs.py"
+MAP = "swarm map --workspace --with ~/Pictures {} ~/Pictures/*.jpg -- python3 thumbs.py"
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "swarm python --remote --with ~/Pictures thumbs.py",
+        *[one.format("") for one in (SUBMIT, MAP)],
+        *[f"swarm attach $({one.format('--detach')})" for one in (SUBMIT, MAP)],
+    ],
+    ids=["python", "submit", "map", "detached submit", "detached map"],
+)
+def test_thumbnails_go_into_a_folder_beside_the_pictures(house, line):
+    pictures, thumbs = house.client.folder / "Pictures", house.client.folder / "Thumbs"
+    photos = {f"{number}.jpg": os.urandom(20_000) for number in range(6)}
+    house.write("thumbs.py", THUMBNAILS)
+    pictures.mkdir()
+    try:
+        for name, content in {**photos, "film.mov": os.urandom(8_000_000)}.items():
+            (pictures / name).write_bytes(content)
+        with house.boards_work():
+            said, size = received(house, f"{line} 2>&1")
+        assert {one.name: one.read_bytes() for one in thumbs.iterdir()} == {
+            name: content[::100] for name, content in photos.items()
+        }
+        assert (size > 8_000_000, "on this computer" in said) == ("--detach" in line, False), said
+    finally:
+        shutil.rmtree(pictures)
+        shutil.rmtree(thumbs, ignore_errors=True)
+
+
 def test_a_second_detached_job_moves_only_what_has_changed(house):
     content, sizes = os.urandom(4_000_000), []
     for edit in (b"", b"a new line"):

@@ -9,6 +9,7 @@ import click
 
 from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.detached.destinations import remember_destination
+from swarm.cli.jobs.detached.missed_data import report_missed
 from swarm.cli.jobs.unfinished.failed import save_failed_files
 from swarm.cli.jobs.unfinished.partial import drop_partial_files
 from swarm.cli.shared import complain, print_json, to_json
@@ -104,17 +105,19 @@ def show_end(
         save_failed_files(opened, name, delivery.save)
     elif delivery.places() and not delivery.lost:
         drop_partial_files(name, None if delivery.save == default_folder(job.job) else delivery.save)
+    missed = report_missed(opened, tasks, job.news.missed_data or (), delivery.origins)
     if delivery.as_json:
         counts = {"total": total, "done": done, "failed": failed}
         report = {"job": name, "state": job.state, "tasks": counts, "attempts": job.attempts}
         report["usage"] = row.get("usage")
+        report.update({"missed": missed} if missed else {})
         saved = {} if delivery.save is None else {"saved": str(delivery.save)}
         print_json({**report, "results": to_json(delivery.values_by_task()), **saved, **(more or {})})
     if not delivery.as_json or job.state != "done":
-        _show_summary(job, name, delivery, tasks)
+        _show_summary(job, name, delivery, tasks, bool(missed))
         if line := job_usage_line(row | ({"wall_s": time.monotonic() - started} if started else {})):
             complain(line)
-    return 0 if job.state == "done" and not failed and not delivery.lost else 1
+    return 0 if job.state == "done" and not (failed or delivery.lost or missed) else 1
 
 
 def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, hint: str) -> None:
@@ -149,9 +152,12 @@ def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, hint: str) 
         complain(hint)
 
 
-def _show_summary(job: ClientJob, name: str, delivery: Delivery, tasks: Listing) -> None:
+def _show_summary(job: ClientJob, name: str, delivery: Delivery, tasks: Listing, lacks_data: bool) -> None:
     total, done, failed, _ = job.counts
-    state = {"done": "is done", "cancelled": "was cancelled"}.get(job.state, job.state)
+    state = {
+        "done": "ended without that data" if lacks_data else "is done",
+        "cancelled": "was cancelled",
+    }.get(job.state, job.state)
     why = f": {printable(job.reason)}" if job.reason and job.state != "done" and not failed else ""
     counts = f"{done} of {counted(total, 'task')} succeeded" + (f", {failed} failed" if failed else "")
     if not any(result.size for task in tasks for result in task):
@@ -161,7 +167,7 @@ def _show_summary(job: ClientJob, name: str, delivery: Delivery, tasks: Listing)
     else:
         where = f"`swarm results {name} --save DIR` saves its results"
     complain(f"job {name} {state} ({counts}){why}")
-    if job.state != "done" and can_retry_help(job):
+    if job.state != "done" and not lacks_data and can_retry_help(job):
         complain(f"`swarm retry {name}{delivery.options()}` runs the tasks that did not succeed")
     complain(where)
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 import click
 
 from swarm.cli.jobs.delivery import Delivery, default_folder
+from swarm.cli.jobs.detached.missed_data import report_missed
 from swarm.cli.jobs.result_text import described
 from swarm.cli.jobs.save_options import keep_newer_option, out_dir_option, save_options
 from swarm.cli.jobs.service_names import AMBIGUOUS_LENGTH_MAX
@@ -81,9 +82,8 @@ def results_command(
         raise click.UsageError("--restart applies only to --exec")
     if follow or command is not None:
         if task is not None or output is not None or is_tree or out_dir:
-            raise click.UsageError(
-                "--follow and --exec take no TASK, -o, --tree or --out-dir; use --save DIR for files"
-            )
+            cure = "use --save DIR for files"
+            raise click.UsageError(f"--follow and --exec take no TASK, -o, --tree or --out-dir; {cure}")
         return _stream(identity, command, restart, follow, save, home, mesh, as_json)
     is_quiet = (save is not None and not is_tree) or output is not None
     delivery = Delivery(save, output, as_json, is_quiet, is_tree=is_tree, folders=out_dir)
@@ -110,13 +110,14 @@ def results_command(
             drop_partial_files(short(tasks[0][0].job), save)
         if task is None and state != "running":
             delivery.report_fetched(opened, tasks)
+        missed = report_missed(opened, listing)
     if as_json:
         rows = [described(result, value) for pairs in delivery.values for result, value in pairs]
         more = {"unfinished": str(unfinished)} if unfinished else {}
         print_json({"job": identity, "state": state, "results": rows, **more})
     elif tasks or not unfinished:
         _show_summary(identity, state, task, tasks, delivery)
-    return 1 if delivery.lost else 0
+    return 1 if delivery.lost or missed else 0
 
 
 def _save_lasting(opened: Mesh, name: str, with_ended: bool = False) -> int | None:
@@ -192,4 +193,7 @@ def _stream(
             stack.callback(handler.close)
             if restart:
                 handler.forget()
-        return stream_results(opened, tasks, handler, save, as_json, follow)
+        code = stream_results(opened, tasks, handler, save, as_json, follow)
+        with contextlib.suppress(Refused):  # the job may be forgotten as soon as it has ended
+            return 1 if report_missed(opened, list_results(opened, tasks.job, say=complain)[1]) else code
+        return code

@@ -8,11 +8,13 @@ from pathlib import Path
 
 import click
 
+from swarm.cli.jobs.detached.missed_data import allow_missing_option
 from swarm.cli.shared import C
 
 
 def save_options(command: C) -> C:
-    """Add ``--save``, ``--tree`` and ``-o``."""
+    """Add ``--save``, ``--tree``, ``-o`` and ``--allow-missing``."""
+    command = allow_missing_option(command)
     folder = click.Path(file_okay=False, path_type=Path)
     save = click.option("--save", type=folder, metavar="DIR", help="Save the results as DIR/TASK/FILE.")
     flat = "Save each output as one numbered file in DIR; directories are tar archives."

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar, final
 
 from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.detached.destinations import forget_destination, remember_destination
+from swarm.cli.jobs.detached.missed_data import allows_missing
 from swarm.cli.jobs.ending import show_detached, show_end
 from swarm.cli.jobs.follow import Follower
 from swarm.cli.jobs.repeated_errors import RepeatedErrors
@@ -94,8 +95,7 @@ def launch(work: Work, given: dict[str, Any]) -> int:
             priority=given["priority"],
             more={"in_order": True} if work.is_map else None,
         )
-        job.news.origins = _origins(work, given)
-        job.meta["origins"] = list(job.news.origins)
+        _note_origins(job, work, given)
         job.builder.is_detached = bool(given["word"]) or not given["is_attached"]
         job.is_awaited = not job.builder.is_detached
         job.builder.is_named, opened.following.may_leave = bool(given["word"]), job.builder.is_detached
@@ -175,6 +175,16 @@ class _ByTask(Mapping[int, T]):
 
     def __len__(self) -> int:
         return len(self._tasks)
+
+
+def _note_origins(job: ClientJob, work: Work, given: dict[str, Any]) -> None:
+    """Let a job know where its files come from, and what a miss among them means."""
+    job.news.origins = _origins(work, given)
+    job.meta["origins"] = list(job.news.origins)
+    if not allows_missing():
+        job.news.missed_data = []
+    elif not given["word"]:  # else the job has to be the same without the option
+        job.meta["allows_missing"] = True
 
 
 def _origins(work: Work, given: dict[str, Any]) -> tuple[str, ...]:

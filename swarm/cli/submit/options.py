@@ -24,7 +24,7 @@ class JobCommand(SectionedCommand):
 
     sections: ClassVar = {
         "Files, packages and variables": "--workspace --with --keep-paths --working-dir --requirements "
-        "--py-module --env",
+        "--py-module --env --allow-missing",
         "Results": "--save --tree --in-place --out-dir --output --task-output --json --keep",
         "The job": "--wait --dry-run --name --id --priority",
         "What a task needs": "--cpus --memory --disk --tag --resource",

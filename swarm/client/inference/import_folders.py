@@ -13,11 +13,12 @@ from pathlib import Path
 from swarm.client.specs.environments import archives_of, workspace_of
 from swarm.exec.ipc.environment import described
 from swarm.packages.active import active
-from swarm.workspace.manifest import AHEAD, ON_DEMAND
 
 
 def import_folders(environment: bytes, modules: Mapping[Path, bytes]) -> list[str]:
     """Return the relative folders whose modules tasks can read whole, in the order of `sys.path`.
+
+    A workspace gets the files of the modules that it would lack: they leave this computer anyway.
 
     Args:
         environment: has the workspace or working directory.
@@ -29,23 +30,15 @@ def import_folders(environment: bytes, modules: Mapping[Path, bytes]) -> list[st
             return []
         copied = _checksums(archives_of(environment)[0].data)
 
-    def is_readable(name: str, checksum: int) -> bool:
-        if workspace is None:
-            return copied.get(name) == checksum
-        if (entry := workspace.entries().get(name)) is None:
-            return False
-        return entry.state == AHEAD or (
-            entry.state == ON_DEMAND and not (workspace.is_detached and entry.size)
-        )
-
     root = Path.cwd() if workspace is None else workspace.root
     is_whole: dict[Path, bool] = {}
     for place, archive in modules.items():
         if (folder := place.parent.resolve()).is_relative_to(root):
-            is_whole[folder] = is_whole.get(folder, True) and all(
-                is_readable((folder / name).relative_to(root).as_posix(), checksum)
-                for name, checksum in _checksums(archive).items()
-            )
+            files = {
+                (folder / name).relative_to(root).as_posix(): one for name, one in _checksums(archive).items()
+            }
+            is_there = files.items() <= copied.items() if workspace is None else workspace.complete(files)
+            is_whole[folder] = is_whole.get(folder, True) and is_there
     order = dict.fromkeys([*[Path(one).resolve() for one in active().path], *is_whole]) if is_whole else {}
     return [folder.relative_to(root).as_posix() for folder in order if is_whole.get(folder)]
 

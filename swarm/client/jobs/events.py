@@ -13,8 +13,9 @@ from typing import Final
 
 from swarm.client.console.stderr import say
 from swarm.exec.ipc.file_identity import unless_visible
-from swarm.exec.ipc.missed_files import MISSED, warnings_if_here
+from swarm.exec.ipc.missed_files import misses_in, warnings_if_here
 from swarm.wire.live import (
+    MISSED,
     STREAM_ITEMS,
     STREAM_NOTES,
     STREAM_PROGRESS,
@@ -26,6 +27,7 @@ from swarm.wire.live import (
 EARLY_BYTES_MAX: Final = 4 * 1024 * 1024
 MISSED_SHOWN_MAX: Final = 10
 """Paths of this computer about which a job warns that its tasks lack them."""
+MISSED_KEPT_MAX: Final = 200
 
 OnItem = Callable[[tuple[bytes, int]], object]
 """Takes (bytes, encoding) of the next item of a generator."""
@@ -57,6 +59,7 @@ class TaskNews:
         progress: the fraction done and what it does, by task.
         newest: the task that told its progress last, with what it told; task -1 before.
         origins: the folders of this computer that the job's files come from.
+        missed_data: if it is a list, it gets the notes about missed data in place of warnings.
     """
 
     def __init__(self) -> None:
@@ -68,6 +71,7 @@ class TaskNews:
         self._warned: set[bytes] = set()
         self._missed: set[str] = set()
         self.origins: tuple[str, ...] = ()
+        self.missed_data: list[str] | None = None
         self._began = time.time()
 
     def take(self, task: int, attempt: int, stream: int, data: bytes) -> None:
@@ -93,7 +97,11 @@ class TaskNews:
                 say(text)
 
     def _warn_of_misses(self, note: str) -> None:
-        for subject, text in warnings_if_here(note, self.origins, self._began):
+        kept = self.missed_data
+        if kept is not None and len(kept) < MISSED_KEPT_MAX:
+            if any([one.is_data for one in misses_in(note, self.origins, self._began)]):
+                kept.append(note)
+        for subject, text in warnings_if_here(note, self.origins, self._began, kept is None):
             if len(self._missed) >= MISSED_SHOWN_MAX:
                 return
             if subject not in self._missed:

@@ -95,7 +95,8 @@ def retry_job(opened: Session, identity: str) -> tuple[ClientJob, int, bytes]:
                 priority=int(told["priority"]),
                 more={"retry_of": told["job"], "shift": told.get("shift", 0)},
             )
-            job.meta.update({key: told[key] for key in ("keep_s", "origins") if told.get(key) is not None})
+            inherited = ("keep_s", "origins", "allows_missing")
+            job.meta.update({key: told[key] for key in inherited if told.get(key) is not None})
         part = job_part_untrusted(bytes(told["part"]))
         sources = told.get("sources") or [(task, 0) for task in told["bring"]]  # a leader of 0.1.0 has none
         brought = {

@@ -117,6 +117,10 @@ class Listing:
     def __init__(self, jobs: list[_JobResults], printed: Result | None) -> None:
         self._jobs, self._printed = jobs, printed
 
+    def jobs(self) -> list[tuple[bytes, tuple[str, ...]]]:
+        """Return the id and the origins of the job, and of those before it."""
+        return [(one.answer["job"], one.origins) for one in self._jobs]
+
     def __iter__(self) -> Iterator[list[Result]]:
         printed = [] if self._printed is None else [self._printed]
         merged = heapq.merge(*self._jobs, [printed] if printed else [], key=_order)

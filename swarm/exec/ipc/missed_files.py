@@ -10,21 +10,28 @@ import contextlib
 import glob
 import json
 import os
+import posixpath
 import re
 import shlex
+import time
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import Final, final
+from typing import Final, NamedTuple, final
 
 from swarm.exec.ipc.variables import NODE_VARIABLE
-from swarm.wire.live import WARNING
+from swarm.wire.live import MISSED, WARNING
 
-MISSED: Final = f"{WARNING}a task found no files at "
 PLACEHOLDER: Final = "PATH"
 """Stands for the file in the cure of a note."""
+_CURE: Final = f"to send it, add --with {PLACEHOLDER}"
+PLAIN_CURE: Final = f"add --with {PLACEHOLDER}"
+"""The cure for a program that has no workspace."""
+_RETELL_S: Final = 60.0
+"""A job's log keeps only its newest part."""
 _PATTERN_BYTES_MAX: Final = 48_000
 _TOLD_MAX: Final = 10_000
 _NOTE: Final = re.compile(rf'{MISSED}(\[".*"\]) on (.*?); if they are on your computer, (.*)', re.DOTALL)
+_MALFORMED: Final = (OSError, ValueError, TypeError, AttributeError, RecursionError)
 _DEPTH_MAX: Final = 3
 """Of the folders that ``**`` stands for: a home directory would take minutes to search."""
 
@@ -36,15 +43,15 @@ def missed_note(patterns: list[str], node: str, cure: str) -> str:
 
 @final
 class MissNotes:
-    """Writes the notes of an executor, in which each pattern appears once for a job."""
+    """Writes the notes of an executor, in which each pattern appears once a minute for a job."""
 
     def __init__(self) -> None:
-        self._job, self._told = "", set[str]()
+        self._job, self._told, self._retell_at = "", set[str](), 0.0
 
     def note(self, job: str, patterns: Iterable[str], cure: str) -> str:
         """Return the note about as many new patterns as fit, "" if there are none."""
-        if job != self._job or len(self._told) > _TOLD_MAX:
-            self._job, self._told = job, set()
+        if job != self._job or len(self._told) > _TOLD_MAX or time.monotonic() > self._retell_at:
+            self._job, self._told, self._retell_at = job, set(), time.monotonic() + _RETELL_S
         new, room = [], _PATTERN_BYTES_MAX
         for pattern in patterns:
             key, size = pattern.partition("\0")[0], len(json.dumps(pattern)) + 2
@@ -55,60 +62,160 @@ class MissNotes:
         return missed_note(new, os.environ.get(NODE_VARIABLE, "a node"), cure) if new else ""
 
 
-def warnings_if_here(note: str, origins: Sequence[str], since: float) -> Iterator[tuple[str, str]]:
-    """On the client: yield a subject and a warning for each pattern of a note that matches here.
+class Miss(NamedTuple):
+    """Something of this computer that a task has done without.
+
+    Attributes:
+        pattern, node, cure: as in its note.
+        path: what matches here.
+        project, base: where the job was submitted, and where a relative pattern begins.
+        is_data: whether it is the user's data, so that the job's answer cannot be trusted.
+    """
+
+    pattern: str
+    node: str
+    cure: str
+    path: Path
+    project: Path
+    base: Path
+    is_data: bool
+
+    @property
+    def name(self) -> str:
+        """Its path as the user would type it."""
+        return _shown(self.path, self.project)
+
+    @property
+    def is_elsewhere(self) -> bool:
+        """Whether the task would not find a copy in its own folder."""
+        from swarm.trees.privacy import is_home  # nodes do not need it
+
+        has_no_root = self.cure == PLAIN_CURE or is_home(self.project)
+        starts = ("~/", "/") if has_no_root else ("~/",)
+        return self.project not in self.path.parents or self.pattern.startswith(starts)
+
+
+def misses_in(note: str, origins: Sequence[str], since: float) -> Iterator[Miss]:
+    """On the client: yield what it has of the patterns in the note of a watched task.
 
     Args:
         note: from :func:`missed_note`.
-        origins: the folders that relative paths may mean, besides the current one; the last is likeliest.
-        since: when the job began, by `time.time`. Newer files in those folders may be its own results.
+        origins: where the job was submitted, by default the current folder, and others that relative paths
+            may mean; the last is likeliest.
+        since: when the job began, by `time.time`. Newer files may be its own results.
     """
-    if not (found := _NOTE.fullmatch(note)):
+    from swarm.workspace.folders.advice import is_users  # nodes do not need it
+
+    if not (found := _NOTE.fullmatch(note)) or PLACEHOLDER not in found[3]:
         return
-    node, cure = found[2], found[3].rstrip()
-    with contextlib.suppress(OSError, ValueError, TypeError, AttributeError, RecursionError):
-        folders = list(dict.fromkeys([*map(Path, reversed(origins)), Path.cwd()]))
+    with contextlib.suppress(*_MALFORMED):
+        folders, cure = list(map(Path, origins)) or [Path.cwd()], found[3].rstrip()
         for pattern in json.loads(found[1]):
-            if PLACEHOLDER in cure:
-                for folder in folders:
-                    if path := _users_file(pattern, folder, since):
-                        yield _warning_about(path, pattern, node, cure, folder)
-                        break
-            elif has_match(pattern):
-                text = f"a task on {node} uses the path {pattern!r}, but only this computer has files there"
-                yield pattern.rpartition("/")[0] or ".", f"{WARNING}{text}; {cure}\n"
+            is_relative = not pattern.startswith("~/") and not Path(pattern.partition("\0")[0]).anchor
+            for base in reversed(folders if is_relative else folders[:1]):
+                if path := _users_file(pattern, base, since):
+                    is_listed = pattern.partition("\0")[0].endswith("/*")
+                    is_partial = is_relative and "\0" in pattern  # as a plain map's folders are meant to be
+                    is_data = not is_partial and _has_existed(path, since) and is_users(path, folders[0])
+                    if is_listed and not is_partial and is_users(path.parent, folders[0]):
+                        path = path.parent
+                    yield Miss(pattern, found[2], cure, path, folders[0], base, is_data)
+                    break
+
+
+def warnings_if_here(
+    note: str, origins: Sequence[str], since: float, with_data: bool = True
+) -> Iterator[tuple[str, str]]:
+    """On the client: yield a subject and a warning for each pattern of a note that matches here."""
+    for miss in misses_in(note, origins, since):
+        if with_data or not miss.is_data:
+            deed = "lists a folder without" if "\0" in miss.pattern else "uses the path"
+            text = f"a task on {miss.node} {deed} {miss.name!r}, which only this computer has"
+            yield miss.name, f"{WARNING}{text}; {advice_for([miss])}\n"
+    if (found := _NOTE.fullmatch(note)) and PLACEHOLDER not in found[3]:
+        with contextlib.suppress(*_MALFORMED):
+            for pattern in filter(has_match, json.loads(found[1])):
+                text = (
+                    f"a task on {found[2]} uses the path {pattern!r}, but only this computer has files there"
+                )
+                yield pattern.rpartition("/")[0] or ".", f"{WARNING}{text}; {found[3].rstrip()}\n"
+
+
+def advice_for(misses: Sequence[Miss]) -> str:
+    """Return how to send all that the tasks of one job have missed."""
+    first = misses[0]
+    if first.cure not in (_CURE, PLAIN_CURE):
+        name = first.name
+        cure = re.sub(
+            f"('?){PLACEHOLDER}'?", lambda at: repr(name) if at[1] else shlex.quote(name), first.cure
+        )
+        return cure + f", and let the task use it as {first.path.name!r}" * (
+            first.project not in first.path.parents
+        )
+    by_top: dict[str, list[str]] = {}
+    for one in misses:
+        if not one.is_elsewhere:
+            by_top.setdefault(one.name.partition("/")[0], []).append(one.name)
+    inside = sorted(map(posixpath.commonpath, by_top.values()))
+    outside = _folders_for({one.path for one in misses if one.is_elsewhere}, first.project)
+    if first.cure == PLAIN_CURE and (outside or len(inside) > 1 or "\0" in first.pattern):
+        words = ["--workspace", *[word for name in outside for word in ("--with", name)]]
+    else:
+        words = [word for name in (*inside, *outside) for word in ("--with", name)]
+        words += ["--keep-paths"] * (first.cure == PLAIN_CURE and first.base != first.project)
+    return f"to send it, add {shlex.join(words)}"
+
+
+def _folders_for(paths: set[Path], project: Path) -> list[str]:
+    """Return as few folders as have all of some paths, and are no larger than need be."""
+    from swarm.trees.privacy import is_home
+    from swarm.workspace.folders.advice import path_to_send
+
+    groups: dict[Path, list[Path]] = {}
+    # Resolving a path tests each folder above it.
+    for path in paths - {folder for one in paths for folder in one.parents}:
+        is_own = path.is_relative_to(project) and not is_home(project)
+        widest = project if is_own else path_to_send(path, project, is_wide=True)
+        # A program that has missed one file may have stopped before it came to those in other subfolders.
+        groups.setdefault(widest, []).append(path if path.is_dir() and not is_own else widest)
+    return sorted([os.path.commonpath(group) for group in groups.values()])
 
 
 def _users_file(pattern: str, folder: Path, since: float) -> Path | None:
     from swarm.workspace.capture import is_unlisted  # nodes do not need it
 
     pattern, *seen = pattern.split("\0")
-    if pattern.startswith("~/"):
+    if is_in_home := pattern.startswith("~/"):
         pattern = glob.escape(str(Path.home())) + pattern[1:]
+    newer = None
     for match in glob.iglob(pattern, root_dir=folder):  # noqa: PTH207 - it may be absolute
         path = Path(os.path.normpath(folder / match))
         steps = [one for one in (path, *path.parents) if not folder.is_relative_to(one)]
-        with contextlib.suppress(OSError):
-            is_result = path.is_relative_to(folder) and path.stat().st_ctime > since
-            if steps and not is_result and path.name not in seen:
-                if path == folder / ".git" or not any([is_unlisted(one.parent, one.name) for one in steps]):
+        if (steps or (is_in_home and path == folder)) and path.name not in seen and path.exists():
+            if path == folder / ".git" or not any([is_unlisted(one.parent, one.name) for one in steps]):
+                if _has_existed(path, since):
                     return path
-    return None
+                newer = None if path.is_relative_to(folder) else path
+    return newer
 
 
-def _warning_about(path: Path, pattern: str, node: str, cure: str, folder: Path) -> tuple[str, str]:
-    here, is_listing = Path.cwd(), "\0" in pattern
-    path = path.parent if pattern.endswith("/*") else path
-    name = path.relative_to(here).as_posix() if path.is_relative_to(here) else str(path)
-    cure = re.sub(f"('?){PLACEHOLDER}'?", lambda at: repr(name) if at[1] else shlex.quote(name), cure)
-    if not path.is_relative_to(here):
-        cure += f", and let the task use it as {path.name!r}"
-    elif is_listing:
-        cure = "to send the whole folder, add --workspace"
-    elif folder != here:  # the task's paths are shortened
-        cure += " --keep-paths"
-    deed = "lists a folder without" if is_listing else "uses the path"
-    return name, f"{WARNING}a task on {node} {deed} {name!r}, which only this computer has; {cure}\n"
+def _has_existed(path: Path, moment: float) -> bool:
+    """Return whether something was there at a `time.time`, even if it has changed since."""
+    with contextlib.suppress(OSError):
+        status = path.lstat()
+        if min(getattr(status, "st_birthtime", status.st_ctime), _changed_at(path.parent)) <= moment:
+            return True
+        return not path.is_symlink() and any(_has_existed(one, moment) for one in path.iterdir())
+    return False
+
+
+def _changed_at(folder: Path) -> float:
+    status = folder.stat()
+    return max(status.st_ctime, status.st_mtime)  # on Windows the former is its creation
+
+
+def _shown(path: Path, project: Path) -> str:
+    return path.relative_to(project).as_posix() if project in path.parents else str(path)
 
 
 def has_match(pattern: str) -> bool:

@@ -219,10 +219,10 @@ class ExecutorEnvironment:
             self.tree.use_client_paths()
 
     def _import_from(self, root: Path, names: str, module: str) -> None:
-        """Put folders of the project before the modules, unless this node cannot fetch their files."""
+        """Put folders of the project before the modules."""
         import json  # most executors need none
 
-        folders = [str(root / one) for one in json.loads(names) if not self.tree or self.tree.can_read(one)]
+        folders = [str(root / one) for one in json.loads(names)]
         os.environ["PYTHONPATH"] = os.environ["PYTHONPATH"].replace(
             module, os.pathsep.join([*folders, module])
         )

@@ -11,7 +11,7 @@ from typing import Final, final
 from swarm.core.ids import NO_NODE, JobId
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.records.job_log import CUT, GONE
-from swarm.wire.live import NO_TASK, STREAM_ITEMS, STREAM_NOTES, STREAM_PROGRESS
+from swarm.wire.live import NO_TASK, STREAM_ITEMS, STREAM_NOTES, STREAM_PROGRESS, is_miss
 
 PROGRESS_COUNT_MAX: Final = 10_000
 """Tasks of a job whose progress is known; the one that was first heard of is forgotten first."""
@@ -101,6 +101,7 @@ class JobOutput:
         self._items: Final = OutputLog(bytes_max)
         self._notes: Final = OutputLog(bytes_max)
         self._progress: dict[int, list[object]] = {}
+        self._room_for_misses = bytes_max // 4  # among the text, with which they are stored
 
     def add(self, row: list[object], size: int) -> bool:
         """Keep a row [task, attempt, stream, offset, data, node]; return whether it is new."""
@@ -114,7 +115,12 @@ class JobOutput:
         if row[2] == STREAM_ITEMS:
             return self._items.add(row, size)
         if row[2] == STREAM_NOTES:
-            return self._notes.add(row, size)
+            is_new = self._notes.add(row, size)
+            if is_new and is_miss(row) and size <= self._room_for_misses:
+                self._room_for_misses -= size
+                self._text.add(row, size)
+            return is_new
+        self._room_for_misses += size // 4
         return self._text.add(row, size)
 
     def expect_repeats(self) -> None:
@@ -148,10 +154,14 @@ class JobOutput:
 
     def all_rows(self) -> list[object]:
         """Return what watchers are told, each kind oldest first: everything but notes."""
-        rows = self._text.rows()
+        rows = [row for row in self._text.rows() if not is_miss(row)]
         rows.extend(self._items.rows())
         rows.extend(self._progress.values())
         return rows
+
+    def miss_rows(self) -> list[object]:
+        """Return the notes about missed files, also those that text has displaced from the log."""
+        return [row for row in self._notes.rows() if is_miss(row)]
 
     def notes(self, task: int) -> str:
         """Return the lines that a task noted in its last run that noted any."""

@@ -16,7 +16,7 @@ from swarm.scheduler.leader.suspension import SUSPENDING_OPS
 from swarm.scheduler.leader.timeline import costs_of, history_of
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import JobRecords
-from swarm.wire.live import NO_TASK
+from swarm.wire.live import NO_TASK, is_miss
 
 CODE_FAILED = 1
 CODE_USAGE = 2
@@ -163,7 +163,11 @@ def _tell_tasks(
     if task is not None and not has_log and why_no_task(job, task):
         return (False, {"code": CODE_FAILED, "message": why_no_task(job, task)})
     if op == "logs":
-        rows = _logs(records.with_log(job.job, watches.output_rows(job.job)), task) if cursor.is_new else []
+        stored = records.with_log(job.job, watches.output_rows(job.job)) if cursor.is_new else []
+        if args.get("missed") is True:
+            missed = [row for row in stored if is_miss(row)] + watches.miss_rows(job.job)
+            return (True, cursor.finish([] if job.meta.get("allows_missing") else _logs(missed, task), LIST))
+        rows = _logs([row for row in stored if not is_miss(row)], task)
         last = args.get("last")
         if isinstance(last, int) and last > 0:
             rows = rows[-last:]

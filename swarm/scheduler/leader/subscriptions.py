@@ -298,6 +298,11 @@ class Watches:
         log = self._output.of(job)
         return [] if log is None else log.text_rows()
 
+    def miss_rows(self, job: JobId) -> list[object]:
+        """Return the notes about the files that the tasks of a job have missed."""
+        log = self._output.of(job)
+        return [] if log is None else log.miss_rows()
+
     def wait_for_client(self, job: Job) -> str:
         """Return what a running task of a job waits for from its client, "" if none does."""
         log = None if job.verdict else self._output.of(job.job)

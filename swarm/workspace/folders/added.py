@@ -30,7 +30,9 @@ def folders_among(words: Iterable[str], project: Path) -> list[Path]:
     return [
         one
         for one in folders
-        if one.resolve() != project and is_users(one, project) and is_users(one.resolve(), project)
+        if one.resolve() != project
+        and is_users(one, project, True)
+        and is_users(one.resolve(), project, True)
     ]
 
 
@@ -170,7 +172,7 @@ class AddedFolders:
         for parent in sorted(parents):
             is_listed = any([parent.is_relative_to(one.path) for one in self._parts])
             is_listed |= parent.is_relative_to(self._root) and not self._is_partial
-            if not is_listed and (parent == Path.home().resolve() or is_users(parent, self._root)):
+            if not is_listed and (parent == Path.home().resolve() or is_users(parent, self._root, True)):
                 if self._watch is not None:
                     self._watch(str(parent), self.name_of(parent))
                 with contextlib.suppress(OSError), os.scandir(f"{parent}{UNOBSERVED}") as listing:

@@ -18,7 +18,7 @@ from swarm.workspace.manifest import IGNORED, OUTSIDE, UNASKED, WITHHELD, Entry
 
 _SYSTEM: Final = (
     *("/bin", "/boot", "/dev", "/etc", "/lib", "/lib64", "/opt", "/proc", "/run", "/sbin", "/sys", "/usr"),
-    *("/var", "/nix", "/snap", "/Applications", "/Library", "/System", "/tmp"),  # noqa: S108 - only compared
+    *("/var", "/nix", "/snap", "/Applications", "/Library", "/System"),
 )
 _DRIVES: Final = "/run/media"
 
@@ -49,9 +49,9 @@ def path_to_send(path: Path, project: Path, is_wide: bool) -> Path:
     With `is_wide` it is the outermost one, since other tasks are likely to use its other subfolders.
     """
     best = path
-    for folder in path.parents if is_users(path, project) else ():
+    for folder in path.parents if is_users(path, project, True) else ():
         is_enough = best.is_dir() and (not is_wide or os.path.ismount(best) or len(folder.parts) <= 2)
-        if is_enough or project.is_relative_to(folder) or not is_users(folder, project):
+        if is_enough or project.is_relative_to(folder) or not is_users(folder, project, True):
             break
         if best.is_dir() and _is_too_large(folder):
             break
@@ -59,7 +59,7 @@ def path_to_send(path: Path, project: Path, is_wide: bool) -> Path:
     return best
 
 
-def is_users(path: Path, project: Path) -> bool:
+def is_users(path: Path, project: Path, may_be_temporary: bool = False) -> bool:
     """Return whether a path may be the user's data: it is not hidden, installed, temporary, or their home."""
     import tempfile  # nodes import this module
 
@@ -68,7 +68,10 @@ def is_users(path: Path, project: Path) -> bool:
     if is_home(path) or any([one.name.startswith(".") or is_cache(one) for one in steps]):
         return False
     real = Path(os.path.realpath(path))
-    for given in () if real.is_relative_to(_DRIVES) else (*_SYSTEM, sys.base_prefix, tempfile.gettempdir()):
+    temporary = ("/tmp", "/var/tmp", tempfile.gettempdir())  # noqa: S108 - only compared
+    if may_be_temporary and any([Path(os.path.realpath(one)) in real.parents for one in temporary]):
+        return True
+    for given in () if real.is_relative_to(_DRIVES) else (*_SYSTEM, sys.base_prefix, *temporary):
         if real.is_relative_to(folder := Path(os.path.realpath(given))):
             # A project or a home may itself lie there, with its data beside it.
             branch = Path(*real.parts[: len(folder.parts) + 1])

@@ -109,14 +109,14 @@ class WatchedPaths:
 
 @final
 class OutsideWrites:
-    """Made before a command starts in `folder` with these arguments."""
+    """Made before a command starts in `folder` with these arguments, which name the outside `places`."""
 
     def __init__(self, folder: Path, arguments: Sequence[str]) -> None:
         self._folder = folder
         self._beside = self._list_beside()
         paths = [path for word in arguments for path in (word, *_IN_WORD.findall(word))]
         places = [place for path in paths if (place := self._place_of(path))]
-        self._places = set(places)
+        self.places = set(places)
         self._named = WatchedPaths(places, folder.parent, set())
 
     def collect(self) -> list[str]:
@@ -134,7 +134,7 @@ class OutsideWrites:
         if job not in _told:
             _told.clear()
         written = self._named.written(_told.setdefault(job, set()))
-        places = [folder if (folder := path.rpartition("/")[0]) in self._places else path for path in written]
+        places = [folder if (folder := path.rpartition("/")[0]) in self.places else path for path in written]
         warnings += [
             f"{place!r} was written on {node}, outside the task's folder. Such files are not "
             "returned; use a relative path, or fetch them with "

@@ -22,7 +22,7 @@ FOLDER = "environment/locked"
 LOG = "opened"
 """Gets a line with the inode of each file."""
 MISSES = "missed"
-"""If it exists, it gets each path that was not found, since the client's disk may find it in another case."""
+"""If it exists, it gets each path that was not found, and each listed folder with a slash at its end."""
 TREE = "tree"
 """If it exists, it is a link to the folder in which opens to write are logged."""
 STARTED = "started"
@@ -86,19 +86,23 @@ def _log_writes(log: str, root: str) -> None:
 
 
 def _log_misses(log: str) -> None:
-    def note(path: object) -> None:
+    def note(path: object, is_listed: bool = False) -> None:
         with contextlib.suppress(OSError, ValueError):
-            if isinstance(path, (str, bytes, os.PathLike)) and path != log and not os.access(path, os.F_OK):
-                with open(log, "ab") as file:
-                    file.write(os.fsencode(os.path.abspath(path)) + b"\0")  # noqa: PTH100
+            if isinstance(path, (str, bytes, os.PathLike)) and path != log:
+                if not (is_there := os.access(path, os.F_OK)) or is_listed:
+                    with open(log, "ab") as file:
+                        file.write(os.fsencode(os.path.abspath(path)) + b"/" * is_there + b"\0")  # noqa: PTH100
 
     class Noting:
         """Stands for a function that raises no audit event."""
 
         def __init__(self, function: Any) -> None:
-            self.__wrapped__ = function
+            self.__wrapped__, self.__name__, self.__module__ = function, str(function.__name__), "os"
             for able in (os.supports_fd, os.supports_dir_fd, os.supports_follow_symlinks):
                 able.update([self] * (function in able))
+
+        def __reduce__(self) -> str:
+            return self.__name__
 
         def __call__(self, path: object, **options: object) -> Any:
             try:
@@ -109,7 +113,7 @@ def _log_misses(log: str) -> None:
 
     os.stat, os.lstat = Noting(os.stat), Noting(os.lstat)
     events = ("open", "os.listdir", "os.scandir", "os.chdir", "os.mkdir", "os.remove", "os.rename")
-    sys.addaudithook(lambda event, args: note(args[0]) if event in events else None)
+    sys.addaudithook(lambda event, args: note(args[0], event in events[1:3]) if event in events else None)
 
 
 if __name__ == "sitecustomize":

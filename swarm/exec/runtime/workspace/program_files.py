@@ -29,6 +29,7 @@ class TreeFiles:
         self._since = None if is_compared else time.time()  # runs of a quorum must give equal bytes
         self._tree, self._scratch = tree, scratch
         self._outside = OutsideWrites(scratch, arguments)
+        tree.named = list(self._outside.places)
 
     def written(self, tails: Path) -> dict[str, Written | None]:
         """Return what the running task has changed so far; see `swarm.workspace.writes.written_so_far`."""

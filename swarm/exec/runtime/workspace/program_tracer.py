@@ -19,7 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeVar, final
 
-from swarm.exec.ipc.missed_files import PLACEHOLDER, MissNotes
+from swarm.exec.ipc.missed_files import PLAIN_CURE, MissNotes
 from swarm.exec.isolation import priority
 from swarm.exec.isolation.killing import kill_descendants
 from swarm.exec.runtime import progress_reporting
@@ -41,7 +41,6 @@ _BEGUN, _QUIET, _HAS_NEWS = range(3)
 """The first byte that executor and tracer share. A program's folder and siblings follow, so that most
 programs need no message between the two."""
 _PROBE: Final = "/dev/null/"
-_CURE: Final = f"to send it, add --with {PLACEHOLDER}"
 _real_path: Final[Callable[[str], str]] = functools.lru_cache(8)(os.path.realpath)
 _ACTIONS: Final = {*opens.TREE_ACTIONS} - {opens.LOCK}
 
@@ -151,7 +150,9 @@ class _Server:
         while is_attached:
             job = receive(line)
             with tracer.lock:
-                note = "" if self._obstacle else notes.note(job, self._observer.lacking(self._home), _CURE)
+                note = (
+                    "" if self._obstacle else notes.note(job, self._observer.lacking(self._home), PLAIN_CURE)
+                )
             send(line, (self._obstacle, note))
 
     @functools.cached_property

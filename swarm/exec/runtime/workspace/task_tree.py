@@ -75,6 +75,7 @@ class TaskTree:
         folder: the project in it.
         is_newer: whether the tree has another version than the last task was submitted with.
         is_managed: whether the function itself gathers what it wrote, and handles `NeedsPrivileges`.
+        named: the outside paths that the running program names. Where nothing sees it, they count as used.
         watcher: the id of that process.
         only_job: how the stems of a job's tasks begin, if it cannot be traced. Others need a new executor.
     """
@@ -94,6 +95,7 @@ class TaskTree:
         call_watcher[:] = [self._call]
         self._why_unwatched = self._denied = self.only_job = ""
         self._locked: list[str] = []
+        self.named: list[str] = []
         self._checks_case = self._is_nested = False
         self._own_home: str | None = None  # while tasks use the client's paths
         self.is_managed = False
@@ -209,12 +211,6 @@ class TaskTree:
             (layout.top + name, one) for name, one in zip(layout.places, layout.inodes, strict=False) if one
         ]
         return bool(pairs) and all([_is_visible(*pair) for pair in pairs])
-
-    def can_read(self, folder: str) -> bool:
-        """Return False if a relative folder has files that are unreadable because opens are not seen."""
-        return not any(
-            [Path(name).is_relative_to(self.header.layout.tree_name(folder)) for name in self._locked]
-        )
 
     # Functions
 
@@ -342,10 +338,8 @@ class TaskTree:
             name = self._call("placeholder_among", inodes) or name
         with contextlib.suppress(BlockingIOError):
             self._alarm.recv(4096, socket.MSG_DONTWAIT)
-        if misses := self._call("check"):
+        if misses := self._call("check", self._take_untraced_uses()):
             progress_reporting.note(misses)
-        if self._checks_case:
-            self._check_case()
         if name:
             # A task that rules out tracing by itself fares no better elsewhere.
             why = "it cannot arrive on demand" if self.only_job else CANNOT_FETCH
@@ -392,7 +386,7 @@ class TaskTree:
         self._checks_case = (
             self.header.folds_case and not self.root.with_name(self.root.name.upper()).exists()
         )
-        if (self._locked or self._checks_case or self.header.is_in_place) and not self._hooks.exists():
+        if not self._hooks.exists():
             self._hooks.mkdir(parents=True)
             if self.header.is_in_place:
                 (self._hooks / locked_opens.TREE).symlink_to(self.root)
@@ -401,15 +395,23 @@ class TaskTree:
             (self._hooks / "sitecustomize.py").symlink_to(locked_opens.__file__)
             places = [str(self._hooks), os.environ.get("PYTHONPATH")]
             os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, places))
-            locked_opens.install(str(self._hooks))
+            if self._locked or self._checks_case or self.header.is_in_place:
+                locked_opens.install(str(self._hooks))
+            (self._hooks / locked_opens.MISSES).touch()  # for the Pythons that tasks start
 
-    def _check_case(self) -> None:
-        """Give the task to another node if Python has missed a name here that the client's disk finds."""
+    def _take_untraced_uses(self) -> list[str]:
+        """Return the paths that Python has missed or listed, and those that a program's text names."""
+        paths, self.named = self.named, []
+        if not self._why_unwatched:
+            return []
         log = self._hooks / locked_opens.MISSES
-        if paths := os.fsdecode(log.read_bytes()).split("\0")[:-1]:
-            log.write_bytes(b"")
-            if reason := self._call("why_misspelled", paths):
-                raise AttemptFailed(node_failure(sendable(reason)))
+        logged = list(dict.fromkeys(os.fsdecode(log.read_bytes()).split("\0")[:-1]))
+        log.write_bytes(b"")
+        # Another node may find a name in the case in which the client's disk does.
+        missed = [one for one in logged if one[-1] != "/"] if self._checks_case else []
+        if missed and (reason := self._call("why_misspelled", missed)):
+            raise AttemptFailed(node_failure(sendable(reason)))
+        return paths + logged
 
     def _call(self, *call: object) -> Any:
         try:

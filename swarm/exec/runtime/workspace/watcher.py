@@ -59,7 +59,7 @@ from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import WITHHELD, Header, Manifest, manifest_untrusted
 from swarm.workspace.observations import Footprint, Observations
 from swarm.workspace.observer import TaskObserver, installation
-from swarm.workspace.opens import VIEW_ACTIONS, Request
+from swarm.workspace.opens import LIST, LOOK, VIEW_ACTIONS, Request
 from swarm.workspace.packs import LOG, manifest_in
 from swarm.workspace.source import EXISTING, VERSION, WRITES
 from swarm.workspace.tracer import Tracer
@@ -275,13 +275,15 @@ class Watcher:
         """Begin a record of misses."""
         self._observer = TaskObserver(self._tree.root, self._skipped, layout=self._manifest.header.layout)
 
-    def check(self) -> str:
+    def check(self, untraced: list[str]) -> str:
         """Raise why the task in progress must fail, once; else return the note about its misses, or ""."""
         failure, self._failure = self._failure, None
         if failure is not None:
             raise failure
         if self._observer.is_full:  # whoever has asked for that judges the misses
             return ""
+        for path in untraced:  # as in `locked_opens.MISSES`
+            self._observer.note(Request.of_python(LIST if path[-1] == "/" else LOOK, os.path.normpath(path)))
         header = self._manifest.header
         patterns = list(self._observer.lacking(self._node_home, self._tree.entries))
         self.forget_observations()

@@ -1,0 +1,68 @@
+"""Fails a command whose tasks have looked in vain for data that this computer has."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+import click
+
+from swarm.cli.shared import C, complain
+from swarm.client.management.queries import ASK_TIMEOUT_S, asker, job_details, job_row
+
+if TYPE_CHECKING:
+    from swarm.client.management.results import Listing
+    from swarm.client.mesh import Mesh
+
+
+def allow_missing_option(command: C) -> C:
+    """Add ``--allow-missing``, which :func:`allows_missing` reads."""
+    return click.option(
+        "--allow-missing",
+        is_flag=True,
+        expose_value=False,
+        callback=lambda ctx, _option, value: ctx.meta.update({__name__: value}),
+        help="Succeed even if tasks looked in vain for files that only this computer has.",
+    )(command)
+
+
+def allows_missing() -> bool:
+    """Return whether the running command has that option."""
+    ctx = click.get_current_context(silent=True)
+    return bool(ctx and ctx.meta.get(__name__))
+
+
+def report_missed(
+    opened: Mesh, results: Listing, heard: Iterable[str] = (), origins: tuple[str, ...] = ()
+) -> list[str]:
+    """Name the user's files that a job has missed, with the option that sends them, and return them.
+
+    Args:
+        opened, results: the mesh, and the results of the job with those of the jobs that it retries.
+        heard: the notes that this command has got while the job ran.
+        origins: the folders that its files came from, if the job does not store them.
+    """
+    from swarm.core.ids import short
+    from swarm.exec.ipc.missed_files import Miss, advice_for, misses_in
+    from swarm.trees.walk import listed
+    from swarm.wire.live import STREAM_NOTES
+
+    misses, notes = list[Miss](), list(heard)
+    for age, (job, stored) in enumerate([] if allows_missing() else results.jobs()):
+        # A leader of 0.5.0 answers with the last line of the log.
+        rows = opened.call("logs", {"job": job, "missed": True, "last": 1}, ASK_TIMEOUT_S)
+        notes += [row["data"].decode(errors="replace") for row in rows if row["stream"] == STREAM_NOTES]
+        since = (notes and job_row(asker(opened), short(job)).get("submitted_at")) or time.time()
+        found = [one for note in dict.fromkeys(notes) for one in misses_in(note, origins or stored, since)]
+        if found := [one for one in found if one.is_data]:
+            # A task that has failed for want of a path may have run again on a node that has it.
+            tasks = job_details(asker(opened), short(job))["tasks_detail"]
+            nodes = {row["node"] for row in tasks if not age or row["state"] == "done"}
+            is_repeated = age or any([row["attempts"] > 1 for row in tasks])
+            misses += [one for one in found if one.node in nodes or not is_repeated]
+        notes = []
+    if names := sorted({one.name for one in misses}):
+        what = f"tasks looked in vain for {listed(names, 3)}, which only this computer has"
+        complain(f"{what}; {advice_for(misses)}; --allow-missing accepts the results as they are")
+    return names
