@@ -41,7 +41,7 @@ class Stream:
     def __getattr__(self, name): return getattr(original, name)
 def wrap():
     global original
-    original, sys.stdout = sys.stdout, Stream()
+    original, sys.stdout = open(1, "w", 1, closefd=False), Stream()
 def look(name): return mode.get(), os.path.exists(name)
 """
 
@@ -61,7 +61,8 @@ def test_a_tool_may_wrap_its_output_start_by_a_class_method_and_look_for_git(hou
     house.sh("pip install -q marker")
     house.write(".git/HEAD", "ref: refs/heads/main\n")
     program = """
-        import marker, multiprocessing
+        import codecs, marker, multiprocessing
+        if marker: codecs.lookup("utf-8")
         marker.wrap()
         with multiprocessing.get_context("fork").Pool(None, marker.Tool.start) as pool:
             print(*pool.apply(marker.look, [".git"]), *pool.apply(marker.look, [".git/HEAD"]))

@@ -226,7 +226,8 @@ def _is_native(callee: Any, packages: Collection[str], seen: set[int]) -> bool:
     home = getattr(getattr(function, "__objclass__", function), "__module__", None)
     if home is None:  # an extension need not say
         return any([one is function for name in packages for one in variables_of(sys.modules[name]).values()])
-    if package_of(home) not in packages:
+    # The registries are all the state that `codecs` has.
+    if package_of(home) not in packages or (home == "_codecs" and "register" not in function.__name__):
         return False
     if type(function) is not FunctionType:
         return type(inspect.getattr_static(function, "__call__", None)) is not FunctionType

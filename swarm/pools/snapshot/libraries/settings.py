@@ -6,6 +6,7 @@ import contextlib
 import functools
 import hashlib
 import importlib
+import io
 import marshal
 import os
 import subprocess
@@ -104,12 +105,11 @@ class Libraries:
         self._graphs: list[Graph] = []  # which keep the ids of `_paths` valid
         self._pending = Settings([], [], [], [], {})
         # Where a package has wrapped a standard stream, as colorama and kernels do, a node uses its own.
-        self._streams = {
-            id(getattr(sys, variable)): name
-            for name in ("stderr", "stdout")
+        self._streams = [
+            (number, name)
+            for number, name in ((1, "stdout"), (2, "stderr"))
             if package_of(type(getattr(sys, name)).__module__) in installed | shell_packages()
-            for variable in (name, f"__{name}__")
-        }
+        ]
         self._owners = {
             id(value): package
             for package in self._unchecked & self._program.imports
@@ -128,8 +128,10 @@ class Libraries:
 
     def reduce(self, item: Any) -> Any:
         """Return how a worker finds or makes a library's object; NotImplemented for others."""
-        if stream := self._streams.get(id(item)):
-            return getattr, (sys, stream)
+        for number, name in self._streams:
+            is_inner = type(item) is io.TextIOWrapper and getattr(item, "name", "") in (number, f"<{name}>")
+            if is_inner or item is getattr(sys, name):
+                return getattr, (sys, name)
         if (package := self._owners.get(id(item))) in self._unchecked:
             self._check({package})
         is_shared = id(item) in self._paths and not issubclass(type(item), type | FunctionType | ModuleType)
