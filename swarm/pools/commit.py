@@ -7,6 +7,7 @@ import contextlib
 import os
 import re
 import shlex
+import tempfile
 from pathlib import Path, PurePosixPath
 from typing import Final, final
 
@@ -148,6 +149,9 @@ def why_failed(error: BaseException) -> NeedsClient:
 
 def _outside(path: Path, root: Path) -> NeedsClient:
     """Return that a call uses a path outside the workspace, with the option that adds it if there is one."""
+    if path.parent == Path(tempfile.gettempdir()) and path.name.startswith(tempfile.gettempprefix()):
+        # The next run has another name for it, so no option helps.
+        return NeedsClient(f"it uses {str(path)!r}, which is outside the workspace and temporary")
     wanted = path_to_send(path, root, is_wide=True)
     if not wanted.exists() and is_users(wanted.parent, root, True):  # the call creates it
         wanted = wanted.parent
