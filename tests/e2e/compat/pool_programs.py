@@ -301,7 +301,7 @@ LOCAL = """
         with open("texts/a.txt", "r+") as file: file.write("A")
     def secret(_): return os.environ.get("API_TOKEN")
     def tested(_): return (Path(__file__).parent.parent / "beside").exists()
-    def in_child(name): return os.system(f"test -e .{name}")
+    def in_child(name): return os.system(f"test -e .{name} && grep -q unlisted .{name}")
     def record(path): Path("record").write_text(path)
     def consume(): answers.put(1)
     lock, array, answers = threading.Lock(), numpy.frombuffer(fork.RawArray("d", 2)), fork.Queue()
