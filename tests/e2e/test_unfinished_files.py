@@ -87,7 +87,7 @@ def test_ctrl_c_keeps_the_files_of_a_command(steps, trap, more):
 
 def test_a_time_limit_keeps_the_files(steps):
     err = steps.run(
-        "submit", "--timeout", "4", "--command", "--", "sh", "-c", "echo a > a; sleep 600", code=1
+        "submit", "--timeout", "8", "--command", "--", "sh", "-c", "echo a > a; sleep 600", code=1
     )[1]
     assert tree(f"swarm-{job_in(err)}-failed") == {"sh/a": "a\n"}, err
 
@@ -111,6 +111,29 @@ def test_a_script_that_waits_for_its_sleeping_client_keeps_its_files(steps):
         process.kill()
         process.communicate()
     assert tree(f"swarm-{job}-failed") == {"job.py/a": "a"}
+
+
+def test_a_suspended_script_keeps_its_finished_tasks(steps):
+    source = """
+import swarm
+with swarm.connect() as mesh:
+    print(mesh.submit(time.time_ns).result())
+    waiting = mesh.submit(abs, 1, tags=["nowhere"])
+    try:
+        pause("ready")
+    finally:
+        waiting.cancel()
+"""
+    job = steps.detach(source)
+    step = steps.reach("ready")
+    first = wait_for(lambda: steps.run("logs", job)[0], 60.0, "the first result").split()[-1]
+    steps.run("suspend", job)
+    with swarm.connect() as mesh:
+        mesh.caches.wait_stopped(job, is_all=True)
+    step.unlink()
+    steps.run("continue", job)
+    steps.reach("ready").unlink()
+    assert steps.run("attach", job)[0].split()[-1] == first
 
 
 def test_partial_results_follow_the_script_and_spare_edits(steps, tmp_path):

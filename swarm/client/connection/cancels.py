@@ -7,6 +7,7 @@ from typing import Final, final
 from swarm.client.connection.session import Session
 from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.jobs.job import ClientJob
+from swarm.client.jobs.reruns import is_left_to_next_attempt
 
 TASKS_MAX: Final = 50_000
 """In one question."""
@@ -36,7 +37,7 @@ class Cancels:
         self._later, self._parts = builder.not_cancellable(tasks), builder.parts_taken
         tasks = sorted(set(tasks).difference(self._later))
         table.unsent.extend(tasks[TASKS_MAX:])
-        if tasks:
+        if tasks and not is_left_to_next_attempt(self._job):
             tasks, self._needed, self._is_asking = self._needed + tasks[:TASKS_MAX], [], True
             # Under "task", not a new name: a leader of 0.1.0 would else cancel the whole job.
             question = {"job": self._job.job, "task": tasks, "parts": self._parts}

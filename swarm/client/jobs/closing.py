@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from swarm.client.errors import Refused
+from swarm.client.jobs.reruns import is_left_to_next_attempt
 from swarm.core.errors import SwarmError, TaskCancelled
 from swarm.exec.runtime.progress_reporting import step_aside
 
@@ -32,7 +33,7 @@ async def cancel_job(engine: Engine, job: ClientJob) -> None:
     """Cancel a job. If the mesh does not answer, it cancels the job when the session does not come back."""
     job.unretrieved.dismiss_all()
     job.end(TaskCancelled("its job was cancelled by the program, or by an error in it"))
-    if job.builder.parts_taken:
+    if job.builder.parts_taken and not is_left_to_next_attempt(job):
         with trio.move_on_after(CANCEL_TIMEOUT_S), contextlib.suppress(SwarmError):
             await engine.call("cancel", {"job": job.job})
 
@@ -44,6 +45,9 @@ async def close_job(engine: Engine, job: ClientJob) -> None:
         Refused: the mesh did not take it.
         ConnectionLost: no node of the mesh answers any more.
     """
+    if is_left_to_next_attempt(job):
+        await cancel_job(engine, job)
+        return
     while job.has_items_left():
         step_aside()
         await trio.sleep(0.01)

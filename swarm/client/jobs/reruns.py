@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE, JOB_ID_SIZE, JobId
+from swarm.exec.ipc.node_requests import SCRATCH_VARIABLE, is_stop_announced
 from swarm.exec.runtime.this_task import this_task
 from swarm.wire.facts import digest_of
 
@@ -95,6 +96,15 @@ def script_job() -> str:
     if os.environ.get(PARENT_VARIABLE) == str(os.getppid()):
         return os.environ.get(JOB_VARIABLE, "")
     return ""
+
+
+def is_left_to_next_attempt(job: ClientJob) -> bool:
+    """Return whether this is a script that is being stopped, and its next attempt would take over a job.
+
+    It may only be suspended, or run twice after a split. So it cancels nothing there; the leader decides.
+    """
+    home = os.environ.get(SCRATCH_VARIABLE, "")
+    return bool(home) and ("life" in job.meta or not job.meta) and is_stop_announced(Path(home))
 
 
 def caller() -> dict[str, object]:

@@ -11,6 +11,8 @@ import os
 from pathlib import Path
 from typing import Final
 
+SCRATCH_VARIABLE: Final = "SWARM_SCRIPT_SCRATCH"
+"""Tells a script the scratch folder of its executor."""
 _STOP: Final = ".swarm-stop"
 _SNAPSHOT: Final = ".swarm-snapshot"
 PACKING: Final = "~"
@@ -21,7 +23,7 @@ ERROR: Final = "!"
 
 
 def announce_stop(home: Path) -> None:
-    """On the node: let the executor's watcher, which takes no signals, know that the task is stopped."""
+    """On the node: let the executor's watcher and a script's sessions know that the task is stopped."""
     with contextlib.suppress(OSError):
         (home / _STOP).symlink_to("stop")
 

@@ -44,6 +44,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.variants import first_met, why_no_variant
 from swarm.exec.ipc.node_requests import (
     ERROR,
+    SCRATCH_VARIABLE,
     answer_snapshot_request,
     clear_snapshot_requests,
     take_snapshot_request,
@@ -334,13 +335,7 @@ def run_script(
     if not isinstance(words, list):
         raise wrong("'args' of a script are a list")
     args = [relocated.given_text(str(word)) for word in words]
-    variables = {key: str(value) for key, value in _text_map(order, "env").items()}
-    # Equal hashes in every life, so that what it submits again is written in the same order.
-    environment = {"PYTHONHASHSEED": "0", **os.environ, "PATH": path_with_own_python()}
-    environment |= _script_variables | variables
-    environment.update({"SWARM_JOB": job, "SWARM_SCRIPT_PARENT": str(os.getpid())})
-    settings = {"remote": True, "unchecked": True} if order.get("spread") else None
-    environment = with_startup(environment, settings)
+    environment = _script_environment(order, job, scratch.parent)
     argv = [sys.executable, "-u", name, *args]
     label = f"script {name!r}"
     created = _track_files(
@@ -368,6 +363,17 @@ def run_script(
         return [
             writer.keep(0, ENCODING_RAW, b"") if created is None else created.keep(0, label, writer, stream)
         ]
+
+
+def _script_environment(order: dict[str, Any], job: str, home: Path) -> dict[str, str]:
+    variables = {key: str(value) for key, value in _text_map(order, "env").items()}
+    # Equal hashes in every life, so that what it submits again is written in the same order.
+    environment = {"PYTHONHASHSEED": "0", **os.environ, "PATH": path_with_own_python()}
+    environment |= _script_variables | variables
+    environment.update({"SWARM_JOB": job, "SWARM_SCRIPT_PARENT": str(os.getpid())})
+    environment[SCRATCH_VARIABLE] = str(home)
+    settings = {"remote": True, "unchecked": True} if order.get("spread") else None
+    return with_startup(environment, settings)
 
 
 # The description
