@@ -27,6 +27,7 @@ __all__ = [
     "begin",
     "can_trace",
     "end",
+    "has_connection",
     "is_audited_test",
     "path_to_top",
     "report",
@@ -52,6 +53,13 @@ def can_trace() -> bool:
 def path_to_top() -> str:
     """Return the path from the project to where the names of a footprint begin; "." with one folder."""
     return str(call_watcher[0]("path_to_top"))
+
+
+def has_connection() -> bool:
+    """Return whether a traced executor has an IP socket open, whose use no `Footprint` shows."""
+    from swarm.exec.runtime.workspace.open_files import has_ip_socket  # it needs POSIX
+
+    return can_trace() and has_ip_socket()
 
 
 def stop_signal() -> int:

@@ -27,8 +27,9 @@ from swarm.pools.core.policy import BUDGET_S
 from swarm.pools.core.scheduler import CONNECT, DELIVER, RUN, Scheduler
 from swarm.pools.core.state import Chunk, Piece
 from swarm.pools.driver import drivers, retire
-from swarm.pools.options import Placement, may_spread, options
+from swarm.pools.options import ON_MESH, Placement, may_spread, options
 from swarm.pools.recording.recorder import recorder
+from swarm.pools.replay.order import number_calls, script_id
 from swarm.pools.work import Work
 
 if TYPE_CHECKING:
@@ -38,6 +39,7 @@ if TYPE_CHECKING:
 _MODULE_CPU_S: Final = 0.001
 _MODULES_MIN: Final = 150
 _START_S: Final = 60.0
+_POLL_S: Final = 0.01
 _IMPORT_S: Final = 5.0
 _PROGRESS_AFTER_S: Final = 3.0
 _PROGRESS_S: Final = 0.5
@@ -63,6 +65,7 @@ class Dispatcher:
         if not _has_connected():  # the snapshot imports the program's packages again
             summary.account.setup_s = CONNECT_CPU_S + _MODULE_CPU_S * max(len(sys.modules) - _MODULES_MIN, 0)
         self.scheduler.is_serial = limit == 1 and not options.workers
+        self.is_replayed = self.scheduler.is_matching = placement == ON_MESH and bool(script_id())
         if tasks_max:
             self.scheduler.pieces_max = 1
         self.folder, self.environ = os.getcwd(), dict(os.environ)
@@ -102,6 +105,8 @@ class Dispatcher:
             is_splittable = len(work.items) > 1 and not (self.tasks_max or work.may_hold_handles())
             is_independent = is_splittable and not work.is_mutable()
             chunks.append(Chunk(work, len(work.items), is_independent, is_splittable))
+        if self.is_replayed:
+            number_calls(name, chunks)
         self.apply(self.scheduler.add, name, chunks)
 
     def apply(self, handler: Callable[..., None], *args: Any) -> None:
@@ -151,7 +156,10 @@ class Dispatcher:
     def wait_for_start(self, timeout_s: float | None) -> None:
         """Come before a wait with a timeout, if no local worker is to take the calls meanwhile."""
         if timeout_s and timeout_s > 0 and threading.current_thread() is not self._thread:
-            self.has_started.wait(_START_S)
+            deadline, scheduler = time.monotonic() + _START_S, self.scheduler
+            while not self.has_started.wait(_POLL_S) and time.monotonic() < deadline:
+                if self.is_replayed and not (scheduler.open_count or scheduler.has_sources()):
+                    return  # records have needed no worker, but later calls may
             self.has_started.set()
 
     def close(self, then: Callable[[], object] = tuple) -> None:

@@ -24,6 +24,7 @@ class Driver(Protocol):
         redirected: the streams that workers have in place of the standard ones, by descriptor.
         on_taken: is called with the work that leaves the queue.
         cancellation: what all further calls raise.
+        is_replayed: whether the program is a submitted script, whose calls are recorded for its next attempt.
         has_started: is set once a worker is ready.
         committing: is held while a batch takes effect.
     """
@@ -38,6 +39,7 @@ class Driver(Protocol):
     on_taken: Callable[[Work], object]
     cancellation: BaseException | None
     is_stopped: bool
+    is_replayed: bool
     has_started: threading.Event
     committing: threading.RLock
 

@@ -11,11 +11,11 @@ from collections.abc import Callable
 from concurrent.futures import CancelledError
 from functools import partial
 from queue import SimpleQueue
-from typing import Any, Final, final
+from typing import TYPE_CHECKING, Any, Final, final
 
 import swarm
 from swarm.adapter import release_slot
-from swarm.adapter.files import holding_writes
+from swarm.adapter.files import HeldWrites, holding_writes
 from swarm.adapter.nodes import package_pacer
 from swarm.errors import ConnectFailed, ConnectionLost, LocalProtocolError, Refused
 from swarm.pools import summary
@@ -32,6 +32,10 @@ from swarm.pools.session import NODES_AGE_S, Session, current_session
 from swarm.pools.worker.output import show
 from swarm.pools.worker.task import Reply, cause_of
 
+if TYPE_CHECKING:
+    from swarm.pools.replay.recorder import Recorder, Ticket
+
+_MATCH_AGAIN_S: Final = 0.1
 _AWAY_S: Final = 60.0
 _TASK_CPU_S: Final = 0.012
 _BYTES_PER_CPU_S: Final = 50e6
@@ -44,6 +48,7 @@ class _Attempt:
 
     def __init__(self) -> None:
         self.payload: Payload | None = None
+        self.ticket: Ticket | None = None
         self.check: Check | None = None
         self.values: list[list[Any]] = []
         self.reply = Reply()
@@ -75,16 +80,30 @@ class Offload:
         self._is_closed = threading.Event()
         self._version: Any = None
         self._version_for: object = None
+        self._recorder: Recorder | None = None
+        self._is_match_due = False
         self._conflict_count, self._heard_at, self._away_at = 0, math.inf, 0.0
 
     def watch_nodes(self) -> None:
         """Connect, and tell the scheduler of the nodes until the pool ends; raises NeedsClient."""
         pool, is_prepared = self._pool, False
         release_slot()
+        if store := self._open_store():
+            self._ask_to_match()
+        if not (store and store.index.left.total()):
+            pool.apply(self._scheduler.end_matching)
         while not pool.is_stopped or self._attempts:
-            if (rows := self._rows()) and not is_prepared and not pool.is_stopped:
+            if (
+                ((rows := self._rows()) or self._scheduler.is_matching)
+                and not is_prepared
+                and not pool.is_stopped
+            ):
                 is_prepared, self._remote = True, Remote(pool)
                 self._committer = Committer(self._remote.workspace)
+                if store:
+                    from swarm.pools.replay.recorder import Recorder  # only submitted scripts need it
+
+                    self._recorder = Recorder(pool, self._remote, store)
                 threading.Thread(target=self._keep_sending, name="swarm send", daemon=True).start()
                 summary.account.add_setup(time.thread_time(), pool.standby is not None)
             if is_prepared:
@@ -97,6 +116,9 @@ class Offload:
 
     def handle(self, effect: int, batch: Batch) -> None:
         """Begin an effect, under the dispatcher's lock."""
+        if effect == core.MATCH:
+            self._ask_to_match()
+            return
         attempt = self._attempts.setdefault(batch, _Attempt())
         if effect == core.SEND:
             if batch.is_check() and attempt.check is None:
@@ -118,6 +140,38 @@ class Offload:
         """End the threads and the job, without waiting."""
         self._is_closed.set()
         self._sends.put(None)
+
+    def _open_store(self) -> Any:
+        if self._pool.is_replayed:
+            from swarm.pools.replay.store import current_store  # only submitted scripts need it
+
+            with contextlib.suppress(swarm.SwarmError):  # `_rows` says it
+                self._session = current_session()
+                return current_store()
+        return None
+
+    def _ask_to_match(self) -> None:
+        if not self._is_match_due:
+            self._is_match_due = True
+            self._sends.put(self._match)
+
+    def _match(self) -> None:
+        self._is_match_due, began_s = False, time.monotonic()
+        try:
+            if self._recorder is not None and not self._pool.is_stopped and self._recorder.look_up():
+                threading.Timer(_MATCH_AGAIN_S + time.monotonic() - began_s, self._ask_to_match).start()
+        except Exception as error:  # the calls must not wait for ever
+            summary.say(f"finished calls run again, since their records cannot be used: {error!r}")
+            self._pool.apply(self._scheduler.end_matching)
+
+    def _restore(self, batch: Batch, attempt: _Attempt) -> None:
+        """Do for a recorded batch what sending and receiving do for others; raises Conflict."""
+        assert self._recorder is not None, "it has found the record"
+        for piece in list(batch.pieces):
+            self._pool.on_taken(piece.chunk.calls)
+        attempt.discard()
+        attempt.writes, (entry, runs) = HeldWrites(), batch.record
+        attempt.reply, attempt.values = self._recorder.restore(entry, runs, attempt.writes)
 
     def _rows(self) -> list[tuple[str, str, int]]:
         try:
@@ -170,6 +224,7 @@ class Offload:
                 summary.say(f"{_name_of(batch)} fails here with {piece.error!r}, so nodes get one try")
         try:
             attempt.payload = attempt.payload or self._remote.payload(batch)
+            attempt.ticket = self._recorder.ticket(batch) if self._recorder else None
             is_fresh = attempt.check is not None and attempt.check.needs_new_process()
             version = attempt.version or self._current_version()
             with holding_writes() as attempt.writes:
@@ -215,6 +270,8 @@ class Offload:
                 self._fail(batch, reply.cause, self._committer.with_advice(reply.reason))
                 return
             attempt.values = [_loaded(*one) for one in reply.results]
+            if self._recorder is not None:
+                self._recorder.record(batch, attempt.ticket, reply, attempt.values, attempt.writes)
         except BaseException as error:
             self._on_error(batch, error, job)
             return
@@ -238,7 +295,7 @@ class Offload:
 
     def _add_packages(self, batch: Batch, packages: list[str]) -> None:
         try:
-            self._remote.add_packages(set(packages))
+            self._remote.include(set(), set(packages))
         except BaseException as error:
             self._on_error(batch, error, None)
         else:
@@ -274,6 +331,9 @@ class Offload:
                 self._fail(batch, core.AGAIN)
                 return
             try:
+                if batch.record is not None:
+                    self._restore(batch, attempt)
+                    results, self._version_for = list(attempt.values), None
                 self._committer.commit(
                     attempt.reply.record, attempt.writes, self._scheduler.backlog.limit == 1
                 )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import operator
 import time
 from collections.abc import Callable
@@ -81,7 +82,10 @@ class ProcessBackend(_Loky):  # type: ignore[misc]  # as above
             dispatcher.on_tick = partial(self._on_tick, dispatcher)
         future, self._last = Future[Any](), func
         future.add_done_callback(callback)
-        work = Work(ARGUMENTS, operator.call, [(func,)], partial(self._deliver, future), self._run_locally)
+        # joblib sizes its batches by the clock, so a script's next attempt must find each call by itself.
+        is_cut = dispatcher.is_replayed and self.parallel.batch_size == "auto"
+        items = [(_with_one_call(func, one),) for one in func.items] if is_cut else [(func,)]
+        work = Work(ARGUMENTS, operator.call, items, partial(self._deliver, future), self._run_locally)
         dispatcher.add(name_of(func.items[0][0]), [work])
         return future
 
@@ -113,7 +117,7 @@ class ProcessBackend(_Loky):  # type: ignore[misc]  # as above
         if isinstance(values, BaseException):
             future.set_exception(values)
         else:
-            future.set_result(values[0])
+            future.set_result([one for some in values for one in some])
 
     def _run_locally(self, arguments: tuple[Any, ...], done: Done) -> None:
         self._workers.submit(run_piece, *arguments).add_done_callback(partial(pass_on, done))
@@ -148,6 +152,12 @@ class ProcessBackend(_Loky):  # type: ignore[misc]  # as above
                 parallel.dispatch_next()
                 if self._ahead_count.bit_count() == 1 and (new := self._last) is not None:  # a sample
                     self._batch_bytes = added_bytes(last.items, new.items)
+
+
+def _with_one_call(batch: Any, call: object) -> Any:
+    single = copy.copy(batch)
+    single.items, single._reducer_callback = [call], batch._reducer_callback
+    return single
 
 
 class InlineBackend(ProcessBackend):

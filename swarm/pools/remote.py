@@ -8,6 +8,7 @@ import os
 import pickle
 import sys
 import threading
+from collections.abc import Iterable
 from functools import partial
 from pathlib import Path
 from typing import Any, Final, NamedTuple, final
@@ -57,6 +58,7 @@ class Remote:
         self._portable = portable_variables(pool.environ)
         self._variables = dict(self._portable.items() - options.environ.items())
         self._variables |= {name: pool.environ[name] for name in options.variables if name in pool.environ}
+        self._chosen = dict(self._variables)
         self._state = current_state(False)._replace(folder=pool.folder)
         self._layers: list[bytes] = []
         self._stored: list[Any] = []
@@ -65,10 +67,20 @@ class Remote:
         self._python, self._closing = "", threading.Lock()
         self._add_layers(set(), set())
 
-    def add_packages(self, packages: set[str]) -> None:
-        """Have the settings of some packages sent with all further batches."""
-        if packages := packages & self._unchecked:
-            self._add_layers(set(), packages)
+    def include(self, names: set[Name], packages: set[str]) -> None:
+        """Have some definitions, and the settings of some packages, sent with all further batches."""
+        if (packages := packages & self._unchecked) or not names <= self._names:
+            self._add_layers(names - self._names, packages)
+
+    def sent(self) -> tuple[frozenset[Name], frozenset[str], frozenset[str]]:
+        """Return the definitions that workers get, the packages that they do not, and their variables."""
+        return frozenset(self._names), self._unchecked, frozenset(self._variables)
+
+    def process(self, variables: Iterable[str]) -> object:
+        """Return what the program decides of its workers' processes, with some further variables."""
+        state, given = self._state, {name: self._portable.get(name) for name in variables} | self._chosen
+        errors = [one for one in state.filters if one[0] == "error"]
+        return state.folder, state.argv, errors, sorted(given.items())
 
     def payload(self, batch: Batch) -> Payload:
         """Pickle the calls of a batch, each piece apart so that it gets copies of its own."""
@@ -78,9 +90,7 @@ class Remote:
         def dump(value: object) -> list[list[bytes | int]]:
             pickled = dump_named(value, inspector := Inspector(), script_by_value=self._standby is None)
             pythons.add(self._check(inspector.mentions(pickled.data), pickled.python))
-            packages = packages_in(pickled.data) & self._unchecked if batch.is_trial else set()
-            if packages or not pickled.names <= self._names:
-                self._add_layers(pickled.names - self._names, packages)
+            self.include(pickled.names, packages_in(pickled.data) if batch.is_trial else set())
             return [
                 [
                     one if pieces and len(one) < _INLINE_BYTES else parts.setdefault(one, len(parts))
@@ -139,6 +149,7 @@ class Remote:
             unchecked=" ".join(self._unchecked),
             bits=sys.maxsize.bit_length() + 1,
             layer_count=len(self._layers),
+            recorded=name if pool.is_replayed else "",
         )
         chosen: dict[str, Any] = {
             "name": name.partition(":")[2],

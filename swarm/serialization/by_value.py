@@ -260,7 +260,7 @@ def load_code(bytecode: str, data: bytes, file: str, name: str, source: tuple[An
                 f"{name!r} of {file} was written for {bytecode}, and this is {BYTECODE}: {error.msg}"
             ) from None
     if piece is not None:
-        note_piece(code, piece)
+        note_piece(code, piece, file)
     for observe in code_observers:
         observe(" ".join(code.co_names) if piece is None else piece.text)
     return code

@@ -163,6 +163,7 @@ class Confinement:
             raise Refused(f"it connects to {host}")
         elif not self._allows_network and request.reaches_network():
             raise Refused("it uses the network; to allow that, add --unchecked")
+        self._observer.note(request)
 
     def _judge_lock(self, path: str) -> None:
         name = path.removeprefix(self._root)

@@ -46,7 +46,7 @@ class Observations(NamedTuple):
         Call it before the task's writes are saved. It costs one ``stat`` for each path and one listing for
         each listed folder, however large the workspace at `root` is. Outside it, only misses are checked.
         """
-        found = {name for name, version in self.versions.items() if _version_at(root / name) != version}
+        found = {name for name, version in self.versions.items() if version_at(root / name) != version}
         for name, given in self.listed.items():
             if name in self.versions and not _lists_as(root / name, given):
                 found.add(name)
@@ -95,7 +95,8 @@ def version_of(entry: Entry | None) -> tuple[int, ...]:
     return (stat.S_IFDIR,) if entry.is_folder else entry[:4]
 
 
-def _version_at(path: Path) -> tuple[int, ...]:
+def version_at(path: Path) -> tuple[int, ...]:
+    """On the client: return the version of what is at a path now."""
     from swarm.workspace.capture import entry_of  # nodes do not need it
 
     try:

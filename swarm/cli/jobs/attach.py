@@ -62,6 +62,13 @@ def attach_command(
         delivery.default = default_folder(job_id)
         restarts = Restarts(asker(opened), terminal.write)
         restarts.show(details)
+        # A script that has started over prints everything again. `swarm logs` has all attempts.
+        starts = [] if details.get("resumes") else details.get("restarts", [])
+        latest = max([one["attempt"] for one in starts], default=0)
+
+        def take(task: int, attempt: int, stream: int, data: bytes) -> None:
+            if stream != 1 or attempt >= latest:
+                terminal.take(task, attempt, stream, data)
 
         def step(job: ClientJob) -> None:
             if "script" in details:
@@ -70,7 +77,7 @@ def attach_command(
             delivery.keep_up(opened, job)
 
         try:
-            job = follow_job(opened, details["job"], terminal.take, step)
+            job = follow_job(opened, details["job"], take, step)
         finally:
             terminal.finish()
         return show_end(opened, job, delivery)

@@ -45,7 +45,8 @@ def retry_command(
     """Rerun the tasks of a failed or cancelled job that did not succeed.
 
     This creates a new job with its own ID, whose results include those of the earlier job. A finished task
-    is rerun only if its result is needed and no longer stored. Exits with 1 if the new job failed.
+    is rerun only if its result is needed and no longer stored. A script starts over, and its pools reuse
+    their finished calls. Exits with 1 if the new job failed.
     """
     from swarm.core.ids import short
 

@@ -28,6 +28,8 @@ if TYPE_CHECKING:
 PARENT_VARIABLE: Final = "SWARM_SCRIPT_PARENT"
 """The process that started the script; set for scripts that run inside the mesh."""
 JOB_VARIABLE: Final = "SWARM_JOB"
+JOURNAL_NAME: Final = "finished calls"
+"""Of the jobs of `swarm.client.management.journal`."""
 
 _sessions = itertools.count()
 _graphs = itertools.count()

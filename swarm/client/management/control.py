@@ -61,7 +61,7 @@ def remove_jobs(
         except Refused as error:
             on_refusal(error)
     for row in ask("jobs", {}) if removed else []:
-        if row.get("parent") in removed and row.get("is_session"):
+        if row.get("parent") in removed and (row.get("is_session") or row.get("is_auxiliary")):
             with contextlib.suppress(Refused):  # it has just expired, or is still being cancelled
                 ask("remove", {"job": row["job"]})
                 opened.caches.remove(row["job"])

@@ -5,13 +5,16 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
+import pickle
 import shutil
 import stat
+import tempfile
 import threading
+import time
 from collections.abc import Container, Iterator
 from contextvars import ContextVar
 from pathlib import Path
-from typing import Final, final
+from typing import IO, Final, final
 
 from swarm.formats.file_names import IS_WINDOWS, allowed_name
 from swarm.trees.originals import APPENDED, CLAIMED, DELETED, Original
@@ -21,6 +24,9 @@ from swarm.trees.writer import TreeWriter, append_once
 from swarm.workspace.errors import Outdated, Refused
 from swarm.workspace.project import Workspace
 
+_PIECE_BYTES: Final = 1024 * 1024
+_FRESH_S: Final = 600.0
+"""A staged file with another time was dated by its task."""
 holder: Final[ContextVar[HeldWrites | None]] = ContextVar("holder", default=None)
 
 
@@ -69,6 +75,31 @@ class HeldWrites:
     def names(self) -> set[str]:
         """Return all that the task has made, changed or deleted."""
         return {*self._entries, *self._originals}
+
+    def dump(self, file: IO[bytes]) -> None:
+        """Write a copy for :meth:`load`; Outdated if they were discarded."""
+        with self._lock:
+            if self.is_discarded:
+                raise Outdated("its files were discarded")
+            pickle.dump((self._originals, len(self._entries)), file)
+            for one in sorted(self._entries.values(), key=lambda one: one.status.st_mtime):
+                mtime = one.status.st_mtime * (abs(time.time() - one.status.st_mtime) > _FRESH_S)
+                goal = os.fsencode(one.path.readlink()) if one.is_link else b""
+                size = one.status.st_size if one.is_file else len(goal)
+                file.write(pickle.dumps((one.name, one.status.st_mode, mtime, size)) + goal)
+                if one.is_file:
+                    with one.path.open("rb") as source:
+                        shutil.copyfileobj(source, file)
+
+    def load(self, file: IO[bytes], root: Path) -> None:
+        """Stage such a copy for a task's workspace at `root`; raises OSError and ValueError."""
+        staged = Staged(root, [Path(tempfile.gettempdir()), root.parent])
+        staged.originals, count = pickle.load(file)
+        for _ in range(count):
+            name, mode, mtime, size = pickle.load(file)
+            pieces = (file.read(min(size - at, _PIECE_BYTES)) for at in range(0, size, _PIECE_BYTES))
+            staged.add(name, mode, pieces, mtime)
+        self.hold(staged)
 
     def discard(self) -> None:
         """Remove the staged files; harmless at any time."""

@@ -13,6 +13,9 @@ order. A local worker runs a piece directly. A node runs a *batch* of pieces as 
 A *trial* is a batch that owns no piece and never counts: it warms a worker, or is the *check* of a kind of
 node, whose call a local worker also runs.
 
+In a script that may have run before, chunks are first `unmatched`. The driver answers MATCH with the calls
+that have records. Those form batches that go straight to COMMITTING, and all others wait as usual.
+
 Invariants:
 
 I1. Each unfinished call is in exactly one queue, local piece or batch, so it takes effect once. A local piece
@@ -51,14 +54,15 @@ from swarm.pools.core.state import (
     Queue,
 )
 
-RUN, DELIVER, CONNECT, SEND, COMPARE, COMMIT, DISCARD = range(7)
-"""Effects. The first has a piece, the second a chunk, the third nothing, and the others a batch."""
+RUN, DELIVER, CONNECT, SEND, COMPARE, COMMIT, DISCARD, MATCH = range(8)
+"""Effects. The first has a piece, the second a chunk, CONNECT and MATCH nothing, and the others a batch."""
 AGAIN, LOST, CONFLICT, RAISED, CHANGED, UNFIT_NODE, UNFIT_KIND, NEEDS_CLIENT = range(8)
 """Why a batch does not count. With CHANGED, its calls have changed an object that later ones share."""
 
 _FAILURES_MAX: Final = 2
 _CONFLICTS_MAX: Final = 16
 _HELD_MAX: Final = 128
+_REPLAYS_MAX: Final = 64
 _RETRY_MAX_S: Final = 30.0
 _SLEEP_S: Final = 10.0
 
@@ -74,6 +78,8 @@ class Scheduler:
         is_limited: whether the limit has kept a node idle.
         is_serial: whether each call may rely on the state that the last has left in its worker.
         pieces_max: of a batch.
+        is_matching: whether new chunks may have records.
+        unmatched: the pieces of the chunks for which that is still open.
     """
 
     def __init__(self, account: Account, workers: int, limit: int, is_remote: bool, is_checked: bool) -> None:
@@ -83,6 +89,12 @@ class Scheduler:
         self.open_count = self.added_count = self.done_count = 0
         self.is_offloading = self.is_limited = self.is_serial = False
         self.wake_at, self.pieces_max = math.inf, 1024
+        self.is_matching = False
+        self._stale_count = (
+            0  # records that have failed in a row; if all do, their calls must not run one by one
+        )
+        self.unmatched: Final[dict[Chunk, list[Piece]]] = {}
+        self._replays: dict[Piece, Batch] = {}
         self._account, self._is_remote, self._is_checked = account, is_remote, is_checked
         self._tallies: defaultdict[str, Tally] = defaultdict(Tally)
         self._chunk_count = self._round_start = self._batch_count = self._split_count = self._dead_count = 0
@@ -113,7 +125,13 @@ class Scheduler:
             self.added_count += chunk.size
             if function.unseen_count:
                 function.unseen_count = max(function.unseen_count - chunk.size, 0)
-            function.queue.append(Piece(function, chunk, 0, chunk.size))
+            if self.is_matching:
+                self.unmatched[chunk] = [Piece(function, chunk, 0, chunk.size)]
+            else:
+                function.queue.append(Piece(function, chunk, 0, chunk.size))
+        if self.unmatched:
+            self.connect(now)
+            self.effects.append((MATCH, None))
         if function.is_remote or self.backlog.nodes:
             self.wake_at = min(self.wake_at, now)
         if len(self.backlog.local) <= self._refill_count:
@@ -182,6 +200,7 @@ class Scheduler:
         for function in self.backlog.functions.values():
             function.is_local = True
         self.is_limited |= self.is_serial
+        self.end_matching(now)
         self._drop_unsuitable(now)
         self._fill_local(now)
 
@@ -195,6 +214,9 @@ class Scheduler:
         self.backlog.functions.clear()
         self.backlog.home.pieces.clear()
         self.backlog.local.clear()
+        self.backlog.recorded.pieces.clear()
+        self.unmatched.clear()
+        self._replays.clear()
         self.open_count = 0
 
     # The mesh
@@ -249,6 +271,9 @@ class Scheduler:
         """Handle a batch that has had no effect, and will have none."""
         if batch.state == ENDED:
             return
+        if batch.record is not None:
+            self._on_replay_failed(batch, now)
+            return
         function, node, pieces = batch.function, batch.node, batch.pieces
         for piece in pieces:
             piece.failure_count += {RAISED: _FAILURES_MAX, CONFLICT: 1}.get(cause, 0)
@@ -298,7 +323,8 @@ class Scheduler:
         tally.remote_count += count
         tally.remote_s += count * batch.function.costs.local.value or batch.run_s
         batch.function.commit_count += 1
-        self._account.nodes.add(batch.node.name)
+        self._stale_count *= batch.record is None
+        self._account.nodes.update([batch.node.name] if batch.record is None else [])
         for piece, result in zip(pieces, results, strict=False):
             count = piece.chunk.size - piece.start if isinstance(result, Exception) else piece.count
             self._finish(piece, count, result, now)
@@ -323,12 +349,91 @@ class Scheduler:
                 self._release(batch, now)
             elif batch.state == HELD and batch.pieces:
                 self._consider_commit(batch, now)
+        self._replay(now)
         if not backlog.limit:
             self._fill_local(now)
         self._fill_nodes(now)
         self._fill_local(now)
         while self._take_back(now):
             self._fill_local(now)
+
+    # Records
+
+    def on_matched(
+        self, found: list[tuple[list[tuple[Chunk, int, int]], Any, float]], done: list[Chunk], now: float
+    ) -> None:
+        """Handle the calls, record and seconds of some batches, and the chunks that have no further ones."""
+        for calls, record, run_s in sorted(found, key=lambda one: (one[0][0][0].number, one[0][0][1])):
+            pieces = [piece for call in calls if (piece := self._take_unmatched(*call)) is not None]
+            is_in_order = self.backlog.limit != 1 or all(
+                [
+                    one.start + one.count == one.chunk.size and after.chunk.number == one.chunk.number + 1
+                    for one, after in itertools.pairwise(pieces)
+                ]
+            )
+            if len(pieces) == len(calls) and is_in_order:
+                batch = self._new_batch(pieces[0].function, Node("", "", 0), calls)
+                batch.pieces, batch.record, batch.run_s = pieces, record, run_s
+                self._shelve(batch)
+            else:
+                for piece in pieces:
+                    self._requeue(piece)
+        for chunk in done:
+            for piece in self.unmatched.pop(chunk, []):
+                self._requeue(piece)
+        self.wake_at = min(self.wake_at, now)
+
+    def end_matching(self, now: float) -> None:
+        """Handle that no other present or future call has a record."""
+        self.is_matching = False
+        self.on_matched([], list(self.unmatched), now)
+
+    def _take_unmatched(self, chunk: Chunk, start: int, count: int) -> Piece | None:
+        pieces = self.unmatched.get(chunk, [])
+        for at, one in enumerate(pieces if chunk.is_splittable or count == chunk.size else []):
+            if one.start <= start and start + count <= (end := one.start + one.count):
+                spans = (one.start, start - one.start), (start + count, end - start - count)
+                pieces[at : at + 1] = [Piece(one.function, chunk, *span) for span in spans if span[1]]
+                return Piece(one.function, chunk, start, count)
+        return None
+
+    def _shelve(self, batch: Batch) -> None:
+        """Let a recorded batch wait outside the backlog's batches: there may be many thousands."""
+        batch.state = HELD
+        del self.backlog.batches[batch.number]
+        self.backlog.recorded.insert(batch.pieces[0])
+        self._replays[batch.pieces[0]] = batch
+
+    def _unshelve(self, piece: Piece) -> Batch:
+        batch = self._replays.pop(self.backlog.recorded.take(piece, piece.count))
+        self.backlog.batches[batch.number] = batch
+        return batch
+
+    def _replay(self, now: float) -> None:
+        for piece in list(itertools.islice(self.backlog.recorded.pieces, _REPLAYS_MAX)):
+            needs_turn = self.backlog.limit == 1 or (
+                now < self._replays[piece].due_at and self._stale_count < _FAILURES_MAX
+            )
+            if piece.function.is_local:
+                self._drop(self._unshelve(piece), now)
+            elif piece.start == piece.chunk.frontier and (not needs_turn or self._is_oldest(piece)):
+                batch = self._unshelve(piece)
+                batch.state = COMMITTING
+                self.effects.append((COMMIT, batch))
+
+    def _on_replay_failed(self, batch: Batch, now: float) -> None:
+        """Try once more after the earlier calls, which may make a folder or a header that it needs."""
+        if batch.due_at or not batch.pieces or self._is_oldest(batch.pieces[0]):
+            self._stale_count += 1
+            self._drop(batch, now)
+        else:  # but those may also wait for this one
+            batch.due_at = now + _RETRY_MAX_S + 4 * batch.run_s
+            self._shelve(batch)
+
+    def _is_oldest(self, piece: Piece) -> bool:
+        """Return whether all earlier calls have taken effect."""
+        begun = [*self.backlog.local, *[one.pieces[0] for one in self.backlog.batches.values() if one.pieces]]
+        return self._is_first(piece) and all([one.order() >= piece.order() for one in begun])
 
     # Local workers
 
@@ -367,8 +472,11 @@ class Scheduler:
         return found if found is None or backlog.limit != 1 or self._is_first(found[1]) else None
 
     def _is_first(self, piece: Piece) -> bool:
-        queues = [self.backlog.home, *[one.queue for one in self.backlog.functions.values()]]
-        return all([one.pieces[0].order() >= piece.order() for one in queues if one.pieces])
+        backlog = self.backlog
+        queues = [backlog.home, backlog.recorded, *[one.queue for one in backlog.functions.values()]]
+        firsts = [one.pieces[0] for one in queues if one.pieces]
+        firsts += next(filter(None, self.unmatched.values()), [])[:1]
+        return all([one.order() >= piece.order() for one in firsts])
 
     def _fill_local(self, now: float) -> None:
         backlog, policy = self.backlog, self.policy
@@ -510,6 +618,7 @@ class Scheduler:
                 or not is_whole
                 or piece.order() < pieces[0].order()
                 or (self.backlog.limit == 1 and not self._is_first(piece))
+                or _leaves_gap(pieces[-1].chunk, piece.chunk)
             ):
                 break
             # A local worker can enter a chunk with shared objects only at its frontier.
@@ -628,6 +737,11 @@ class Scheduler:
 
     def _cut_off(self, chunk: Chunk, start: int, now: float) -> None:
         """Remove the calls of a chunk from a position on, except those that a local worker has."""
+        for first, batch in list(self._replays.items()):
+            if any([one.chunk is chunk and one.start >= start for one in batch.pieces]):
+                self._unshelve(first)
+        if chunk in self.unmatched:
+            self.unmatched[chunk] = [one for one in self.unmatched[chunk] if one.start < start]
         for batch in list(self.backlog.batches.values()):
             if any([one.chunk is chunk and one.start >= start for one in batch.pieces]):
                 self._drop(batch, now)
@@ -659,3 +773,8 @@ class Scheduler:
             workers = min(self.backlog.workers, self._chunk_count - self._round_start)
             self._account.add_round(now - self.backlog.round_at, workers, self._tallies)
             self._tallies.clear()
+
+
+def _leaves_gap(chunk: Chunk, later: Chunk) -> bool:
+    """Return whether a record of both would not fit the other chunks of a script's next attempt."""
+    return bool(chunk.series) and (later.series, later.ordinal) != (chunk.series, chunk.ordinal + chunk.size)

@@ -23,17 +23,20 @@ class Chunk:
         results: the driver's results up to there.
         ahead: the ends and results of finished pieces beyond it, by their starts.
         piece_min_s: a shorter local piece is not worth pickling the chunk again.
+        series, ordinal: in a script that may start again, its function and checkpoint, and how many calls of
+            that series the script has made before.
     """
 
     __slots__ = (
         *("ahead", "calls", "end", "frontier", "is_independent", "is_splittable", "number"),
-        *("piece_min_s", "results", "size"),
+        *("ordinal", "piece_min_s", "results", "series", "size"),
     )
 
     def __init__(self, calls: Any, size: int, is_independent: bool, is_splittable: bool) -> None:
         self.calls, self.is_independent, self.is_splittable = calls, is_independent, is_splittable
         self.size = self.end = size
         self.number, self.frontier, self.piece_min_s = 0, 0, 0.0
+        self.series, self.ordinal = "", 0
         self.results: list[Any] = []
         self.ahead: dict[int, tuple[int, Any]] = {}
 
@@ -170,6 +173,7 @@ class Batch:
         pieces: those that it owns. A check has none, nor has a batch that was taken back.
         sample: the piece that a local worker runs for this check.
         previous: the number of the batch whose state its worker had.
+        record: the driver's, if an earlier attempt of the script has run it. Its node then has no name.
     """
 
     def __init__(
@@ -179,6 +183,7 @@ class Batch:
         self.count = sum([count for _, _, count in calls])
         self.pieces: list[Piece] = []
         self.sample: Piece | None = None
+        self.record: Any = None
         self.state, self.previous = RUNNING, 0
         self.is_trial = self.is_overlapped = self.has_local_result = False
         self.started_at = self.due_at = self.run_s = 0.0
@@ -198,6 +203,7 @@ class Backlog:
 
     Attributes:
         home: pieces that only a local worker may run.
+        recorded: those whose batches have a `record`, and wait for their turn.
         local: those that the real pool has, the oldest first.
         batches: all that have not ended, by number.
         source_count: iterables that may have any number of further calls.
@@ -210,6 +216,7 @@ class Backlog:
         self.workers, self.limit = workers, limit
         self.functions: Final[dict[tuple[str, bool], Function]] = {}
         self.home: Final = Queue()
+        self.recorded: Final = Queue()
         self.local: Final[dict[Piece, None]] = {}
         self.batches: Final[dict[int, Batch]] = {}
         self.nodes: Final[dict[str, Node]] = {}

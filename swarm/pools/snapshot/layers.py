@@ -43,7 +43,11 @@ def packages_in(pickled: bytes) -> set[str]:
 
 @final
 class LayerWriter:
-    """Writes the layers of this process, the first of them with the initializer."""
+    """Writes the layers of this process, the first of them with the initializer.
+
+    Attributes:
+        variables, settings, packages: the globals and settings that the layers have, and whose those are.
+    """
 
     def __init__(self, ask: Ask, initializer: object, is_forked: bool) -> None:
         detach_plots()
@@ -53,6 +57,13 @@ class LayerWriter:
         self._libraries = Libraries(ask, self._inspector)
         self._writer = ImageWriter(self._inspector)
         self._writer.first_reducer = self._libraries.reduce
+        self.initializer, self.variables, self.reduce = (
+            initializer,
+            self._writer.variables,
+            self._libraries.known,
+        )
+        self.settings, self.packages = list[Settings](), frozenset[str]()
+        self._installed = self._libraries.unchecked()
 
     def write(self, names: Iterable[Name], packages: Iterable[str]) -> Layers:
         """Return the layers with some definitions and the settings of packages; raises what pickling does."""
@@ -60,6 +71,7 @@ class LayerWriter:
         mentions, self._initializer = self._inspector.mentions(pickles[0]), None
         while settings := self._libraries.take(packages_in(pickles[-1]).union(packages)):
             pickles.append(self._layer_of(settings))
+            self.settings.append(settings)
             mentions.words.update(self._inspector.mentions(b"").words)
         if not self._is_forked and (fresh := sorted(self._writer.variables.union(names) - self._compared)):
             self._compared.update(fresh)
@@ -67,6 +79,7 @@ class LayerWriter:
             if others and (unseeded := unseeded_among(fresh, others)).generators:
                 pickles.append(self._writer.layer([], unseeded))
         libraries = self._libraries
+        self.packages = self._installed - libraries.unchecked()
         return Layers(
             pickles, self._writer.python, mentions, self._state, libraries.unchecked(), libraries.digest()
         )

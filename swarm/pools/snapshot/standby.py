@@ -77,6 +77,10 @@ class Standby:
         self._is_refused = False
         return answer  # type: ignore[no-any-return]
 
+    def call(self, function: Callable[..., Any], *args: Any) -> Any:
+        """Return what a function gives in the spare for its `LayerWriter` and `args`; raises NeedsClient."""
+        return self._ask(0, [function, *args])
+
     def release(self) -> None:
         """Let workers that start on demand go on to their initializer."""
         if self._is_waiting:
@@ -175,7 +179,13 @@ def _write_layers(line: Any, receive: Callable[[Any], Any], is_forked: bool, ini
 
     writer, requests = None, list[Any]()
     while True:
-        names, packages, was_refused = receive(line)
+        if type(request := receive(line)) is list:
+            try:
+                line.send(request[0](writer, *request[1:]))
+            except (Exception, NeedsClient) as error:
+                line.send(NeedsClient(f"its globals cannot be compared: {error!r}"))
+            continue
+        names, packages, was_refused = request
         if was_refused:  # layers share one memo, so all are written again without that one
             writer, requests = None, requests[:-1]
         requests.append((names, packages))

@@ -16,7 +16,9 @@ _COMPARED_BYTES: Final = 1024 * 1024
 """Larger globals count as changed, since comparing them would slow each batch."""
 
 
-def globals_digest(modules: Iterable[ModuleType], with_generators: bool) -> int | None:
+def globals_digest(
+    modules: Iterable[ModuleType], with_generators: bool, bytes_max: float = _COMPARED_BYTES
+) -> int | None:
     """Return a checksum of the program's variables, None if they cannot be compared."""
     state: list[Any] = []
     for module in modules:
@@ -25,7 +27,7 @@ def globals_digest(modules: Iterable[ModuleType], with_generators: bool) -> int 
                 state.append((name, value, _held_by(value, module.__name__)))
     for name, getter in [("random", "getstate"), ("numpy.random", "get_state")] if with_generators else ():
         state.append(getattr(sys.modules.get(name), getter, tuple)())
-    return digest_of(state, _COMPARED_BYTES)
+    return digest_of(state, bytes_max)
 
 
 def _held_by(value: Any, module: str) -> object:

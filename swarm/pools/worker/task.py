@@ -25,6 +25,7 @@ from swarm.pools.snapshot.inspection import Inspector
 from swarm.pools.snapshot.libraries.settings import Settings
 from swarm.pools.snapshot.process_state import apply_filters, enter_state
 from swarm.pools.snapshot.worker_values import Unseeded
+from swarm.pools.worker.history import History
 from swarm.pools.worker.output import Capture, Output
 from swarm.pools.worker.state import PackageWatch, globals_digest
 from swarm.pools.worker.transaction import Transaction
@@ -46,6 +47,7 @@ class Order(NamedTuple):
         unchecked: the packages that the program has loaded and whose settings are not sent yet, with spaces.
         bits: the client's word size.
         layer_count: how many of the task's parts are layers.
+        recorded: the name of its function if a later attempt of the script may replay it, else "".
     """
 
     pool: int
@@ -60,6 +62,7 @@ class Order(NamedTuple):
     unchecked: str
     bits: int
     layer_count: int
+    recorded: str = ""
 
 
 class Reply(NamedTuple):
@@ -71,6 +74,7 @@ class Reply(NamedTuple):
         previous: the last batch that had changed this worker, 0 for none.
         cause: as for `Scheduler.on_failed`.
         lacked: the argument of `NeedsRerun`.
+        provenance: if the batch is `recorded`.
     """
 
     results: Sequence[tuple[bytes, ...]] = ()
@@ -81,6 +85,7 @@ class Reply(NamedTuple):
     cause: int | None = None
     reason: str = ""
     lacked: list[str] | None = None
+    provenance: Any = None
 
 
 class _Raised(NeedsClient):
@@ -141,6 +146,8 @@ class _Worker:
         for settings in [one for one in values if isinstance(one, Settings)]:
             settings.apply(image, transaction.without_effects)
             workers.discard_writes()
+            if order.recorded:
+                _history().note_settings(settings.changes)
         for unseeded in [one for one in values if isinstance(one, Unseeded)]:
             unseeded.apply()
         self._initializers += [one for one in values if type(one) is tuple]
@@ -154,11 +161,16 @@ class _Worker:
         apply_filters(self._state)
         if not order.budget_s:
             return Reply()
+        if history := _history() if order.recorded else None:
+            history.before_calls(self._modules(), order.pool, order.layer_count, order.recorded)
         results, before, began_s = list[tuple[bytes, ...]](), self._digest(order), time.perf_counter()
         try:
             for piece in pieces:
                 function, items, shared = self._load(piece, parts) if results else first
+                given = digest_of((function, items)) if history and not piece[1] else 0
                 values = _run_piece(order, piece, function, items, shared, began_s + order.budget_s)
+                if history and not piece[1]:
+                    history.changes_arguments |= given is None or given != digest_of((function, items))
                 results.append(_dumped(values, not order.layer_count))
                 if time.perf_counter() > began_s + order.budget_s:
                     break
@@ -169,6 +181,10 @@ class _Worker:
             return Reply(cause=CHANGED)
         finally:
             self.is_changed = before is None or before != self._digest(order) or self._folder != os.getcwd()
+            if history:
+                history.after_calls(
+                    self._modules(), time.perf_counter() - began_s, self._folder != os.getcwd()
+                )
         if order.is_serial and self.is_changed:
             raise NeedsClient(
                 "its pool has one worker, whose state the calls may change; --workers all lifts that"
@@ -200,6 +216,9 @@ class _Worker:
         return load(piece[2]) if piece[2] else function, items, shared
 
     def _digest(self, order: Order) -> int | None:
+        return globals_digest(self._modules(), order.is_serial)
+
+    def _modules(self) -> list[Any]:
         if self._own_modules[0] != len(sys.modules):
             files = [
                 (one, getattr(one, "__dict__", {}).get("__file__")) for one in list(sys.modules.values())
@@ -208,9 +227,7 @@ class _Worker:
                 len(sys.modules),
                 [one for one, file in files if str(file).startswith(f"{self._root}/")],
             )
-        return globals_digest(
-            [*self._image.namespaces.modules.values(), *self._own_modules[1]], order.is_serial
-        )
+        return [*self._image.namespaces.modules.values(), *self._own_modules[1]]
 
 
 def _run_piece(
@@ -237,6 +254,7 @@ def _run_piece(
 
 
 _workers: Final[dict[int, _Worker]] = {}
+_history: Final = functools.cache(History)
 
 
 @functools.cache
@@ -264,6 +282,8 @@ def run_batch(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: byt
         if not set(order.discarded).isdisjoint(worker.changed_by):
             workers.retire_executor()
             return Reply(cause=AGAIN)
+        if order.recorded:
+            _history().begin()
         with capture.capturing() as output:
             worker.prepare(order, parts[: order.layer_count], capture, transaction)
             with (
@@ -290,7 +310,10 @@ def run_batch(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: byt
         worker.changed_by.append(order.number)
     if (is_changed and (order.is_trial or reply.cause)) or 0 < order.tasks_max <= worker.task_count:
         workers.retire_executor()
-    return reply._replace(output=output, record=record)
+    provenance = (
+        _history().end(order.pool, record.footprint, worker.has_initialized) if order.recorded else None
+    )
+    return reply._replace(output=output, record=record, provenance=provenance)
 
 
 def _unfit(error: BaseException, worker: _Worker | None) -> UnfitNode:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from swarm.core.errors import DecodeError
 from swarm.core.ids import JobId, short
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.parentage import parent_of
@@ -19,10 +20,11 @@ from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.recovery.loading import verdict_of
 from swarm.scheduler.recovery.script_starts import restarts_of
+from swarm.wire.codec import unpack_untrusted
 from swarm.wire.messages import AUXILIARY, KIND_SCRIPT
 from swarm.wire.processes import META_KEY
 
-LASTING: Final = ("wall_s", "submitted_at", "ended_at", "sessions", "restarts", "usage", "calls")
+LASTING: Final = ("wall_s", "submitted_at", "ended_at", "sessions", "restarts", "resumes", "usage", "calls")
 """The fields that only the leader that ended a job knows. They travel with its end and into its tombstone."""
 UPLOAD_S_MAX: Final = 3600.0
 """A job that seems to have taken longer to reach the leader has met a wrong clock."""
@@ -41,7 +43,10 @@ def row_of(job: Job, records: JobRecords, now: float) -> dict[str, object]:
             row["is_auxiliary"] = True
     if is_script(job):
         row["script"] = path[:1000] if isinstance(path, str) else ""
-        row["restarts"] = restarts_of(records.facts_of(job.job).of_task(job.task_count - 1))
+        restarts = restarts_of(records.facts_of(job.job).of_task(job.task_count - 1))
+        row["restarts"] = restarts
+        if restarts and _has_checkpoint(job):
+            row["resumes"] = True
         done, total = job.pool_calls
         if done >= 0:
             row["calls"] = {"done": done, "total": None if total < 0 else total}
@@ -97,6 +102,15 @@ def is_script(job: Job) -> bool:
     if job.work_count != 1 or last not in job.tasks:
         return False
     return [task.spec.kind for task in job.tasks.read([last])] == [KIND_SCRIPT]
+
+
+def _has_checkpoint(script: Job) -> bool:
+    payloads = [task.spec.payload for task in script.tasks.read([script.task_count - 1])]
+    try:
+        order = unpack_untrusted(payloads[0])
+    except DecodeError:
+        return False
+    return isinstance(order, dict) and "checkpoint" in order
 
 
 def submission_time(row: object) -> float:

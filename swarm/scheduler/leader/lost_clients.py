@@ -16,7 +16,7 @@ from typing import Final, final
 from swarm.core.effects import Notify
 from swarm.core.ids import JobId, NodeId, short
 from swarm.core.timers import Timers
-from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.job import VERDICT_DONE, Job
 from swarm.scheduler.jobs.reruns import (
     has_caller_finished,
     is_caller_gone,
@@ -85,7 +85,7 @@ class LostClients(Part):
 
     def _note_client_gone(self, job: Job) -> None:
         """Have a job that lacks parts say so until one comes."""
-        if not job.is_session:
+        if not job.is_session and AUXILIARY not in job.meta:
             job.left_at_part = job.parts_added
 
     def lose_watcher(self, node: NodeId, has_reported: bool, now: float) -> None:
@@ -137,6 +137,10 @@ class LostClients(Part):
             if not self._timers.is_set(_TIMER_SCRIPT, job.job):
                 self._timers.set(_TIMER_SCRIPT, job.job, now + SIGNAL_FIRST_S)
         elif is_disowned:
+            if owner is not None and not job.is_session and AUXILIARY in job.meta:
+                # A script's journal serves only a retry from now on.
+                job.is_discarded = owner.is_discarded or (owner.verdict == VERDICT_DONE and not owner.failed)
+                job.meta = {**job.meta, "keep_s": owner.meta.get("keep_s")}
             self._end(job.job, now, True)
         elif caller is not None and self._dispatcher.has_all_reports() and is_caller_gone(jobs, caller):
             is_unread = jobs[caller[0]].is_loading or self._pending.has(caller[0])

@@ -152,18 +152,22 @@ def python_for(piece: Piece) -> str:
         return python_for_syntax(_as_module(piece.text))
 
 
-def note_piece(code: CodeType, piece: Piece) -> None:
-    """Remember the source of a function from elsewhere: for when it is sent on, and for tracebacks."""
+def note_piece(code: CodeType, piece: Piece, path: str = "") -> None:
+    """Remember the source of a function from elsewhere: for when it is sent on, and for tracebacks.
+
+    `path` is that of its file on this node, if that differs from the name in its bytecode.
+    """
     if code not in _found:
         _remember(code, piece)
         _received.setdefault(code.co_filename, {})[piece] = None
-        _show_in_tracebacks(code.co_filename, piece)
+        _show_in_tracebacks(code.co_filename, piece, path or code.co_filename)
 
 
-def _show_in_tracebacks(file: str, piece: Piece) -> None:
+def _show_in_tracebacks(file: str, piece: Piece, path: str) -> None:
     """Have tracebacks print the lines of a piece, unless its file is here; the newest text counts."""
     if file not in _shown:
-        if linecache.getlines(file):
+        # A look at the other name would count as the use of a file outside the workspace.
+        if path == file and linecache.getlines(file):
             return
         _shown[file] = []
     lines = _shown[file]

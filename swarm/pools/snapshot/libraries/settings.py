@@ -134,6 +134,10 @@ class Libraries:
                 return getattr, (sys, name)
         if (package := self._owners.get(id(item))) in self._unchecked:
             self._check({package})
+        return self.known(item)
+
+    def known(self, item: Any) -> Any:
+        """Do the same for the packages that were checked so far."""
         is_shared = id(item) in self._paths and not issubclass(type(item), type | FunctionType | ModuleType)
         return (changes.find, (self._paths[id(item)],)) if is_shared else reduce_compiled(item)
 

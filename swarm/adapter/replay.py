@@ -1,0 +1,10 @@
+"""For adapters that record the work of a submitted script, so that its next attempt need not repeat it."""
+
+from __future__ import annotations
+
+from swarm.client.management.journal import Journal
+from swarm.trees.originals import digest_and_size
+from swarm.workspace.observations import version_at
+from swarm.workspace.paths import TREE_PREFIX, Relocation
+
+__all__ = ["TREE_PREFIX", "Journal", "Relocation", "digest_and_size", "version_at"]

@@ -1,0 +1,79 @@
+"""A stream of bytes that a submitted script leaves in the mesh for its later attempts and retries.
+
+Each attempt writes a job of its own, which the script's job owns. Its tasks are data: the segments of the
+stream, in order. So the stream has the replicas of any job's inputs, and needs no protocol.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import zlib
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Final, final
+
+from swarm.client.connection.script_restart import ask_patiently
+from swarm.client.errors import Refused
+from swarm.client.jobs.graphs import new_job
+from swarm.client.jobs.reruns import JOURNAL_NAME
+from swarm.client.management.queries import PAST_ALL_TASKS
+from swarm.client.specs.options import make_options
+from swarm.client.specs.parts import Data, PendingTask
+from swarm.core.ids import JOB_ID_SIZE, parse_short, short
+from swarm.wire.messages import AUXILIARY, ENCODING_RAW, INLINE_SIZE_MAX, KIND_DATA
+
+if TYPE_CHECKING:
+    from swarm.client.jobs.job import ClientJob
+    from swarm.client.mesh import Mesh
+
+_INLINE_BYTES_MAX: Final = 4 * 1024 * 1024
+"""Small segments stay in the memory of the job's keepers. Beyond this sum they are padded, and go to disk."""
+
+
+@final
+class Journal:
+    """The streams of one script, given the short id of its job. Its methods raise SwarmError."""
+
+    def __init__(self, mesh: Mesh, script: str) -> None:
+        self._mesh, self._script, self._inline_bytes = mesh, script, 0
+        self._job: ClientJob | None = None
+
+    def earlier(self) -> list[Iterator[bytes]]:
+        """Return the segments of each earlier attempt, the oldest first; they are fetched when read."""
+        mesh, scripts = self._mesh, [self._script]
+        with contextlib.suppress(Refused):  # a retried job has expired
+            question = {"job": self._script, "first": PAST_ALL_TASKS}
+            while (job := ask_patiently(mesh, "results", question).get("retry_of")) and short(
+                job
+            ) not in scripts:
+                scripts.append(short(job))
+                question["job"] = job
+        # A new leader answers this only when it knows whose each job is; its list of jobs does not wait.
+        ask_patiently(mesh, "submitted", {"parent": self._script, "session": -1})
+        rows = ask_patiently(mesh, "jobs", {})
+        return [
+            self._segments(parse_short(row["job"], JOB_ID_SIZE))
+            for row in rows
+            if row.get("parent") in scripts and row["name"] == JOURNAL_NAME
+        ]
+
+    def append(self, segment: bytes) -> int:
+        """Add to this attempt's stream, wait for the replicas, and return how many bytes each takes."""
+        content = zlib.compress(segment, 1)
+        self._inline_bytes += len(content) * (len(content) <= INLINE_SIZE_MAX)
+        if self._inline_bytes > _INLINE_BYTES_MAX:
+            content = content.ljust(INLINE_SIZE_MAX + 1, b"\0")
+        if (job := self._job) is None:
+            more = {"owner": parse_short(self._script, JOB_ID_SIZE), "parent": self._script, AUXILIARY: True}
+            job = self._job = new_job(self._mesh, JOURNAL_NAME, is_session=False, more=more)
+            self._mesh.start_job(job)
+        payload = Data(content, ENCODING_RAW).payload()
+        spec = PendingTask(KIND_DATA, "segment", -1, payload, [], 1, make_options(), True).spec(True)
+        uploads = {job.builder.task_count(): (content, ENCODING_RAW)}
+        job.builder.add_specs([spec], uploads if len(content) > INLINE_SIZE_MAX else {})
+        self._mesh.wait_accepted(job)
+        self._mesh.wait_copied(job)
+        return len(content)
+
+    def _segments(self, job: bytes) -> Iterator[bytes]:
+        for task in range(ask_patiently(self._mesh, "outcomes", {"job": job})["count"]):
+            yield zlib.decompress(self._mesh.fetch_output(job, task, 0)[0])

@@ -1,0 +1,88 @@
+"""The files that a batch has observed, by their content: their times differ in each attempt."""
+
+from __future__ import annotations
+
+import functools
+import stat
+from pathlib import Path
+from typing import Final, NamedTuple, TypeAlias
+
+from swarm.adapter.confinement import Footprint
+from swarm.adapter.replay import digest_and_size, version_at
+from swarm.adapter.workers import Observations
+from swarm.pools.calls import Conflict
+from swarm.pools.worker.history import Provenance
+
+Content: TypeAlias = tuple[int, int, bytes]
+"""The owner's permissions, the size, and the digest if the file was read."""
+
+_confirmed: Final[set[int]] = set()
+"""Hashes of the contents and listings that this attempt has had at some time."""
+
+
+class Inputs(NamedTuple):
+    """What must be true of the folder for a record to count, besides what any commit checks.
+
+    Attributes:
+        contents: of the files that the batch has read or tested.
+        remembered, listed: what its worker had seen before. The script may have replaced that since.
+        continued: the files that it has appended to, and that were not empty: it has written no header.
+    """
+
+    contents: dict[str, Content]
+    remembered: dict[str, Content]
+    listed: dict[str, frozenset[str]]
+    continued: frozenset[str]
+
+    def present(self, root: Path, seen: Observations) -> Observations:
+        """Return the batch's observations with the versions that the files have now; raises Conflict."""
+        versions = seen.versions | {name: _confirm(root, name, one) for name, one in self.contents.items()}
+        for name, content in self.remembered.items():
+            if hash((root, name, content)) not in _confirmed:
+                _confirm(root, name, content)
+        for name, names in [*seen.listed.items(), *self.listed.items()]:
+            listing = seen._replace(
+                versions={name: (stat.S_IFDIR,)}, listed={name: names}, missed=frozenset()
+            )
+            if hash((root, name, names)) not in _confirmed and listing.conflicts(root):
+                raise Conflict(f"{name!r} has changed")
+            _confirmed.add(hash((root, name, names)))
+        for name in self.continued:
+            if not any(version_at(root / name)[1:2]):
+                raise Conflict(f"{name!r} is empty")
+        return seen._replace(versions=versions)
+
+
+def inputs_of(root: Path, footprint: Footprint, provenance: Provenance, appended: set[str]) -> Inputs:
+    """Return those of a batch that has just ended; Conflict if a file has changed meanwhile."""
+    seen = footprint.seen
+    return Inputs(
+        {
+            name: _content(root / name, one, name in seen.read)
+            for name, one in seen.versions.items()
+            if one[1:]
+        },
+        {name: _content(root / name, one, True) for name, one in provenance.versions.items() if one[1:]},
+        provenance.listed,
+        frozenset(appended - footprint.begun),
+    )
+
+
+def _confirm(root: Path, name: str, content: Content) -> tuple[int, ...]:
+    version = version_at(root / name)
+    if version[1:2] != content[1:2] or _content(root / name, version, bool(content[2])) != content:
+        raise Conflict(f"{name!r} has changed")
+    _confirmed.add(hash((root, name, content)))
+    return version
+
+
+@functools.lru_cache(maxsize=8192)
+def _content(path: Path, version: tuple[int, ...], is_read: bool) -> Content:
+    digest = b""
+    if is_read and version_at(path)[:3] == version[:3]:
+        with path.open("rb") as file:
+            digest = digest_and_size(file)[0]
+    # Fetching the content of a placeholder changes the last field.
+    if is_read and (not digest or version_at(path)[:3] != version[:3]):
+        raise Conflict(f"{path.name!r} changes while it runs")
+    return version[0] & stat.S_IRWXU, version[1], digest

@@ -1,0 +1,217 @@
+"""Digests of values that are equal in every run of one program, whatever its Python, folder and hash seed.
+
+Pickles are not: they hold bytecode, paths, random ids of classes, and sets in the order of their hashes. So
+values are taken apart as for a pickle, but code counts by its source. An unknown difference between two
+Pythons makes digests differ, never agree.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import enum
+import functools
+import hashlib
+import io
+import itertools
+import marshal
+import os
+import pickle
+import sys
+from collections.abc import Callable, Collection
+from types import CodeType, FunctionType, GetSetDescriptorType, MemberDescriptorType, ModuleType
+from typing import Any, Final, final
+
+from swarm.serialization.bare_classes import is_installed
+from swarm.serialization.by_value import ByValuePickler
+from swarm.serialization.hidden_globals import global_names, overlooked_variables
+from swarm.serialization.modules.local_modules import LOCAL_MODULES
+from swarm.serialization.source.sources import piece_of
+from swarm.serialization.stand_ins import MOVED
+
+DIGEST_BYTES: Final = 16
+BY_NAME, WITHOUT_GLOBALS, WITH_GLOBALS = range(3)
+"""How the program's own functions and classes count."""
+
+_ATOMS: Final = frozenset([int, float, complex, bool, str, bytes, type(None)])
+_CACHED: Final = type(functools.cache(len))
+_LARGE: Final = 256
+_OF_PYTHON: Final = frozenset(
+    [
+        *("__annotate__", "__annotate_func__", "__annotations__", "__annotations_cache__", "__builtins__"),
+        *("__cached__", "__classdictcell__", "__conditional_annotations__", "__dataclass_fields__"),
+        *("__dataclass_params__", "__doc__", "__firstlineno__", "__loader__", "__module__", "__name__"),
+        *("__orig_bases__", "__slotnames__", "__spec__", "__static_attributes__", "__type_params__"),
+        *("__warningregistry__", "_abc_impl"),
+    ]
+)
+"""What Python derives from the program's text, differently in each version."""
+
+
+def is_of_python(name: str) -> bool:
+    """Return whether Python itself gives modules or classes a variable, which then does not count."""
+    return name in _OF_PYTHON
+
+
+def main_as_one(module: str) -> str:
+    """Return the name of a module, which for the script depends on how workers are started."""
+    return "__main__" if module == "__mp_main__" else module
+
+
+@final
+class Fingerprints:
+    """Digests values that do not change while it lives.
+
+    Args:
+        root: the program's folder.
+        depth: `BY_NAME`, `WITHOUT_GLOBALS` or `WITH_GLOBALS`.
+        reduce: is asked first how to take an object apart.
+    """
+
+    def __init__(self, root: str, depth: int, reduce: Callable[[Any], Any] | None = None) -> None:
+        LOCAL_MODULES.names()
+        self._root, self._mark, self._depth = root, os.fsencode(root), depth
+        self._pickler = ByValuePickler(io.BytesIO(), 5, "", None)
+        self._pickler.first_reducer = reduce
+        self._array_type = getattr(sys.modules.get("numpy"), "ndarray", None)
+        # Both keep their objects, so that no other gets the same id.
+        self._large: dict[int, tuple[bytes, object]] = {}
+        self._seen: dict[int, tuple[int, object]] = {}
+
+    def of(self, value: object, key: bytes = b"") -> bytes:
+        """Return the digest of a value and of an earlier digest; raises whatever pickling does."""
+        self._seen = {}
+        return _digest(key + self._encode(value))
+
+    def _encode(self, item: Any) -> bytes:
+        kind = type(item)
+        if kind in _ATOMS and kind is not str and kind is not bytes:
+            return marshal.dumps(item, 2)  # later versions of the format depend on reference counts
+        if kind not in _ATOMS and kind is not tuple and kind is not frozenset:
+            if id(item) in self._seen:
+                return b"@%d" % self._seen[id(item)][0]
+            self._seen[id(item)] = len(self._seen), item
+        if id(item) in self._large:
+            return self._large[id(item)][0]
+        if kind is pickle.PickleBuffer:
+            return b"&" + _digest(item.raw())
+        if kind in (str, bytes, tuple, list, dict) and _is_flat(item):
+            data = marshal.dumps(item, 2)
+            if kind is bytes or self._mark not in data:
+                return data if len(data) < _LARGE else self._remember(item, b"=" + _digest(data))
+        label, *parts = self._parts(item)
+        data = b"#" + _digest(marshal.dumps([label, *[self._encode(one) for one in parts]], 2))
+        return self._remember(item, data) if kind is self._array_type and not item.dtype.hasobject else data
+
+    def _remember(self, item: object, data: bytes) -> bytes:
+        self._large[id(item)] = data, item
+        return data
+
+    def _apart(self, item: object) -> bytes:
+        """Encode something without numbering the objects in it."""
+        count, data = len(self._seen), self._encode(item)
+        while len(self._seen) > count:
+            self._seen.popitem()
+        return data
+
+    def _parts(self, item: Any) -> tuple[Any, ...]:
+        """Return a label that `marshal` can write, and the values that something consists of."""
+        kind = type(item)
+        if kind is str:
+            return (("path", *item.split(self._root)),)
+        if kind in (tuple, list, dict):
+            return kind.__name__, *(itertools.chain.from_iterable(item.items()) if kind is dict else item)
+        if kind in (set, frozenset):
+            return kind.__name__, *sorted(item, key=self._apart)
+        if kind is self._array_type and not item.dtype.hasobject:  # its pickle depends on NumPy's version
+            content = _digest(item.ravel().view("u1"))
+            return (("array", repr(item.dtype.descr), item.shape, item.flags.f_contiguous, content),)
+        if kind is CodeType:
+            if piece := piece_of(item):
+                return (("source", piece.text, piece.line, piece.class_name),)
+            return "code", item.co_code, item.co_consts, item.co_names, item.co_varnames, item.co_argcount
+        if kind is object and self._depth != WITHOUT_GLOBALS:
+            raise pickle.PicklingError("an `object()` has nothing but its identity")
+        if kind is object or item is os.environ:  # workers have their own variables
+            return (kind.__name__,)
+        if isinstance(item, enum.Enum):
+            return "member", kind, item.value, {key: one for key, one in vars(item).items() if key[-1] != "_"}
+        if isinstance(item, ModuleType):
+            is_named = sys.modules.get(item.__name__) is item
+            is_copied = not is_named or (self._depth == WITH_GLOBALS and item.__name__ == "__main__")
+            return "module", main_as_one(item.__name__), _counted(vars(item)) if is_copied else None
+        if isinstance(item, (type, FunctionType, _CACHED)) and id(item) not in MOVED:
+            return self._definition(item)
+        return self._reduced(item)
+
+    def _reduced(self, item: Any) -> tuple[Any, ...]:
+        if (reduced := self._pickler.reducer_override(item)) is NotImplemented:
+            reduce = self._pickler.dispatch_table.get(type(item))
+            reduced = reduce(item) if reduce else item.__reduce_ex__(5)
+        if isinstance(reduced, str):
+            return "global", pickle.whichmodule(item, reduced), reduced  # type: ignore[attr-defined]  # no stub
+        make, arguments, state, items, pairs, *_ = list[Any](reduced) + [None] * 3
+        return "object", make, arguments, state, tuple(items or ()), tuple(pairs or ())
+
+    def _definition(self, item: Any) -> tuple[Any, ...]:
+        label = "definition", main_as_one(str(item.__module__)), item.__qualname__
+        is_own = type(item) is FunctionType and _is_own(item)
+        is_given = not is_own and (is_installed(item) or item.__module__ == "builtins")
+        if is_given or (self._depth == BY_NAME and "<" not in item.__qualname__):
+            return (label,)
+        if isinstance(item, type):
+            return label, type(item), item.__bases__, _members(item)
+        if type(item) is _CACHED:
+            return label, item.__wrapped__
+        known, used = item.__globals__, {}
+        is_of_module = getattr(sys.modules.get(known.get("__name__")), "__dict__", None) is known
+        is_of_module |= known.get("__name__") == "__mp_main__"  # a spawned worker's module is a copy of them
+        if not is_of_module or (is_own and self._depth == WITH_GLOBALS):
+            used = {name: known[name] for name in global_names(item.__code__) if name in known}
+            used |= overlooked_variables(item, used)
+        code = item.__code__ if is_own or not is_of_module else (known["__name__"], item.__code__.co_qualname)
+        cells = dict(zip(item.__code__.co_freevars, item.__closure__ or (), strict=True))
+        return label, code, item.__defaults__, item.__kwdefaults__, *map(_counted, (vars(item), cells, used))
+
+
+def _digest(data: Any) -> bytes:
+    return hashlib.blake2b(data, digest_size=DIGEST_BYTES).digest()
+
+
+def _is_own(function: FunctionType) -> bool:
+    name = main_as_one(str(function.__globals__.get("__name__")))
+    return name == "__main__" or LOCAL_MODULES.is_local(name)
+
+
+def _is_flat(item: Any) -> bool:
+    """Return whether something holds only atoms and tuples of them."""
+    values: Collection[Any] = () if type(item) in _ATOMS else item.items() if type(item) is dict else item
+    while kinds := set(map(type, values)) - _ATOMS:
+        if kinds != {tuple}:
+            return False
+        values = [inner for one in values if type(one) is tuple for inner in one]
+    return True
+
+
+def _counted(variables: Any) -> tuple[tuple[str, Any], ...]:
+    return tuple([(name, variables[name]) for name in sorted(variables.keys() - _OF_PYTHON)])
+
+
+def _members(kind: Any) -> object:
+    """Return what the program has put into a class, without what the standard library makes of that."""
+    members, is_enum = dict[str, Any](), issubclass(kind, enum.Enum)
+    is_generated = is_enum or not vars(kind).keys().isdisjoint(["__dataclass_fields__", "_field_defaults"])
+    for name, value in vars(kind).items():
+        function = getattr(value, "__func__", value)
+        if is_generated and name[0] == "_" and type(function) is FunctionType:
+            if not _is_own(function) or function.__code__.co_filename.startswith("<"):
+                continue
+        elif is_enum and (name[0] == name[-1] == "_" or name in kind.__members__):
+            continue
+        if not isinstance(value, MemberDescriptorType | GetSetDescriptorType):
+            members[name] = None if is_generated and name in vars(kind).get("_fields", ()) else value
+    fields = dataclasses.fields(kind) if dataclasses.is_dataclass(kind) else ()
+    return (
+        _counted(members),
+        [(one.name, one.default, one.default_factory) for one in fields],
+        dict(kind.__members__) if is_enum else getattr(kind.__new__, "__defaults__", None),
+    )
