@@ -22,6 +22,8 @@ Key: TypeAlias = tuple[int, int]
 
 _PAUSE_S: Final = 0.1
 """If no task of a session runs for so long, its program is taken to work."""
+_POOLED_SHARE: Final = 0.9
+"""A script may also have small pools that never opened a job."""
 _SAMPLES_MIN: Final = 3
 _LINK_BYTES_MIN: Final = 5e6
 
@@ -99,6 +101,9 @@ def _problem(job: JobModel, models: list[JobModel], runs: list[_Run], has_childr
         return "has tasks that wait for tasks of their own, which is not simulated; name one of those jobs"
     counts = [one.summary.get("chunks", one.summary["tasks"])["done"] for one in models]
     has_expired = "sessions" in row and (models == [job] or sum(counts) < row["sessions"]["tasks"]["done"])
+    pooled = sum([one.summary["tasks"]["done"] for one in models if "chunks" in one.summary])
+    if "calls" in row and (models == [job] or pooled < _POOLED_SHARE * row["calls"]["done"]):
+        return "has pools whose times are not kept; run the script under `swarm python`, and predict that"
     if has_expired or len(runs) < max(sum(counts), 1):
         return "lacks the times of some tasks; run it again, with fewer if it is huge, and predict at once"
     return ""

@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from swarm.cli.recordings.jobs import read_job
+from swarm.errors import SwarmError
 from tests.apart import mesh_apart
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
@@ -123,9 +125,21 @@ def test_a_map_has_its_times_files_and_nodes(mesh):
 def test_a_script_has_its_tasks_and_the_serial_part_between_them(mesh):
     Path("job.py").write_text(SESSION)
     swarm("submit", "job.py")
-    (job,) = [one["job"] for one in mesh.call("jobs", {}) if "script" in one]
+    *_, job = [one["job"] for one in mesh.call("jobs", {}) if "script" in one]
     assert predict(job, "--add", "4xpi5")["parts_s"]["serial"] > 2.5
     names = [one["name"] for one in json.loads(Path("study/workload.json").read_text())["tasks"]]
     calls = [at for at, name in enumerate(names) if "call" in name]
     assert len(calls) == 8
     assert "(client)" in names[calls[3] : calls[4]]
+
+
+def test_a_spread_script_has_the_batches_of_its_pool(mesh):
+    Path("job.py").write_text(
+        PROGRAM.replace("import click", "pass") + "    time.sleep(3)  # for the last report\n"
+    )
+    swarm("submit", "--spread", "job.py", "x")
+    predict(job := [one["job"] for one in mesh.call("jobs", {}) if "script" in one][-1])
+    tasks = json.loads(Path("study/workload.json").read_text())["tasks"]
+    assert len([one for one in tasks if one["name"] == "call"]) > 1
+    with pytest.raises(SwarmError, match="swarm python"):  # once the leader has forgotten the pool
+        read_job(lambda op, args: [] if op == "jobs" else mesh.call(op, args), job)
