@@ -56,7 +56,7 @@ def test_ten_times_the_files_cost_at_most_twice_as_much(tmp_path, capsys, per_fo
 
 
 PHOTOS = """
-import json, multiprocessing, os, pathlib, resource, sys, time
+import json, multiprocessing, os, pathlib, time
 
 def work(number):
     began = time.time()
@@ -74,7 +74,7 @@ if __name__ == "__main__":
         "longest_gap_s": max(b - a for a, b in zip(local, local[1:])),
         "on_nodes": len(calls) + 1 - len(local),
         "cpu_s": time.process_time(),
-        "peak_mib": resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024,
+        "peak_mib": int(pathlib.Path("/proc/self/status").read_text().split("VmHWM:")[1].split()[0]) / 1024,
     }
     print(json.dumps({name: round(value, 2) for name, value in figures.items()}))
 """
