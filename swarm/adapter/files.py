@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from swarm.client.specs.held_writes import HeldWrites, holding_writes
 from swarm.trees.changes import Snapshot
+from swarm.trees.layout import FOLDERS_VARIABLE
 from swarm.trees.privacy import is_home
 from swarm.trees.returned import save_files, written_files
 from swarm.trees.selection import Selection, mentions_of
@@ -18,7 +19,6 @@ from swarm.workspace.capture import is_unlisted
 from swarm.workspace.errors import CHANGED, Outdated, Refused
 from swarm.workspace.folders.added import folders_among
 from swarm.workspace.folders.advice import is_users, path_to_send
-from swarm.workspace.folders.layout import FOLDERS_VARIABLE
 from swarm.workspace.project import Workspace
 
 if TYPE_CHECKING:

@@ -12,9 +12,9 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import IO, Any, Final, final
 
+from swarm.trees.layout import is_within
 from swarm.wire.codec import pack, unpack_untrusted
 from swarm.workspace.errors import CHANGED, ClientGone, ClientRefused, FileUnavailable
-from swarm.workspace.folders.layout import is_within
 from swarm.workspace.manifest import ON_DEMAND, WITHHELD, Entry, Manifest
 from swarm.workspace.packs import CHUNK_BYTES_MAX, MAGIC, Pack, chunks_in
 from swarm.workspace.source import CHUNKS, RECIPES

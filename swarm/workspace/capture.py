@@ -14,9 +14,9 @@ from typing import Final, NamedTuple, final
 from swarm.core.errors import ConfigError
 from swarm.formats.file_names import IS_WINDOWS, mode_for_nodes
 from swarm.trees.ignore_files import IGNORE_FILE, IGNORE_FILES, IgnoreRules, is_cache
+from swarm.trees.layout import steps_to
 from swarm.trees.privacy import OTHERS_READ, composed, leads_to_private
 from swarm.workspace import manifest
-from swarm.workspace.folders.layout import steps_to
 from swarm.workspace.manifest import HIDDEN, IGNORED, ON_DEMAND, OUTSIDE, PRIVATE, UNREADABLE, WITHHELD, Entry
 from swarm.workspace.paths import is_filled
 

@@ -13,7 +13,7 @@ import msgpack
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE
-from swarm.workspace.folders.layout import Layout, layout_untrusted, steps_to
+from swarm.trees.layout import Layout, layout_untrusted, steps_to
 
 ENTRIES_MAX: Final = 200_000
 UNASKED_BYTES_MAX: Final = 100_000_000

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Container, Iterator, Mapping
 from typing import Final, final
 
-from swarm.workspace.folders.layout import Layout
+from swarm.trees.layout import Layout
 from swarm.workspace.manifest import ENTRIES_MAX, Entry
 from swarm.workspace.observations import Observations, version_of
 from swarm.workspace.opens import CHANGING_FLAGS, LIST, NETWORK, OPEN, REMOVE, RUN, Request

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final, final
 
-from swarm.workspace.folders.layout import FOLDERS_VARIABLE
+from swarm.trees.layout import FOLDERS_VARIABLE
 
 TREE_PREFIX: Final = "workspace-"
 UNOBSERVED: Final = "/././."

@@ -20,6 +20,7 @@ from typing import Any, Final, final
 
 from swarm.core.errors import ConfigError
 from swarm.trees.ignore_files import IGNORE_FILES, IgnoreRules
+from swarm.trees.layout import FOLDERS_VARIABLE, is_within, steps_to
 from swarm.trees.privacy import OTHERS_READ, composed, is_home, is_key
 from swarm.trees.selection import ELSEWHERE, Selection, mentions_of
 from swarm.trees.walk import listed
@@ -29,7 +30,6 @@ from swarm.workspace.errors import CHANGED
 from swarm.workspace.folder_orders import ORDERS
 from swarm.workspace.folders.added import AddedFolders, folders_among, is_above
 from swarm.workspace.folders.advice import entry_to_send, is_users, path_to_send
-from swarm.workspace.folders.layout import FOLDERS_VARIABLE, is_within, steps_to
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import (
     AHEAD,

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import final
 
 from swarm.trees.changes import STAGING_PREFIX, Written, written_at
+from swarm.trees.layout import Layout
 from swarm.trees.originals import APPENDED, DELETED, Original
-from swarm.workspace.folders.layout import Layout
 from swarm.workspace.tree import LOCKED, Changes, Tree
 
 

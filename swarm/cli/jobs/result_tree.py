@@ -12,8 +12,8 @@ from swarm.cli.shared import complain
 from swarm.client.management.result_files import file_name, output_path, stage_result, writing_into
 from swarm.client.management.results import CREATED, Result
 from swarm.trees.changes import version_at
+from swarm.trees.layout import PARENT, from_result_name, is_within
 from swarm.trees.staging import Staged
-from swarm.workspace.folders.layout import PARENT, from_result_name, is_within
 
 
 @final

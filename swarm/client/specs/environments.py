@@ -60,12 +60,12 @@ from swarm.serialization.folders.archives import packed_files
 from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL, needs_in
 from swarm.serialization.serialize import dump_plain_call
 from swarm.trees.ignore_files import IGNORE_FILE, IgnoreRules, files_to_send, files_unasked
+from swarm.trees.layout import Layout
 from swarm.trees.selection import Selection
 from swarm.trees.walk import listed
 from swarm.wire.facts import digest_of
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import ENCODING_PICKLE, ENCODING_RAW, KIND_PYTHON
-from swarm.workspace.folders.layout import Layout
 from swarm.workspace.manifest import AHEAD, Entry, Manifest, manifest_untrusted
 from swarm.workspace.packs import manifest_in
 from swarm.workspace.project import Workspace

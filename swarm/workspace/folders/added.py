@@ -11,10 +11,10 @@ from typing import Final, final
 
 from swarm.core.errors import ConfigError
 from swarm.trees.ignore_files import IgnoreRules
+from swarm.trees.layout import Layout, is_within, steps_to
 from swarm.trees.privacy import is_home
 from swarm.workspace.capture import Capture, Rules, entry_of
 from swarm.workspace.folders.advice import is_users
-from swarm.workspace.folders.layout import Layout, is_within, steps_to
 from swarm.workspace.manifest import UNASKED, Entry
 from swarm.workspace.paths import UNOBSERVED
 

@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Final
 
 from swarm.trees.ignore_files import is_cache
+from swarm.trees.layout import is_within, steps_to
 from swarm.trees.privacy import is_home
 from swarm.workspace import manifest
-from swarm.workspace.folders.layout import is_within, steps_to
 from swarm.workspace.manifest import IGNORED, OUTSIDE, UNASKED, WITHHELD, Entry
 
 _SYSTEM: Final = (

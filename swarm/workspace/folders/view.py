@@ -8,7 +8,7 @@ import sys
 from collections.abc import Iterable
 from typing import final
 
-from swarm.workspace.folders.layout import Layout, is_within, steps_to
+from swarm.trees.layout import Layout, is_within, steps_to
 from swarm.workspace.opens import RUN, WHERE, Request
 
 

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from swarm.core.errors import ConfigError, DecodeError
+from swarm.trees.layout import Layout
 from swarm.workspace import manifest
-from swarm.workspace.folders.layout import Layout
 from swarm.workspace.manifest import HIDDEN, IGNORED, ON_DEMAND, PRIVATE, Header, Manifest, manifest_untrusted
 from swarm.workspace.project import Workspace
 

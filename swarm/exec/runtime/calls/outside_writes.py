@@ -24,7 +24,7 @@ from swarm.exec.ipc.withdrawal import CLAIM, WAITS
 from swarm.exec.runtime.client_requests import is_traced
 from swarm.formats.terminal import printable
 from swarm.trees.changes import version_at, version_of
-from swarm.workspace.folders.layout import PARENT
+from swarm.trees.layout import PARENT
 from swarm.workspace.paths import is_filled
 
 _OF_EXECUTOR: Final = re.compile(r"work|working_dir|workspace-\w{8}|environment|own-.*|\.tmp")

@@ -32,6 +32,7 @@ from swarm.exec.runtime.unfinished import stopping
 from swarm.exec.runtime.unfinished.task_files import TaskFiles
 from swarm.exec.runtime.workspace.open_files import has_proc, open_in
 from swarm.trees.changes import Version, version_of
+from swarm.trees.layout import from_result_name
 from swarm.trees.snapshots import SnapshotReader, pack_snapshot
 from swarm.trees.writer import TreeWriter, drafted
 from swarm.wire.facts import Output, digest_of
@@ -39,7 +40,6 @@ from swarm.wire.live import WARNING
 from swarm.wire.messages import ENCODING_RAW
 from swarm.wire.task_checkpoints import CHECKPOINT_SIZE_MAX
 from swarm.workspace.folder_orders import ORDERS
-from swarm.workspace.folders.layout import from_result_name
 
 _RAW_BYTES_MAX: Final = 16 * CHECKPOINT_SIZE_MAX
 _PAUSE_FACTOR: Final = 20

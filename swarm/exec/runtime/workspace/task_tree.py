@@ -36,6 +36,7 @@ from swarm.exec.runtime.workspace import locked_opens
 from swarm.exec.runtime.workspace.open_files import open_to_write
 from swarm.exec.runtime.workspace.watcher import Watcher
 from swarm.trees.changes import Written
+from swarm.trees.layout import FOLDERS_VARIABLE
 from swarm.trees.originals import Original
 from swarm.trees.walk import listed, walk
 from swarm.wire.facts import CANNOT_FETCH, Failure, digest_of
@@ -44,7 +45,6 @@ from swarm.wire.messages import ENCODING_RAW, ERROR_TASK, KIND_PYTHON
 from swarm.workspace import opens
 from swarm.workspace.errors import NeedsPrivileges
 from swarm.workspace.folder_orders import ORDERS
-from swarm.workspace.folders.layout import FOLDERS_VARIABLE
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import Header
 from swarm.workspace.paths import TREE_PREFIX, Relocation

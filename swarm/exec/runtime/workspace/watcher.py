@@ -39,6 +39,7 @@ from swarm.exec.runtime.workspace.open_files import OpenFiles, has_proc, held_am
 from swarm.exec.runtime.workspace.outside_effects import guard_effects
 from swarm.serialization.folders.directories import pack_directory
 from swarm.trees.changes import Written
+from swarm.trees.layout import Layout
 from swarm.trees.originals import CLAIMED, Original, pack_originals
 from swarm.wire.codec import pack
 from swarm.wire.facts import digest_of
@@ -52,7 +53,6 @@ from swarm.workspace.errors import (
     Outdated,
     Refused,
 )
-from swarm.workspace.folders.layout import Layout
 from swarm.workspace.folders.view import ClientView
 from swarm.workspace.gate import Gate
 from swarm.workspace.inotify import FolderEvents
