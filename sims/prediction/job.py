@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Final
 
+from sims.prediction.coarsening import coarsened
 from sims.prediction.machines import Machines
 from sims.prediction.result import Prediction, split
 from sims.runs.running import run
@@ -19,6 +20,9 @@ SITES: Final = ("client", "nodes")
 _SIMULATED_S: Final = 300.0
 _TASK_MIN_S: Final = 0.2
 """A longer job is sped up, as long as its tasks dwarf the messages about them."""
+_BAG_MIN: Final = 400
+_TASKS_PER_CORE: Final = 20
+"""A bag is merged into no fewer tasks, in all and for the slowest core."""
 
 
 @dataclass(frozen=True)
@@ -51,12 +55,17 @@ class JobModel:
         scenario = self.on(machines)
         (workload,) = scenario.workloads
         graph, hosts = graph_of(workload), [one for one in machines.hosts if one.cores]
+        capacity = sum([one.speed * one.cores * (one.count or 1) for one in hosts])
+        if not scenario.faults:  # a merged task would lose more work
+            count = round(_TASKS_PER_CORE * capacity / min([one.speed for one in hosts]))
+            graph = coarsened(graph, max(count, _BAG_MIN))
+            scenario = replace(scenario, workloads=(replace(workload, graph=graph),))
         own_s = [
             one * (name != CLIENT) for name, one in zip(graph.task_names, graph.durations_s, strict=True)
         ]
         client_s = sum(graph.durations_s) - sum(own_s)
         bounds = {
-            "cores": graph.work_s() / sum([one.speed * one.cores * (one.count or 1) for one in hosts]),
+            "cores": graph.work_s() / capacity,
             "tasks": graph.with_durations(own_s).critical_path_s() / max([one.speed for one in hosts]),
         }
         most = min((max(bounds.values()) + client_s) / _SIMULATED_S, sum(own_s) / len(own_s) / _TASK_MIN_S)
