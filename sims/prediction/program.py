@@ -91,6 +91,7 @@ class Program:
         has_snapshot: whether the client loads them once more, too.
         package_bytes: the size of its installed packages.
         is_remote, is_checked: `--remote`, and the opposite of `--unchecked`.
+        is_submitted: whether it runs in the mesh, where the first host takes calls as any node does.
     """
 
     serial_s: float = 0.0
@@ -101,6 +102,7 @@ class Program:
     package_bytes: int = 0
     is_remote: bool = False
     is_checked: bool = True
+    is_submitted: bool = False
 
     def __post_init__(self) -> None:
         _check_numbers(self, core_share=(0.01, 1), setup_s=(0, 600))
@@ -131,13 +133,13 @@ class PoolModel:
     def predict(self, machines: Machines) -> Prediction:
         """Return its time on some machines; ConfigError if it cannot run there."""
         program, first = self.program, machines.hosts[0]
-        if not first.cores or first.speed != 1 or first.count > 1:
+        if not program.is_submitted and (not first.cores or first.speed != 1 or first.count > 1):
             raise ConfigError(
                 f"{first.name!r} runs the program; keep it as one machine with cores and speed 1"
             )
         house = self._house(machines)
         spread = {at: one for at, one in enumerate(self.rounds) if house.nodes and not one.is_local}
-        scaled = [_scaled(one, house, len(spread)) for one in spread.values()]
+        scaled = [_scaled(one, house, len(spread), program.is_remote) for one in spread.values()]
         # The first pass has the start of the nodes, which must count only once.
         passes = scaled + [one for one in scaled if one.weight > 1]
         outcome = self._simulate(house, passes, scaled, 0)
@@ -153,7 +155,7 @@ class PoolModel:
         )
         for at, one in enumerate(self.rounds):
             seconds = simulated[at] / one.repeat if at in simulated else one.alone_s()
-            bounds = {"local": seconds} if one.is_local else _bounds_s(one, house)
+            bounds = {"local": seconds} if one.is_local else _bounds_s(one, house, program.is_remote)
             if at in simulated and not outcome.account.spent_s and max(bounds.values()) < seconds * 0.9:
                 bounds = {"short": seconds}  # the scheduler has not even connected
             for cause, part_s in split(max(seconds + one.extra_s, one.main_s), bounds).items():
@@ -176,11 +178,11 @@ class PoolModel:
                 install_s=install_s / host.speed * (ADDED in host.tags),
                 cpu_s=1 / host.speed,
             )
-            for host in machines.hosts[1:]
+            for host in machines.hosts[0 if program.is_submitted else 1 :]
             for name in host.host_names()
             if host.cores
         ]
-        cores = math.ceil(machines.hosts[0].cores)
+        cores = math.ceil(machines.hosts[0].cores) or 1
         return House(cores, nodes, machines.bytes_per_s, machines.round_trip_s, program.core_share)
 
     def _simulate(
@@ -203,9 +205,10 @@ class PoolModel:
             ) from None
 
 
-def _bounds_s(one: Round, house: House) -> dict[str, float]:
+def _bounds_s(one: Round, house: House, is_remote: bool) -> dict[str, float]:
     """Return the times below which a round cannot go, by their causes."""
-    speeds = [1.0] * one.workers + [one.speed_on(node) for node in house.nodes for _ in range(node.slots)]
+    workers = 0 if is_remote and house.nodes else one.workers
+    speeds = [1.0] * workers + [one.speed_on(node) for node in house.nodes for _ in range(node.slots)]
     speeds.sort(reverse=True)
     work_s, count = one.work_s(), sum(one.counts)
     carried = house.bytes_per_s * work_s / count / one.size_bytes if one.size_bytes else math.inf
@@ -213,14 +216,15 @@ def _bounds_s(one: Round, house: House) -> dict[str, float]:
         "cores": work_s / sum(speeds),
         "size": work_s / sum(speeds[: one.limit or None]),
         "tasks": max(max(one.calls_s) / speeds[0], work_s / sum(speeds[:count])),
-        "link": work_s / (one.workers + carried),
+        "link": work_s / (workers + carried) if work_s else 0.0,
         "serial": one.main_s,
     }
 
 
-def _scaled(one: Round, house: House, round_count: int) -> _Scaled:
+def _scaled(one: Round, house: House, round_count: int, is_remote: bool) -> _Scaled:
     """Shrink a long round: first the number of its calls, then their times and sizes."""
-    factor = max(max(_bounds_s(one, house).values()) / max(_SIMULATED_S / round_count, _ROUND_S), 1.0)
+    least_s = max(_bounds_s(one, house, is_remote).values())
+    factor = max(least_s / max(_SIMULATED_S / round_count, _ROUND_S), 1.0)
     count, slots = sum(one.counts), one.workers + sum([node.slots for node in house.nodes])
     calls, chunk_size = one.merged(
         max(int(min(count / factor, _CALLS_MAX / round_count)), _CALLS_PER_SLOT * slots)

@@ -46,16 +46,16 @@ def cancel_earlier_runs() -> None:
         _has_cancelled[0] = True
 
 
-def report_calls(mesh: Mesh, done: int, total: int | None) -> None:
+def report_calls(mesh: Mesh, done: int, total: int | None, times: bytes = b"") -> None:
     """In a submitted script, report the calls of all its pools, as `OpenJob.report_items` does for a job.
 
-    It waits up to 2 s, and never raises.
+    `times` is kept with the job for `swarm sim predict`. It waits up to 2 s, and never raises.
     """
     from swarm.client.jobs.reruns import script_job
 
     if script := script_job():
         with contextlib.suppress(SwarmError, TimeoutError):
-            mesh.call("items", {"script": script, "done": done, "total": total}, _ANSWER_S)
+            mesh.call("items", {"script": script, "done": done, "total": total, "times": times}, _ANSWER_S)
 
 
 @contextlib.contextmanager

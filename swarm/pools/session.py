@@ -22,6 +22,7 @@ from swarm.errors import ConnectionLost, LocalProtocolError
 from swarm.pools.calls import NeedsClient
 from swarm.pools.driver import call_counts, stop_all
 from swarm.pools.options import may_spread, options
+from swarm.pools.recording.recorder import recorder
 from swarm.pools.summary import say
 
 NODES_AGE_S: Final = 2.0
@@ -56,7 +57,7 @@ class Session:
         self.workers: dict[tuple[str, bytes], str] = {}
         self.endings: Final[set[Any]] = set()
         self._rows: list[dict[str, Any]] = []
-        self._rows_due_s = 0.0
+        self._rows_due_s, self._times = 0.0, b""
         self._is_exiting = threading.Event()
         self._closer = threading.Thread(target=self._close, name="swarm exit", daemon=True)
         self._closer.start()  # Python 3.12 starts no thread while it exits
@@ -92,7 +93,7 @@ class Session:
         is_exiting = False
         while not is_exiting:
             is_exiting = self._is_exiting.wait(_REPORT_S if "SWARM_JOB" in os.environ else None)
-            report_calls(self.mesh, *call_counts())
+            report_calls(self.mesh, *call_counts(), self._times)
         for end in list(self.endings):
             end()
         if self.mesh.is_private:
@@ -102,6 +103,7 @@ class Session:
     def _exit(self) -> None:
         if may_spread():
             stop_all()
+            self._times = recorder.packed() if "SWARM_JOB" in os.environ else b""
             self._is_exiting.set()
             self._closer.join(_SCRIPT_EXIT_S if "SWARM_JOB" in os.environ else _EXIT_S)
 

@@ -6,13 +6,14 @@ import itertools
 import math
 import os
 import statistics
-from collections import defaultdict
+from collections import Counter
 from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, NamedTuple, TypeAlias
 
+from swarm.cli.recordings.hosts import Total, hosts_of
+from swarm.cli.recordings.scripts import script_record
 from swarm.cli.shared import connect
-from swarm.client.node_rows import why_unavailable
 from swarm.client.views.job_model import JobModel, group_name
 from swarm.core.errors import ConnectFailed, SwarmError
 from swarm.scheduler.jobs.history import RUN_DONE
@@ -22,9 +23,6 @@ Key: TypeAlias = tuple[int, int]
 
 _PAUSE_S: Final = 0.1
 """If no task of a session runs for so long, its program is taken to work."""
-_POOLED_SHARE: Final = 0.9
-"""A script may also have small pools that never opened a job."""
-_SAMPLES_MIN: Final = 3
 _LINK_BYTES_MIN: Final = 5e6
 
 
@@ -57,6 +55,8 @@ def read_job(call: Callable[[str, dict[str, Any]], Any], identity: str) -> dict[
     """Return the record of a job, with the sessions of a script in its place; raises SwarmError."""
     job = JobModel(identity).refresh(call)
     row = job.summary
+    if row["state"] == "done" and row.get("calls", {}).get("done"):
+        return script_record(row, call("job", {"job": row["job"], "costs": 0}), call("nodes", {}))
     children = [one["job"] for one in call("jobs", {}) if one.get("parent") == row["job"]]
     models = [JobModel(one).refresh(call) for one in children if "script" in row]
     models = [one for one in models if one.nodes] or [job]
@@ -71,7 +71,8 @@ def read_job(call: Callable[[str, dict[str, Any]], Any], identity: str) -> dict[
                 raise SwarmError("the leader's release does not tell the sizes of tasks; run `swarm upgrade`")
             costs.update({(number, index): _Costs(*rest) for index, *rest in page["costs"]})
             first = page["next"]
-    hosts, speed = _hosts(call("nodes", {}), runs, page["home"], page["is_map"])
+    slots = Counter([node for node, _ in {(one.node, one.slot) for one in runs}])
+    hosts, speed = hosts_of(call("nodes", {}), _totals(runs, page["is_map"]), slots, page["home"])
     is_driven = page["is_session"] or len(models) > 1
     downloads = _downloads(models)
     span_s = max([one.end for one in runs]) - min([one.began for one in runs + downloads])
@@ -101,10 +102,11 @@ def _problem(job: JobModel, models: list[JobModel], runs: list[_Run], has_childr
         return "has tasks that wait for tasks of their own, which is not simulated; name one of those jobs"
     counts = [one.summary.get("chunks", one.summary["tasks"])["done"] for one in models]
     has_expired = "sessions" in row and (models == [job] or sum(counts) < row["sessions"]["tasks"]["done"])
-    pooled = sum([one.summary["tasks"]["done"] for one in models if "chunks" in one.summary])
-    if "calls" in row and (models == [job] or pooled < _POOLED_SHARE * row["calls"]["done"]):
-        return "has pools whose times are not kept; run the script under `swarm python`, and predict that"
-    if has_expired or len(runs) < max(sum(counts), 1):
+    if has_expired:
+        return (
+            "has tasks whose times have expired; predict right after the next run, and keep them with --out"
+        )
+    if len(runs) < max(sum(counts), 1):
         return "lacks the times of some tasks; run it again, with fewer if it is huge, and predict at once"
     return ""
 
@@ -134,28 +136,8 @@ def _downloads(models: list[JobModel]) -> list[_Run]:
     )
 
 
-def _hosts(
-    rows: list[dict[str, Any]], runs: list[_Run], home: list[str], is_map: bool
-) -> tuple[list[dict[str, Any]], float]:
-    """Return the machines with their speeds over that of the first, the submitter's; and its own speed."""
-    times: defaultdict[str, defaultdict[str, list[float]]] = defaultdict(lambda: defaultdict(list))
-    for run in runs:
-        times[run.node]["" if is_map else group_name(run.name)].append(run.end - run.began)
-    known = {one["name"]: one for one in rows if one["name"] in times or not why_unavailable(one)}
-    names = sorted({*times, *known}, key=lambda name: (-sum(map(len, times[name].values())), name))
-    told = {name: known.get(name, {}).get("speed") or 1.0 for name in names}
-    busiest, hosts = times[names[0]], list[dict[str, Any]]()
-    for name in sorted(names, key=lambda one: one not in home):
-        alike = {kind: own for kind, own in times[name].items() if kind in busiest}
-        own_s = sum(map(sum, alike.values()))
-        there_s = sum([len(own) * statistics.fmean(busiest[kind]) for kind, own in alike.items()])
-        is_measured = sum(map(len, alike.values())) >= _SAMPLES_MIN and min(own_s, there_s) > 0
-        speed = there_s / own_s if is_measured else told[name] / told[names[0]]
-        cores = known.get(name, {}).get("slots") or len({run.slot for run in runs if run.node == name})
-        hosts.append(
-            {"name": name, "cores": cores, "speed": speed, "is_estimate": bool(hosts) and not is_measured}
-        )
-    return [one | {"speed": one["speed"] / hosts[0]["speed"]} for one in hosts], told[hosts[0]["name"]]
+def _totals(runs: list[_Run], is_map: bool) -> list[Total]:
+    return [Total(one.node, "" if is_map else group_name(one.name), 1, one.end - one.began) for one in runs]
 
 
 def _link_rate(runs: list[_Run], downloads: list[_Run], costs: dict[Key, _Costs]) -> float:

@@ -27,6 +27,8 @@ from swarm.pools.usage import Usage
 
 VERSION: Final = 1
 ROUNDS_MAX: Final = 48
+SAMPLES_MIN: Final = 3
+"""Fewer calls say nothing about the speed of their node."""
 _BUCKETS_MAX: Final = 128
 _LOCK_S: Final = 2.0
 _SIZES_AFTER_S: Final = 0.1
@@ -44,6 +46,20 @@ class _Times:
 
     def add(self, position: int, count: int, seconds: float) -> None:
         self._merge(position // self._width, [count, seconds, count, seconds])
+        self._shrink()
+
+    def add_all(self, other: _Times, factor: float) -> None:
+        for key, (count, seconds, slow_count, slow_s) in other._buckets.items():
+            bucket = [count, seconds * factor, slow_count, slow_s * factor]
+            self._merge(key * other._width // self._width, bucket)
+        self._shrink()
+
+    def total(self) -> tuple[int, float]:
+        """Return the number of calls, and their seconds."""
+        buckets = self._buckets.values()
+        return sum([one[0] for one in buckets]), sum([one[1] for one in buckets])
+
+    def _shrink(self) -> None:
         while len(self._buckets) > _BUCKETS_MAX:
             self._width, self._buckets, before = 2 * self._width, {}, self._buckets
             for key, bucket in before.items():
@@ -75,11 +91,13 @@ class _Round:
         self.is_independent, self.is_helped, self.is_inline, self.has_source = True, False, False, False
         self.work_s: defaultdict[str, float] = defaultdict(float)
         self.means: defaultdict[str, Mean] = defaultdict(lambda: Mean(1.0))
+        self.node_times: defaultdict[str, _Times] = defaultdict(_Times)  # only in a submitted script
         self.kept_here: set[str] = set()
         self.sampled_s = self.waited_s = self.shared_bytes = 0.0
 
-    def add_calls(self, piece: Piece, count: int, seconds: float) -> None:
-        self.times.add(piece.chunk.number * self.chunk_size + piece.start, count, seconds)
+    def add_calls(self, piece: Piece, count: int, seconds: float, node: str | None = None) -> None:
+        times = self.times if node is None else self.node_times[node]
+        times.add(piece.chunk.number * self.chunk_size + piece.start, count, seconds)
         self.work_s[piece.function.name] += seconds
         if piece.function.is_local:
             self.kept_here.add(piece.function.name)
@@ -95,7 +113,17 @@ class _Round:
             self.means["values"].add(1, sum(own.values()) - shared + result)
             self.shared_bytes = shared + sum(object_sizes(work.function).values())
 
+    def merge_nodes(self) -> dict[str, tuple[int, float]]:
+        """Add the nodes' calls to `times` as if all were equally fast; return the total of each."""
+        totals = {node: times.total() for node, times in self.node_times.items()}
+        mean_s = sum([one[1] for one in totals.values()]) / sum([one[0] for one in totals.values()])
+        for node, (count, seconds) in totals.items():
+            factor = mean_s * count / seconds if count >= SAMPLES_MIN and seconds else 1.0
+            self.times.add_all(self.node_times[node], factor)
+        return totals
+
     def to_json(self, seconds: float) -> dict[str, Any]:
+        nodes = {"nodes": self.merge_nodes()} if self.node_times else {}
         name, runs, means = max(self.work_s, key=self.work_s.__getitem__), self.times.runs(), self.means
         read = means["read" if "read" in means else "read with imports"].value
         size = account.costs[name].size_bytes.value or read + means["written"].value + means["values"].value
@@ -119,6 +147,7 @@ class _Round:
             "main_s": round(min(own_s, seconds), 4),
             "alone_s": 0.0 if self.is_helped else round(seconds, 4),
             "repeat": 1.0,
+            **nodes,
         }
 
 
@@ -135,7 +164,7 @@ class Recorder:
         self._packages: set[str] = set()
         self._pool_count = self._module_count = self._added_count = self._done_count = 0
         self._ended_at = self._first_at = self._short_s = self._cpu_s = self._queued_s = 0.0
-        self._has_failed = self._has_snapshot = False
+        self._has_failed = self._has_snapshot = self._has_replayed = False
 
     def on_pool(self, has_snapshot: bool) -> None:
         """Handle the start of a pool; those of joblib take no snapshot."""
@@ -168,6 +197,15 @@ class Recorder:
         """Store the record of a program that has run for so long, if the home can be written."""
         self._guarded(self._save, seconds)
 
+    def packed(self) -> bytes:
+        """Return the record of a submitted script as compressed JSON, b"" if the recording has failed.
+
+        Its `seconds` reach from the first round to the last.
+        """
+        found: list[bytes] = []
+        self._guarded(lambda: found.append(self._pack()))
+        return b"".join(found)
+
     def to_json(self, seconds: float) -> dict[str, Any]:
         """Return the record of a program that has run for so long."""
         self._end_round()
@@ -187,6 +225,7 @@ class Recorder:
             "ended_at": time.time(),
             "seconds": round(seconds, 3),
             "unfinished": max(self._added_count - self._done_count, 0),
+            "has_replayed": self._has_replayed,
             "cores": account.cores,
             "nodes": list(self._nodes.values()),
             "modules": sorted(self._packages - sys.stdlib_module_names - {"swarm"}),
@@ -206,6 +245,13 @@ class Recorder:
             self._has_failed = True
         finally:
             self._lock.release()
+
+    def _pack(self) -> bytes:
+        import json
+        import zlib
+
+        self._end_round()
+        return zlib.compress(json.dumps(self.to_json(self._ended_at - self._first_at)).encode())
 
     def _save(self, seconds: float) -> None:
         folder = runs_folder(options.environ)
@@ -265,8 +311,12 @@ class Recorder:
             current.is_helped, costs = True, batch.function.costs
             speed = _speed(costs.nodes[batch.node.name])
             call_s = batch.run_s / count * speed or costs.local.value or batch.run_s / count
+            node = None
+            if _IS_SUBMITTED:  # no local worker tells the nodes' speeds
+                node, call_s = batch.node.name, batch.run_s / count
+                self._has_replayed |= batch.record is not None
             for piece in batch.pieces:
-                current.add_calls(piece, piece.count, piece.count * call_s)
+                current.add_calls(piece, piece.count, piece.count * call_s, node)
 
     def _end_round(self) -> None:
         current, self._round, now = self._round, None, time.monotonic()
@@ -320,5 +370,6 @@ def _own_cpu_s() -> float:
     return time.process_time() - account.spent_s - account.packages_s
 
 
+_IS_SUBMITTED: Final = "SWARM_JOB" in os.environ
 _NAME: Final = os.path.basename(str(sys.argv[0])) if sys.argv else ""
 recorder: Final = Recorder()

@@ -33,6 +33,7 @@ NAMES_MAX: Final = 1000
 UNLISTED: Final = 0xFFFF
 """In place of a name beyond `NAMES_MAX`, and the largest value of the short fields."""
 SECONDS_MAX: Final = 1e12
+POOL_TIMES_BYTES_MAX: Final = 128 * 1024
 
 
 @final
@@ -50,6 +51,7 @@ class History:
             a report came. The clocks of boards without a battery may be years off.
         default_lag: that of other nodes in an archive; None for a job that is not read from one.
         forgotten: by name, [done, failed] of the tasks that checkpoints took out of the job.
+        pool_times: what a script reported of its pools at its exit. Only `swarm sim predict` reads it.
     """
 
     def __init__(self) -> None:
@@ -63,6 +65,7 @@ class History:
         self.lags: Final[dict[NodeId, float]] = {}
         self.default_lag: float | None = None
         self.forgotten: Final[dict[str, list[int]]] = {}
+        self.pool_times = b""
 
     def note_completion(self, task: Task, completion: Completion, now: float) -> None:
         """Take a run that has ended; to be called before the job takes it."""
@@ -120,9 +123,12 @@ class History:
         return rows
 
     def to_wire(self, names: dict[NodeId, str], wall_offset_s: float) -> list[object]:
-        """Return what an archive keeps: [runs, dropped, names, nodes, default lag]."""
+        """Return what an archive keeps: [runs, dropped, names, nodes, default lag], and any pool times."""
         nodes = self.node_rows(names, wall_offset_s)
-        return [bytes(self.runs), self.dropped, list(self.names), nodes, -wall_offset_s]
+        fields: list[object] = [bytes(self.runs), self.dropped, list(self.names), nodes, -wall_offset_s]
+        if self.pool_times:
+            fields.append(self.pool_times)
+        return fields
 
     def restore(self, body: Body) -> None:
         """Take what `to_wire` gave; raises DecodeError."""
@@ -139,6 +145,8 @@ class History:
             self.node_names[node] = row.take_text()
             self.lags[node] = row.take_number()
         self.default_lag = body.take_number()
+        if body.has_more():
+            self.pool_times = body.take_bytes()
 
     def _add_seen(
         self, task: Task, attempt: int, node: NodeId, outcome: int, since: float, now: float

@@ -14,6 +14,7 @@ from swarm.core.effects import Message
 from swarm.core.errors import DecodeError
 from swarm.core.ids import JOB_ID_SIZE, ids_beginning
 from swarm.scheduler.jobs.checkpoints import propose
+from swarm.scheduler.jobs.history import POOL_TIMES_BYTES_MAX
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.leader.components import Components
 from swarm.scheduler.leader.job_rows import submission_time
@@ -151,6 +152,9 @@ class Requests:
             counts = (done, max(done, total) if isinstance(total, int) else -1)
             if script:
                 job.pool_calls = counts
+                times = asked.args.get("times")
+                if isinstance(times, bytes) and len(times) <= POOL_TIMES_BYTES_MAX:
+                    job.history.pool_times = times
             else:
                 job.items = counts
         return (True, None)

@@ -56,6 +56,7 @@ def costs_of(job: Job, first: object, names: dict[NodeId, str]) -> dict[str, obj
         "next": None,
         "is_map": job.is_map(),
         "is_session": job.is_session,
+        "pool_times": job.history.pool_times,
     }
     page["home"] = [names.get(node, "") for node in job.home]
     room, start = TASKS_PAGE, min(max(first, 0), job.task_count) if isinstance(first, int) else 0

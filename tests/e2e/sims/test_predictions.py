@@ -133,13 +133,17 @@ def test_a_script_has_its_tasks_and_the_serial_part_between_them(mesh):
     assert "(client)" in names[calls[3] : calls[4]]
 
 
-def test_a_spread_script_has_the_batches_of_its_pool(mesh):
-    Path("job.py").write_text(
-        PROGRAM.replace("import click", "pass") + "    time.sleep(3)  # for the last report\n"
-    )
+def test_a_spread_script_keeps_the_times_of_its_pool(mesh):
+    Path("job.py").write_text(PROGRAM.replace("import click", "pass"))
     swarm("submit", "--spread", "job.py", "x")
-    predict(job := [one["job"] for one in mesh.call("jobs", {}) if "script" in one][-1])
-    tasks = json.loads(Path("study/workload.json").read_text())["tasks"]
-    assert len([one for one in tasks if one["name"] == "call"]) > 1
-    with pytest.raises(SwarmError, match="swarm python"):  # once the leader has forgotten the pool
-        read_job(lambda op, args: [] if op == "jobs" else mesh.call(op, args), job)
+    job = [one["job"] for one in mesh.call("jobs", {}) if "script" in one][-1]
+    # The jobs of its pools expire after a minute.
+    record = read_job(lambda op, args: [] if op == "jobs" else mesh.call(op, args), job)
+    (calls,) = record["program"]["rounds"]
+    assert sum(calls["counts"]) == 20
+    assert calls["size_bytes"] > 0
+    assert record["program"]["serial_s"] >= 0.5
+    report = predict(job, "--remove", record["hosts"][0]["name"])
+    assert [one["name"] for one in report["machines"]] == [record["hosts"][1]["name"]]
+    with pytest.raises(SwarmError, match="swarm python"):
+        read_job(lambda op, args: {} if "costs" in args else mesh.call(op, args), job)

@@ -5,11 +5,15 @@ import json
 import pytest
 
 from sims.__main__ import main
+from sims.prediction.coarsening import coarsened
 from sims.prediction.machines import Machines, link_rate
 from sims.prediction.program import PoolModel, Program, Round
 from sims.prediction.report import report_of
 from sims.prediction.study import Study, study_of, write_study
 from sims.scenario.mesh import HostGroup
+from sims.workload.graph import GraphBuilder
+from swarm.scheduler.jobs.history import History
+from swarm.wire.codec import Body
 
 LAPTOP = Machines((HostGroup(name="laptop"),))
 BAG = {"counts": (400,), "calls_s": (0.5,)}
@@ -33,6 +37,8 @@ def predicted(added="3xspeed=1", program=None, **fields):
         ({"added": "3xspeed=0.2"}, 125, "cores"),
         ({"added": "3xspeed=0.2", "wait_share": 1}, 50, "cores"),
         ({"added": "speed=1", "program": Program(core_share=0.5)}, 200 / 3, "cores"),
+        ({"program": Program(is_remote=True, is_checked=False, is_submitted=True)}, 50, "cores"),
+        ({"program": Program(is_remote=True), "added": "speed=0.25"}, 800, "cores"),
         ({"repeat": 100}, 5000, "cores"),
         ({"counts": (10**9,), "calls_s": (0.001,)}, 250_000, "cores"),
         ({"calls_s": (7200,)}, 720_000, "cores"),
@@ -55,6 +61,31 @@ def test_packages_delay_only_the_first_run_on_new_machines():
 def test_a_record_that_the_model_cannot_explain_gets_a_note():
     studies = [Study("a", PoolModel(Program(), (Round(**BAG),)), LAPTOP, seconds) for seconds in (210, 400)]
     assert [len(report_of(one, LAPTOP, False)["notes"]) for one in studies] == [0, 1]
+
+
+def test_large_bags_are_merged_but_keep_their_work_bytes_and_long_tasks():
+    builder, barrier = GraphBuilder("two bags"), []
+    for _ in range(2):
+        files = [builder.add("(input)", 0, (), [at], 0) for at in range(2000)]
+        bag = [
+            builder.add("f", 1 if at > 3 else 500, [(one, 0), *barrier], [7, 0])
+            for at, one in enumerate(files)
+        ]
+        barrier = [(builder.add("(client)", 3, [(one, 1) for one in bag], [0], 0), 0)]
+    graph = builder.build()
+    merged = coarsened(graph, 100)
+    assert 200 <= merged.task_names.count("f") <= 210
+    assert (merged.work_s(), sum(merged.sizes_bytes)) == (graph.work_s(), sum(graph.sizes_bytes))
+    assert merged.critical_path_s() == 1006
+    assert coarsened(graph, 2000) is graph
+
+
+@pytest.mark.parametrize("times", [b"", b"times"])
+def test_an_archive_keeps_the_times_of_pools(times):
+    history, restored = History(), History()
+    history.pool_times = times
+    restored.restore(Body(history.to_wire({}, 0.0)))
+    assert restored.pool_times == times
 
 
 def test_a_short_program_gains_nothing():
