@@ -428,10 +428,16 @@ def predict_command(
     from dataclasses import replace
 
     from sims.plotting.canvas import new_figure, save_figure
-    from sims.prediction.machines import link_rate
+    from sims.prediction.machines import BOARDS, ROUND_TRIP_MAX_S, link_rate
     from sims.prediction.report import draw_report, report_lines, report_of
     from sims.prediction.study import load_study, write_study
 
+    for count in [one for one in add if one.rstrip("x").isdecimal() and target.lower() in BOARDS]:
+        raise click.UsageError(f"--add {count} {target}: write it as {count.rstrip('x')}x{target}")
+    if round_trip is not None and round_trip > ROUND_TRIP_MAX_S:
+        raise click.UsageError(
+            f"--round-trip is {round_trip:g} s, over {ROUND_TRIP_MAX_S} s; write it as 10ms"
+        )
     figure = new_figure() if plot else None  # says before the runs that matplotlib is missing
     study = load_study(target, {key: one for key, one in (("SWARM_HOME", home), ("SWARM_MESH", mesh)) if one})
     machines = study.machines.changed(add, remove)

@@ -18,6 +18,7 @@ ADDED: Final = "added"
 """Tags of hosts. One that was added has none of the program's packages."""
 HOSTS_MAX: Final = 64
 CORES_MAX: Final = 256
+ROUND_TRIP_MAX_S: Final = 2
 BYTES_PER_S: Final = 12.5e6
 _NUMBER: Final = r"(\d{1,9}(?:\.\d*)?|\.\d+)"
 
@@ -37,7 +38,7 @@ class Machines:
 
     def __post_init__(self) -> None:
         check_range("the link's rate in bytes a second", self.bytes_per_s, 1e3, 1e12)
-        check_range("the round trip in seconds", self.round_trip_s, 0, 2)
+        check_range("the round trip in seconds", self.round_trip_s, 0, ROUND_TRIP_MAX_S)
         check_range("the first host's speed in `swarm nodes`", self.speed, 0.001, 1000)
         if not self.count():
             raise ConfigError("no machine is left; keep one, or add one with --add")

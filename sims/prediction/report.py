@@ -69,7 +69,8 @@ def report_lines(report: dict[str, Any]) -> list[str]:
         rows.append(("Recorded", f"{text} (simulated: {seconds_text(before['seconds'])})"))
     text = f"{seconds_text(seconds)} on {_counted(len(report['machines']), 'machine')}"
     if seconds and seconds != before["seconds"]:
-        text += f", {(report['recorded_s'] or before['seconds']) / seconds:.2f} times as fast"
+        # Against the recorded time, an error of the model would pass for a gain.
+        text += f", {before['seconds'] / seconds:.2f} times as fast"
     rows.append(("Predicted", text))
     if report["first_run_s"] > 1.02 * seconds:
         rows.append(

@@ -60,6 +60,8 @@ def load_study(target: str, variables: dict[str, str]) -> Study:
     if target.endswith(".toml"):
         return _read(Path(target))
     if target and os.path.isdir(target):  # noqa: PTH112 - Path raises for a name that is too long
+        if not os.path.lexists(Path(target, SCENARIO)):
+            raise ConfigError(f"{target!r} has no {SCENARIO}; name a folder that --out has written")
         return _read(Path(target, SCENARIO))
     command = [sys.executable, "-P", "-m", "swarm.cli.recordings", target]
     done = subprocess.run(command, env=os.environ | variables, capture_output=True, check=False)

@@ -42,8 +42,10 @@ def run_record(name: str) -> dict[str, Any] | None:
                 raise ConfigError(f"{path} is damaged; run the program under `swarm python` again") from None
     if name.isalnum():
         return None
-    which = f"of {name!r}" if name else "with a pool"
-    raise ConfigError(f"no run {which} is recorded; run `swarm python SCRIPT` first, or name a job")
+    which = f"of {name!r} with a pool" if name else "with a pool"
+    raise ConfigError(
+        f"no run {which} is recorded; run `swarm python SCRIPT` first, or name one of `swarm jobs`"
+    )
 
 
 def _completed(record: dict[str, Any]) -> dict[str, Any]:

@@ -8,7 +8,7 @@ from sims.__main__ import main
 from sims.prediction.coarsening import coarsened
 from sims.prediction.machines import Machines, link_rate
 from sims.prediction.program import PoolModel, Program, Round
-from sims.prediction.report import report_of
+from sims.prediction.report import report_lines, report_of
 from sims.prediction.study import Study, study_of, write_study
 from sims.scenario.mesh import HostGroup
 from sims.workload.graph import GraphBuilder
@@ -86,6 +86,23 @@ def test_an_archive_keeps_the_times_of_pools(times):
     history.pool_times = times
     restored.restore(Body(history.to_wire({}, 0.0)))
     assert restored.pool_times == times
+
+
+def test_the_error_of_the_model_is_no_gain():
+    study = Study("a", PoolModel(Program(), (Round(**BAG),)), LAPTOP, 400)
+    report = report_of(study, LAPTOP.changed(("speed=1",), ()), False)
+    assert f" {200 / report['seconds']:.2f} " in report_lines(report)[2]
+
+
+@pytest.mark.parametrize(
+    ("words", "fix"),
+    [(["--add", "4", "pi5"], "4xpi5"), (["."], "--out"), ([".", "--round-trip", "10"], "10ms")],
+)
+def test_a_likely_slip_gets_its_fix(tmp_path, monkeypatch, capsys, words, fix):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("SWARM_HOME", str(tmp_path))
+    assert main(["predict", *words]) == 2
+    assert fix in capsys.readouterr().err
 
 
 def test_a_short_program_gains_nothing():
