@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import resource
 import socket
 import sys
 import time
@@ -37,6 +36,8 @@ def host_name() -> str:
 
 def allow_descriptors() -> None:
     """Let this process open as many files and connections as it is allowed to ask for, and may need."""
+    import resource  # a client on Windows measures its speed with this package
+
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     wanted = DESCRIPTOR_COUNT if hard == resource.RLIM_INFINITY else min(DESCRIPTOR_COUNT, hard)
     if soft != resource.RLIM_INFINITY and soft < wanted:
