@@ -74,3 +74,18 @@ def test_a_tool_may_wrap_its_output_start_by_a_class_method_and_look_for_git(hou
     assert "--with .git" in errors  # its content stays on the laptop
     house.write("job.py", program.partition("print")[0] + "print(pool.apply(marker.os.listdir, ['.git']))")
     assert house.sh("swarm python --remote --unchecked job.py")[0] == "['HEAD']\n"
+
+
+def test_boards_round_sums_as_the_laptop_does(house):
+    house.write(
+        "sums.py",
+        "import multiprocessing, random\n"
+        "def call(seed):\n"
+        "    draw = random.Random(seed)\n"
+        "    return sum, [sum(draw.choice([draw.random(), x]) for _ in range(99)) for x in (.1, 3, .1j)]\n"
+        "if __name__ == '__main__':\n"
+        "    with multiprocessing.Pool() as pool: print(pool.map(call, range(60), 1))\n",
+    )
+    output, errors = house.sh("swarm python --remote sums.py")
+    assert output == house.sh("python sums.py")[0]
+    assert RAN in errors, errors

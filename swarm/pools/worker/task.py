@@ -28,6 +28,7 @@ from swarm.pools.snapshot.worker_values import Unseeded
 from swarm.pools.worker.history import History
 from swarm.pools.worker.output import Capture, Output
 from swarm.pools.worker.state import PackageWatch, globals_digest
+from swarm.pools.worker.summation import match_sum
 from swarm.pools.worker.transaction import Transaction
 
 _POOLS_MAX: Final = 2
@@ -116,6 +117,7 @@ class _Worker:
         self._state = pickle.loads(workers.paths_for_task(state))
         self._root = os.getcwd()
         enter_state(self._state, self._root)
+        match_sum(self._state.minor)
         os.environ["PATH"] = workers.path_with_own_python()
         self._folder, self._image = self._state.folder, workers.Image()
         self._variables: dict[str, str] = {}
