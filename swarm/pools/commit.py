@@ -24,6 +24,7 @@ from swarm.adapter.files import (
 )
 from swarm.adapter.reruns import between_checkpoints
 from swarm.pools.calls import Conflict, NeedsClient, UnfitNode
+from swarm.pools.options import options
 from swarm.pools.worker.transaction import Record
 
 _LINE_BYTES_MAX: Final = 4096
@@ -62,7 +63,7 @@ class Committer:
         path = Path(os.path.normpath(self._root / os.path.expanduser(ast.literal_eval(found[1]))))
         return (
             str(_outside(path, self._workspace.root))
-            if is_users(path, self._workspace.root, True)
+            if is_users(path, self._workspace.root, True) or _is_temporary(path, self._workspace.root)
             else reason
         )
 
@@ -149,9 +150,10 @@ def why_failed(error: BaseException) -> NeedsClient:
 
 def _outside(path: Path, root: Path) -> NeedsClient:
     """Return that a call uses a path outside the workspace, with the option that adds it if there is one."""
-    if path.parent == Path(tempfile.gettempdir()) and path.name.startswith(tempfile.gettempprefix()):
-        # The next run has another name for it, so no option helps.
-        return NeedsClient(f"it uses {str(path)!r}, which is outside the workspace and temporary")
+    if _is_temporary(path, root):
+        has_option = options.root and not options.temporary and "SWARM_JOB" not in os.environ
+        cure = "; to send it, add --with-temp" if has_option else ""
+        return NeedsClient(f"it uses {str(path)!r}, which is outside the workspace and temporary{cure}")
     wanted = path_to_send(path, root, is_wide=True)
     if not wanted.exists() and is_users(wanted.parent, root, True):  # the call creates it
         wanted = wanted.parent
@@ -161,6 +163,14 @@ def _outside(path: Path, root: Path) -> NeedsClient:
         return NeedsClient(f"it uses {str(path)!r}, which is outside the workspace")
     cure = f"to send it, add --with {shlex.quote(str(wanted))}"
     return NeedsClient(f"it uses {str(wanted)!r}, which is outside the workspace; {cure}")
+
+
+def _is_temporary(path: Path, root: Path) -> bool:
+    """Return whether a path looks like one from `tempfile`, which has another name in the next run."""
+    made = os.path.join(tempfile.gettempdir(), tempfile.gettempprefix())
+    return str(path).startswith(made) and not any(
+        [str(one).startswith(made) and path.is_relative_to(one) for one in root.parents]
+    )
 
 
 def _begin_alike(part: Path, target: Path) -> bool:

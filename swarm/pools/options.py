@@ -26,6 +26,7 @@ class Options:
         workers: the size of every pool; 0 follows the program, and -1 is the whole mesh.
         paths, variables: to send although they are hidden, ignored, private or secret.
         root: the folder in which the program started, "" without the command.
+        temporary: the folder of ``--with-temp``, or "".
         environ: the variables with which it started.
         is_extension: whether they come from `%load_ext swarm` and `%swarm`.
     """
@@ -36,6 +37,7 @@ class Options:
         self.remote = self.unchecked = (
             "SWARM_JOB" in os.environ
         )  # a script that 0.5.0 has stored says neither
+        self.temporary = ""
         self.paths: list[str] = []
         self.variables: list[str] = []
 

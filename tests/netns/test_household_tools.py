@@ -89,3 +89,27 @@ def test_boards_round_sums_as_the_laptop_does(house):
     output, errors = house.sh("swarm python --remote sums.py")
     assert output == house.sh("python sums.py")[0]
     assert RAN in errors, errors
+
+
+def test_calls_use_temporary_files_with_the_advised_flag(house):
+    house.write(
+        "parts.py",
+        "import multiprocessing, pathlib, sys, tempfile\n"
+        "def call(path): path.write_text(path.read_text().upper())\n"
+        "if __name__ == '__main__':\n"
+        "    with tempfile.TemporaryDirectory() as folder:\n"
+        "        paths = [pathlib.Path(folder, letter) for letter in 'abcdef']\n"
+        "        for path in paths: path.write_text(path.name)\n"
+        "        opened = list(map(open, paths)) if sys.argv[1:] else map(open, paths)\n"
+        "        with multiprocessing.Pool() as pool: pool.map(call, paths, 1)\n"
+        "        print(*[one.read() for one in opened])\n",
+    )
+    for words, told in [
+        ("parts.py", "--with-temp"),
+        ("--with-temp parts.py", RAN),
+        ("--with-temp parts.py open", ""),
+    ]:
+        output, errors = house.sh(f"swarm python --remote {words}")
+        assert (output, told in errors) == ("A B C D E F\n", True), errors
+    folder = house.sh("swarm python --with-temp -c 'import tempfile; print(tempfile.gettempdir())'")[0]
+    assert house.sh(f"test -e {folder.strip()} || echo gone")[0] == "gone\n"

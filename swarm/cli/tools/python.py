@@ -60,6 +60,9 @@ def _worker_count(_ctx: click.Context, _parameter: click.Parameter, text: str | 
     help="Let workers use another folder, or a hidden, ignored or private path (repeatable).",
 )
 @click.option(
+    "--with-temp", is_flag=True, help="Give the program a temporary folder of its own, which workers may use."
+)
+@click.option(
     "--env",
     "variables",
     multiple=True,
@@ -93,6 +96,7 @@ def settings_of(
     same_python: bool,
     paths: tuple[str, ...],
     variables: tuple[str, ...],
+    with_temp: bool = False,
 ) -> tuple[dict[str, Any], dict[str, str]]:
     """Return the pools' options and the program's variables for the command's options; raises UsageError."""
     environment = {**os.environ, **dict([one.split("=", 1) for one in variables if one.find("=") > 0])}
@@ -107,6 +111,13 @@ def settings_of(
         "paths": list(map(_added_path, paths)),
         "variables": names,
     }
+    if with_temp:
+        import tempfile
+
+        # A kernel has read the variable already.
+        folder = tempfile.tempdir = environment["TMPDIR"] = tempfile.mkdtemp(prefix="swarm-")
+        settings["paths"].append(_added_path(folder))
+        settings["temporary"] = folder
     return settings, environment
 
 

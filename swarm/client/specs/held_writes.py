@@ -126,6 +126,7 @@ class HeldWrites:
                 for name in self.names():
                     self._check(root, name, name in unconditional)
                 self._check_space(root)
+                self._check_closed(root)
                 own = [
                     one for one in self._entries if not (self._is(one, APPENDED) and (root / one).exists())
                 ]
@@ -164,6 +165,16 @@ class HeldWrites:
             raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), name)
         if entry is not None and not self._is(name, APPENDED) and path.is_file() and path.stat().st_nlink > 1:
             raise Refused(f"it writes {name!r}, which is a hard link")
+
+    def _check_closed(self, root: Path) -> None:
+        """A file is replaced by renaming, so this program would keep the old one if it has it open."""
+        names = [one for one in self._entries if not self._is(one, APPENDED) and (root / one).is_file()]
+        replaced = {(root / name).stat()[stat.ST_INO : stat.ST_DEV + 1]: name for name in names}
+        descriptors = Path("/proc/self/fd" if Path("/proc/self").exists() else "/dev/fd")
+        for descriptor in descriptors.glob("*") if replaced else ():
+            with contextlib.suppress(OSError):
+                if name := replaced.get(os.fstat(int(descriptor.name))[stat.ST_INO : stat.ST_DEV + 1]):
+                    raise Outdated(f"it replaces {name!r}, which the program has open")
 
     def _check_space(self, root: Path) -> None:
         """Staging has taken the space for all but appends, which are copied."""

@@ -136,6 +136,11 @@ def _say_last_line(pid: int, began_s: float, times: os.times_result, finder: Aft
             recording.recorder.save(seconds)
 
 
+def _remove_if_empty(pid: int, folder: str) -> None:
+    if os.getpid() == pid and os.path.isdir(folder) and not os.listdir(folder):
+        os.rmdir(folder)
+
+
 def _spread(text: str) -> None:
     import atexit
 
@@ -147,6 +152,8 @@ def _spread(text: str) -> None:
         ADAPTED,
         lambda one: importlib.import_module("swarm.pools.spread").adapt(one, settings),
     )
+    if "temporary" in settings:
+        atexit.register(_remove_if_empty, os.getpid(), settings["temporary"])
     if "SWARM_JOB" not in os.environ:  # `swarm submit` has its own line
         atexit.register(_say_last_line, os.getpid(), time.monotonic(), os.times(), finder)
 
