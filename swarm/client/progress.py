@@ -64,7 +64,7 @@ def is_notebook() -> bool:
     """Return whether this is the thread that runs the cells of a Jupyter kernel."""
     if "ipykernel" not in sys.modules or threading.current_thread() is not threading.main_thread():
         return False
-    return hasattr(sys.modules["IPython"].get_ipython(), "kernel")
+    return hasattr(getattr(sys.modules.get("IPython"), "get_ipython", tuple)(), "kernel")
 
 
 def is_wanted() -> bool:

@@ -296,6 +296,8 @@ class Capture:
 
     def _is_litter(self, path: Path) -> bool:
         rules = self._rules
+        if path.name.startswith(".swarm-files-"):
+            return True
         return not rules.is_whole and _is_litter(path) and (rules.is_on_node or rules.ignore.is_hidden(path))
 
     def _state_of_link(self, name: str) -> int:

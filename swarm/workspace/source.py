@@ -41,7 +41,8 @@ class ContentSource:
     def __init__(self) -> None:
         import tempfile  # nodes import this module for its topics
 
-        self.folder: Final = Path(tempfile.mkdtemp(prefix="swarm-files-"))
+        # No workspace lists this name, so the spool is not copied into itself if TMPDIR is in one.
+        self.folder: Final = Path(tempfile.mkdtemp(prefix=".swarm-files-"))
         weakref.finalize(self, _remove, self.folder, os.getpid())
         self.recipes: Final[dict[tuple[object, ...], bytes]] = {}
         self._spool = str(self.folder / "kept")

@@ -22,6 +22,7 @@ from swarm.packages.unpacking import unpack_wheel
 from swarm.serialization.folders.archives import unpack_files
 from swarm.serialization.folders.directories import read_directory, unpack_directory
 from swarm.trees.ignore_files import IgnoreRules
+from swarm.trees.layout import Layout, layout_untrusted
 from swarm.trees.mentions import Mentions
 from swarm.trees.originals import Original, pack_originals, read_originals
 from swarm.wire.codec import pack, unpack_untrusted
@@ -124,6 +125,13 @@ def _directory(data):
     _unpacked(unpack_directory, data)
 
 
+def _layout(data):
+    layout = layout_untrusted(unpack_untrusted(data))
+    for name in (layout.project, *layout.places) if layout.top else ():
+        assert not name.startswith("/")
+        assert ".." not in name.split("/")
+
+
 def _manifest(data):
     entries = manifest_untrusted(zlib.compress(data)).entries
     for path in map(Path, entries):
@@ -175,6 +183,7 @@ WHEEL = (
 )
 ENTRIES = {"a": Entry(0o40755), "a/é": Entry(0o100644, 3, 10**18), "b": Entry(0o120777, data=b"a")}
 MANIFEST = zlib.decompress(Manifest(Header("/project"), ENTRIES, {bytes(16): 5}).packed())
+LAYOUT = pack(list(Layout("/top/", "code", "/top", True, ("code", "data/a"), ("", "7"), ("data/a",))))
 CHUNKS = packs.MAGIC + b"".join(packs.record_of(digest_of(one), one) for one in (b"abc", bytes(500)))
 DELTA = json.dumps(["00", 90, object_path((bytes(JOB_ID_SIZE), 1, 0)), [[5, 0, 10], [20, 30, 40]]]).encode()
 RESULT = Completion(
@@ -189,6 +198,7 @@ ORIGINALS = pack_originals({"a/b": Original(bytes(16), 3)}).encode()
 
 PROJECT_TARGETS = [
     reader("manifest", _manifest, [MANIFEST], (DecodeError,), MSGPACK),
+    reader("layout", _layout, [LAYOUT], (DecodeError, TypeError, ValueError), MSGPACK),
     reader("pack-delta", _delta, [DELTA], (ValueError,)),
     reader("lent-result", _lent_result, [pack(RESULT.to_wire())], (DecodeError,), MSGPACK),
     reader("chunk-pack", _chunks, [CHUNKS], ()),

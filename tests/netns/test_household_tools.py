@@ -99,10 +99,10 @@ def test_calls_use_temporary_files_with_the_advised_flag(house):
         "if __name__ == '__main__':\n"
         "    with tempfile.TemporaryDirectory() as folder:\n"
         "        paths = [pathlib.Path(folder, letter) for letter in 'abcdef']\n"
-        "        for path in paths: path.write_text(path.name)\n"
+        "        for path in paths: path.write_text(path.name * 9999)\n"
         "        opened = list(map(open, paths)) if sys.argv[1:] else map(open, paths)\n"
         "        with multiprocessing.Pool() as pool: pool.map(call, paths, 1)\n"
-        "        print(*[one.read() for one in opened])\n",
+        "        print(*[one.read(1) for one in opened])\n",
     )
     for words, told in [
         ("parts.py", "--with-temp"),

@@ -120,7 +120,7 @@ class NetTransport:
         """Return an object, or a slice named as a gathered object is; TransportError when nobody gives it."""
         if name[2] >= GATHERED:
             return await fetch_slice(self.objects, name, digest, sources)
-        with tempfile.TemporaryDirectory(prefix="swarm-") as folder:
+        with tempfile.TemporaryDirectory(prefix=".swarm-") as folder:
             path = await self.objects.fetch_object(name, digest, size, sources, Path(folder))
             return await trio.Path(path).read_bytes()
 

@@ -112,7 +112,7 @@ def _send(way: Nodes, node: Node, label: str, data: bytes) -> Wheel:
     if wheel_file(wheel.digest) not in node.wheels:
         if node.closed:
             raise ConfigError(f"transfers are forbidden now ({node.closed}); submit again later")
-        with tempfile.TemporaryDirectory(prefix="swarm-") as scratch:
+        with tempfile.TemporaryDirectory(prefix=".swarm-") as scratch:
             Path(scratch, "data").write_bytes(data)
             if why := way.send(node, {wheel: Path(scratch, "data")}):
                 raise ConfigError(why)

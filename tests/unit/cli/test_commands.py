@@ -285,6 +285,8 @@ class FakeMesh:
         if op == "job":
             details = [{"task": task, "name": "x"} for task in (1, 2, 3)]
             return {"job": "jobid", "tasks": {"total": 3}, "tasks_detail": details}
+        if op == "logs":
+            return []
         if self.state != "done":
             return {"state": self.state, "job": b"j" * 10, "results": []}
         rows = [
