@@ -70,7 +70,11 @@ def save_files(opened: Mesh, command: LastingCommand, given: dict[str, Any]) -> 
         complain(f"the files on node {one} are missing: it is no member of the mesh now")
     folders, rows, is_complete = ResultFolder(root), [], not gone
     for number, node in enumerate(nodes):
-        if node["slots"] == 0 and not only and node["id"] not in command.nodes:
+        if (node["slots"] == 0 or node["state"] == "left") and not only and node["id"] not in command.nodes:
+            if node["slots"]:
+                complain(
+                    f"skipping {printable(node['name'])}, which has left the mesh and has no run in the log"
+                )
             continue
         place, label = folders.folder_of(number, node["name"]), printable(node["name"])
         made = [folder for folder in (place, root) if not os.path.lexists(folder)]
