@@ -7,7 +7,7 @@ import itertools
 import math
 import pickle
 import zlib
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import Any, Final, final
 
@@ -48,14 +48,25 @@ class _Checksum:
 
 
 class _StatePickler(pickle.Pickler):
+    held_by: Callable[[Any], object] | None = None
+
     def reducer_override(self, item: Any) -> Any:
-        return (id, (id(item),)) if isinstance(item, _DEFINITIONS) else NotImplemented
+        if not isinstance(item, _DEFINITIONS):
+            return NotImplemented
+        return id, (id(item),), self.held_by and self.held_by(item)
 
 
-def digest_of(value: object, bytes_max: float = math.inf) -> int | None:
-    """Return a checksum of a value's state in this process; None if it has no pickle, or a larger one."""
+def digest_of(
+    value: object, bytes_max: float = math.inf, held_by: Callable[[Any], object] | None = None
+) -> int | None:
+    """Return a checksum of a value's state in this process; None if it has no pickle, or a larger one.
+
+    A function, class or module counts by its identity, and by what `held_by` returns for it.
+    """
+    pickler = _StatePickler(checksum := _Checksum(bytes_max), 5)
+    pickler.held_by = held_by
     try:
-        _StatePickler(checksum := _Checksum(bytes_max), 5).dump(value)
+        pickler.dump(value)
     except Exception:
         return None
     return checksum.value

@@ -20,29 +20,39 @@ def globals_digest(
     modules: Iterable[ModuleType], with_generators: bool, bytes_max: float = _COMPARED_BYTES
 ) -> int | None:
     """Return a checksum of the program's variables, None if they cannot be compared."""
-    state: list[Any] = []
+    state, own = list[Any](), set[str]()
     for module in modules:
-        for name, value in vars(module).items():
-            if not name.startswith("__"):
-                state.append((name, value, _held_by(value, module.__name__)))
+        own.add(module.__name__)
+        state += [one for one in vars(module).items() if not _is_special(one[0])]
     for name, getter in [("random", "getstate"), ("numpy.random", "get_state")] if with_generators else ():
         state.append(getattr(sys.modules.get(name), getter, tuple)())
-    return digest_of(state, bytes_max)
+    return digest_of(state, bytes_max, lambda one: _held_by(one, own))
 
 
-def _held_by(value: Any, module: str) -> object:
-    """Return the data in one of a module's own definitions."""
-    if not isinstance(value, type | FunctionType) or value.__module__ != module:
+def _is_special(name: str) -> bool:
+    return name[:2] == name[-2:] == "__" or name.startswith("_abc_")
+
+
+def _held_by(value: Any, modules: set[str]) -> object:
+    """Return the data and the further definitions in a definition of some modules."""
+    if isinstance(value, ModuleType) or value.__module__ not in modules:
         return None
-    data = {
-        name: one
-        for name, one in vars(value).items()
-        if not name.startswith(("__", "_abc_")) and not hasattr(one, "__get__")
-    }
+    held: list[Any] = []
+    for name, one in vars(value).items():
+        inner = one.__func__ if type(one) in (staticmethod, classmethod) else one
+        inner = one.fget if type(one) is property else inner
+        if type(inner) is FunctionType:
+            has_data = inner.__defaults__ or inner.__kwdefaults__ or inner.__closure__ or vars(inner)
+            if has_data and not name.startswith("__annotate"):  # Python 3.14 makes that one
+                held.append((name, inner))
+        elif not _is_special(name) and not hasattr(one, "__get__"):
+            held.append((name, one))
     if isinstance(value, FunctionType):
-        with contextlib.suppress(ValueError):  # an empty cell
-            return data, value.__defaults__, [one.cell_contents for one in value.__closure__ or ()]
-    return data
+        held += value.__defaults__, value.__kwdefaults__
+        for cell in value.__closure__ or ():
+            with contextlib.suppress(ValueError):  # it is empty
+                held.append(cell.cell_contents)
+    return held, getattr(value, "__bases__", ())
 
 
 @final
