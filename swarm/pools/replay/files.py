@@ -27,24 +27,24 @@ class Inputs(NamedTuple):
         contents: of the files that the batch has read or tested.
         remembered, listed: what its worker had seen before. The script may have replaced that since.
         continued: the files that it has appended to, and that were not empty: it has written no header.
+        current: those of `remembered` and `listed` that it had not replaced, so no earlier content will do.
     """
 
     contents: dict[str, Content]
     remembered: dict[str, Content]
     listed: dict[str, frozenset[str]]
     continued: frozenset[str]
+    current: frozenset[str]
 
     def present(self, root: Path, seen: Observations) -> Observations:
         """Return the batch's observations with the versions that the files have now; raises Conflict."""
         versions = seen.versions | {name: _confirm(root, name, one) for name, one in self.contents.items()}
         for name, content in self.remembered.items():
-            if hash((root, name, content)) not in _confirmed:
+            if name in self.current or hash((root, name, content)) not in _confirmed:
                 _confirm(root, name, content)
         for name, names in [*seen.listed.items(), *self.listed.items()]:
-            listing = seen._replace(
-                versions={name: (stat.S_IFDIR,)}, listed={name: names}, missed=frozenset()
-            )
-            if hash((root, name, names)) not in _confirmed and listing.conflicts(root):
+            is_due = name in self.current or hash((root, name, names)) not in _confirmed
+            if is_due and not _lists_as(root, seen, name, names):
                 raise Conflict(f"{name!r} has changed")
             _confirmed.add(hash((root, name, names)))
         for name in self.continued:
@@ -56,6 +56,9 @@ class Inputs(NamedTuple):
 def inputs_of(root: Path, footprint: Footprint, provenance: Provenance, appended: set[str]) -> Inputs:
     """Return those of a batch that has just ended; Conflict if a file has changed meanwhile."""
     seen = footprint.seen
+    current = [name for name, one in provenance.versions.items() if version_at(root / name)[:3] == one[:3]]
+    current = [name for name in current if name not in provenance.listed]
+    current += [name for name, names in provenance.listed.items() if _lists_as(root, seen, name, names)]
     return Inputs(
         {
             name: _content(root / name, one, name in seen.read)
@@ -65,7 +68,13 @@ def inputs_of(root: Path, footprint: Footprint, provenance: Provenance, appended
         {name: _content(root / name, one, True) for name, one in provenance.versions.items() if one[1:]},
         provenance.listed,
         frozenset(appended - footprint.begun),
+        frozenset(current),
     )
+
+
+def _lists_as(root: Path, seen: Observations, name: str, names: frozenset[str]) -> bool:
+    listing = seen._replace(versions={name: (stat.S_IFDIR,)}, listed={name: names}, missed=frozenset())
+    return not listing.conflicts(root)
 
 
 def _confirm(root: Path, name: str, content: Content) -> tuple[int, ...]:

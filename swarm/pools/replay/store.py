@@ -30,7 +30,7 @@ BYTES_MAX: Final = 1024**3
 CALLS_MAX: Final = 2_000_000
 """Of all attempts together."""
 _DISK_SHARE: Final = 8
-_FORMAT: Final = 1
+_FORMAT: Final = 2
 """Raise it when a record or a fingerprint changes: the nodes may be upgraded between two attempts."""
 _FRAME: Final = struct.Struct("<BQQ")
 _SEGMENT_BYTES: Final = 1024 * 1024

@@ -46,6 +46,9 @@ def grows(shared): return token(shared.append(1))
 @functools.cache
 def text(): return Path("differs").read_text()
 def cached(n): return token() + text()
+@functools.cache
+def model(): return Path("model").read_text()
+def predicts(n): return token() + model()
 def loads(n):
     global LOADED
     LOADED = LOADED or Path("same").read_text()
@@ -75,6 +78,10 @@ with fork.Pool() as pool:
 with fork.Pool() as pool:
     show("cached file", pool.map(cached, numbers))
     show("other file", pool.map(reads, ["differs"] * 9))
+for case, content in ("first model", "one"), ("other model", "two" if IS_RETRY else "one"):
+    Path("model").write_text(content)
+    with fork.Pool() as pool:
+        show(case, pool.map(predicts, range(9), 1))
 with ProcessPoolExecutor(None, fork, random.seed, [1]) as pool:
     show("executor", pool.map(token, numbers))
     show("seeded worker", pool.map(stdlib_generator, range(9)))
@@ -124,6 +131,7 @@ def attempts(tmp_path_factory):
         "seeded calls",
         "timeout",
         "executor",
+        "first model",
         "joblib",
     ],
 )
@@ -136,7 +144,14 @@ def test_a_finished_call_is_not_computed_again(attempts, case):
     "case",
     [
         *("other argument", "other file", "other global", "other setting", "cached file", "shared argument"),
-        *("inherited generator", "own generator", "seeded worker", "network", "joblib's global"),
+        *(
+            "inherited generator",
+            "own generator",
+            "seeded worker",
+            "network",
+            "joblib's global",
+            "other model",
+        ),
     ],
 )
 def test_a_call_that_may_give_something_else_runs_again(attempts, case):
