@@ -61,13 +61,14 @@ with open("log.txt", "w") as log:
         pause("ready")
     finally:
         Path("mine.txt").write_text("changed")
+        print("the best so far")
 """
     job = steps.detach(source, *words)
     steps.reach("ready")
     steps.run("results", job)
     assert tree(f"swarm-{job}-partial/job.py") == {"log.txt": ""}
     steps.run("cancel", job)
-    steps.run("results", job, "--save", ".", "--tree")
+    assert "the best so far" in steps.run("results", job, "--save", ".", "--tree")[1]
     assert tree(f"swarm-{job}-failed/job.py") == {"log.txt": "buffered", "mine.txt": "changed"}
     assert Path("mine.txt").read_text() == "mine"
 
@@ -241,6 +242,24 @@ print(Path("link").read_text(), Path("old").exists(), max(Path().iterdir()).stat
         "link": "saved",
         "zz": "old and more\n",
     }
+
+
+@pytest.mark.parametrize("save", ["Path('state').write_text('x')", "os.replace('draft', 'state')"])
+def test_a_checkpoint_has_the_rows_that_were_still_buffered(steps, save):
+    source = f"""
+if not Path("state").exists():
+    rows = open("rows", "a")
+    for number in range(3):
+        Path("draft").write_text("x")
+        raw = open("raw", "ab")
+        rows.write(str(number)), raw.write(b"x")
+        {save}
+    os._exit(3)
+print(Path("rows").read_text(), Path("raw").read_text())
+"""
+    assert (
+        steps.run("attach", steps.detach(source, "--checkpoint", "state", "--retries", "1"))[0] == "012 xxx\n"
+    )
 
 
 def test_a_state_is_not_restored_without_the_files_before_it(steps):

@@ -62,6 +62,10 @@ class NodeCaches:
         """Return the packed directories that failed and stopped tasks have left, by task."""
         return self._latest(f"failed.{job}")
 
+    def printed(self, job: str) -> dict[int, Cached]:
+        """Return the standard output of stopped tasks since their signals, by task."""
+        return self._latest(f"printed.{job}.0")
+
     def last_checkpoint(self, job: str) -> bytes:
         """Return the last checkpoint of a script that has failed or was stopped, b"" if no node has one."""
         self.wait_stopped(job, is_all=True)

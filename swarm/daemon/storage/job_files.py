@@ -23,7 +23,7 @@ def answer_about_files(store: Path, question: str, programs: Sequence[Program] =
     """Answer a question, given the programs of the job that it names, and remove what has expired; blocks.
 
     * ``held``: the names of the cached objects.
-    * ``failed.JOB``, ``resumable.JOB.0``: task, attempt, digest and size of what tasks have left.
+    * ``failed.JOB``, ``resumable.JOB.0``, ``printed.JOB.0``: task, attempt, digest and size of what is left.
     * ``running.JOB.0``: for each of the programs, whether it is being stopped.
     * ``snapshot.JOB.TASK.TOKEN.CURSOR``: the answer of `request_snapshot`, if that task runs here.
     * ``remove.JOB``, ``remove.JOB.DIGEST``: nothing.

@@ -23,7 +23,9 @@ FAILED: Final = "failed"
 """In place of `USED`, for the files that a failed or stopped task left; its number and attempt follow."""
 RESUMABLE: Final = "resumable"
 """Likewise, for the last checkpoint of a failed script."""
-_MARK: Final = re.compile(r"\w+\.(?:[\w-]+\.used|[0-9a-f]{32}\.[0-9]+\.[0-9]+\.(?:failed|resumable))")
+PRINTED: Final = "printed"
+"""Likewise, for the standard output of a stopped task since its signal."""
+_MARK: Final = re.compile(r"\w+\.(?:[\w-]+\.used|[0-9a-f]{32}\.[0-9]+\.[0-9]+\.(?:failed|resumable|printed))")
 
 
 def mark_used(store: Path, job: str, name: str, kind: str = USED) -> Path:

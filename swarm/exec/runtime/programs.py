@@ -647,7 +647,9 @@ class _Run:
                 data = os.read(key.fd, _PIECE_SIZE)
                 if data:
                     self._tail[key.data] = (self._tail[key.data] + data)[-TAIL_SIZE_MAX:]
-                    self._stream(key.data, _tree[0].printed(data) if _tree else data)
+                    self._stream(key.data, data := _tree[0].printed(data) if _tree else data)
+                    if stopping.is_requested[0] and key.data == 1 and self.files is not None:
+                        self.files.printed = (self.files.printed + data)[-_PIECE_SIZE:]
                 else:
                     selector.unregister(key.fileobj)
                     wait_s = _EXIT_S

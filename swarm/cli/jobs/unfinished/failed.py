@@ -6,6 +6,7 @@ import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from swarm.cli.jobs.terminal import write_stream
 from swarm.cli.shared import complain
 
 if TYPE_CHECKING:
@@ -39,6 +40,8 @@ def fetch_failed_files(
     row = job_row(asker(opened), identity)
     job = row["job"]
     opened.caches.wait_stopped(job, row["state"] != "running" and not row["tasks"]["running"], complain)
+    if row["tasks"]["total"] == 1:
+        _show_last_output(opened, job)
     left = opened.caches.failed(job)
     rows = job_details(asker(opened), job, task)["tasks_detail"] if left else []
     rows = [one for one in rows if one["task"] in left and one["state"] not in ("done", "running")]
@@ -54,3 +57,11 @@ def fetch_failed_files(
         end = "failure" if row["state"] == "failed" else "stop"
         complain(f"the files that were written before the {end} are in {target.root}")
     return target.root if rows else None
+
+
+def _show_last_output(opened: Mesh, job: str) -> None:
+    for one in opened.caches.printed(job).values():
+        with tempfile.TemporaryDirectory(prefix="swarm-") as scratch:
+            printed = opened.caches.fetch(one, Path(scratch)).read_bytes()
+        complain(f"while it was being stopped, job {job} printed:")
+        write_stream(2, printed.removesuffix(b"\n") + b"\n")

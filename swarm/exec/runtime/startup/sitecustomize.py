@@ -159,6 +159,9 @@ def _spread(text: str) -> None:
 
 
 def _start() -> None:
+    if "SWARM_CHECKPOINT_LINE" in os.environ:
+        importlib.import_module("flushing").flush_before_writes(os.environ["SWARM_CHECKPOINT"])
+        del sys.modules["flushing"]  # the script may have a module of that name
     sys.path[:] = [one for one in sys.path if one != _FOLDER]
     if rest := os.environ.pop("PYTHONPATH", "").partition(os.pathsep)[2]:
         os.environ["PYTHONPATH"] = rest

@@ -35,9 +35,7 @@ from swarm.trees.changes import Version, version_of
 from swarm.trees.layout import from_result_name
 from swarm.trees.snapshots import SnapshotReader, pack_snapshot
 from swarm.trees.writer import TreeWriter, drafted
-from swarm.wire.facts import Output, digest_of
 from swarm.wire.live import WARNING
-from swarm.wire.messages import ENCODING_RAW
 from swarm.wire.task_checkpoints import CHECKPOINT_SIZE_MAX
 from swarm.workspace.folder_orders import ORDERS
 
@@ -89,9 +87,7 @@ class ScriptCheckpoints:
             is_whole = status.isdecimal() or (stopping.is_requested[0] and status == "SIGINT")
             if is_whole and not (self._is_committing or self._was_cut) and self._is_new():
                 self._save()
-            with contextlib.suppress(OSError):
-                last = Output(digest_of(self._data), len(self._data), ENCODING_RAW, self._data)
-                self._files.leave(last, None, RESUMABLE)
+            self._files.leave_bytes(self._data, RESUMABLE)
             raise
 
     def _run(self) -> None:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import final
 
-from swarm.exec.ipc.cached_files import FAILED, mark_used
+from swarm.exec.ipc.cached_files import FAILED, PRINTED, mark_used
 from swarm.exec.ipc.node_requests import ERROR, PACKING, answer_snapshot_request, take_snapshot_request
 from swarm.exec.ipc.store_quota import check_room
 from swarm.exec.ipc.wheels import wheel_file
@@ -24,7 +24,8 @@ from swarm.exec.runtime.workspace.open_files import open_in
 from swarm.exec.runtime.workspace.program_files import TreeFiles
 from swarm.trees.changes import Written, version_of
 from swarm.trees.originals import digest_and_size
-from swarm.wire.facts import Output
+from swarm.wire.facts import Output, digest_of
+from swarm.wire.messages import ENCODING_RAW
 
 
 @final
@@ -37,12 +38,14 @@ class TaskFiles:
 
     Attributes:
         around_stop: returns the block in which the task gets its signal.
+        printed: the end of its standard output since then, which the node no longer logs.
     """
 
     def __init__(self, created: CreatedFiles | TreeFiles, home: Path, store: Path) -> None:
         self._created, self._home, self._store = created, home, store
         self.around_stop: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext
         self._packer: threading.Thread | None = None
+        self.printed = b""
         self._run, self._serial = "", 0
         self._seen: dict[str, tuple[object, int]] = {}
         """The version of each file, and the serial number of the first snapshot that had it."""
@@ -60,6 +63,7 @@ class TaskFiles:
                         self.leave(
                             self._created.keep(0, "", writer, lambda *_: None), writer.path_of(0), FAILED
                         )
+                self.leave_bytes(self.printed, PRINTED)
                 raise
 
     def keep(
@@ -79,6 +83,11 @@ class TaskFiles:
                 path.write_bytes(output.data)
             mark_used(self._store, task.job, f"{output.digest.hex()}.{task.number}.{task.attempt}", kind)
             path.replace(self._store / wheel_file(output.digest))
+
+    def leave_bytes(self, data: bytes, kind: str) -> None:
+        """Do :meth:`leave` for some bytes, if the disk takes them."""
+        with contextlib.suppress(OSError):
+            self.leave(Output(digest_of(data), len(data), ENCODING_RAW, data), None, kind)
 
     @contextlib.contextmanager
     def written(self) -> Iterator[dict[str, Written | None]]:

@@ -1,0 +1,77 @@
+"""Flushes a script's open files before it writes its checkpoint. It loads nothing of swarm.
+
+A script that resumes skips the work that its state counts, so rows that were still buffered would be lost.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import gc
+import io
+import os
+import stat
+import sys
+import weakref
+from typing import Any
+
+
+def flush_before_writes(checkpoint: str) -> None:
+    """Watch for this process to write at or below an absolute path."""
+    top, pid = os.path.normpath(checkpoint) + os.sep, os.getpid()
+    known: dict[tuple[int, int], list[weakref.ref[Any]]] = {}
+
+    def on_event(event: str, args: tuple[Any, ...]) -> None:
+        if event == "os.rename" or (event == "open" and args[2] & (os.O_WRONLY | os.O_RDWR)):
+            with contextlib.suppress(OSError, TypeError):  # a descriptor has no path
+                path = os.path.abspath(os.fsdecode(args[event != "open"])) + os.sep  # noqa: PTH100 - no I/O
+                if path.startswith(top) and os.getpid() == pid:  # a fork would write the buffers again
+                    _flush(known)
+
+    sys.addaudithook(on_event)
+
+
+def _flush(known: dict[tuple[int, int], list[weakref.ref[Any]]]) -> None:
+    """Flush all plain files. Their objects are `known` by descriptor and inode, since a search is slow."""
+    present = {key: known.get(key) for key in _open_files()}
+    known.clear()
+    for key, references in present.items():
+        files = [one() for one in references or ()]
+        if references is None or any([_descriptor_of(one) != key[0] for one in files]):
+            files = _objects_of(key[0])
+        known[key] = [weakref.ref(one) for one in files]
+        for file in files:
+            with contextlib.suppress(OSError, ValueError, RuntimeError):  # the script meets that itself
+                file.flush()
+
+
+def _open_files() -> list[tuple[int, int]]:
+    try:
+        numbers = list(map(int, os.listdir("/dev/fd")))  # noqa: PTH208 - pathlib is slow to load
+    except OSError:
+        numbers = list(range(1024))
+    found = []
+    for number in numbers:
+        with contextlib.suppress(OSError):
+            if stat.S_ISREG((status := os.fstat(number)).st_mode) and status.st_nlink:
+                found.append((number, status.st_ino))
+    return found
+
+
+def _objects_of(descriptor: int) -> list[Any]:
+    """Search the youngest objects first: a text file is never older than its buffer."""
+    found: list[Any] = []
+    kinds = {id(io.TextIOWrapper), id(io.BufferedWriter), id(io.BufferedRandom), id(io.BufferedReader)}
+    for generation in (0, 1, None):
+        files = [one for one in gc.get_objects(generation) if id(type(one)) in kinds]
+        found += [one for one in files if _descriptor_of(one) == descriptor]
+        if any([type(one) is not io.TextIOWrapper for one in found]):
+            break
+    return found
+
+
+def _descriptor_of(file: Any) -> int:
+    """Return -1 unless a file is open and plain: flushing a compressor would change its output."""
+    with contextlib.suppress(AttributeError, ValueError):
+        if type(raw := getattr(file, "buffer", file).raw) is io.FileIO:
+            return raw.fileno()
+    return -1
