@@ -119,13 +119,17 @@ def follow_jobs(
         if on_step is not None:
             on_step(job)
 
+    def read_log(identity: str, job: ClientJob) -> None:
+        printed = opened.call("logs", {"job": identity}, ASK_TIMEOUT_S)
+        job.on_output_rows([[row.get(key) for key in OUTPUT_KEYS] for row in printed])
+
     followers = [Follower(job, taker, step) for job, taker in zip(jobs, takers.values(), strict=True)]
-    for job in jobs:
+    for identity, job in zip(takers, jobs, strict=True):
+        read_log(identity, job)  # a leader streams only what it has heard itself, which may be the later part
         opened.follow_job(job)
     for identity, job, follower in zip(takers, jobs, followers, strict=True):
         follower.wait()
         # The end of the job may be told before the last output: what was not handed on yet comes now.
-        printed = opened.call("logs", {"job": identity}, ASK_TIMEOUT_S)
-        job.on_output_rows([[row.get(key) for key in OUTPUT_KEYS] for row in printed])
+        read_log(identity, job)
         follower.wait()
     return jobs

@@ -8,6 +8,7 @@ import pickle
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import click
 import pytest
@@ -15,7 +16,7 @@ import pytest
 from swarm.cli import run as running
 from swarm.cli.doctor.evidence import Evidence
 from swarm.cli.jobs import cancel, listing, logs, results
-from swarm.cli.jobs.follow import Follower
+from swarm.cli.jobs.follow import OUTPUT_KEYS, Follower, follow_job
 from swarm.cli.jobs.result_text import shown
 from swarm.cli.main import run
 from swarm.cli.node import join
@@ -518,3 +519,18 @@ def test_scripts_that_cannot_be_sent(tmp_path: Path, monkeypatch: pytest.MonkeyP
     monkeypatch.setattr("swarm.client.specs.scripts.FILES_SIZE_MAX", 100)
     with pytest.raises(ConfigError, match=r"larger than 100"):
         script_payload(tmp_path / "large.py", [])
+
+
+def test_output_from_before_a_power_cut_is_shown_first():
+    rows, shown = [[0, 1, 1, 0, b"before", b"n"], [0, 2, 1, 0, b"after", b"n"]], []
+
+    class NewLeader(Mock):
+        def call(self, *_):
+            return [dict(zip(OUTPUT_KEYS, row, strict=True)) for row in rows]
+
+        def follow_job(self, job):
+            job.on_output_rows(rows[1:])
+            job.state = "done"
+
+    follow_job(NewLeader(), "a" * 16, lambda *event: shown.append(event[-1]))
+    assert shown == [b"before", b"after"]

@@ -35,7 +35,7 @@ def _flush(known: dict[tuple[int, int], list[weakref.ref[Any]]]) -> None:
     present = {key: known.get(key) for key in _open_files()}
     known.clear()
     for key, references in present.items():
-        files = [one() for one in references or ()]
+        files: list[Any] = [one() for one in references or ()]
         if references is None or any([_descriptor_of(one) != key[0] for one in files]):
             files = _objects_of(key[0])
         known[key] = [weakref.ref(one) for one in files]
