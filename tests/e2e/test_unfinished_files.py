@@ -245,7 +245,9 @@ print(Path("link").read_text(), Path("old").exists(), max(Path().iterdir()).stat
 
 
 @pytest.mark.parametrize("save", ["Path('state').write_text('x')", "os.replace('draft', 'state')"])
-def test_a_checkpoint_has_the_rows_that_were_still_buffered(steps, save):
+def test_a_checkpoint_has_the_rows_that_were_still_buffered(steps, save, tmp_path_factory):
+    (folder := tmp_path_factory.mktemp("added")).chmod(0o755)
+    added = ["--with", str(folder)] * ("replace" in save)
     source = f"""
 if not Path("state").exists():
     rows = open("rows", "a")
@@ -258,7 +260,8 @@ if not Path("state").exists():
 print(Path("rows").read_text(), Path("raw").read_text())
 """
     assert (
-        steps.run("attach", steps.detach(source, "--checkpoint", "state", "--retries", "1"))[0] == "012 xxx\n"
+        steps.run("attach", steps.detach(source, "--checkpoint", "state", "--retries", "1", *added))[0]
+        == "012 xxx\n"
     )
 
 

@@ -12,19 +12,23 @@ import os
 import stat
 import sys
 import weakref
+from pathlib import Path
 from typing import Any
 
 
 def flush_before_writes(checkpoint: str) -> None:
-    """Watch for this process to write at or below an absolute path."""
-    top, pid = os.path.normpath(checkpoint) + os.sep, os.getpid()
+    """Watch for this process to write at or below an absolute path in its current folder."""
+    given, pid = Path(checkpoint), os.getpid()
+    # In a workspace with added folders, the current folder also has the client's path.
+    names = [given.relative_to(one) for one in given.parents if one.exists() and one.samefile(".")]
+    tops = tuple([f"{one.absolute()}{os.sep}" for one in (given, *names)])
     known: dict[tuple[int, int], list[weakref.ref[Any]]] = {}
 
     def on_event(event: str, args: tuple[Any, ...]) -> None:
         if event == "os.rename" or (event == "open" and args[2] & (os.O_WRONLY | os.O_RDWR)):
             with contextlib.suppress(OSError, TypeError):  # a descriptor has no path
                 path = os.path.abspath(os.fsdecode(args[event != "open"])) + os.sep  # noqa: PTH100 - no I/O
-                if path.startswith(top) and os.getpid() == pid:  # a fork would write the buffers again
+                if path.startswith(tops) and os.getpid() == pid:  # a fork would write the buffers again
                     _flush(known)
 
     sys.addaudithook(on_event)
@@ -46,7 +50,7 @@ def _flush(known: dict[tuple[int, int], list[weakref.ref[Any]]]) -> None:
 
 def _open_files() -> list[tuple[int, int]]:
     try:
-        numbers = list(map(int, os.listdir("/dev/fd")))  # noqa: PTH208 - pathlib is slow to load
+        numbers = [int(one.name) for one in Path("/dev/fd").iterdir()]
     except OSError:
         numbers = list(range(1024))
     found = []
