@@ -214,12 +214,14 @@ class Image:
     Attributes:
         namespaces: its modules and classes.
         modules: those that came whole, which belong into `sys.modules`.
+        named: holds the definitions that calls have named, which need not be among those modules' variables.
         layer_count: how many layers it has.
     """
 
     def __init__(self) -> None:
         self.namespaces = Namespaces()
         self.modules: dict[str, ModuleType] = {}
+        self.named = ModuleType("__main__")
         self.layer_count = 0
         self._definitions: dict[Name, object] = {}
         self._file = io.BytesIO()
@@ -230,6 +232,7 @@ class Image:
         with self.namespaces:
             (definitions, value), *modules = map(self._load_next, pickle.loads(layer))
         self._definitions |= definitions
+        vars(self.named).update({".".join(name): one for name, one in definitions.items()})
         for some in modules:
             self.modules |= some
         self.layer_count += 1

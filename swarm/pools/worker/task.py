@@ -229,7 +229,7 @@ class _Worker:
                 len(sys.modules),
                 [one for one, file in files if str(file).startswith(f"{self._root}/")],
             )
-        return [*self._image.namespaces.modules.values(), *self._own_modules[1]]
+        return [self._image.named, *self._image.namespaces.modules.values(), *self._own_modules[1]]
 
 
 def _run_piece(

@@ -38,6 +38,7 @@ def small(point): return Point(token())
 def reseeds(n): return token(numpy.random.seed(n), numpy.random.rand(), random.seed(n))
 def draws(n): return token(numpy.random.seed(numpy.random.randint(99) + 100 * n))
 def own_generator(n): return token(RNG.random())
+def by_default(n, rng=random.Random(1)): return token(rng.random())
 def stdlib_generator(n): return token(random.random())
 def network(n): return token(socket.socket(type=socket.SOCK_DGRAM).close())
 def of_job(n): return token(JOB)
@@ -74,6 +75,7 @@ with fork.Pool() as pool:
     show("inherited generator", pool.map(draws, range(9)))
     show("network", pool.map(network, range(9), 1))
     show("lazy global", pool.map(loads, numbers))
+    show("default generator", pool.map(by_default, range(9)))
     show("own generator", pool.map(own_generator, range(9)))
 with fork.Pool() as pool:
     show("cached file", pool.map(cached, numbers))
@@ -144,14 +146,8 @@ def test_a_finished_call_is_not_computed_again(attempts, case):
     "case",
     [
         *("other argument", "other file", "other global", "other setting", "cached file", "shared argument"),
-        *(
-            "inherited generator",
-            "own generator",
-            "seeded worker",
-            "network",
-            "joblib's global",
-            "other model",
-        ),
+        *("inherited generator", "own generator", "seeded worker", "network", "joblib's global"),
+        *("other model", "default generator"),
     ],
 )
 def test_a_call_that_may_give_something_else_runs_again(attempts, case):
