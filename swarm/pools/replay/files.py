@@ -1,4 +1,4 @@
-"""The files that a batch has observed, by their content: their times differ in each attempt."""
+"""The files that a batch has observed, in a form that another attempt can compare."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ from swarm.adapter.workers import Observations
 from swarm.pools.calls import Conflict
 from swarm.pools.worker.history import Provenance
 
-Content: TypeAlias = tuple[int, int, bytes]
-"""The owner's permissions, the size, and the digest if the file was read."""
+Content: TypeAlias = tuple[int, int, bytes, int]
+"""The owner's permissions, the size, the digest if the file was read, and otherwise its time."""
 
 _confirmed: Final[set[int]] = set()
 """Hashes of the contents and listings that this attempt has had at some time."""
@@ -94,4 +94,4 @@ def _content(path: Path, version: tuple[int, ...], is_read: bool) -> Content:
     # Fetching the content of a placeholder changes the last field.
     if is_read and (not digest or version_at(path)[:3] != version[:3]):
         raise Conflict(f"{path.name!r} changes while it runs")
-    return version[0] & stat.S_IRWXU, version[1], digest
+    return version[0] & stat.S_IRWXU, version[1], digest, 0 if is_read else version[2]
