@@ -12,6 +12,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from swarm.packages.platforms import metadata_names
 from swarm.wire.codec import pack, unpack_untrusted
 
 CATALOG_VARIABLE: Final = "SWARM_CATALOG"
@@ -73,7 +74,7 @@ def metadata_folders(search_path: Iterable[str]) -> list[str]:
     found: list[str] = []
     for entry in [one for one in map(str, search_path) if not Path(one).match("*-packages/*/*")]:
         with contextlib.suppress(OSError, ValueError):
-            names = sorted([one.name for one in os.scandir(entry or ".") if one.name.endswith("-info")])
+            names = metadata_names(entry)
             found += [f"{entry or Path.cwd()}/{name}" for name in names if name.count("-") > 1]
     return found
 

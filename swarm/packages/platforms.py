@@ -123,12 +123,18 @@ def normalized(name: str) -> str:
     return re.sub(r"[-_.]+", "-", name).lower()
 
 
+def metadata_names(entry: str) -> list[str]:
+    """Return the sorted names of the metadata folders in an entry of a search path; raises OSError."""
+    # The dots are `swarm.workspace.paths.UNOBSERVED`: on a node, this is no search for the user's data.
+    return sorted([one for one in os.listdir(f"{entry or '.'}/././.") if one.endswith("-info")])  # noqa: PTH208
+
+
 def installed_folders(search_path: Sequence[str]) -> dict[str, tuple[str, Path]]:
     """Return the version and the metadata folder of each distribution on a search path, by name."""
     found: dict[str, tuple[str, Path]] = {}
     for entry in search_path:
-        with contextlib.suppress(OSError):
-            for path in sorted(Path(entry).glob("*-*.*-info")):
+        with contextlib.suppress(OSError, ValueError):
+            for path in [Path(entry, one) for one in metadata_names(entry) if Path(one).match("*-*.*-info")]:
                 name, version, *_ = path.stem.split("-")
                 found.setdefault(normalized(name), (version, path))
     return found

@@ -15,7 +15,12 @@ if TYPE_CHECKING:
     from types import FrameType
     from typing import Any
 
-_IMPORTERS = ("_frozen_importlib_external", "importlib._bootstrap_external", "importlib.metadata")
+_IMPORTERS = (
+    "_frozen_importlib_external",
+    "importlib._bootstrap_external",
+    "importlib.metadata",
+    "importlib_metadata",
+)
 
 
 class _Entries:

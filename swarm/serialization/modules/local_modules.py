@@ -126,7 +126,9 @@ def _is_installed(file: str, folders: tuple[str, ...], resolved: dict[str, str])
 def _compiled_in(folder: str) -> str:
     """Return the lists of files of the distributions with machine code that pip has put into any folder."""
     with contextlib.suppress(OSError):
-        lists = [path.read_text("utf-8", "replace") for path in Path(folder).glob("*.dist-info/RECORD")]
+        names = os.listdir(f"{folder}/././.")  # noqa: PTH208 - see `swarm.workspace.paths.UNOBSERVED`
+        records = [Path(folder, name, "RECORD") for name in names if name.endswith(".dist-info")]
+        lists = [path.read_text("utf-8", "replace") for path in records if path.is_file()]
         return "".join([f"\n{text}" for text in lists if ".so," in text or ".pyd," in text])
     return ""
 
