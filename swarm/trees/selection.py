@@ -182,7 +182,10 @@ class Selection:
         return found
 
     def report(
-        self, with_large: bool = True, cure_outside: Callable[[str], str] = lambda _path: ""
+        self,
+        with_large: bool = True,
+        cure_outside: Callable[[str], str] = lambda _path: "",
+        folder_of: Callable[[str], str] = str,
     ) -> list[str]:
         """Return a line about what is sent unasked, and one for each reason why something is not."""
         size = f"{self._size / 1e6:.1f} MB" if self._size >= 10**6 else f"{max(self._size / 1e3, 0.1):.1f} kB"
@@ -192,7 +195,7 @@ class Selection:
         ]
         for reason in dict.fromkeys(reasons):
             names = [name for name, why in self.withheld.items() if why == reason]
-            cure = f"to send it, add {self._option(names[0])}"
+            cure = f"to send it, add {self._option(folder_of(names[0]) if names[1:] else names[0])}"
             if reason == ELSEWHERE:
                 cure = f"nodes use their own; {cure_outside(names[0]) or _WORK_ABOVE}"
             lines.append(f"not sending {listed(names)} ({reason}); {cure}")

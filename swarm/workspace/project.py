@@ -315,7 +315,8 @@ class Workspace:
 
     def report(self) -> list[str]:
         """Return the lines to show before the work starts; ConfigError if the folder has too many entries."""
-        (ahead, rest), lines = self.listing(), self.selection.report(self._is_partial, self._cure_outside)
+        ahead, rest = self.listing()
+        lines = self.selection.report(self._is_partial, self._cure_outside, self._folder_of)
         lines += self._folders.skipped
         if self.is_whole:
             lines += self._report_whole([*ahead, *rest])
@@ -374,9 +375,14 @@ class Workspace:
         path = Path(os.path.abspath(os.path.expanduser(pattern)))
         there = next(filter(os.path.exists, (path, *path.parents)))
         wanted = path_to_send(there, self.root, is_wide=False)
-        if not self._can_include or is_home(wanted):
+        if not self._can_include:
             return ""
+        if is_home(wanted):
+            return "a home folder cannot be sent, so move the files into a folder in it"
         return self.header.cure.replace("{}", shlex.quote(str(wanted)))
+
+    def _folder_of(self, name: str) -> str:
+        return entry_to_send(self.entries(), name) if name in self.entries() else name
 
     def _to_send(self, name: str) -> str:
         around = [one for one in map(self._folders.name_of, self._folders.places) if is_within(name, one)]

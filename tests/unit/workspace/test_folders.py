@@ -83,6 +83,13 @@ def test_what_cannot_be_added_is_named(path):
         Workspace().include(path)
 
 
+def test_the_advice_before_a_run_names_the_folder():
+    write("../data/1.txt", "../data/2.txt")
+    Path("link").symlink_to("../data")
+    (workspace := Workspace()).scan(["sh", "-c", "cat link/*.txt"], ())
+    assert [line.rpartition("--with ")[2] for line in workspace.report()] == ["link"]
+
+
 def test_too_many_entries_take_one_line(monkeypatch):
     monkeypatch.setattr(manifest, "ENTRIES_MAX", 3)
     (line,) = with_arguments("../data").report()
