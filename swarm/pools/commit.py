@@ -8,6 +8,7 @@ import os
 import re
 import shlex
 import tempfile
+import time
 from pathlib import Path, PurePosixPath
 from typing import Final, final
 
@@ -37,6 +38,7 @@ class Committer:
 
     def __init__(self, workspace: Workspace) -> None:
         self._workspace, self._root = workspace, workspace.top
+        self._began = time.time()
         self._updated: set[str] = set()
         self._transient: set[str] = set()
 
@@ -89,6 +91,12 @@ class Committer:
         for name in sorted({*seen.missed, *seen.listed}, reverse=True):
             if os.path.lexists(path := self._root / name) and not workspace.covers(path):
                 raise _outside(path, workspace.root)
+        # A check would take this for a difference of the node. Its local call makes the newer files.
+        for name in sorted(seen.missed - record.ensured):
+            with contextlib.suppress(OSError):
+                is_beside = not workspace.header.layout.covers(name)
+                if is_beside and (self._root / name).stat().st_ctime < self._began:
+                    raise Conflict(f"it looks for {str(self._root / name)!r}, which the node did not know")
 
     def commit(self, record: Record, writes: HeldWrites, is_serial: bool) -> None:
         """Put the files of a batch in place; `is_serial` if no other call of the pool runs meanwhile.
