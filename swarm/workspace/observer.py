@@ -16,6 +16,8 @@ from swarm.workspace.opens import CHANGING_FLAGS, LIST, NETWORK, OPEN, REMOVE, R
 from swarm.workspace.paths import UNOBSERVED
 
 _READ, _LISTED, _TESTED, _MISSED, _WRITTEN, _CREATED, _BY_RELATIVE_PATH = (1 << bit for bit in range(7))
+_ABOVE: Final = 1 << 7
+"""A program has listed a folder around its own, as the executor does for its own ends."""
 _VIRTUAL: Final = ("/dev/", "/proc/", "/sys/")
 _INSTALLED: Final = ("/bin/", "/etc/", "/lib/", "/lib64/", "/run/", "/sbin/", "/usr/", "/var/run/")
 _LISTED_NAMES_MAX: Final = 200
@@ -63,7 +65,9 @@ class TaskObserver:
                 self._uses_network |= request.reaches_network()
             elif request.action == LIST:
                 if self.is_full or request.pid != self._unobserved:
-                    self._add(request.given or os.readlink(request.path[:-1]), _LISTED)
+                    path = request.given or os.readlink(request.path[:-1])
+                    is_above = not request.given and self._root[:-1].startswith(f"{path}/")
+                    self._add(path, _LISTED | _ABOVE * (is_above and not _is_of_executor(request.pid)))
             elif request.given:
                 if request.given.endswith(UNOBSERVED):
                     self._unobserved = request.pid
@@ -89,6 +93,8 @@ class TaskObserver:
             use = use | _CREATED if creates else _MISSED | _WRITTEN * (action == REMOVE)
             if creates and not os.access(os.path.dirname(path.rstrip("/")), os.F_OK):
                 self._add(os.path.dirname(absolute(given, path)), _MISSED)
+            if creates and not (self.is_full or os.access(os.path.dirname(path.rstrip("/")), os.W_OK)):
+                return  # it will fail, so an earlier miss of the path stands
         elif flags & os.O_DIRECTORY:
             use = _TESTED | _BY_RELATIVE_PATH * (given[0] != "/")
         elif not self.is_full:
@@ -150,8 +156,9 @@ class TaskObserver:
                 continue
             if use & _MISSED:
                 end = None if name in (entries or ()) or os.path.lexists(path) else ""
-            elif not is_inside:  # a folder with content keeps its meaning on the node
-                end = None if _names_in(path) else "/*"
+            elif not is_inside:  # a folder with content keeps its meaning on the node, unless it is swarm's
+                is_above = use & _ABOVE and path.startswith(f"{node_home}/")
+                end = "/*" if (is_above and entries is not None) or not _names_in(path) else None
             elif not self._layout.covers(name):
                 end = "\0".join(["/*", *_names_in(path)[:_LISTED_NAMES_MAX]])
             else:
@@ -192,6 +199,10 @@ def absolute(given: str, path: str) -> str:
         return os.path.realpath(path)
     whole = given if given[0] == "/" else f"{os.readlink(path[: -len(given) - 1])}/{given}"
     return os.path.normpath(whole)
+
+
+def _is_of_executor(thread: int) -> bool:
+    return os.path.exists(f"/proc/{os.getppid()}/task/{thread}")
 
 
 def _names_in(folder: str) -> list[str]:

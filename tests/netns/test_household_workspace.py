@@ -126,6 +126,16 @@ def test_thumbnails_go_into_a_folder_beside_the_pictures(house, line):
         shutil.rmtree(thumbs, ignore_errors=True)
 
 
+def test_a_folder_that_a_board_may_not_make_is_advised(house):
+    drive = house.client.folder / "drive"
+    house.write("job.py", "import os, sys\nos.makedirs(sys.argv[1])")
+    drive.mkdir()
+    try:
+        assert f"add --with {drive};" in house.sh("swarm submit --no-stdin job.py ~/drive/out", code=1)[1]
+    finally:
+        drive.rmdir()
+
+
 def test_a_second_detached_job_moves_only_what_has_changed(house):
     content, sizes = os.urandom(4_000_000), []
     for edit in (b"", b"a new line"):

@@ -104,7 +104,8 @@ def misses_in(note: str, origins: Sequence[str], since: float) -> Iterator[Miss]
             may mean; the last is likeliest.
         since: when the job began, by `time.time`. Newer files may be its own results.
     """
-    from swarm.workspace.folders.advice import is_users  # nodes do not need it
+    from swarm.trees.privacy import is_home  # nodes do not need these
+    from swarm.workspace.folders.advice import is_users
 
     if not (found := _NOTE.fullmatch(note)) or PLACEHOLDER not in found[3]:
         return
@@ -117,8 +118,9 @@ def misses_in(note: str, origins: Sequence[str], since: float) -> Iterator[Miss]
                     is_listed = pattern.partition("\0")[0].endswith("/*")
                     is_partial = is_relative and "\0" in pattern  # as a plain map's folders are meant to be
                     is_data = not is_partial and _has_existed(path, since) and is_users(path, folders[0])
-                    if is_listed and not is_partial and is_users(path.parent, folders[0]):
-                        path = path.parent
+                    if is_listed and not is_partial:
+                        if is_users(path.parent, folders[0]) or (is_data and is_home(path.parent)):
+                            path = path.parent
                     yield Miss(pattern, found[2], cure, path, folders[0], base, is_data)
                     break
 
@@ -143,6 +145,10 @@ def warnings_if_here(
 
 def advice_for(misses: Sequence[Miss]) -> str:
     """Return how to send all that the tasks of one job have missed."""
+    from swarm.trees.privacy import is_home  # nodes do not need it
+
+    if not (misses := [one for one in misses if not is_home(one.path)]):
+        return "a home folder cannot be sent, so use a folder in it that exists"
     first = misses[0]
     if first.cure not in (_CURE, PLAIN_CURE):
         name = first.name
