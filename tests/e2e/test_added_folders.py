@@ -100,6 +100,69 @@ def test_a_plain_submit_leaves_the_folders_alone(laptop, home):
     assert (home / "Pictures/2024/a.jpg").read_text() == "a"
 
 
+@pytest.fixture
+def desktop(laptop):
+    """Give an empty folder in the node's home."""
+    (folder := laptop.host.folder / "user/Desktop").mkdir()
+    yield folder
+    shutil.rmtree(folder)
+
+
+def test_results_do_not_vanish_into_a_folder_of_the_node(laptop, home, desktop):
+    def move(name, *options, code=0):
+        command = ["--command", "--", "sh", "-c", f"mv $0/{name} ~/$1/", "../Pictures", "Desktop"]
+        return laptop.run("submit", *IN_PLACE, *options, *command, code=code)[1]
+
+    (home / "Desktop").mkdir()
+    move("2024/a.jpg")
+    write({desktop / "own": "1"})
+    move("2024/b.jpg", *advice_in(move("2024/b.jpg", code=1)))
+    assert (tree(home / "Desktop"), tree(desktop)) == ({"a.jpg": "a", "b.jpg": "bb"}, {"own": "1"})
+
+
+def test_a_folder_that_only_the_node_has_keeps_its_meaning(laptop, home, desktop):
+    write({desktop / "own": "1"})
+    command = ["--command", "--", "sh", "-c", "cd ~/Desktop; cp own copy"]
+    err = laptop.run("submit", "--with", "../Pictures", *command)[1]
+    assert (tree(desktop), f"board:{desktop}" in err) == ({"own": "1", "copy": "1"}, True)
+
+
+def test_a_new_folder_in_the_home_returns_from_a_deeper_project(laptop, home, monkeypatch):
+    write({"deep/job.py": POOL.format(source="../Pictures", target="~/Thumbs")})
+    (home / "Pictures").rename("Pictures")
+    monkeypatch.chdir("deep")
+    laptop.run("submit", *IN_PLACE, "job.py", "../Pictures")
+    assert tree(home / "Thumbs") == THUMBS
+
+
+def test_a_pool_that_skips_finished_files_passes_its_check(laptop, home):
+    code = POOL.format(source="~/Pictures", target="~/Thumbs").replace('"SWARM_NODE" in os.environ', "True")
+    write({"job.py": code.replace("target.exists()", "if target.exists(): return False")})
+    write({"../Thumbs/a.jpg": "old", **{f"../Pictures/z{number}.jpg": "z" for number in range(6)}})
+    assert "% of the work" in laptop.run("python", "--remote", "job.py", "../Pictures")[1]
+
+
+def test_the_folder_above_the_project_is_not_taken_for_empty(laptop, home, monkeypatch):
+    code = "from pathlib import Path\nprint(len([*Path(__file__).resolve().parents[1].glob('*/*.jpg')]))"
+    write({"job.py": code, "../Pictures/code/job.py": code})
+    assert "--with" not in laptop.run("submit", "job.py", code=1)[1]  # a home folder cannot be added
+    monkeypatch.chdir("../Pictures/code")
+    option = advice_in(laptop.run("submit", "job.py", code=1)[1])
+    assert laptop.run("submit", *option, "job.py")[0] == "3\n"
+
+
+@pytest.mark.parametrize("options", [(), ("--with", "../Pictures")])
+def test_a_search_for_packages_misses_no_data(laptop, home, options):
+    code = """if True:
+        import sys, importlib_metadata, multiprocessing, swarm, own
+        sys.path.append(__file__.rsplit("/", 2)[0])
+        importlib_metadata.entry_points()
+        with swarm.connect() as mesh: mesh.submit(own.work).result()
+    """
+    write({"job.py": code, "own.py": "def work(): import click", "../notes": "1"})
+    laptop.run("submit", *options, "job.py")
+
+
 def test_hidden_files_and_the_home_folder_stay_here(laptop, home):
     write({"../Pictures/.token": "secret"})
     command = ("--command", "--", "sh", "-c", "cat $0/.tok*", "../Pictures")

@@ -67,7 +67,8 @@ def apart(tmp_path_factory):
         pytest.skip("hiding a folder needs a mount namespace")
     with without_leaks(Host([*HIDE, str(folder)])) as host:
         node = host.node("board", *ALONE, "--cores", "2")
-        node.begin("--new")
+        (host.folder / "user").mkdir()
+        node.begin("--new", environment={"HOME": str(host.folder / "user")})
         node.wait_ready()
         yield Laptop(host, folder, "")
 

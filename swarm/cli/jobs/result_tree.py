@@ -103,11 +103,15 @@ class ResultTree:
         return bool(others)
 
     def _place_outside(self, name: str, origins: tuple[str, ...]) -> Path | None:
-        """Return where a name belongs that is in or beside a folder which was added to this project."""
+        """Return where a name belongs that is in or beside an added folder, or in the home around it."""
         if not is_within(name, PARENT) or not origins or str(root := self._root.resolve()) != origins[0]:
             return None
         added = [one for one in map(Path, origins) if not one.is_relative_to(root) and one != one.parent]
         path = Path(os.path.normpath(root / from_result_name(name)))
+        home = Path.home().resolve()
+        if added and home in path.parents[:-1] and any([home in one.parents for one in (*added, root)]):
+            if not path.parts[len(home.parts)].startswith("."):
+                return path
         for folder in [*added, root] if added else ():
             is_beside = len(folder.parts) > 2 and folder.parent in path.parents
             if path.is_relative_to(folder) or folder.is_relative_to(path):

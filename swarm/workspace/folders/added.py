@@ -81,8 +81,8 @@ class AddedFolders:
         own = {self._root / name.partition("/")[0] for name in named if not is_within(name, "..")}
         places = sorted({*self.places, *self._spellings(), *(own if self._is_partial else [self._root])})
         every = [self._root, *places, *[one for pair in self._links().items() for one in pair]]
-        top, home = Path(os.path.commonpath([one.parent for one in every])), Path.home()
-        homes = [one for one in (home, home.resolve()) if any([one in place.parents for place in places])]
+        homes = _homes_around(places)
+        top = Path(os.path.commonpath([*homes, *[one.parent for one in every]]))
         is_shared = not is_live and all(self.places.values())
         given = [
             one for one, real in self._typed.items() if self.places.get(real) is False and real != self._root
@@ -166,9 +166,11 @@ class AddedFolders:
         return {one.parent.resolve() / one.name: one.resolve() for one in steps if one.is_symlink()}
 
     def _neighbours(self) -> list[Path]:
-        """Return the folders beside the added ones, where programs tend to put their results."""
+        """Return the folders beside the added ones and in the home, where programs put their results."""
         found: list[Path] = []
         parents = {one.parent.resolve() for one in (*self.places, *self._spellings()) if one.is_dir()}
+        if parents and Path.home().resolve() in _homes_around([self._root, *self.places]):
+            parents.add(Path.home().resolve())
         for parent in sorted(parents):
             is_listed = any([parent.is_relative_to(one.path) for one in self._parts])
             is_listed |= parent.is_relative_to(self._root) and not self._is_partial
@@ -235,6 +237,12 @@ class _Part(Mapping[str, Entry]):
         return (
             _name_of(self.path / name, self._root) if self._is_around or not name else f"{self._name}/{name}"
         )
+
+
+def _homes_around(paths: list[Path]) -> list[Path]:
+    """Return the spellings of the home folder that one of some paths lies in."""
+    homes = [one for one in (Path.home(), Path.home().resolve()) if one != one.parent]
+    return [one for one in homes if any([one in path.parents for path in paths])]
 
 
 def _name_of(path: Path, root: Path) -> str:

@@ -135,13 +135,7 @@ class OutsideWrites:
             _told.clear()
         written = self._named.written(_told.setdefault(job, set()))
         places = [folder if (folder := path.rpartition("/")[0]) in self.places else path for path in written]
-        warnings += [
-            f"{place!r} was written on {node}, outside the task's folder. Such files are not "
-            "returned; use a relative path, or fetch them with "
-            f"`swarm cp -r {shlex.quote(f'{node}:{place}')} .`"
-            for place in places
-        ]
-        return list(map(printable, warnings))
+        return [*map(printable, warnings), *map(left_on_node, places)]
 
     def _list_beside(self) -> dict[str, object]:
         own = self._folder.name
@@ -155,6 +149,15 @@ class OutsideWrites:
         if not path.startswith(("/", "../")):
             return ""
         return os.path.normpath(self._folder / re.split(r"[$*?`{%]", path)[0])  # the rest is computed
+
+
+def left_on_node(place: str) -> str:
+    """Return the warning about a file or folder that a task has written on its node."""
+    node = os.environ.get(NODE_VARIABLE, "this node")
+    return printable(
+        f"{place!r} was written on {node}, outside the task's folder. Such files are not returned; "
+        f"use a relative path, or fetch them with `swarm cp -r {shlex.quote(f'{node}:{place}')} .`"
+    )
 
 
 def with_scripts(folder: Path, command: Sequence[str]) -> list[str]:

@@ -33,6 +33,7 @@ from swarm.exec.isolation.killing import kill_descendants
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.usage import process_tree
 from swarm.exec.runtime import client_requests
+from swarm.exec.runtime.calls.outside_writes import left_on_node
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.workspace import locked_opens
 from swarm.exec.runtime.workspace.open_files import OpenFiles, has_proc, held_among, open_in, open_in_group
@@ -205,7 +206,8 @@ class Watcher:
     def translate(self, is_on: bool, libraries: list[str]) -> None:
         """Begin or cease to let tasks use the client's paths, given the folders of the node's packages."""
         own = [self._node_home, str(self._store.parent), *libraries]
-        self._view = ClientView(self._tree.root, self._manifest.header.layout, own) if is_on else None
+        header = self._manifest.header
+        self._view = ClientView(self._tree.root, header.layout, own, header.inode) if is_on else None
 
     def path_to_top(self) -> str:
         """Do `swarm.adapter.confinement.path_to_top`."""
@@ -258,6 +260,8 @@ class Watcher:
         confinement, self._confinement = self._confinement, None
         assert confinement is not None, "`confine` comes first"
         self.forget_observations()
+        if self._view is not None:
+            self._view.written.clear()  # those were refused
         if written := confinement.written():
             open_files = self._with_those_of_children(open_files)
         try:
@@ -339,6 +343,9 @@ class Watcher:
                 tree.restore(changes)
             self._gate.appends.clear()
             self._gate.claims.clear()
+        if self._view is not None:
+            writes.warnings += map(left_on_node, filter(os.path.exists, sorted(self._view.written)))
+            self._view.written.clear()
         return writes.originals, writes.warnings
 
     def written(self, tails: Path) -> dict[str, Written | None]:
