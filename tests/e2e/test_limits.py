@@ -112,7 +112,7 @@ from swarm.home.api_client import call_local
 from swarm.home.directory import Home
 
 node, guests = Home(Path(sys.argv[1])), Home(Path(os.environ["SWARM_HOME"]))
-for place in (node.mesh, node.root / "node.key", node.root, Path(sys.argv[2])):
+for place in (node.mesh, node.root / "node.key", node.root, Path(sys.argv[2].removeprefix("node:"))):
     try:
         list(place.iterdir()) if place.is_dir() else place.read_bytes()
     except PermissionError:
@@ -132,8 +132,8 @@ with swarm.connect() as mesh:
 def test_an_isolated_script_is_a_client_and_sees_no_secret(host: Host) -> None:
     node = started(host, "--sandbox", "isolated")
     (host.folder / "job.py").write_text(SCRIPT)
-    words = [str(host.folder / "job.py"), "--", str(node.home.root), str(host.folder)]
-    # Paths into the current folder would mean the script's workspace, and not the node's disk.
+    words = [str(host.folder / "job.py"), "--", str(node.home.root), f"node:{host.folder}"]
+    # A folder as an argument, or a path into this one, would mean the workspace and not the node's disk.
     below = ("sh", "-c", 'mkdir project && cd project && exec "$@"', "sh", host.python, "-m", "swarm")
     out = finished_well(host.spawn(*below, "submit", "--home", str(node.home.root), *words))
     refused = [f"a task may not ask this node for {op!r}" for op in ("invite", "stop")]
