@@ -24,14 +24,13 @@ OTHER_PAGES = [
     *("placement", "pregel", "ray", "schedules", "spark"),
 ]
 SKETCHES = (
-    "pool.map(count_primes",
     "read_csv(",
     "submit(train,",
     "input.TextFile(",
     "pipeline.parallelize([1",
     "pipeline.parallelize([(",
 )
-"""Blocks with one of these need the reader's code or data or `swarm python`, or continue an ended example."""
+"""Blocks with one of these need the reader's code or data, or continue an ended example."""
 
 
 @pytest.fixture(scope="module")
@@ -49,7 +48,6 @@ def member() -> Iterator[Host]:
 @pytest.mark.parametrize(
     "page",
     [
-        "README.md",
         *[f"docs/guide/{name}.md" for name in FIRST_PAGES],
         *[pytest.param(f"docs/guide/{name}.md", marks=pytest.mark.soak) for name in OTHER_PAGES],
     ],
@@ -67,7 +65,8 @@ def test_examples(member: Host, page: str) -> None:
 
 
 def test_the_pool_of_the_readme(member: Host) -> None:
-    (block,) = [one for one in BLOCK.findall((ROOT / "README.md").read_text("utf-8")) if SKETCHES[0] in one]
+    (name,) = re.findall(r"\$ swarm python (\S+)", (ROOT / "README.md").read_text("utf-8"))
+    block = (ROOT / name).read_text("utf-8")
     (member.folder / "project").mkdir()
     (member.folder / "project/primes.py").write_text(block.replace("5_000_000", "200_000"), encoding="utf-8")
     client = {"SWARM_HOME": str(member.folder / "client")}  # its own node would get no calls
