@@ -249,9 +249,7 @@ def main() -> int:
         race.report()
         results[race.title] = {"calls": race.count, "medians": race.medians(), "pairs": race.pairs}
         if options.json:
-            options.json.write_text(
-                json.dumps({"arguments": sys.argv[1:], "results": results}, indent=1) + "\n"
-            )
+            options.json.write_text(json.dumps({"results": results}, indent=1) + "\n")
 
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     options, results, everything = parse(), {}, []
