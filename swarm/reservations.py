@@ -353,7 +353,8 @@ def _look(mesh: Mesh, placed: _Placed, holders: list[Process]) -> tuple[bool, bo
     free = _unreserved(mesh, [row for row in mesh.nodes() if not why_unavailable(row)], processes)
     wanted: dict[str, list[Amounts]] = {}
     for (row, bundle), holder in zip(placed, holders, strict=True):
-        if str(holder.pid) in waiting:
+        # The leader may list a process that has just arrived before it has tried to place it.
+        if str(holder.pid) in waiting and holder.look()["state"] == "waiting":
             wanted.setdefault(row["id"], []).append({key: bundle.get(key, 0) for key in ("cpus", "memory")})
     return bool(wanted), any([key not in free or not _fits(_sum(wanted[key]), free[key]) for key in wanted])
 

@@ -198,6 +198,29 @@ def test_two_reservations_of_every_core_take_turns(boards):
     assert "'many'" in faulty
 
 
+LISTED_EARLY = """
+from swarm import reservations
+
+def before_placement(mesh, listed=swarm.Mesh.processes):
+    looks.append(mesh)
+    return [{**row, "state": "waiting", "node": None} for row in listed(mesh)]
+
+looks, lines = [], []
+reservations.LOOK_S, swarm.Mesh.processes = 0.0, before_placement
+with swarm.connect():
+    reservations.reserve(6, timeout=0, on_wait=lines.append)
+    print(len(looks) > 1, len(lines))
+    try:
+        reservations.reserve(1, timeout=0)
+    except TimeoutError:
+        print("full")
+"""
+
+
+def test_a_reservation_that_is_listed_before_its_placement_does_not_count_as_waiting(boards):
+    assert boards.run(LISTED_EARLY).split() == ["True", "0", "full"]
+
+
 # MPI
 
 RANKS = r"""
