@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from swarm.client.specs.held_writes import HeldWrites, holding_writes
 from swarm.trees.changes import Snapshot
+from swarm.trees.descriptors import mapped_among, reading
 from swarm.trees.layout import FOLDERS_VARIABLE
 from swarm.trees.privacy import is_home
 from swarm.trees.returned import save_files, written_files
@@ -39,8 +40,10 @@ __all__ = [
     "is_home",
     "is_unlisted",
     "is_users",
+    "mapped_among",
     "mentions_of",
     "path_to_send",
+    "reading",
     "save_files",
     "walk",
     "with_version",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import io
 import os
 import secrets
 import shutil
@@ -14,6 +15,7 @@ from typing import Any, Final, TypeAlias, final
 
 from swarm.core.errors import SwarmError
 from swarm.formats.file_names import LocalNames
+from swarm.trees.descriptors import appending, reading
 
 Reply: TypeAlias = tuple[Any, bytes]
 """A value that JSON can hold, and the bytes that were read."""
@@ -132,7 +134,7 @@ class Access:
         kind = real.stat().st_mode
         if not stat.S_ISREG(kind):  # opening a pipe would block
             raise os_error(errno.EISDIR if stat.S_ISDIR(kind) else errno.EINVAL, "", "not a regular file")
-        with real.open("rb") as file:
+        with reading(real) as file:
             before = _version(os.fstat(file.fileno()))
             file.seek(start)
             data = file.read(max(min(size, PIECE_BYTES), 0))
@@ -228,7 +230,7 @@ def _version(status: os.stat_result) -> str:
 def _append(part: Path, real: Path) -> None:
     size = real.stat().st_size
     try:
-        with part.open("rb") as source, real.open("ab") as target:
+        with part.open("rb") as source, appending(real) as raw, io.BufferedWriter(raw) as target:
             shutil.copyfileobj(source, target)
     except OSError:
         os.truncate(real, size)

@@ -17,6 +17,7 @@ from swarm.localfiles.access import PIECE_BYTES, os_error
 from swarm.localfiles.requests import Ticket
 from swarm.localfiles.server import Server, server_for, servers
 from swarm.localfiles.streams import BUFFER_BYTES, Reader, TextWriter, Writer
+from swarm.trees.descriptors import reading
 from swarm.wire.levels import LEVEL_0_3
 
 if TYPE_CHECKING:
@@ -264,7 +265,7 @@ class SharedPath:
                 SharedPath(self._ticket, f"{self.path}/{entry.name}").put(entry)
             return
         mode = source.stat().st_mode
-        with source.open("rb") as file, Writer(self._ticket, self.path, "w", mode=mode) as target:
+        with reading(source) as file, Writer(self._ticket, self.path, "w", mode=mode) as target:
             shutil.copyfileobj(file, target, PIECE_BYTES)
 
     def _below(self, info: FileInfo) -> SharedPath:

@@ -25,6 +25,9 @@ initializer_errors: Final[list[Exception]] = []
 class NeedsClient(BaseException):
     """A pool works only on the user's computer; the message says why. No `except Exception` catches it."""
 
+    outside = ""
+    """As that of `Refused`."""
+
 
 class UnfitNode(NeedsClient):
     """One node cannot run a function, or cannot vouch for it. Others may."""

@@ -10,6 +10,7 @@ import time
 from pathlib import Path
 from typing import Any, Final, final
 
+from swarm.adapter.files import reading
 from swarm.pools.comparison import Difference, Parts, differences, parts_of, repeated
 
 _FILE_BYTES: Final = 16 * 1024 * 1024
@@ -70,7 +71,7 @@ def _single(values: Any) -> Any:
 
 
 def _end_of(path: Path) -> bytes:
-    with path.open("rb") as file:
+    with reading(path) as file:
         file.seek(max(file.seek(0, os.SEEK_END) - _FILE_BYTES, 0))
         return file.read()
 

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import ast
 import contextlib
 import os
-import re
 import shlex
 import tempfile
 import time
@@ -21,7 +19,9 @@ from swarm.adapter.files import (
     Workspace,
     is_unlisted,
     is_users,
+    mapped_among,
     path_to_send,
+    reading,
 )
 from swarm.adapter.reruns import between_checkpoints
 from swarm.pools.calls import Conflict, NeedsClient, UnfitNode
@@ -29,7 +29,6 @@ from swarm.pools.options import options
 from swarm.pools.worker.transaction import Record
 
 _LINE_BYTES_MAX: Final = 4096
-_OUTSIDE: Final = re.compile(r"""it uses (['"].*['"]), which is outside the workspace""")
 
 
 @final
@@ -58,11 +57,11 @@ class Committer:
             self._screen_beside(record)
         self._screen_unlisted(record.footprint.seen.missed)
 
-    def with_advice(self, reason: str) -> str:
+    def with_advice(self, reason: str, outside: str) -> str:
         """Add to a node's reason for refusing a batch the option that helps, which only the client knows."""
-        if not (found := _OUTSIDE.fullmatch(reason)):
+        if not outside:
             return reason
-        path = Path(os.path.normpath(self._root / os.path.expanduser(ast.literal_eval(found[1]))))
+        path = Path(os.path.normpath(self._root / os.path.expanduser(outside)))
         return (
             str(_outside(path, self._workspace.root))
             if is_users(path, self._workspace.root, True) or _is_temporary(path, self._workspace.root)
@@ -107,6 +106,10 @@ class Committer:
         """
         self.screen(record, writes)
         footprint, root, names = record.footprint, self._root, writes.names()
+        if mapped := mapped_among(root, footprint.seen.read):
+            raise NeedsClient(
+                f"it reads {min(mapped)!r}, which the program maps for writing; open it read-only"
+            )
         stale = set(footprint.seen.conflicts(root)) - (record.ensured - footprint.seen.listed.keys())
         stale |= {
             name for name in footprint.transient - record.ensured if os.path.lexists(root / name)
@@ -183,7 +186,7 @@ def _is_temporary(path: Path, root: Path) -> bool:
 
 def _begin_alike(part: Path, target: Path) -> bool:
     try:
-        with part.open("rb") as one, target.open("rb") as other:
+        with part.open("rb") as one, reading(target) as other:
             return one.readline(_LINE_BYTES_MAX) == other.readline(_LINE_BYTES_MAX) != b""
     except OSError:
         return False

@@ -267,7 +267,7 @@ class Offload:
             if reply.record is not None:
                 self._committer.screen(reply.record, attempt.writes)
             if reply.cause is not None:
-                self._fail(batch, reply.cause, self._committer.with_advice(reply.reason))
+                self._fail(batch, reply.cause, self._committer.with_advice(reply.reason, reply.outside))
                 return
             attempt.values = [_loaded(*one) for one in reply.results]
             if self._recorder is not None:

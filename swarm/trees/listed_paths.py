@@ -9,6 +9,8 @@ import re
 from pathlib import Path
 from typing import Final
 
+from swarm.trees.descriptors import reading
+
 _SUFFIXES: Final = ("", ".txt", ".lst", ".list", ".csv", ".tsv", ".json", ".jsonl", ".yaml", ".yml", ".xml")
 _SAMPLE_BYTES: Final = 32 * 1024
 _BYTES_MAX: Final = 4 * 1024 * 1024
@@ -23,7 +25,7 @@ def paths_listed(name: str) -> list[str]:
     with contextlib.suppress(OSError, ValueError):
         path = Path(name)
         if path.suffix.lower() in _SUFFIXES and path.is_file():
-            with path.open("rb") as file:
+            with reading(path) as file:
                 start = file.read(_SAMPLE_BYTES)
                 if not start.startswith(b"#!") and _paths_in(start, name):
                     return _paths_in(start + file.read(_BYTES_MAX), name)

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import IO, Final, NamedTuple
 
 from swarm.core.ids import DIGEST_SIZE
+from swarm.trees.descriptors import reading
 
 REPLACED: Final = 0
 APPENDED: Final = 1
@@ -50,7 +51,7 @@ class Original(NamedTuple):
         try:
             if not path.is_file():
                 return False
-            with path.open("rb") as file:
+            with reading(path) as file:
                 return not self.size or digest_and_size(file, self.size) == (self.digest, self.size)
         except OSError:
             return False

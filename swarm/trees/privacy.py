@@ -10,6 +10,8 @@ import unicodedata
 from pathlib import Path
 from typing import Final
 
+from swarm.trees.descriptors import reading
+
 OTHERS_READ: Final = stat.S_IRGRP | stat.S_IROTH
 _KEY: Final = re.compile(
     rb"PRIVATE KEY(?: BLOCK)?-----(?:\s|\\[rn])+(?:[\w+/]{16}|[\w-]+: )|^PuTTY-User-Key|AGE-SECRET-KEY-1\w{9}"
@@ -20,7 +22,7 @@ _KEY_BYTES_MAX: Final = 16 * 1024
 
 def is_key(path: str) -> bool:
     """Return whether a file holds a private key."""
-    with contextlib.suppress(OSError), Path(path).open("rb", buffering=0) as file:
+    with contextlib.suppress(OSError), reading(path) as file:
         start = file.read(_KEY_BYTES_MAX)
         return path.endswith(_KEY_STORES) or bool((b"KEY" in start or b"Key" in start) and _KEY.search(start))
     return False

@@ -9,7 +9,9 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Final, final
 
+from swarm.trees.attributes import inherit_attributes
 from swarm.trees.changes import has_changed_since, version_at
+from swarm.trees.descriptors import reading
 from swarm.trees.originals import APPENDED, CLAIMED, DELETED, Original
 from swarm.trees.save_log import SaveLog
 from swarm.trees.staging import Staged, naming
@@ -245,6 +247,7 @@ def _create(path: Path, target: Path) -> bool:
     """Give a file a name that is free; unlike a rename, this spares a log that another program has begun."""
     try:
         target.parent.mkdir(parents=True, exist_ok=True)
+        inherit_attributes(path, target)
         os.link(path, target)
     except (OSError, AttributeError):  # it exists, or the disk has no hard links
         return False
@@ -254,7 +257,7 @@ def _create(path: Path, target: Path) -> bool:
 
 def _same_first_line(part: Path, target: Path) -> str:
     """Return the line with which two files begin, "" if they differ in it."""
-    with contextlib.suppress(OSError), part.open("rb") as one, target.open("rb") as other:
+    with contextlib.suppress(OSError), part.open("rb") as one, reading(target) as other:
         if (line := one.readline(_LINE_BYTES_MAX)) == other.readline(_LINE_BYTES_MAX):
             return line.decode(errors="replace").strip()
     return ""

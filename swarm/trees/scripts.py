@@ -9,6 +9,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final
 
+from swarm.trees.descriptors import read_bytes
+
 _FILES_MAX: Final = 32
 _BYTES_MAX: Final = 64 * 1024
 _NAMES_MAX: Final = 5000
@@ -28,7 +30,7 @@ def script_texts(words: Sequence[str]) -> list[bytes]:
                 if (
                     path.is_file()
                     and 0 < path.stat().st_size <= _BYTES_MAX
-                    and b"\0" not in (text := path.read_bytes())
+                    and b"\0" not in (text := read_bytes(path))
                 ):
                     texts.append(text)
                     names.extend(_names_in(text))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import errno
-import filecmp
 import functools
 import mmap
 import os
@@ -16,6 +15,8 @@ from pathlib import Path
 from typing import Final, TypeAlias, final
 
 from swarm.formats.file_names import LocalNames, allowed_name
+from swarm.trees.attributes import inherit_attributes
+from swarm.trees.descriptors import appending, reading
 
 CONFLICTS_SHOWN_MAX: Final = 10
 _IN_MEMORY_BYTES_MAX: Final = 32 * 1024 * 1024
@@ -83,6 +84,7 @@ class TreeWriter:
             return
         target = target.resolve() if target.is_symlink() else target
         with drafted(target, target.stat().st_mode if target.exists() else None, pieces) as path:
+            inherit_attributes(path, target)
             path.replace(target)
 
     def put(
@@ -111,6 +113,7 @@ class TreeWriter:
         if self._guard and target.is_file() and not path.is_symlink():
             with contextlib.suppress(OSError):  # FAT has no modes
                 shutil.copymode(target, path)  # a private input stays private
+        inherit_attributes(path, target)
         try:
             path.replace(target)
         except OSError as error:
@@ -183,6 +186,7 @@ def _copy_whole(path: Path, target: Path) -> None:
             shutil.copyfile(path, copy)
             with contextlib.suppress(OSError):  # FAT has no modes
                 shutil.copystat(path, copy)
+        inherit_attributes(copy, target)
         copy.replace(target)
     path.unlink()
 
@@ -200,7 +204,7 @@ def append_once(path: Path, offset: int, target: Path, record: Callable[[], obje
         if is_small:
             path.unlink()  # its space goes to the target
         part = stack.enter_context(memoryview(content)[offset:])
-        file = stack.enter_context(target.open("ab", buffering=0))
+        file = stack.enter_context(appending(target))
         before, start, count = file.tell(), 0, 0
         try:
             count = file.write(part)
@@ -224,4 +228,8 @@ def is_equal(one: Path, other: Path) -> bool:
     """Return whether two files have the same content, or two links the same target."""
     if one.is_symlink():
         return other.is_symlink() and one.readlink() == other.readlink()
-    return other.is_file() and os.access(other, os.R_OK) and filecmp.cmp(one, other, shallow=False)
+    are_files = one.is_file() and other.is_file() and os.access(other, os.R_OK)
+    if not are_files or one.stat().st_size != other.stat().st_size:
+        return False
+    with reading(one) as first, reading(other) as second:
+        return all(piece == second.read(len(piece)) for piece in iter(first.read1, b""))

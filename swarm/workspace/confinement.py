@@ -224,7 +224,10 @@ class Confinement:
             raise self._outside(path)
 
     def _outside(self, path: str) -> Refused:
-        return Refused(f"it uses {self._around.shown(path)!r}, which is outside the workspace")
+        shown = self._around.shown(path)
+        error = Refused(f"it uses {shown!r}, which is outside the workspace")
+        error.outside = shown
+        return error
 
     def _note_change(self, name: str, path: str, request: Request) -> None:
         flags, is_there = request.flags, os.path.lexists(path)

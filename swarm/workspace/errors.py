@@ -28,7 +28,13 @@ class FileUnavailable(SwarmError):
 
 
 class Refused(SwarmError):
-    """A confined task does something that is right only on its client; the message says what."""
+    """A confined task does something that is right only on its client; the message says what.
+
+    Attributes:
+        outside: the path outside the workspace that it uses, if that is why.
+    """
+
+    outside = ""
 
 
 class Outdated(SwarmError):

@@ -8,6 +8,7 @@ import shutil
 import tempfile
 from typing import Final, NamedTuple
 
+from swarm.trees.descriptors import reading
 from swarm.trees.originals import digest_and_size
 
 _SETTINGS_BYTES_MAX: Final = 1024 * 1024
@@ -44,6 +45,6 @@ def state_at(path: str) -> bytes:
         return ABSENT
     with contextlib.suppress(OSError):
         if os.path.isfile(path) and os.path.getsize(path) <= _SETTINGS_BYTES_MAX:
-            with open(path, "rb") as file:
+            with reading(path) as file:
                 return digest_and_size(file)[0]
     return FOLDER if os.path.isdir(path) else os.urandom(8)

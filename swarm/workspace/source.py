@@ -11,6 +11,7 @@ import weakref
 from pathlib import Path
 from typing import Final, final
 
+from swarm.trees.descriptors import reading
 from swarm.wire.facts import digest_of
 from swarm.workspace.manifest import Entry
 from swarm.workspace.packs import recipe_of
@@ -57,7 +58,7 @@ class ContentSource:
                 self._places[digest] = [(self._spool, spool.tell(), len(chunk))]
                 spool.write(chunk)
 
-        with self._lock, open(self._spool, "ab") as spool, open(path, "rb") as file:
+        with self._lock, open(self._spool, "ab") as spool, reading(path) as file:
             recipe = recipe_of(file, take)
             entry = entry._replace(size=file.tell(), data=recipe)
             self.recipes[name, *entry[1:4]] = recipe
@@ -84,7 +85,7 @@ class ContentSource:
             offset += len(chunk)
 
         if key not in self.recipes:
-            with contextlib.suppress(OSError), open(path, "rb") as file:
+            with contextlib.suppress(OSError), reading(path) as file:
                 recipe, status = recipe_of(file, take), os.fstat(file.fileno())
                 if (offset, status.st_size, status.st_mtime_ns) == (size, size, mtime_ns):
                     self.recipes[key] = recipe
@@ -94,7 +95,7 @@ class ContentSource:
         """Return a chunk of a recipe, b"" if every file that had it has changed."""
         with self._lock:
             for path, offset, size in self._places.get(digest, ()):
-                with contextlib.suppress(OSError), open(path, "rb", buffering=0) as file:
+                with contextlib.suppress(OSError), reading(path) as file:
                     file.seek(offset)
                     if digest_of(chunk := file.read(size)) == digest:
                         return chunk

@@ -17,6 +17,8 @@ from pathlib import Path
 from typing import IO, Final, final
 
 from swarm.formats.file_names import IS_WINDOWS, allowed_name
+from swarm.trees.attributes import inherit_attributes
+from swarm.trees.descriptors import inode_of, open_inodes
 from swarm.trees.originals import APPENDED, CLAIMED, DELETED, Original
 from swarm.trees.staging import Staged, naming
 from swarm.trees.walk import Entry
@@ -169,12 +171,10 @@ class HeldWrites:
     def _check_closed(self, root: Path) -> None:
         """A file is replaced by renaming, so this program would keep the old one if it has it open."""
         names = [one for one in self._entries if not self._is(one, APPENDED) and (root / one).is_file()]
-        replaced = {(root / name).stat()[stat.ST_INO : stat.ST_DEV + 1]: name for name in names}
-        descriptors = Path("/proc/self/fd" if Path("/proc/self").exists() else "/dev/fd")
-        for descriptor in descriptors.glob("*") if replaced else ():
-            with contextlib.suppress(OSError):
-                if name := replaced.get(os.fstat(int(descriptor.name))[stat.ST_INO : stat.ST_DEV + 1]):
-                    raise Outdated(f"it replaces {name!r}, which the program has open")
+        held = open_inodes() if names else set()
+        for name in names:
+            if inode_of((root / name).stat()) in held:
+                raise Outdated(f"it replaces {name!r}, which the program has open")
 
     def _check_space(self, root: Path) -> None:
         """Staging has taken the space for all but appends, which are copied."""
@@ -236,6 +236,7 @@ def _outdated(name: str) -> Outdated:
 
 def _create(staged: Path, target: Path) -> None:
     """Give a file a name; FileExistsError if that is taken."""
+    inherit_attributes(staged, target)
     try:
         os.link(staged, target)
     except (OSError, AttributeError):  # FAT and Android have no hard links

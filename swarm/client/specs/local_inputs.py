@@ -18,6 +18,7 @@ from swarm.core.errors import ConfigError
 from swarm.formats.text import read_stream
 from swarm.serialization.folders.directories import pack_directory
 from swarm.serialization.serialize import FileOf
+from swarm.trees.descriptors import reading
 from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_RAW
 
 INPUT_FILE_SIZE_MAX: Final = 4 * 1024 * 1024 * 1024
@@ -43,7 +44,7 @@ def read_input(path: Path) -> Data:
             source = SourceFile.at(file)
             if source.size == status.st_size:
                 return Data(source, encoding)
-        with file.open("rb") as stream:  # a pipe, or a file of /proc: it cannot be read twice
+        with reading(file) as stream:  # a pipe, or a file of /proc: it cannot be read twice
             return Data(read_stream(stream, str(path), INPUT_FILE_SIZE_MAX), encoding)
     except ConfigError:
         raise

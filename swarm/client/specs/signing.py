@@ -18,6 +18,7 @@ from swarm.core.errors import ConfigError, StorageError
 from swarm.core.machines import key_id
 from swarm.home.directory import MODE_FILE, Home, default_home, signing_key_path
 from swarm.net.fsync import full_fsync
+from swarm.trees.descriptors import reading
 from swarm.wire.job_part import TaskOptions, data_output_untrusted
 from swarm.wire.messages import KIND_COMPARISON, KIND_DATA
 from swarm.wire.signed_work import Content, Signature, statement
@@ -37,7 +38,7 @@ class SigningKey:
         """The key; ConfigError when the file cannot be read or holds none."""
         cure = "choose another with `swarm key sign-with`"
         try:
-            with self.path.open("rb") as file:
+            with reading(self.path) as file:
                 data = file.read(_FILE_SIZE_MAX)
         except OSError as error:
             raise ConfigError(f"cannot read the signing key {self.path}: {error.strerror}; {cure}") from None

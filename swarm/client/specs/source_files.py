@@ -11,6 +11,7 @@ from typing import Final, Self, final
 from swarm.client.shrinking import Shrunk
 from swarm.core.errors import ConfigError
 from swarm.core.ids import DIGEST_SIZE
+from swarm.trees.descriptors import reading
 
 
 @final
@@ -32,7 +33,7 @@ class SourceFile:
     @classmethod
     def at(cls, path: Path) -> Self:
         """Hash a file; raises OSError."""
-        with path.open("rb") as file:
+        with reading(path) as file:
             status = os.fstat(file.fileno())
             digest = hashlib.file_digest(file, lambda: hashlib.blake2b(digest_size=DIGEST_SIZE)).digest()
             return cls(os.path.realpath(path), file.tell(), status.st_mtime_ns, digest)
@@ -57,7 +58,7 @@ class SourceFile:
     def read(self, size_max: int = -1) -> bytes:
         """Return the content, or its beginning; ConfigError if the file has changed."""
         try:
-            with Path(self.path).open("rb") as file:
+            with reading(self.path) as file:
                 data = file.read(self.size if size_max < 0 else size_max)
         except OSError as error:
             raise self._unreadable(error) from None

@@ -15,7 +15,6 @@ to read what is in buffers of some megabytes, while nothing new fits into them.
 from __future__ import annotations
 
 import contextlib
-import os
 import selectors
 import socket
 from collections import deque
@@ -28,6 +27,7 @@ from swarm.core.errors import ConnectionLost
 from swarm.net.object_files import PLAIN_FILES_ONLY, read_at
 from swarm.net.streams.rates import Pace, RateLimit
 from swarm.net.streams.tls import BUFFER_SIZE, TlsStream, count_unacknowledged
+from swarm.trees.descriptors import reading
 
 PIECE_SIZE: Final = 2 * BUFFER_SIZE
 GATHER_SIZE: Final = 1024 * 1024
@@ -93,12 +93,8 @@ def _read(source: bytes | int | str, space: memoryview, start: int) -> int:
             return count
         raise ConnectionLost("an object became shorter while it was sent")
     if isinstance(source, str):
-        with contextlib.suppress(OSError, ConnectionLost):
-            descriptor = os.open(source, os.O_RDONLY | PLAIN_FILES_ONLY)
-            try:
-                return _read(descriptor, space, start)
-            finally:
-                os.close(descriptor)
+        with contextlib.suppress(OSError, ConnectionLost), reading(source, PLAIN_FILES_ONLY) as file:
+            return _read(file.fileno(), space, start)
         source, start = bytes(len(space)), 0
     space[:] = memoryview(source)[start : start + len(space)]
     return len(space)

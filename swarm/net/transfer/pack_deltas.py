@@ -24,7 +24,8 @@ from swarm.core.ids import object_path, parse_object_path
 from swarm.exec.ipc.cached_files import marks_in
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
-from swarm.net.object_files import open_in_store
+from swarm.net.object_files import PLAIN_FILES_ONLY, open_in_store
+from swarm.trees.descriptors import reading
 from swarm.workspace.packs import index_of, records_in
 
 HEADER_BASE: Final = b"x-swarm-base"
@@ -103,7 +104,7 @@ def index_at(source: Path | str | bytes) -> bytes:
     """Return the index of a pack, given its path or content; b"" if it is none."""
     with (
         contextlib.suppress(OSError),
-        io.BytesIO(source) if isinstance(source, bytes) else open_in_store(Path(source)) as file,
+        io.BytesIO(source) if isinstance(source, bytes) else reading(source, PLAIN_FILES_ONLY) as file,
     ):
         return index_of(file)
     return b""

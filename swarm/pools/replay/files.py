@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Final, NamedTuple, TypeAlias
 
 from swarm.adapter.confinement import Footprint
+from swarm.adapter.files import reading
 from swarm.adapter.replay import digest_and_size, version_at
 from swarm.adapter.workers import Observations
 from swarm.pools.calls import Conflict
@@ -89,7 +90,7 @@ def _confirm(root: Path, name: str, content: Content) -> tuple[int, ...]:
 def _content(path: Path, version: tuple[int, ...], is_read: bool) -> Content:
     digest = b""
     if is_read and version_at(path)[:3] == version[:3]:
-        with path.open("rb") as file:
+        with reading(path) as file:
             digest = digest_and_size(file)[0]
     # Fetching the content of a placeholder changes the last field.
     if is_read and (not digest or version_at(path)[:3] != version[:3]):

@@ -76,6 +76,7 @@ class Reply(NamedTuple):
         cause: as for `Scheduler.on_failed`.
         lacked: the argument of `NeedsRerun`.
         provenance: if the batch is `recorded`.
+        outside: as that of `NeedsClient`.
     """
 
     results: Sequence[tuple[bytes, ...]] = ()
@@ -87,6 +88,7 @@ class Reply(NamedTuple):
     reason: str = ""
     lacked: list[str] | None = None
     provenance: Any = None
+    outside: str = ""
 
 
 class _Raised(NeedsClient):
@@ -301,7 +303,7 @@ def run_batch(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: byt
         if isinstance(error, NeedsRerun):
             return Reply(lacked=error.args[0])
         reason = error if isinstance(error, NeedsClient) else _unfit(error, worker)
-        return Reply(cause=cause_of(reason), reason=str(reason))
+        return Reply(cause=cause_of(reason), reason=str(reason), outside=reason.outside)
     # What an initializer has written or printed belongs to its worker's first batch that counts.
     is_changed = (
         worker.is_changed or record.holds_files or (worker.has_initialized and (output or record.has_writes))

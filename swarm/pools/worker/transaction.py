@@ -202,7 +202,9 @@ def _verdict_for(error: Exception) -> NeedsClient:
     kind = (
         Conflict if isinstance(error, Outdated) else NeedsClient if isinstance(error, Refused) else UnfitNode
     )
-    return kind(str(error))
+    verdict = kind(str(error))
+    verdict.outside = error.outside if isinstance(error, Refused) else ""
+    return verdict
 
 
 def _module_of(frame: FrameType | None) -> str:

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import IO, Final
 
 from swarm.formats.file_names import mode_for_nodes
+from swarm.trees.descriptors import read_bytes
 from swarm.wire.messages import INLINE_SIZE_MAX
 
 _FILLER: Final = b" " * 65_535
@@ -46,7 +47,7 @@ def packed_files(files: Iterable[tuple[str, Path]], keeps_times: bool = False) -
                 about.comment = b"mtime_ns=%d" % path.stat().st_mtime_ns
             is_packed = name.endswith((".whl", ".zip", ".gz", ".png", ".jpg"))
             about.compress_type = zipfile.ZIP_STORED if is_packed else zipfile.ZIP_DEFLATED
-            archive.writestr(about, b"" if about.is_dir() else path.read_bytes())
+            archive.writestr(about, b"" if about.is_dir() else read_bytes(path))
         if target.tell() <= INLINE_SIZE_MAX:
             archive.comment = _FILLER
     return target.getvalue()

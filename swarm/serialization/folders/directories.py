@@ -18,6 +18,7 @@ from pathlib import Path, PurePosixPath
 from typing import IO, TYPE_CHECKING
 
 from swarm.formats.file_names import LocalNames, mode_for_nodes
+from swarm.trees.descriptors import reading
 from swarm.trees.walk import Entry, walk
 
 if TYPE_CHECKING:
@@ -57,7 +58,7 @@ def pack_directory(folder: Path, target: Path, comment: str = "", since: float |
             if member.islnk():  # a second name of a file that is in the archive already
                 member.type, member.linkname, member.size = tarfile.REGTYPE, "", path.stat().st_size
             if member.isreg():
-                with path.open("rb") as file:
+                with reading(path) as file:
                     archive.addfile(member, file)
             else:
                 archive.addfile(member)

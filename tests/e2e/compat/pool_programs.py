@@ -79,6 +79,19 @@ SPREAD = {
             print([(path, path.read_text()) for path in pool.imap(shout, written())])
         ProcessPoolExecutor(mp_context=fork).submit(shout, "log")
     """,
+    "database": """
+        import sqlite3, subprocess
+        COUNT = "import sqlite3 as s; d = s.connect('db'); print(*d.execute('select * from t')); d.close()"
+        def square(n): return n * n
+        database = sqlite3.connect("db", isolation_level=None)
+        database.executescript("pragma journal_mode=wal; create table t (a)")
+        with fork.Pool() as pool:
+            for n in range(3):
+                database.execute("insert into t values (?)", [pool.apply(square, [n])])
+                subprocess.run([sys.executable, "-c", COUNT])
+        database.close()
+        os.remove("db")
+    """,
     "output": """
         import logging
         logging.basicConfig(level=logging.INFO, stream=sys.stdout, format="%(levelname)s %(message)s")

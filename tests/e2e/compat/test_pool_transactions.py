@@ -6,6 +6,7 @@ Most tests run single batches and change the disk between two steps, as a local 
 from __future__ import annotations
 
 import contextlib
+import mmap
 import os
 import pickle
 import select
@@ -316,3 +317,33 @@ with open('lock', 'w') as lock:
     write({"job.py": START + POOL, "count": "0"})
     _, err = laptop.run("python", "--remote", *options, "job.py", code)
     assert (Path("count").read_text(), "'lock'" in err) == ("12", True), err
+
+
+def test_a_file_that_the_program_maps_for_writing_is_read_at_home(batches, mesh):
+    with Path("a").open("r+b") as file, mmap.mmap(file.fileno(), 0) as memory:
+        memory[:] = b"2"
+        batches = Batches(mesh)
+        memory[:] = b"3"  # the page is dirty already, so the file keeps its time
+        assert "'a'" in str(batches.refusal("shutil.copy('a', 'copy')"))
+    assert "'a'" in str(batches.refusal("shutil.copy('a', 'copy')"))
+    with Path("log").open("r+b") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ):
+        batches.commit("shutil.copy('log', 'copy')")
+    assert Path("copy").read_text() == "old\n"
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files to any group")
+def test_saved_files_have_the_group_and_attributes_of_a_local_write(batches, mesh):
+    try:
+        os.setxattr("a", "user.tag", b"red")
+    except OSError:
+        pytest.skip("the disk has no extended attributes")
+    os.chown("a", 51, 50)
+    os.chown("d", -1, 52)
+    Path("d").chmod(0o2775)
+    Batches(mesh).commit("sh('echo > a; echo > d/new; echo >> d/log'); open('d/only', 'x').close()")
+    assert (Path("a").read_text(), Path("a").stat()[4:6], os.getxattr("a", "user.tag")) == (
+        "\n",
+        (51, 50),
+        b"red",
+    )
+    assert {Path("d", name).stat().st_gid for name in ("new", "log", "only")} == {52}

@@ -11,18 +11,18 @@ import stat
 import subprocess
 from collections.abc import Iterable
 from pathlib import Path
-from typing import Final, TypeAlias
+from typing import TypeAlias
+
+from swarm.trees.descriptors import open_descriptors
 
 OpenFiles: TypeAlias = dict[tuple[int, int], bool]
 """Whether each is open only to append, by device and inode."""
-
-_PROBED_MAX: Final = 65536
 
 
 def open_to_write() -> OpenFiles:
     """Return those of this process."""
     found: OpenFiles = {}
-    for descriptor in _descriptors():
+    for descriptor in open_descriptors():
         with contextlib.suppress(OSError):
             flags = fcntl.fcntl(descriptor, fcntl.F_GETFL)
             if flags & os.O_ACCMODE and stat.S_ISREG((status := os.fstat(descriptor)).st_mode):
@@ -90,12 +90,5 @@ def has_ip_socket() -> bool:
     return any(
         not ask(one, socket.SOL_SOCKET, socket.SO_DOMAIN, ctypes.byref(family), ctypes.byref(size))
         and family.value in (socket.AF_INET, socket.AF_INET6)
-        for one in _descriptors()
+        for one in open_descriptors()
     )
-
-
-def _descriptors() -> Iterable[int]:
-    for folder in ("/proc/self/fd", "/dev/fd"):
-        with contextlib.suppress(OSError):
-            return list(map(int, os.listdir(folder)))  # noqa: PTH208 - quicker
-    return range(min(os.sysconf("SC_OPEN_MAX"), _PROBED_MAX))
