@@ -15,6 +15,7 @@ from swarm.core.errors import SwarmError
 from swarm.exec.ipc.script_checkpoints import BEGIN, END, LINE_VARIABLE, checkpoint_files
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE
 from swarm.trees.changes import version_of
+from swarm.trees.descriptors import reading
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
@@ -92,7 +93,9 @@ def checkpoint_digest() -> bytes:
     if _last_digest[0][0] != version:
         digest = hashlib.blake2b(digest_size=16)
         for path in version:
-            with contextlib.suppress(OSError), path.open("rb") as file:
-                digest.update(bytes(path.relative_to(top)) + hashlib.file_digest(file, "blake2b").digest())
+            with contextlib.suppress(OSError), reading(path) as file:
+                digest.update(
+                    bytes(path.relative_to(top.parent)) + hashlib.file_digest(file, "blake2b").digest()
+                )
         _last_digest[0] = (version, digest.digest())
     return _last_digest[0][1]

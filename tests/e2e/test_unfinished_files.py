@@ -265,6 +265,24 @@ print(Path("rows").read_text(), Path("raw").read_text())
     )
 
 
+@pytest.mark.parametrize("mode", ["wal", "delete"])
+def test_a_database_that_never_rests_is_a_checkpoint(steps, mode):
+    source = f"""
+import sqlite3
+database = sqlite3.connect("state", isolation_level=None)
+database.executescript("pragma journal_mode={mode}; pragma wal_autocheckpoint=0")
+database.execute("create table if not exists t (a)")
+if database.execute("select * from t").fetchone():
+    sys.exit(print(*database.execute("pragma integrity_check").fetchone()))
+time.sleep(2)
+for number in range(200):
+    database.execute("insert into t values (?)", [number])
+    time.sleep(0.03)
+os.kill(os.getpid(), signal.SIGKILL)
+"""
+    assert steps.run("attach", steps.detach(source, "--checkpoint", "state", "--retries", "1"))[0] == "ok\n"
+
+
 def test_a_state_is_not_restored_without_the_files_before_it(steps):
     source = """
 print(Path("state").exists())

@@ -20,6 +20,7 @@ def checkpoint_files(path: Path) -> dict[Path, os.stat_result]:
     try:
         if path.is_dir():
             return {one.path: one.status for one in walk(path, is_strict=False) if one.is_file}
-        return {path: path.stat()} if path.is_file() else {}
+        # SQLite commits to its write-ahead log, and may not touch the database for hours.
+        return {one: one.stat() for one in (path, Path(f"{path}-wal")) if one.is_file()}
     except OSError:
         return {}

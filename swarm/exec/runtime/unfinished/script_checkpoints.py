@@ -40,6 +40,7 @@ from swarm.wire.task_checkpoints import CHECKPOINT_SIZE_MAX
 from swarm.workspace.folder_orders import ORDERS
 
 _RAW_BYTES_MAX: Final = 16 * CHECKPOINT_SIZE_MAX
+_SQLITE_HEADER: Final = b"SQLite format 3\0"
 _PAUSE_FACTOR: Final = 20
 """The script runs at least so many times as long as it stands still."""
 
@@ -119,7 +120,13 @@ class ScriptCheckpoints:
 
     def _needs_quiet(self) -> bool:
         """Return whether only a pause in its changes shows that the state is whole."""
-        return self._path.is_dir() or not has_proc()
+        return not self._is_database() and (self._path.is_dir() or not has_proc() or self._is_open())
+
+    def _is_database(self) -> bool:
+        """SQLite recovers from a copy at any moment, since its journal is among the written files."""
+        with contextlib.suppress(OSError), self._path.open("rb") as file:
+            return file.read(len(_SQLITE_HEADER)) == _SQLITE_HEADER
+        return False
 
     def _is_open(self) -> bool:
         """Return whether the script has the state open to write, other than to append."""
@@ -128,19 +135,19 @@ class ScriptCheckpoints:
         return not all([held.get((one.st_dev, one.st_ino), True) for one in files])
 
     def _save_if_whole(self, may_wait: bool) -> None:
-        if may_wait and (self._needs_quiet() or self._is_open()):
+        if may_wait and self._needs_quiet():
             self._seen = self._version()
             time.sleep(POLL_S)
         began = time.monotonic()
         with self._frozen():
-            if self._version() == self._seen or not (self._needs_quiet() or self._is_open()):
+            if self._version() == self._seen or not self._needs_quiet():
                 self._save()
                 self._due_at = began + _PAUSE_FACTOR * (time.monotonic() - began)
 
     @contextlib.contextmanager
     def _around_stop(self) -> Iterator[None]:
         with self._lock, self._frozen():
-            self._was_cut = self._version() != self._seen and (self._needs_quiet() or self._is_open())
+            self._was_cut = self._version() != self._seen and self._needs_quiet()
             yield
 
     @contextlib.contextmanager
