@@ -29,6 +29,7 @@ _lock: Final = threading.RLock()
 _shown: Final[list[_Display]] = []
 _in_cell: Final[dict[int, Any]] = {}
 """The handle of the line in a notebook, by the number of its cell."""
+_visible: Final[set[Any]] = set()
 
 
 def show_progress(done: int, total: int | None, left_s: float | None, nodes: list[str]) -> None:
@@ -49,7 +50,8 @@ def show_progress(done: int, total: int | None, left_s: float | None, nodes: lis
 
 def hide_progress() -> None:
     """Remove the status line, if there is one."""
-    for handle in list(_in_cell.values()):
+    for handle in list(_visible):
+        _visible.discard(handle)
         handle.update({"text/plain": ""}, raw=True)
     with _lock, contextlib.suppress(OSError):
         if _shown:
@@ -63,7 +65,8 @@ def _draw_in_cell(text: str) -> None:
     else:
         hide_progress()
         _in_cell.clear()
-        _in_cell[cell] = sys.modules["IPython.display"].display(content, raw=True, display_id=True)
+        handle = _in_cell[cell] = sys.modules["IPython.display"].display(content, raw=True, display_id=True)
+    _visible.add(handle)
 
 
 def _status(done: int, total: int | None, left_s: float | None, nodes: list[str]) -> str:

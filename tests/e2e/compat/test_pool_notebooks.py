@@ -85,8 +85,9 @@ def test_an_interrupt_leaves_the_kernel_usable(run, way):
 
 
 def test_progress_is_shown_in_the_cell_and_removed(run):
-    shown = run("by_pool(time.sleep, [0.5] * 20); time.sleep(0.5)")["displays"]
-    assert (" of 20 " in shown[0], shown[-1]) == (True, "")
+    for _ in range(2):
+        shown = run("by_pool(time.sleep, [0.5] * 20); time.sleep(0.5)")["displays"]
+        assert (" of 20 " in shown[0], shown[-1]) == (True, ""), shown
 
 
 def test_advice_can_be_followed_and_faulty_options_are_one_line(run):
