@@ -62,6 +62,7 @@ class Dispatcher:
     ) -> None:
         self.standby, self.placement, self.tasks_max = standby, placement, tasks_max
         self.scheduler = Scheduler(summary.account, workers, limit, *placement)
+        self.scheduler.policy.interleaves = os.environ.get("SWARM_INTERLEAVE") == "1"
         if not _has_connected():  # the snapshot imports the program's packages again
             summary.account.setup_s = CONNECT_CPU_S + _MODULE_CPU_S * max(len(sys.modules) - _MODULES_MIN, 0)
         self.scheduler.is_serial = limit == 1 and not options.workers

@@ -43,10 +43,21 @@ _OVERDUE_MIN_S: Final = 5.0
 
 @final
 class Policy:
-    """The estimates for one pool."""
+    """The estimates for one pool.
+
+    Attributes:
+        interleaves: for tests, local workers and nodes take turns with a few calls each, whatever it costs.
+    """
 
     def __init__(self, backlog: Backlog, account: Account) -> None:
         self._backlog, self._account = backlog, account
+        self.interleaves = False
+
+    def is_turn_of_nodes(self, function: Function, knows_nodes: bool) -> bool:
+        """Return whether local workers pause, since they are ahead of the nodes that they interleave with."""
+        if not self.interleaves or function.costs.local.count <= function.commit_count:
+            return False
+        return not knows_nodes or any([node.running for node in self._backlog.nodes.values()])
 
     def local_s(self, function: Function, now: float) -> float:
         """Return the time of a local call; for calls that take longer than expected, the time so far."""
@@ -69,7 +80,7 @@ class Policy:
         """Return whether to connect. A program is expected to go on for as long as it has run."""
         account, waiting_s = self._account, self.waiting_s(now)
         round_s = now - self._backlog.round_at
-        return (
+        return self.interleaves or (
             waiting_s > 0
             and round_s + waiting_s >= ROUND_MIN_S
             and round_s + account.rounds_s >= _SETTLED_S
@@ -82,7 +93,7 @@ class Policy:
         """Return whether to spend so much more on packages now. What is prepared also serves later runs."""
         account, run_s = self._account, self._run_s(now)
         allowed_s = _ATTEMPT_SHARE * (1 + (run_s >= _LONG_RUN_S)) * run_s * account.cores + account.remote_s
-        is_needed = any([one.is_remote for one in self._backlog.functions.values()])
+        is_needed = self.interleaves or any([one.is_remote for one in self._backlog.functions.values()])
         return is_needed or account.spent_s + account.packages_s + cpu_s <= allowed_s
 
     def finish_s(self, now: float) -> float:
@@ -118,7 +129,7 @@ class Policy:
         known = piece.function.costs.local
         if piece.count == 1 or piece.function.is_local or piece.check is not None:
             return piece.count
-        if not known.count:
+        if not known.count or self.interleaves:
             return 1
         target_s = min(PIECE_S, max(self.finish_s(now) / 3, _SHORT_S)) if self._backlog.nodes else PIECE_S
         return max(int(max(target_s, piece.chunk.piece_min_s) / known.value), 1)
@@ -143,6 +154,8 @@ class Policy:
             costs.call_s(node.name),
             self.local_s(function, now),
         )
+        if self.interleaves:
+            return 2 * is_idle
         if not own.run.count:
             return int(is_idle and (function.is_remote or local_s >= _LONG_S or not node.running))
         most = max(min(_GROWTH * own.run.count, int(_BATCH_BYTES / max(costs.size_bytes.value, 1))), 1)
@@ -183,6 +196,8 @@ class Policy:
 
     def awaited_until(self, batch: Batch, idle_count: int, now: float) -> float:
         """Return until when idle local workers wait for a batch, and do not run its calls."""
+        if self.interleaves:
+            return math.inf
         function, local_s = batch.function, self.local_s(batch.function, now)
         rerun_s = math.ceil(batch.count / idle_count) * local_s
         check = function.checks.get(batch.node.kind)

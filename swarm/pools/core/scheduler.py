@@ -350,7 +350,7 @@ class Scheduler:
             elif batch.state == HELD and batch.pieces:
                 self._consider_commit(batch, now)
         self._replay(now)
-        if not backlog.limit:
+        if not (backlog.limit or policy.interleaves):
             self._fill_local(now)
         self._fill_nodes(now)
         self._fill_local(now)
@@ -458,7 +458,7 @@ class Scheduler:
         queues = [backlog.home]
         for function in backlog.functions.values():
             if (
-                not function.is_remote
+                not (function.is_remote or self.policy.is_turn_of_nodes(function, self._knows_nodes))
                 or function.is_local
                 or (self._knows_nodes and not backlog.nodes_for(function, now))
             ):
