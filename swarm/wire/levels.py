@@ -15,11 +15,12 @@ LEVEL_0_3: Final = 3
 LEVEL_0_4: Final = 4
 LEVEL_0_5: Final = 5
 LEVEL_0_6: Final = 6
-LEVEL: Final = LEVEL_0_6
+LEVEL_0_7: Final = 7
+LEVEL: Final = LEVEL_0_7
 """The level of this build."""
 PACKAGES_LEVEL: Final = LEVEL_0_5
 """What work needs that takes along packages, modules or an archive of files, or may ask for a package."""
-WORKSPACE_LEVEL: Final = LEVEL_0_6
+WORKSPACE_LEVEL: Final = LEVEL_0_7
 """What work needs that runs in a workspace; never less than `PACKAGES_LEVEL`."""
 
 LEVEL_FACT: Final = "level"
