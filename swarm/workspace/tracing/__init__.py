@@ -1,0 +1,1 @@
+"""What traced work has done on its node, and whether that means the same at home."""
