@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from swarm.workspace.manifest import Entry
+from swarm.workspace.tracing.trace import Trace
 
 if TYPE_CHECKING:
     from swarm.workspace.findings import Finding
@@ -67,6 +68,7 @@ class Footprint(NamedTuple):
         temporary: the temporary files that it leaves on the node.
         size_bytes: of what it has read and written in the workspace.
         has_writes, holds_files: whether it may have changed anything there, and keeps a file open for that.
+        trace: what `swarm.workspace.tracing.judge` takes.
     """
 
     seen: Observations
@@ -80,6 +82,7 @@ class Footprint(NamedTuple):
     size_bytes: int
     has_writes: bool
     holds_files: bool
+    trace: Trace = Trace()
 
 
 def unobserved() -> Observations:

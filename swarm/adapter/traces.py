@@ -1,0 +1,23 @@
+"""What work has done on a node, as in `swarm.adapter.confinement.Footprint.trace`, and whether it counts."""
+
+from __future__ import annotations
+
+from swarm.workspace.tracing.builds import absent_here, build_of
+from swarm.workspace.tracing.judge import DENIED, FAILED, LEFT_ALIVE, MISSING, UNKNOWN_CALL, Doubt, judge
+from swarm.workspace.tracing.trace import Child, Missing, Program, Trace
+
+__all__ = [
+    "DENIED",
+    "FAILED",
+    "LEFT_ALIVE",
+    "MISSING",
+    "UNKNOWN_CALL",
+    "Child",
+    "Doubt",
+    "Missing",
+    "Program",
+    "Trace",
+    "absent_here",
+    "build_of",
+    "judge",
+]
