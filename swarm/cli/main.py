@@ -72,6 +72,7 @@ SECTIONS: Final = {
         "policy": ("swarm.cli.policy", "Show or change when this node computes."),
         "leave": ("swarm.cli.node.join", "Finish running tasks, then stop this node."),
         "stop": ("swarm.cli.node.join", "Stop this node immediately."),
+        "uninstall": ("swarm.cli.node.uninstall", "Remove this node and all that was installed for it."),
         "events": ("swarm.cli.status.events", "Show this node's recent events."),
     },
     "Manage the mesh": {

@@ -85,6 +85,11 @@ class Maintenance:
                 return None
             if order.action not in parts.settings.maintenance:
                 raise ConfigError(f"[maintenance] in {parts.home.config} does not allow {order.action}")
+            if order.action == orders.UPGRADE and parts.settings.limits.is_lent:
+                # A release runs outside the sandbox, so it must lie where no task can write.
+                releases = Path(self._release).parent
+                if releases.name != "releases" or Path(order.release).parent != releases:
+                    raise ConfigError("a lent node is upgraded only by `swarm upgrade` on its own computer")
             if (order.node, order.boot) != (short(parts.key.node_id), orders.boot_id()):
                 raise ConfigError(
                     "the order is for another node, or from before its last boot; give it again"

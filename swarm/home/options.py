@@ -18,6 +18,11 @@ from swarm.home.directory import default_home
 NEXT_NODE: Final = "--next-node"
 """Stands between the arguments of nodes that one command starts."""
 
+RESTING_CODES: Final = (0, 2, 4)
+"""Exit codes of a node after which its supervisor does not start it again."""
+LAUNCHD_VARIABLE: Final = "SWARM_UNDER_LAUNCHD"
+"""Makes a node exit with 0 for all of those, since launchd only tells 0 from the rest."""
+
 _TEXTS: Final = (
     "name",
     "listen",
@@ -36,6 +41,7 @@ _SWITCHES: Final = (
     "scan",
     "marcopolo",
     "allow_upgrades",
+    "lend",
     "record",
     "new",
     "foreground",
@@ -75,6 +81,7 @@ class DaemonOptions:
         services: folder of the services of this machine, where service files are looked for.
         marcopolo: answer and ask in MarcoPolo's way as well.
         allow_upgrades: let members run `swarm upgrade` on it.
+        lend: protect the owner's files, battery and disk from the mesh.
         sandbox: how tasks are kept to their limits: ``none``, ``limits`` or ``isolated``.
         quorum: ``strict`` or ``available``: what a mesh that is founded shall be, or a joined one is.
         new: found a mesh even when one is heard nearby.
@@ -104,6 +111,7 @@ class DaemonOptions:
     services: str | None = None
     marcopolo: bool = False
     allow_upgrades: bool = False
+    lend: bool = False
     sandbox: str | None = None
     quorum: str | None = None
     new: bool = False

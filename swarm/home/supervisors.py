@@ -1,16 +1,19 @@
-"""Having a node started with the machine, and again when it died: by systemd or by termux-services.
+"""Having a node started with the machine, and again when it died: by systemd, launchd or termux-services.
 
-Both start the process of the node itself, in the home that `swarm join` has made, so that it comes back with
-the options it had. Both let it rest when it was stopped on purpose (exit code 0), when its options are wrong
+All start the process of the node itself, in the home that `swarm join` has made, so that it comes back with
+the options it had. All let it rest when it was stopped on purpose (exit code 0), when its options are wrong
 (2), or when its mesh does not want it any more (4); after anything else they start it again.
 
-Sources: systemd.service(5), systemd.syntax(7), runsv(8), and termux-services for where its folders are.
+Sources: systemd.service(5), systemd.syntax(7), launchd.plist(5), launchctl(1), runsv(8), and termux-services
+for where its folders are.
 """
 
 from __future__ import annotations
 
 import contextlib
+import html
 import os
+import plistlib
 import re
 import shlex
 import shutil
@@ -23,7 +26,9 @@ from pathlib import Path
 from typing import Final, Protocol, final
 
 from swarm.core.errors import ConfigError, StorageError, SwarmError
-from swarm.home.directory import Home
+from swarm.home.directory import Home, running_pid
+from swarm.home.launch import stop_daemon
+from swarm.home.options import LAUNCHD_VARIABLE, RESTING_CODES
 
 SERVICE: Final = "swarm"
 COMMAND_TIMEOUT_S: Final = 60.0
@@ -33,7 +38,7 @@ SYSTEM_UNITS: Final = Path("/etc/systemd/system")
 SYSTEMD_RUNNING: Final = Path("/run/systemd/system")
 """Exists if the machine was booted with systemd; see sd_booted(3)."""
 
-_RESTING_CODES: Final = (0, 2, 4)
+_LAUNCHD_DOMAIN: Final = "local."
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,40}")
 _POLL_S: Final = 0.1
 
@@ -47,6 +52,14 @@ class Supervisor(Protocol):
 
     def is_installed(self) -> bool:
         """Return whether it keeps the node already."""
+        ...
+
+    def serves_home(self) -> bool:
+        """Return whether what is installed under its name starts the node of its home, and not another."""
+        ...
+
+    def neighbours(self) -> list[str]:
+        """Return the names of all services that are installed in the same folder."""
         ...
 
     def write(self) -> None:
@@ -90,13 +103,30 @@ def find_supervisor(name: str, home: Home, environment: Mapping[str, str], user:
                 "termux-services is missing: `pkg install termux-services`, close Termux and open it again"
             )
         return TermuxService(service, home, Path(prefix))
+    path = environment.get("PATH", "")
+    if shutil.which("launchctl"):
+        if user:
+            raise ConfigError("on a Mac the node starts when you log in; leave out --system and sudo")
+        return LaunchAgent(service, home, Path.home() / "Library/LaunchAgents", path)
     if shutil.which("systemctl") is None:
         raise ConfigError(f"neither systemd nor termux-services is here: {_by_other_means(home)}")
-    path = environment.get("PATH", "")
     if user:
         return SystemdUnit(service, home, SYSTEM_UNITS, path, user)
     own = environment.get("XDG_CONFIG_HOME")
     return SystemdUnit(service, home, Path(own) if own else Path.home() / ".config", path)
+
+
+def installed_supervisors(home: Home, environment: Mapping[str, str]) -> list[Supervisor]:
+    """Return swarm's services of this user, for any home, and the system's units for this home."""
+    found: list[Supervisor] = []
+    for is_system in (False, True):
+        with contextlib.suppress(ConfigError):  # this machine has no services of that kind
+            user = account_for(home, "") if is_system else ""
+            for service in find_supervisor("", home, environment, user).neighbours():
+                if named := re.fullmatch(f"{SERVICE}(?:-({_NAME.pattern}))?", service):
+                    one = find_supervisor(named[1] or "", home, environment, user)
+                    found += [one] if not is_system or one.serves_home() else []
+    return found
 
 
 def _by_other_means(home: Home) -> str:
@@ -151,8 +181,7 @@ class SystemdUnit(Supervisor):
         self._home: Final = home
         self._user: Final = user
         self._path: Final = configuration.absolute() / ("" if user else "systemd/user") / self._unit
-        # A relative folder would mean another one in each task.
-        self._folders: Final = [folder for folder in search_path.split(os.pathsep) if folder.startswith("/")]
+        self._variables: Final = _variables(search_path)
         self._as_root: Final = ["sudo"] if user and os.geteuid() else []
 
     def files(self) -> dict[Path, str]:
@@ -160,8 +189,7 @@ class SystemdUnit(Supervisor):
         command = " ".join(
             [_systemd_word(program), *[_systemd_word(word).replace("$", "$$") for word in words]]
         )
-        variables = {"PATH": os.pathsep.join(dict.fromkeys(self._folders)), "PYTHONPATH": _source_folder()}
-        settings = [_systemd_word(f"{name}={value}") for name, value in variables.items() if value]
+        settings = [_systemd_word(f"{name}={value}") for name, value in self._variables.items()]
         lines = [
             "[Unit]",
             f"Description=swarm node in {_systemd_word(str(self._home.root))}",
@@ -175,7 +203,7 @@ class SystemdUnit(Supervisor):
             "WorkingDirectory=/",
             "Restart=on-failure",
             "RestartSec=5",
-            f"RestartPreventExitStatus={' '.join([str(code) for code in _RESTING_CODES[1:]])}",
+            f"RestartPreventExitStatus={' '.join([str(code) for code in RESTING_CODES[1:]])}",
             "Delegate=yes",  # so that the node can bound its tasks by control groups
             "KillMode=mixed",
             "TimeoutStopSec=20",
@@ -187,6 +215,13 @@ class SystemdUnit(Supervisor):
 
     def is_installed(self) -> bool:
         return self._path.exists()
+
+    def serves_home(self) -> bool:
+        word = _systemd_word(str(self._home.root.absolute())).replace("$", "$$")
+        return f'"--home" {word}' in _text_of(self._path)
+
+    def neighbours(self) -> list[str]:
+        return sorted([path.stem for path in self._path.parent.glob("*.service")])
 
     def write(self) -> None:
         before = self._path.read_text(encoding="utf-8") if self.is_installed() else None
@@ -239,6 +274,84 @@ class SystemdUnit(Supervisor):
 
 
 @final
+class LaunchAgent(Supervisor):
+    """A property list by which the launchd of a Mac starts the node when its user logs in.
+
+    Args:
+        service: the last part of its label.
+        home: of the node.
+        folder: of the user's agents.
+        search_path: the PATH of the node and its tasks, "" for that of launchd.
+    """
+
+    def __init__(self, service: str, home: Home, folder: Path, search_path: str = "") -> None:
+        self._label: Final = _LAUNCHD_DOMAIN + service
+        self._home: Final = home
+        self._path: Final = folder / f"{self._label}.plist"
+        self._variables: Final = {**_variables(search_path), LAUNCHD_VARIABLE: "1"}
+        self._session: Final = f"gui/{os.getuid()}"
+        self._target: Final = f"{self._session}/{self._label}"
+
+    def files(self) -> dict[Path, str]:
+        job = {
+            "Label": self._label,
+            "ProgramArguments": node_command(self._home),
+            "EnvironmentVariables": self._variables,
+            "WorkingDirectory": "/",
+            "RunAtLoad": True,
+            "KeepAlive": {"SuccessfulExit": False},
+            "ExitTimeOut": 20,
+            "ProcessType": "Interactive",  # or launchd throttles heartbeats too; tasks yield by themselves
+            "StandardErrorPath": str(self._home.log.absolute()),
+        }
+        try:
+            return {self._path: plistlib.dumps(job).decode()}
+        except ValueError:
+            raise ConfigError(
+                f"launchd cannot store a character of {str(self._home.root)!a} or PATH; rename that folder"
+            ) from None
+
+    def is_installed(self) -> bool:
+        return self._path.exists()
+
+    def serves_home(self) -> bool:
+        word = html.escape(str(self._home.root.absolute()), quote=False)
+        return f"<string>{word}</string>" in _text_of(self._path)
+
+    def neighbours(self) -> list[str]:
+        found = self._path.parent.glob(f"{_LAUNCHD_DOMAIN}*.plist")
+        return sorted([path.stem.removeprefix(_LAUNCHD_DOMAIN) for path in found])
+
+    def write(self) -> None:
+        try:
+            _run("launchctl", "enable", self._target)  # launchd remembers a `disable`, even without the file
+        except StorageError as error:
+            raise StorageError(f"{error}; log in at the Mac itself, and repeat this in Terminal") from None
+        _write_all(self.files(), 0o644)
+
+    def start(self) -> None:
+        self._unload()  # launchd reads the file only when it loads it
+        _run("launchctl", "bootstrap", self._session, str(self._path))
+
+    def remove(self) -> None:
+        self._unload()
+        with _explained(self._path):
+            self._path.unlink(missing_ok=True)
+
+    def _unload(self) -> None:
+        if self.serves_home() and running_pid(self._home) is not None:
+            stop_daemon(self._home)  # bootout does not wait for that
+        with contextlib.suppress(StorageError):  # it is not loaded
+            _run("launchctl", "bootout", self._target)
+
+    def advice(self) -> str:
+        return (
+            f"launchd starts it when you log in (`launchctl print {self._target}`).\n"
+            "If macOS asks, allow Python to use the local network and to run in the background"
+        )
+
+
+@final
 class TermuxService(Supervisor):
     """A folder of termux-services, which are runit's, and the wake lock that keeps the phone computing.
 
@@ -271,7 +384,7 @@ class TermuxService(Supervisor):
         finish = [
             shell,
             "command -v termux-wake-unlock >/dev/null && termux-wake-unlock",
-            f'case "$1" in {"|".join([str(code) for code in _RESTING_CODES])}) sv down "$PWD" ;; esac',
+            f'case "$1" in {"|".join([str(code) for code in RESTING_CODES])}) sv down "$PWD" ;; esac',
         ]
         logger = self._prefix / "share/termux-services/svlogger"
         log = [shell, f'exec {shlex.quote(str(logger))} "$@"']
@@ -280,6 +393,12 @@ class TermuxService(Supervisor):
 
     def is_installed(self) -> bool:
         return (self._folder / "run").exists()
+
+    def serves_home(self) -> bool:
+        return f"--home {shlex.quote(str(self._home.root.absolute()))}\n" in _text_of(self._folder / "run")
+
+    def neighbours(self) -> list[str]:
+        return sorted([path.parent.name for path in self._folder.parent.glob("*/run")])
 
     def write(self) -> None:
         was_installed = self.is_installed()
@@ -312,6 +431,20 @@ class TermuxService(Supervisor):
             f"termux-services starts it with Termux; it has a wake lock (`sv status {self._folder.name}`).\n"
             "To have it run from the start of the phone: the app Termux:Boot (docs/operations/platforms.md)"
         )
+
+
+def _variables(search_path: str) -> dict[str, str]:
+    """Return the variables of a service. A relative folder on PATH would mean another one in each task."""
+    folders = dict.fromkeys([folder for folder in search_path.split(os.pathsep) if folder.startswith("/")])
+    variables = {"PATH": os.pathsep.join(folders), "PYTHONPATH": _source_folder()}
+    return {name: value for name, value in variables.items() if value}
+
+
+def _text_of(path: Path) -> str:
+    try:
+        return path.read_text(encoding="utf-8", errors="replace")
+    except OSError:
+        return ""
 
 
 def _source_folder() -> str:

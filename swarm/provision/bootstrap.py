@@ -10,6 +10,7 @@ import hashlib
 import http.client
 import importlib.util
 import json
+import os
 import shlex
 import subprocess
 import sys
@@ -60,7 +61,10 @@ def _from_member(offer: dict[str, Any]) -> int:
         raise InstallError("the member sends the Python: give --python to `swarm invite --install` there")
     release = _install(offer, partial(_download, offer), default_prefix())
     invitation = json.loads(masked(bytes.fromhex(offer["invitations"]), key))[offer["host"]]
-    return _enroll(release, {"step": "user", "invitation": invitation, "words": words})
+    order: dict[str, Any] = {"step": "user", "invitation": invitation, "words": words}
+    if "--lend" in words and sys.stdin:
+        order["answers"] = os.dup(0)  # the order itself takes the place of standard input
+    return _enroll(release, order)
 
 
 def _from_card(offer: dict[str, Any]) -> int:
@@ -143,4 +147,5 @@ def _download(offer: dict[str, Any], wheel: Wheel | PythonArchive) -> bytes:
 
 def _enroll(release: Path, order: dict[str, Any]) -> int:
     command = [str(release / "bin/python"), "-I", "-m", "swarm.provision.enrollment"]
-    return subprocess.run(command, input=json.dumps(order).encode(), check=False).returncode
+    passed = [order["answers"]] if "answers" in order else []
+    return subprocess.run(command, input=json.dumps(order).encode(), pass_fds=passed, check=False).returncode

@@ -34,6 +34,7 @@ from swarm.home.launch import ready_of
 from swarm.net.fsync import full_fsync
 from swarm.provision.boot_units import add_step, start_step
 from swarm.provision.installer import LAUNCHER, activate
+from swarm.provision.removal import COMMAND_MARK, command_path, remove_program
 from swarm.provision.wheel_choice import InstallError, this_platform
 from swarm.provision.wheelhouse import build_target
 from swarm.version import is_compiled
@@ -47,11 +48,13 @@ _KEPT_ORDER: Final = Path("/etc/swarm/enrollment.json")
 _STEP: Final = "swarm-enrollment"
 _HARDWARE_GROUPS: Final = ("gpio", "spi", "i2c", "video", "render", "audio", "dialout", "plugdev")
 _STOCK_NAMES: Final = ("raspberrypi", "debian", "ubuntu", "localhost")
-_MARK: Final = "# Written by swarm's installer."
 
 
-def enroll_user(release: Path, invitation: str, words: Sequence[str]) -> int:
-    """Join with the options of `swarm join` in `words`, and start at boot; return the exit code."""
+def enroll_user(release: Path, invitation: str, words: Sequence[str], answers: int | None = None) -> int:
+    """Join with the options of `swarm join` in `words`, and start at boot; return the exit code.
+
+    `answers` is the descriptor from which a lender's answers are read.
+    """
     parser = argparse.ArgumentParser(prog="swarm", add_help=False, allow_abbrev=False)
     parser.add_argument("--home", type=Path)
     parser.add_argument("--no-service", action="store_true")
@@ -61,16 +64,28 @@ def enroll_user(release: Path, invitation: str, words: Sequence[str]) -> int:
         raise ConfigError(
             f"a node already runs in {home.root}; use `swarm upgrade`, or `swarm stop` it first"
         )
+    prefix = release.parent.parent
+    is_first = not (prefix / "current").is_symlink()
     swarm = _activated(release)
     is_phone = this_platform().system == "android"
-    command = Path(sys.base_prefix, "bin/swarm") if is_phone else Path.home() / ".local/bin/swarm"
+    command = command_path()
     if not _write_command(command, _launched(release, swarm)):
         print(f"{command} is another installation; this one is {swarm}", flush=True)
     elif shutil.which("swarm") != str(command):
         print(f"the command is {command}; add its folder to PATH if a new login does not", flush=True)
     place = ["--home", str(home.root)]
     preset = ["--preset", "phone"] if is_phone else []
-    code = subprocess.run([swarm, "join", invitation, *place, *preset, *options], check=False).returncode
+    join = [swarm, "join", invitation, *place, *preset, *options]
+    if "--lend" in options:  # it installs its own service, and has the last word
+        try:
+            return subprocess.run(
+                join + ["--no-service"] * own.no_service, stdin=answers, check=False
+            ).returncode
+        finally:
+            if is_first and not home.mesh.exists():
+                remove_program(prefix)
+                print("swarm: the program was removed again", file=sys.stderr)
+    code = subprocess.run(join, check=False).returncode
     if not code and not own.no_service:
         _start_at_boot(swarm, place, is_phone)
     if not code and (ready := ready_of(home)):
@@ -99,6 +114,8 @@ def _start_at_boot(swarm: str, place: list[str], is_phone: bool) -> None:
         print(f"swarm: the node runs, but will not start at boot: {trouble}", file=sys.stderr)
     elif is_phone:
         print("it starts with Termux; the app Termux:Boot starts that at boot (docs/operations/platforms.md)")
+    elif sys.platform == "darwin":
+        print("it starts when you log in; if macOS asks, allow Python to use the local network")
     elif is_root or _lingers():
         print("it starts at boot")
     else:
@@ -201,10 +218,10 @@ def _launched(release: Path, swarm: str) -> str:
 
 def _write_command(path: Path, command: str) -> bool:
     """Write a script that runs `command`, unless something else has its name; return whether it did."""
-    if os.path.lexists(path) and (path.is_symlink() or _MARK.encode() not in path.read_bytes()):
+    if os.path.lexists(path) and (path.is_symlink() or COMMAND_MARK.encode() not in path.read_bytes()):
         return False
     path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(f'#!{shutil.which("sh")}\n{_MARK}\nexec {command} "$@"\n', encoding="utf-8")
+    path.write_text(f'#!{shutil.which("sh")}\n{COMMAND_MARK}\nexec {command} "$@"\n', encoding="utf-8")
     path.chmod(0o755)
     return True
 
@@ -229,7 +246,7 @@ def main() -> int:
     order, release = json.load(sys.stdin), Path(sys.prefix).resolve()
     try:
         if order["step"] == "user":
-            return enroll_user(release, order["invitation"], order["words"])
+            return enroll_user(release, order["invitation"], order["words"], order.get("answers"))
         if order["step"] == "card":
             take_over_card(release, Path(order["card"]), order["later"])
         else:

@@ -13,6 +13,7 @@ from swarm.cli.shared import home_option, json_option, print_json
 
 if TYPE_CHECKING:
     from swarm.home.directory import Home
+    from swarm.home.supervisors import Supervisor
 
 _POLL_S = 0.1
 
@@ -36,12 +37,12 @@ def install_command(
 ) -> None:
     """Start this node at boot and restart it if it crashes.
 
-    Installs a systemd unit with your present PATH, or a termux-services entry with a wake lock on a phone.
-    The node uses the options of the last `swarm join`. If it is running, it is restarted.
+    Installs a systemd unit or a launchd agent with your present PATH, or a termux-services entry with a wake
+    lock on a phone. The node uses the options of the last `swarm join`. If it is running, it is restarted.
     """
     from swarm.core.errors import ConfigError
-    from swarm.home.directory import Home, default_home, running_pid
-    from swarm.home.launch import check_can_run_nodes, stop_daemon
+    from swarm.home.directory import Home, default_home
+    from swarm.home.launch import check_can_run_nodes
     from swarm.home.supervisors import account_for, find_supervisor
 
     check_can_run_nodes()
@@ -59,11 +60,7 @@ def install_command(
     if not place.mesh.exists():
         cure = ", or leave out sudo" if "SUDO_USER" in os.environ else ""
         raise ConfigError(f"the node in {place.root} has no mesh yet; start it once with `swarm join`{cure}")
-    supervisor.write()
-    if running_pid(place) is not None:
-        stop_daemon(place)
-    supervisor.start()
-    ready = _wait_ready(place)
+    ready = start_service(supervisor, place)
     if as_json:
         print_json({**ready, "files": list(files)})
     else:
@@ -93,14 +90,20 @@ def remove_command(name: str, is_system: bool, home: Path | None, as_json: bool)
         click.echo("the node has stopped and no longer starts at boot; `swarm join` starts it")
 
 
-def _wait_ready(home: Home) -> dict[str, object]:
-    """Return what the node says of itself when it is ready.
+def start_service(supervisor: Supervisor, home: Home) -> dict[str, object]:
+    """Install a service, let it take over the node, and return what that says of itself when it is ready.
 
     Raises:
         StartFailed: it is not in time.
+        SwarmError: the service cannot be installed.
     """
-    from swarm.home.launch import START_TIMEOUT_S, StartFailed, ready_of
+    from swarm.home.directory import running_pid
+    from swarm.home.launch import START_TIMEOUT_S, StartFailed, ready_of, stop_daemon
 
+    supervisor.write()
+    if running_pid(home) is not None:
+        stop_daemon(home)
+    supervisor.start()
     give_up = time.monotonic() + START_TIMEOUT_S
     while (ready := ready_of(home)) is None:
         if time.monotonic() > give_up:

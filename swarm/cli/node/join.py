@@ -60,6 +60,12 @@ MEETING_PAUSE_S = 0.1
     "only where a majority of the voters is reachable.",
 )
 @click.option("--new", is_flag=True, help="Create a new mesh even if one is discovered nearby.")
+@click.option(
+    "--lend",
+    is_flag=True,
+    help="Lend this computer: keep work away from your files, rest on battery, and start at login.",
+)
+@click.option("--no-service", is_flag=True, help="With --lend: do not start at login.")
 @consent_option
 @click.option("--name", help="Node name (default: the hostname).")
 @click.option(
@@ -121,6 +127,7 @@ def join_command(
     pair: bool,
     code: str,
     wait: float,
+    no_service: bool,
     **settings: Any,
 ) -> None:
     """Start a node in the background and join the mesh of INVITATION.
@@ -132,7 +139,6 @@ def join_command(
     Options are remembered for the next start, unless swarm.toml in the home directory overrides them (e.g.
     `scan = false`).
     """
-    from swarm.cli.node.host_warnings import host_warnings
     from swarm.home.launch import check_can_run_nodes, run_in_foreground
     from swarm.home.options import DaemonOptions
 
@@ -144,10 +150,27 @@ def join_command(
     options = DaemonOptions(
         home=home, invitation=invitation, peer=peer, interface=interface, tag=tag, **settings
     )
+    if options.lend:
+        from swarm.cli.node import lending
+
+        options = lending.with_consent(options)
+    elif no_service:
+        raise click.UsageError("--no-service needs --lend")
     options = _paired(options, pair, code, wait, as_json)
     if options.foreground:
+        if options.lend:
+            lending.print_terms(options, starts_at_login=False, to_stderr=True)
         run_in_foreground(options)
     started = _start(options, wait, as_json)
+    starts_at_login = options.lend and not no_service and lending.start_at_login(started)
+    _report(started, invitation, as_json)
+    if options.lend:
+        lending.print_terms(options, starts_at_login, to_stderr=as_json)
+
+
+def _report(started: Started, invitation: str, as_json: bool) -> None:
+    from swarm.cli.node.host_warnings import host_warnings
+
     if started.damage:
         click.echo(f"swarm: {started.damage}", err=True)
     for warning in host_warnings(started.home):
@@ -307,7 +330,7 @@ def _stop(home: Path | None, as_json: bool, drain: bool, timeout_s: float) -> No
 
     place = Home(home or default_home())
     pid = stop_daemon(place, drain, timeout_s)
-    kept = _only_there(place, pid) if drain else {}
+    kept = only_there(place, pid) if drain else {}
     if as_json:
         print_json({"pid": pid, "stopped": True, **({"only_here": kept} if kept else {})})
         return
@@ -327,7 +350,7 @@ def _stop(home: Path | None, as_json: bool, drain: bool, timeout_s: float) -> No
         )
 
 
-def _only_there(home: Home, pid: int) -> dict[str, Any]:
+def only_there(home: Home, pid: int) -> dict[str, Any]:
     """Return what a node that left could not hand on: counts of results, bytes, records and blocks; or {}.
 
     Where no leader was there to say it, it is {"unknown": True}.
@@ -359,6 +382,11 @@ def _only_there(home: Home, pid: int) -> dict[str, Any]:
 @click.option(
     "--port", type=click.IntRange(0, 65535), default=0, help="With --install: TCP port (default: a free one)."
 )
+@click.option(
+    "--lend",
+    is_flag=True,
+    help="With --install: for somebody else's computer, whose files work cannot reach.",
+)
 @wheel_options
 @python_option
 @consent_option
@@ -383,6 +411,8 @@ def invite_command(
     for name in () if install else serving:
         if click.get_current_context().get_parameter_source(name) is click.core.ParameterSource.COMMANDLINE:
             raise click.UsageError(f"--{name.replace('_', '-')} needs --install")
+    if serving["lend"] and serving["sandbox"] not in (None, "isolated"):
+        raise click.UsageError(f"--lend isolates tasks; leave out --sandbox {serving['sandbox']}")
     text = _invitation(home or default_home(), client)
     if install:
         print_install_line(text, home or default_home(), as_json, **serving)

@@ -19,6 +19,12 @@ if TYPE_CHECKING:
     from swarm.provision.wheel_choice import Platform
     from swarm.provision.wheelhouse import Wheelhouse
 
+_LENDING = (
+    "Work there cannot reach the owner's files or the mesh's secret; a system that cannot isolate it, such "
+    "as a Mac, asks first.\nWork can still use their network. They become a member: they can see what you "
+    "send, and submit work to the other nodes, which can read your files unless those are isolated too.\n"
+)
+
 consent_option = click.option(
     "--allow-upgrades",
     is_flag=True,
@@ -165,6 +171,14 @@ def _invitations_by_host(invitation: str, home: Path, listen: str) -> dict[str, 
     }
 
 
+def _hints(allow_upgrades: bool, sandbox: str | None) -> str:
+    return (
+        ("" if allow_upgrades else "Add --allow-upgrades to it, or `swarm upgrade` will skip that node.\n")
+        + ("" if sandbox else "Add --sandbox isolated to keep tasks from reading the mesh's secret there.\n")
+        + "For somebody else's computer, add --lend, which keeps work away from their files.\n"
+    )
+
+
 def print_install_line(
     invitation: str,
     home: Path,
@@ -178,6 +192,7 @@ def print_install_line(
     python: str | None,
     allow_upgrades: bool,
     sandbox: str | None,
+    lend: bool,
 ) -> None:
     """Start the server of `swarm invite --install`, and print the line to paste."""
     from swarm.provision import offer
@@ -203,6 +218,8 @@ def print_install_line(
         made = made._replace(command=f"{made.command} --allow-upgrades")
     if sandbox:
         made = made._replace(command=f"{made.command} --sandbox {sandbox}")
+    if lend:
+        made = made._replace(command=f"{made.command} --lend")
     builds = builds_of(found, platforms) | ({"needs_cryptography": []} if pythons else {})
     if as_json:
         print_json({**made._asdict(), **builds})
@@ -212,8 +229,7 @@ def print_install_line(
     click.echo(
         f"\nPaste this on each new machine; options of `swarm join` can follow it. It works until {until} "
         f"or `kill {made.pid}`.\nUntil then, anyone with the line can join: treat it like a password.\n"
-        + ("" if allow_upgrades else "Add --allow-upgrades to it, or `swarm upgrade` will skip that node.\n")
-        + ("" if sandbox else "Add --sandbox isolated to keep tasks from reading the mesh's secret there.\n")
+        + (_LENDING if lend else _hints(allow_upgrades, sandbox))
         + builds_text(builds, platforms),
         err=True,
     )

@@ -25,7 +25,7 @@ from swarm.core.tags import tag_of
 from swarm.daemon.config.executor_settings import EXECUTOR_TAG, executor_settings
 from swarm.daemon.config.limit_settings import limits_of
 from swarm.daemon.config.maintenance_settings import maintenance_settings
-from swarm.daemon.policy.rules import PHONE, Rules, with_values
+from swarm.daemon.policy.rules import LENT, PHONE, Rules, with_values
 from swarm.daemon.sensors import host
 from swarm.exec.ipc.store_quota import HALF, bound_of, store_size
 from swarm.exec.ipc.variables import (
@@ -57,6 +57,8 @@ SIZE_MIN: Final = 10**6
 SIZE_MAX: Final = 2**60
 MEMORY_PER_CORE: Final = 384 * 1024**2
 """Bytes: where `cores` is not said, there is one for each of these at most."""
+LENT_DISK_BYTES: Final = 10 * 10**9
+"""The most that a lent node stores unless `disk` is set: room for large packages and some thousand photos."""
 TAG_COUNT_MAX: Final = 16
 TAG_SIZE_MAX: Final = 32
 PEER_COUNT_MAX: Final = 64
@@ -81,13 +83,14 @@ _SETTINGS: Final = (
     "marcopolo",
     "sandbox",
     "allow_upgrades",
+    "lend",
     "quorum",
     "record",
 )
 _KEPT: Final = _SETTINGS[:-2]
 """Without `quorum`, which the file of the mesh keeps, and `record`, which is for one start."""
 _LISTS: Final = ("peer", "interface", "tag", "resource")
-_SWITCHES: Final = ("no_multicast", "scan", "marcopolo", "allow_upgrades", "record")
+_SWITCHES: Final = ("no_multicast", "scan", "marcopolo", "allow_upgrades", "lend", "record")
 _NAME: Final = re.compile(r"[A-Za-z0-9][A-Za-z0-9._-]*")
 
 
@@ -153,7 +156,7 @@ class _Source:
         self.values: dict[str, tuple[object, str]] = {}
         self.marcopolo = MarcoPoloSettings()
         self.executors: dict[str, list[str]] = {}
-        self.policy = PHONE if is_android() else Rules()
+        self.policy: tuple[dict[str, object], str] = ({}, "")
         self.trusted_keys: tuple[str, ...] = ()
         self.maintenance: dict[str, list[str]] = {}
         self.limits: tuple[dict[str, object], str] = ({}, "")
@@ -197,23 +200,25 @@ def load_settings(
         ConfigError: a value is wrong, or a name in the file is unknown.
     """
     source = _Source()
-    _add_options(source, options)
     _add_environment(source, environment)
     _add_file(source, file)
-    if kept is not None:
-        for setting, value in _kept(kept).items():
-            source.add(setting, value, f"{setting} in {kept}")
+    configured, remembered = dict(source.values), {} if kept is None else _kept(kept)
+    _add_options(source, options)
+    for setting, value in remembered.items():
+        source.add(setting, value, f"{setting} in {kept}")
+    is_lent = source.switch("lend")
+    if is_lent:
+        agreed = options.sandbox or (remembered.get("lend") and remembered.get("sandbox")) or ISOLATED
+        _fix_lent_sandbox(source, str(agreed), configured)
     memory_bytes = _size(source, "memory", host.memory_bytes())
-    table, where = source.limits
-    read_disk = partial(_disk_size, store)
-    limits = limits_of(
-        source.text("sandbox", ""),
-        table,
-        where,
-        read_disk,
-        memory_bytes=memory_bytes,
-        disk_bytes=_task_disk_default(store),
-    )
+    read_disk, half_bytes = partial(_disk_size, store), _task_disk_default(store)
+    lent_bytes = min(half_bytes, LENT_DISK_BYTES)
+    store_bytes_max = _size(source, "disk", lent_bytes if is_lent else HALF, read_disk)
+    defaults = Limits(memory_bytes=memory_bytes, disk_bytes=half_bytes)
+    if is_lent:
+        defaults = defaults._replace(is_lent=True, disk_bytes=store_bytes_max, free_bytes_min=lent_bytes // 2)
+    limits = limits_of(source.text("sandbox", ""), *source.limits, read_disk, defaults)
+    policy = with_values(PHONE if is_android() else LENT if is_lent else Rules(), *source.policy)
     return Settings(
         name=_name(source),
         port=_port(source),
@@ -225,7 +230,7 @@ def load_settings(
         preset=_preset(source),
         cores=_cores(source, memory_bytes),
         memory_bytes=memory_bytes,
-        store_bytes_max=_size(source, "disk", HALF, read_disk),
+        store_bytes_max=store_bytes_max,
         keep_s=max(duration_s(*source.text("keep", KEEP_DEFAULT)), 1.0),
         tags=_tags(source),
         resources=_resources(source, environment),
@@ -235,10 +240,22 @@ def load_settings(
         quorum=_quorum(source),
         record=source.switch("record"),
         executors=source.executors,
-        policy=Rules() if options.temporary else source.policy,
+        policy=Rules() if options.temporary else policy,
         trusted_keys=source.trusted_keys,
         maintenance=source.maintenance | ({UPGRADE: []} if source.switch("allow_upgrades") else {}),
     )
+
+
+def _fix_lent_sandbox(source: _Source, agreed: str, configured: Mapping[str, tuple[object, str]]) -> None:
+    """Set the sandbox that the lender has agreed to.
+
+    The file and variables outrank remembered options, so a forgotten one would undo it at the next start.
+    """
+    for setting, wanted in (("lend", True), ("sandbox", agreed)):
+        value, where = configured.get(setting, (wanted, ""))
+        if value != wanted:
+            raise ConfigError(f"{where} is {excerpt(value)}, which contradicts --lend; remove that setting")
+    source.values["sandbox"] = (agreed, "--sandbox of a lent node")
 
 
 def keep_options(kept: Path, options: DaemonOptions) -> None:
@@ -304,7 +321,7 @@ def parse_address(text: str, where: str) -> Address:
 
 def _add_options(source: _Source, options: DaemonOptions) -> None:
     for setting, value in _given(options).items():
-        source.add(setting, value, "--" + setting.replace("_", "-"))
+        source.values[setting] = (value, "--" + setting.replace("_", "-"))
 
 
 def _add_environment(source: _Source, environment: Mapping[str, str]) -> None:
@@ -366,7 +383,7 @@ def _add_table(source: _Source, key: str, value: Any, file: Path) -> bool:
         if UPGRADE in value:  # another spelling of the option
             source.add("allow_upgrades", source.maintenance.pop(UPGRADE, None) is not None, where)
     elif setting == "policy":
-        source.policy = with_values(source.policy, value, where)
+        source.policy = (value, where)
     elif setting == "limits":
         source.limits = (value, where)
     else:

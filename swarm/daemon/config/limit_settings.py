@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Final
 
 from swarm.core.errors import ConfigError
-from swarm.exec.isolation import sandbox
+from swarm.exec.isolation import namespaces, sandbox
 from swarm.exec.isolation.limits import (
     ISOLATED,
     LEVELS,
@@ -27,9 +27,7 @@ def limits_of(
     table: dict[str, object],
     where: str,
     read_size: Callable[[str, str], int],
-    *,
-    memory_bytes: int,
-    disk_bytes: int,
+    defaults: Limits,
 ) -> Limits:
     """Return the limits of a node.
 
@@ -38,8 +36,7 @@ def limits_of(
         table: the table ``[limits]``.
         where: what the table is called in messages.
         read_size: turns a text and where it was said into bytes.
-        memory_bytes: for all tasks together.
-        disk_bytes: for what one task may write when the table does not say.
+        defaults: what holds where the table says nothing.
 
     Raises:
         ConfigError: names the faulty value, or what the kernel lacks.
@@ -54,7 +51,7 @@ def limits_of(
     if not isinstance(bubblewrap, bool):
         raise ConfigError(f"bubblewrap of {where} is {bubblewrap!r}; write true or false")
     variables = _variables(values.pop("variables", []), where)
-    refusal = sandbox.refusal(bubblewrap) if chosen == ISOLATED else ""
+    refusal = sandbox.refusal(bubblewrap, defaults.is_lent) if chosen == ISOLATED else ""
     if refusal:
         raise ConfigError(f"{said_at} is {chosen!r}, but {refusal}")
     for key in values:
@@ -64,21 +61,26 @@ def limits_of(
             )
             raise ConfigError(f"{where} sets {key!r}, which is unknown; known are {known}")
     counts = {key: _count(key, values, where) for key in _COUNTS}
-    sizes = {"file_size": 0, "disk": disk_bytes, "disk_free": 0, "output": OUTPUT_DEFAULT}
+    sizes = {
+        "file_size": 0,
+        "disk": defaults.disk_bytes,
+        "disk_free": defaults.free_bytes_min,
+        "output": OUTPUT_DEFAULT,
+    }
     for key in _SIZES:
         if key in values:
             sizes[key] = read_size(str(values[key]), f"{key.replace('_', '-')} of {where}")
-    return Limits(
-        sandbox=chosen or Limits().sandbox,
+    return defaults._replace(
+        sandbox=chosen or defaults.sandbox,
         processes=counts["processes"],
         open_files=counts["open_files"],
         file_bytes=sizes["file_size"],
         disk_bytes=sizes["disk"],
-        memory_bytes=memory_bytes,
         bubblewrap=bubblewrap and chosen == ISOLATED,
         free_bytes_min=sizes["disk_free"],
         output_bytes=sizes["output"],
         variables=variables,
+        has_namespaces=defaults.is_lent and chosen == ISOLATED and not namespaces.refusal(),
     )
 
 

@@ -90,6 +90,9 @@ PHONE: Final = Rules(
 )
 """What holds on phones and tablets unless the owner says otherwise; after BOINC's defaults for Android."""
 
+LENT: Final = Rules(battery=False, cpu_in_use=50, memory_in_use=50)
+"""The same on a lent computer. Idle priority frees its cores, but neither its memory nor its fan."""
+
 _RANGES: Final = {
     "charge_min": (0, 100),
     "temperature_max": (0, 120),

@@ -56,6 +56,8 @@ class Limits(NamedTuple):
         free_bytes_min: what tasks and objects have to leave free on the disk.
         output_bytes: what a task may print at once, and a sixteenth of it more each minute; 0 for no bound.
         variables: further names of the node's variables that isolated tasks get, between spaces.
+        is_lent: the node is lent, so its isolation is stricter.
+        has_namespaces: whether a lent node may use user namespaces.
     """
 
     sandbox: str = LIMITED
@@ -70,6 +72,8 @@ class Limits(NamedTuple):
     free_bytes_min: int = 0
     output_bytes: int = OUTPUT_DEFAULT
     variables: str = ""
+    is_lent: bool = False
+    has_namespaces: bool = False
 
     def held_output_bytes(self) -> int:
         """Return `output_bytes` where the sandbox holds limits, else 0."""
@@ -142,8 +146,8 @@ class Fence:
         if self.is_on:
             _lower(resource.RLIMIT_NOFILE, self.limits.open_files, for_good=True)
             _lower(resource.RLIMIT_FSIZE, self.limits.file_bytes, for_good=False)
-        if self.limits.sandbox == ISOLATED:
-            isolate(store, home, self.limits.private, self.limits.shown)
+        if (limits := self.limits).sandbox == ISOLATED:
+            isolate(store, home, limits.private, limits.shown, limits.is_lent, limits.has_namespaces)
 
     @contextlib.contextmanager
     def around(self, kind: int, memory_bytes: int, disk_bytes: int) -> Iterator[None]:

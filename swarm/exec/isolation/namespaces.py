@@ -44,7 +44,13 @@ def refusal() -> str:
     return (tried.stderr.strip() or f"exit code {tried.returncode}") if tried.returncode else ""
 
 
-def restrict(stage: Path, readable: Sequence[Path], private: str, own: Sequence[tuple[Path, bool]]) -> None:
+def restrict(
+    stage: Path,
+    readable: Sequence[Path],
+    private: str,
+    own: Sequence[tuple[Path, bool]],
+    fresh: Sequence[Path] = (),
+) -> None:
     """Keep this process, which must have one thread, to these places for good. Missing ones are left out.
 
     Args:
@@ -52,6 +58,7 @@ def restrict(stage: Path, readable: Sequence[Path], private: str, own: Sequence[
         readable: places to read.
         private: a folder that stays hidden even if it is in one of those; "" for none.
         own: further places, which may be in that folder, and whether each can be written.
+        fresh: folders that are replaced by empty, writable ones in memory.
 
     Raises:
         OSError: the kernel refuses; nothing may run then.
@@ -66,6 +73,8 @@ def restrict(stage: Path, readable: Sequence[Path], private: str, own: Sequence[
         covers.append(_cover(_mirror(stage, Path(private).absolute())))
     for place, is_writable in own:
         _bind(stage, place, is_writable)
+    for place in filter(os.path.isdir, fresh):
+        _cover(_mirror(stage, place), 0o1777)
     for name, number in _DEVICE_LINKS.items():
         if not os.path.lexists(link := _mirror(stage, Path("/dev")) / name):
             link.symlink_to(f"/proc/self/fd{number}")
@@ -91,8 +100,8 @@ def _unshare() -> None:
         Path("/proc/self", name).write_bytes(text.encode())
 
 
-def _cover(folder: Path) -> Path:
-    _call("mount", b"tmpfs", os.fsencode(folder), b"tmpfs", 0, b"mode=%o" % _PASS_ONLY)
+def _cover(folder: Path, mode: int = _PASS_ONLY) -> Path:
+    _call("mount", b"tmpfs", os.fsencode(folder), b"tmpfs", 0, b"mode=%o" % mode)
     return folder
 
 

@@ -3,17 +3,20 @@
 Not the home of the user, not that of the node with its keys, no files of others, and no programs that serve
 the user by Unix sockets; see docs/operations/limits.md for what is left open. An executor locks itself in
 before its first task, with Landlock or, where the kernel lacks that, with namespaces.
+
+A lent node prefers namespaces: Landlock guards neither the modes and times of files nor /dev/shm.
 """
 
 from __future__ import annotations
 
+import contextlib
 import fnmatch
 import os
 import site
 import subprocess
 import sys
 import tempfile
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -38,6 +41,7 @@ SYSTEM: Final = (
     "/run/systemd/resolve",
     "/run/resolvconf",
     "/run/NetworkManager",
+    "/mnt/wsl/resolv.conf",
     "/run/opengl-driver",
     "/var/cache/fontconfig",
     "/var/lib/dbus/machine-id",
@@ -63,6 +67,11 @@ TEMPORARY: Final = ".tmp"
 _TEMPORARY_LENGTH_MAX: Final = 70
 """Bytes of that folder's path. Programs make sockets in it, whose paths have 107 bytes at most."""
 
+_SHARED_MEMORY: Final = Path("/dev/shm")  # noqa: S108 - nothing is put there
+_OF_PYTHON: Final = ("bin", "lib", "lib64", "include", "pyvenv.cfg")
+"""What belongs to Python in its prefix, which may also be ~/.local, or a project after ``venv .``."""
+_LANDLOCK_GUARDS_TRUNCATION: Final = 3
+_LANDLOCK_GUARDS_SIGNALS: Final = 6
 
 RUNTIME: Final = Path("/run/user")
 """Sockets of the programs that serve the users, a folder for each."""
@@ -81,7 +90,7 @@ def bubblewrap() -> list[str]:
 
     Process ids stay as they are: the node needs them.
     """
-    hidden = ["/dev/shm", *([str(RUNTIME)] if RUNTIME.is_dir() else [])]  # noqa: S108 - nothing is put there
+    hidden = [str(_SHARED_MEMORY), *([str(RUNTIME)] if RUNTIME.is_dir() else [])]
     covers = [word for place in hidden for word in ("--tmpfs", place)]
     return ["bwrap", "--dev-bind", "/", "/", *covers, "--unshare-ipc", "--"]
 
@@ -92,13 +101,19 @@ def environment_of(environment: Mapping[str, str], listed: str) -> dict[str, str
     return {name: environment[name] for name in names}
 
 
-def refusal(with_bubblewrap: bool = False) -> str:
-    """Return why tasks cannot be isolated on this machine, "" when they can."""
+def why_not_isolated(is_lent: bool) -> str:
+    """Return what this machine lacks to isolate tasks, "" for nothing."""
     is_linux = sys.platform == "linux" and not is_android()
     reason = seccomp.refusal() if is_linux else "that needs Linux, and not Android"
-    if not reason and landlock.version() == 0 and (reason := namespaces.refusal()):
-        reason = f"that needs Landlock, or Linux 5.12 with user namespaces allowed ({reason})"
-    if reason:
+    version, name = (_LANDLOCK_GUARDS_TRUNCATION, "Linux 6.2 with Landlock") if is_lent else (1, "Landlock")
+    if not reason and landlock.version() < version and (reason := namespaces.refusal()):
+        reason = f"that needs {name}, or Linux 5.12 with user namespaces allowed ({reason})"
+    return reason
+
+
+def refusal(with_bubblewrap: bool = False, is_lent: bool = False) -> str:
+    """Return why tasks cannot be isolated on this machine, "" when they can."""
+    if reason := why_not_isolated(is_lent):
         return f"tasks cannot be isolated here: {reason}; choose limits or none"
     if with_bubblewrap:
         try:
@@ -110,7 +125,7 @@ def refusal(with_bubblewrap: bool = False) -> str:
     return ""
 
 
-def isolate(store: Path, home: Path, private: str, shown: str) -> None:
+def isolate(store: Path, home: Path, private: str, shown: str, is_lent: bool, has_namespaces: bool) -> None:
     """Lock this process in, with all that it will start.
 
     Args:
@@ -118,10 +133,12 @@ def isolate(store: Path, home: Path, private: str, shown: str) -> None:
         home: scratch folder of this executor; made when missing.
         private: what is not to be read, except `store`, `home` and `shown`: the node's home; "" for nothing.
         shown: a folder to read besides, "" for none.
+        is_lent, has_namespaces: see `swarm.exec.isolation.limits.Limits`.
 
     Raises:
         OSError: the kernel refuses.
     """
+    readable = _installed_places() if is_lent else _system_places()
     _enter_temporary(home / TEMPORARY)
     for name in (ENVIRONMENTS, FOLDERS):
         (store.parent / name).mkdir(parents=True, exist_ok=True)
@@ -129,10 +146,13 @@ def isolate(store: Path, home: Path, private: str, shown: str) -> None:
     os.environ[SANDBOX_VARIABLE] = "isolated"
     os.environ.setdefault("PYTHONUSERBASE", site.getuserbase())
     _do_without_unix_sockets()
-    if landlock.version():
-        landlock.restrict(grants(store, home, private, shown))
+    if landlock.version() and not has_namespaces:
+        landlock.restrict(grants(store, home, private, shown, readable))
     else:
-        namespaces.restrict(home / TEMPORARY, _system_places(), private, _own_places(store, home, shown))
+        fresh = [_SHARED_MEMORY] if is_lent else []
+        namespaces.restrict(home / TEMPORARY, readable, private, _own_places(store, home, shown), fresh)
+        if landlock.version() >= _LANDLOCK_GUARDS_SIGNALS:
+            landlock.restrict([(Path("/"), landlock.WRITE)])
     seccomp.forbid_unix_sockets()
 
 
@@ -159,9 +179,11 @@ def _enter_temporary(folder: Path) -> None:
     tempfile.tempdir = None  # it is looked for again
 
 
-def grants(store: Path, home: Path, private: str, shown: str) -> list[tuple[Path, int]]:
+def grants(
+    store: Path, home: Path, private: str, shown: str, readable: Sequence[Path] = ()
+) -> list[tuple[Path, int]]:
     """Return what an isolated executor may see and write; see :func:`isolate`."""
-    readable = _system_places()
+    readable = readable or _system_places()
     if private:
         readable = [piece for place in readable for piece in landlock.around(place, Path(private))]
     places = [(place, False) for place in readable] + _own_places(store, home, shown)
@@ -181,3 +203,18 @@ def _system_places() -> list[Path]:
     named = [*SYSTEM, sys.prefix, sys.base_prefix, sys.exec_prefix, sys.executable, *sys.path]
     # An empty entry of PYTHONPATH becomes the root, where services start.
     return [place for place in map(Path, dict.fromkeys(named)) if place.is_absolute() and place.name]
+
+
+def _installed_places() -> list[Path]:
+    """Return only installed software: the owner's projects may be on `sys.path`, and the home below /opt."""
+    places = [*map(Path, SYSTEM), Path(sys.executable), Path(__file__).parents[3]]
+    for prefix in map(Path, dict.fromkeys([sys.prefix, sys.base_prefix, sys.base_exec_prefix])):
+        places += [prefix] if (prefix / "conda-meta").is_dir() else [prefix / name for name in _OF_PYTHON]
+    for entry in filter(os.path.isabs, sys.path):
+        with contextlib.suppress(OSError):
+            places += [Path(entry)] if any(Path(entry).glob("*.dist-info")) else []
+    owners = Path(os.path.realpath(os.path.expanduser("~")))  # noqa: PTH111 - never raises
+    found: list[Path] = []
+    for place in dict.fromkeys(places):
+        found += landlock.around(place, owners) if owners.is_relative_to(os.path.realpath(place)) else [place]
+    return found
