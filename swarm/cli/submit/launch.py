@@ -21,7 +21,7 @@ from swarm.cli.jobs.restarts import Restarts
 from swarm.cli.jobs.terminal import Terminal
 from swarm.cli.jobs.unfinished.failed import save_failed_files
 from swarm.cli.shared import ask, complain, connect, load_client
-from swarm.cli.submit.options import follow_settings
+from swarm.cli.submit.options import follow_settings, follow_submitter
 from swarm.cli.text import counted, printable
 from swarm.client.management.queries import asker
 
@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from swarm.client.jobs.futures import Future
     from swarm.client.jobs.job import ClientJob
     from swarm.client.mesh import Mesh
+    from swarm.exec.ipc.submitter import Submitter
     from swarm.workspace.project import Workspace
 
 Kept: TypeAlias = "dict[Hashable, Future[Any]]"
@@ -76,7 +77,6 @@ class Work:
 def launch(work: Work, given: dict[str, Any]) -> int:
     """Submit work with the options of `swarm.cli.submit.options`, and return the exit code."""
     load_client()
-    from swarm.client.connection.idempotency import name_work
     from swarm.client.jobs.graphs import new_job
 
     as_json = given["as_json"]
@@ -87,6 +87,7 @@ def launch(work: Work, given: dict[str, Any]) -> int:
     started, submitted_at = time.monotonic(), time.time()
     with connect(given["home"], given["mesh"], "swarm submit") as opened:
         follow_settings(opened, work.words, given)
+        submitter = follow_submitter(opened, given, work.is_map)
         job = new_job(
             opened,
             given["name"] or work.name,
@@ -106,8 +107,7 @@ def launch(work: Work, given: dict[str, Any]) -> int:
         with opened.engine.bunch():  # else each task wakes the session's thread
             kept = work.fill(job)
         job.is_complete = True
-        if given["word"]:
-            name_work(job, given["word"])
+        is_reused = bool(given["word"]) and _name(opened, job, work, given["word"], submitter)
         delivery = _delivery(work, given, job, kept)
         delivery.submitted_at = submitted_at
         if not given["is_attached"]:
@@ -134,11 +134,22 @@ def launch(work: Work, given: dict[str, Any]) -> int:
         if work.is_script:
             more["results"] = {}
         code = show_end(
-            opened, job, delivery, more, shows_output=shows_output, hint=work.hint, started=started
+            opened, job, delivery, more, shows_output=shows_output, hint=work.hint, started=None if is_reused else started
         )
         if not code:
             forget_destination(job.job)
         return code
+
+
+def _name(opened: Mesh, job: ClientJob, work: Work, word: str, submitter: Submitter) -> bool:
+    """Give a job the id of its work under a word; return whether the mesh has that job already."""
+    from swarm.client.connection.idempotency import name_work
+    from swarm.client.connection.script_restart import is_submitted
+
+    name_work(job, word)
+    if work.words or job.builder.describes_client():  # else two computers may submit it at the same moment
+        job.builder.describe_client(submitter.added_to)
+    return is_submitted(opened, job)
 
 
 def _delivery(work: Work, given: dict[str, Any], job: ClientJob, kept: Kept) -> Delivery:

@@ -100,6 +100,11 @@ find logs -name '*.gz' | swarm map --files -- zgrep -c ERROR {}
     "--verbatim", is_flag=True, help="Replace only {}, {.}, {/}, {//}, {/.} and {#} in the command."
 )
 @click.option("--fail-fast", is_flag=True, help="Cancel the remaining tasks when one fails.")
+@click.option(
+    "--unchecked",
+    is_flag=True,
+    help="With --workspace, do not compare the first results of other nodes with this computer's.",
+)
 @job_options
 @click.pass_context
 def map_command(ctx: click.Context, /, **given: Any) -> int:

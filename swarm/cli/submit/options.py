@@ -15,6 +15,7 @@ from swarm.cli.shared import C, Duration, json_option, mesh_options, size_option
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
+    from swarm.exec.ipc.submitter import Submitter
 
 KEEP_MAX_S: Final = 3650 * 86400.0
 
@@ -28,7 +29,7 @@ class JobCommand(SectionedCommand):
         "Results": "--save --tree --in-place --out-dir --output --task-output --json --keep",
         "The job": "--wait --dry-run --name --id --priority",
         "What a task needs": "--cpus --memory --disk --tag --resource",
-        "Failed and slow tasks": "--retries --fail-fast --timeout --checkpoint --speculative",
+        "Failed and slow tasks": "--retries --fail-fast --timeout --checkpoint --speculative --unchecked",
         "Checking results by redundant runs (all need --quorum)": "--quorum --copies --max-errors --max-runs "
         "--deadline --same-platform --tolerance --compare --init-script",
         "General": "--home --mesh --help",
@@ -220,6 +221,24 @@ def follow_settings(opened: Mesh, words: Sequence[str], given: dict[str, Any]) -
     if (settings := opened.shell_settings) is not None:
         settings.cure, settings.given = "add --env {0}", set(variables_in(given["env"]))
         settings.note(b"", script_texts(words))
+
+
+def follow_submitter(opened: Mesh, given: dict[str, Any], is_map: bool) -> Submitter:
+    """Return what tasks are to know of this shell, and send it unless the job's id would depend on it."""
+    from swarm.core.ids import short
+    from swarm.exec.ipc.submitter import this_shell
+    from swarm.exec.ipc.variables import NODE_ID_VARIABLE
+
+    # A task that submits a job may hold the very slot in which its node would have to repeat work.
+    home = [] if NODE_ID_VARIABLE in os.environ else list(map(short, opened.engine.local_nodes()))
+    submitter = this_shell(home)._replace(
+        is_reviewed=is_map and not given["quorum"],
+        may_repeat=given["retries"] != 0,
+        is_checked=is_map and not given.get("unchecked"),
+    )
+    if opened.shell_settings is not None and not given["word"]:
+        opened.shell_settings.submitter = submitter.variables()
+    return submitter
 
 
 def environment_in(given: dict[str, Any]) -> dict[str, Any] | None:

@@ -42,6 +42,7 @@ class Settings:
 
     Attributes:
         given: names that the user sends in another way.
+        submitter: the variables of `swarm.exec.ipc.submitter`; to be set before the first task.
         cure: how the user sends a secret, with ``{0}`` for its name.
     """
 
@@ -49,6 +50,7 @@ class Settings:
         self._variables: dict[str, str] = {}
         self.cure = 'connect with environment={{"env_vars": {{"{0}": os.environ["{0}"]}}}}'
         self.given: set[str] = set()
+        self.submitter: dict[str, str] = {}
         self._is_mesh_utc = is_mesh_utc
         self._zone: dict[str, str] = {}
         self._names: list[str] = []
@@ -85,8 +87,9 @@ class Settings:
 
     def current(self) -> dict[str, str]:
         """Return the variables that are sent: the same object for as long as they stay the same."""
-        if self._named:
+        if self._named or self.submitter:
             now = {name: os.environ[name] for name in sorted(self._named) if name in os.environ} | self._zone
+            now |= self.submitter
             self._variables = self._variables if now == self._variables else now
         return self._variables
 

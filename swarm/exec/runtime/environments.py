@@ -29,6 +29,7 @@ from swarm.exec.ipc.environment import (
     described,
     note_entered,
 )
+from swarm.exec.ipc.submitter import enter_submitter
 from swarm.exec.ipc.time_zones import enter_zone
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime import programs
@@ -197,6 +198,7 @@ class ExecutorEnvironment:
         self.project[:] = importable
         self.packages.install(description, next(remaining) if description.requirements else None)
         # After pip has run, and before the paths get their folders.
+        enter_submitter(description.variables)
         os.environ.update({name: given_text(value) for name, value in description.variables.items()})
         enter_zone()
         self.packages.activate()

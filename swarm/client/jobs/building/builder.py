@@ -227,20 +227,21 @@ class JobBuilder:
         return self._has_catalog or bool(self._environments and self._environments.workspaces)
 
     def add_catalog(self) -> None:
-        """Let the tasks of a named job tell which of this computer's packages they lack.
+        """Let the tasks of a named job tell which of this computer's packages they lack."""
+        if self.following is not None and self.following.offered():
+            self.describe_client(self.following.naming_catalog, PACKAGES_LEVEL)
 
-        It comes after :meth:`content`, so that `pip install` makes no other job of it.
+    def describe_client(self, extend: Callable[[bytes], bytes], level: int = 0) -> None:
+        """Extend the environments of a named job's tasks, which then need a level.
+
+        It comes after :meth:`content`, so that `pip install` or another shell makes no other job of it.
         """
-        if self.following is None or not self.following.offered():
-            return
         known: dict[TaskOptions, TaskOptions] = {}
         for index, task in enumerate(self._unbundled()):
             if task.kind not in _UNRUN and not task.options.pin:
                 if task.options not in known:
-                    environment = self.following.naming_catalog(task.options.environment)
-                    known[task.options] = at_level(
-                        changed(task.options, environment=environment), PACKAGES_LEVEL
-                    )
+                    environment = extend(task.options.environment)
+                    known[task.options] = at_level(changed(task.options, environment=environment), level)
                 task.options, self._has_catalog = known[task.options], True
                 if self.signer is not None:
                     self.signer.sign(index, task)
