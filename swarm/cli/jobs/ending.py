@@ -71,7 +71,7 @@ def show_end(
     *,
     shows_output: bool = True,
     hint: str = "",
-    started: float = 0.0,
+    started: float | None = 0.0,
 ) -> int:
     """Deliver the results of a job that has ended and say how it went; return the exit code.
 
@@ -84,6 +84,7 @@ def show_end(
         shows_output: what its tasks printed was shown, so it is not repeated with a failure.
         hint: a likely cure, said if tasks failed.
         started: the `time.monotonic` at which this command began to submit the job, 0 if another did.
+            None if this one has found it submitted under its ``--id``.
     """
     from swarm.core.errors import SwarmError
     from swarm.core.ids import short
@@ -115,7 +116,9 @@ def show_end(
         print_json({**report, "results": to_json(delivery.values_by_task()), **saved, **(more or {})})
     if not delivery.as_json or job.state != "done":
         _show_summary(job, name, delivery, tasks, bool(missed))
-        if line := job_usage_line(row | ({"wall_s": time.monotonic() - started} if started else {})):
+        if started is None:
+            complain("this work was submitted with the same --id before, and has not run again")
+        elif line := job_usage_line(row | ({"wall_s": time.monotonic() - started} if started else {})):
             complain(line)
     return 0 if job.state == "done" and not (failed or delivery.lost or missed) else 1
 

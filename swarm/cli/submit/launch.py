@@ -134,7 +134,13 @@ def launch(work: Work, given: dict[str, Any]) -> int:
         if work.is_script:
             more["results"] = {}
         code = show_end(
-            opened, job, delivery, more, shows_output=shows_output, hint=work.hint, started=None if is_reused else started
+            opened,
+            job,
+            delivery,
+            more,
+            shows_output=shows_output,
+            hint=work.hint,
+            started=None if is_reused else started,
         )
         if not code:
             forget_destination(job.job)

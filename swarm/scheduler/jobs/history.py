@@ -43,7 +43,7 @@ class History:
     Attributes:
         runs: rows of `RUN`, in the order in which the leader learnt of them.
         dropped: how many runs came before those.
-        run_s: by node, the seconds of all completed runs, dropped ones too; not archived.
+        run_s: by node, the seconds of the runs whose outcomes count, dropped ones too; not archived.
         run_counts: by node, how many those are.
         names, nodes: what the numbers in the rows stand for.
         node_names: of nodes, as an archive recorded them.
@@ -72,8 +72,6 @@ class History:
         node, ended_at = completion.node, completion.ended_at
         if not ended_at and not completion.duration_s:
             return  # a cancellation
-        self.run_s[node] = self.run_s.get(node, 0.0) + min(completion.duration_s, SECONDS_MAX)
-        self.run_counts[node] = self.run_counts.get(node, 0) + 1
         if ended_at and task.running.get(completion.attempt) == node:
             known = self.lags.get(node)
             if known is None or now - ended_at < known:
@@ -92,6 +90,13 @@ class History:
                 min(completion.fetch_ended_s, SECONDS_MAX),
             )
         )
+
+    def note_accepted(self, task: Task) -> None:
+        """Count the run that has just ended a task, unless it has only made a lost result again."""
+        if task.lost is None and task.duration_s:
+            node = task.ran_on
+            self.run_s[node] = self.run_s.get(node, 0.0) + min(task.duration_s, SECONDS_MAX)
+            self.run_counts[node] = self.run_counts.get(node, 0) + 1
 
     def note_lost(self, task: Task, attempt: int, node: NodeId, since: float, now: float) -> None:
         """Take that a node was lost with an attempt that it had since some time."""

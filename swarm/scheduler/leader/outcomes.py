@@ -63,6 +63,7 @@ def take_success(
     doubtful: list[Task] = []
     for index in won:
         winner = job.tasks[index]
+        job.history.note_accepted(winner)
         dispatcher.planner.note_done(job, winner, 1.0 if worker is None else worker.speed, dispatcher.now)
         if winner.is_replaced:
             outdate_descendants(job, winner)
@@ -127,6 +128,7 @@ def take_failure(
     task.ran_on, task.duration_s = completion.node, completion.duration_s
     dispatcher.recall_ahead(job, task)
     if is_over and not _goes_on_elsewhere(task, failure):
+        job.history.note_accepted(task)
         job.fail(task, job.details.fitted(failure))
     elif was_running:
         job.give_back(task, completion.attempt)
