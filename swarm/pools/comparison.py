@@ -19,6 +19,8 @@ from collections import Counter, deque
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple, TypeAlias, TypeVar
 
+from swarm.pools.machine_code import origins_of
+from swarm.pools.rounding import Rounding
 from swarm.validators import close_to
 
 T = TypeVar("T")
@@ -32,7 +34,6 @@ _ELEMENTS_MAX: Final = 1 << 20
 _FIELDS_MAX: Final = 16
 """A longer sequence is taken for a series of like items rather than a record."""
 _FLOAT_CHARACTERS_MAX: Final = 28
-_SINGLE_TOLERANCE: Final = 1e-5
 _SHOWN_MAX: Final = 40
 _WHOLE_LINE: Final = -1
 _PLAIN: Final = frozenset([type(None), bool, int, float, complex])
@@ -48,9 +49,10 @@ class _Part:
     def __init__(self, value: Any) -> None:
         self.value = value
 
-    def differing(self, other: _Part) -> Sequence[Position]:
-        """Return where a part of the same class differs."""
-        return [] if _agree(self.value, other.value) else [()]
+    def differing(self, other: _Part, rounding: Rounding, series: str) -> Sequence[Position]:
+        """Return where a part of the same class differs by more than rounding."""
+        one, two = self.value, other.value
+        return [] if _is_same(one, two) or rounding.explains(one, two, series) else [()]
 
     def at(self, position: Position) -> Any:
         return self.value
@@ -73,12 +75,12 @@ class _Numbers(_Part):
     def __init__(self, value: Any, step: int = 1) -> None:
         self.value, self.step = value, step
 
-    def differing(self, other: _Part) -> Sequence[Position]:
+    def differing(self, other: _Part, rounding: Rounding, series: str) -> Sequence[Position]:
         if self.value == other.value:
             return []
         pairs = enumerate(zip(self.value, other.value, strict=False))
-        unequal = _sample([at for at, (one, two) in pairs if one != two])
-        return [(at,) for at in unequal if not _agree(self.value[at], other.value[at])]
+        unequal = [(at, one, two) for at, (one, two) in pairs if one != two and not _is_same(one, two)]
+        return _sample([(at,) for at, one, two in unequal if not rounding.explains(one, two, series)])
 
     def at(self, position: Position) -> Any:
         if not position:
@@ -95,15 +97,15 @@ class _Numbers(_Part):
 class _Array(_Numbers):
     """The same in a flat NumPy array."""
 
-    def differing(self, other: _Part) -> Sequence[Position]:
+    def differing(self, other: _Part, rounding: Rounding, series: str) -> Sequence[Position]:
         numpy, one, two = sys.modules["numpy"], self.value, other.value
         if (one.shape, one.dtype.kind) != (two.shape, two.dtype.kind):
             return []  # the form of an array is a part of its own
         with numpy.errstate(all="ignore"):
             found = numpy.flatnonzero((one != two) & ((one == one) | (two == two)))  # noqa: PLR0124 - NaN
             if one.dtype.kind in "fc":
-                tolerance = _close.rel_tol if numpy.finfo(one.dtype).bits > 32 else _SINGLE_TOLERANCE
-                found = found[~numpy.isclose(one[found], two[found], tolerance, 0)]
+                like = series if len(one) > _FIELDS_MAX else None
+                found = found[rounding.unexplained(one[found], two[found], like)]
         return [(int(at),) for at in _sample(found)]
 
     def at(self, position: Position) -> Any:
@@ -128,7 +130,7 @@ class _Text(_Part):
             self._tokens[line] = _TOKEN.findall(self.lines()[line], 0, _ELEMENTS_MAX)
         return self._tokens[line]
 
-    def differing(self, other: _Part) -> Sequence[Position]:
+    def differing(self, other: _Part, rounding: Rounding, series: str) -> Sequence[Position]:
         assert isinstance(other, _Text), "parts of one class are compared"
         if self.value == other.value:
             return []
@@ -139,7 +141,12 @@ class _Text(_Part):
                 found.append((line, _WHOLE_LINE))
             elif len(found) < _PARTS_MAX:
                 unequal = [(line, token) for token in _unequal(self.tokens(line), other.tokens(line))]
-                found += [one for one in unequal if not _tokens_agree(self.at(one), other.at(one))]
+                for at in unequal:
+                    words = self.at(at), other.at(at)
+                    if not (
+                        rounding.explains_text(*words, (series, self.series(at))) or _tokens_agree(*words)
+                    ):
+                        found.append(at)
         return found
 
     def at(self, position: Position) -> Any:
@@ -192,6 +199,11 @@ class Difference(NamedTuple):
 def parts_of(value: object, files: dict[str, bytes]) -> Parts:
     """Take apart a call's result and the files that it wrote; later changes to `value` have no effect."""
     parts: Parts = {"the list of written files": ("", _Part(sorted(files)))}
+    # Parts of their own, since a path or a time in the code makes its bytes vary.
+    origins = [one for content in files.values() for one in origins_of(content)]
+    for field in ("platform", "compiler"):
+        names = ", ".join(sorted({getattr(one, field) for one in origins}))
+        parts[f"the {field} of its machine code"] = (field, _Part(_Form(names or "none")))
     for name, content in files.items():
         parts[f"the file {name}"] = (name, _text_of(content) or _Binary(content))
     waiting: deque[tuple[str, str, object]] = deque([("result", "result", value)])
@@ -215,15 +227,20 @@ def parts_of(value: object, files: dict[str, bytes]) -> Parts:
 
 
 def differences(local: Parts, node: Parts) -> list[Difference]:
-    """Return where a node's parts differ from the client's, floats by more than `close_to` allows."""
+    """Return where a node's parts differ from the client's, floats by more than rounding."""
+    found = _differences(local, node, rounding := Rounding())
+    return _differences(local, node, rounding) if found and rounding.scale else found
+
+
+def _differences(local: Parts, node: Parts, rounding: Rounding) -> list[Difference]:
     found = []
-    for place, (_, here) in local.items():
+    for place, (series, here) in local.items():
         if place not in node:  # then the container differs, or it was sampled otherwise
             continue
         there = node[place][1]
         is_alike = type(here) is type(there)
         is_binary = is_alike and isinstance(here, _Binary)
-        for at in here.differing(there) if is_alike else [()]:
+        for at in here.differing(there, rounding, series) if is_alike else [()]:
             where = place.removesuffix("[:]") + here.name(at)
             found.append(Difference(place, at, where, here.at(at), there.at(at), is_binary))
     return found
@@ -265,16 +282,19 @@ def _is_repeated(found: Difference, again: Any) -> bool:
     if all(isinstance(one, (float, complex)) and cmath.isfinite(one) for one in values):
         # The usual tolerance would take two readings of time.time() for the same.
         return bool(abs(again - found.node) <= 1e-6 * abs(found.local - found.node)) and _close(*values[1:])
-    return _agree(found.node, again)
+    return _is_same(found.node, again) or Rounding().explains(found.node, again, None)
 
 
-def _agree(one: Any, other: Any) -> bool:
+def _is_same(one: Any, other: Any) -> bool:
     if type(one) is not type(other):
         return False
-    return bool(one == other) or (isinstance(one, (float, complex)) and _close(one, other))
+    return bool(one == other) or (
+        isinstance(one, (float, complex)) and cmath.isnan(one) and cmath.isnan(other)
+    )
 
 
 def _tokens_agree(one: str, other: str) -> bool:
+    """Return whether words agree that have numbers within them, such as ``x:0.5``."""
     # Longer numbers come from arbitrary precision, and a hex digest may look like 1e999.
     is_exact = re.search(rf"[\d.]{{{_FLOAT_CHARACTERS_MAX}}}", f"{one} {other}") or "." not in one + other
     return not is_exact and _close(one, other)

@@ -7,6 +7,8 @@ import json
 import math
 import pickle
 import random
+import shutil
+import subprocess
 from collections import Counter
 from fractions import Fraction
 from pathlib import Path
@@ -88,6 +90,71 @@ def test_a_time_passes_and_excuses_nothing_else(name):
 )
 def test_a_repeated_difference_counts(here, there):
     assert 0 < len(str(judged(here, there, there)[0])) < 200
+
+
+FORMS = {
+    "array": np.array,
+    "widened": lambda values: values.astype(float),
+    "columns": lambda values: values.reshape(-1, 4),
+    "list": np.ndarray.tolist,
+    "short list": lambda values: values[:500].tolist(),
+    "frame": pd.DataFrame,
+    "text": lambda values: "\n".join(map(str, values[:500])),
+}
+
+
+@pytest.mark.parametrize("form", FORMS)
+@pytest.mark.parametrize(("kind", "error"), [("f4", 1e-3), ("f8", 1e-6)])
+@pytest.mark.parametrize("unit", [1e-20, 1, 10])
+def test_another_order_of_summation_passes_and_one_wrong_element_does_not(form, kind, error, unit):
+    terms = np.random.default_rng(0).standard_normal((300, 4000)) * unit
+    terms[:, 7] -= terms[:, 7].mean()  # its sum is nothing but rounding
+    here, there = terms.astype(kind).sum(0), terms[::-1].astype(kind).sum(0)
+    assert judged(*map(FORMS[form], (here, there, there))) == []
+    there[123] += error * here.std()
+    assert len(judged(*map(FORMS[form], (here, there, there)))) == 1
+
+
+def test_a_residual_is_judged_by_the_scale_of_the_solution():
+    solution = np.linspace(0.1, 3, 80)
+    for residual, is_wrong in ((9.0e-14, False), (1e-8, True)):
+        there = (residual, solution * (1 + 1e-14))
+        assert bool(judged((7.4e-14, solution), there, there)) is is_wrong
+
+
+@pytest.mark.parametrize(
+    ("here", "there"),
+    [
+        ((1.0, 1.6e-19), (1.0, 3.2e-19)),
+        (1e9, 1e9 + 1),
+        (100000.5, 100000.25),
+        ("12345.67", "12345.68"),
+        (0.1234567, float(np.float32(0.1234569))),
+        (np.array([1e6, 0.9], "f4"), np.array([1e6 + 1, 0.89], "f4")),
+        (np.array([1.8e9 + 0.1] + [0.5] * 50), np.array([1.8e9 + 0.2] + [0.6] * 50)),
+        (np.array([math.inf]), np.array([1e308])),
+    ],
+)
+def test_what_is_no_rounding(here, there):
+    assert judged(here, there, there)
+
+
+@pytest.mark.skipif(not shutil.which("gcc"), reason="gcc is not installed")
+@pytest.mark.parametrize("name", ["a.o", "a.a"])
+def test_machine_code_must_have_the_same_platform_and_compiler(tmp_path, name):
+    (tmp_path / "a.c").write_text('char built[] = "at 0";')
+    subprocess.run(["sh", "-ec", "gcc -c a.c; ar rc a.a a.o"], cwd=tmp_path, check=True)
+    code = (tmp_path / name).read_bytes()
+    at = code.index(b"ELF") + 17
+
+    def places(other):
+        runs = [code, other.replace(b"at 0", b"at 1"), other.replace(b"at 0", b"at 2")]
+        return [one.place.split()[1] for one in judged(*[{name: one} for one in runs], as_files=True)]
+
+    assert places(code) == []
+    assert places(code[:at] + b"\x28" + code[at + 1 :]) == ["platform"]
+    assert places(code.replace(b"GCC: ", b"TCC: ")) == ["compiler"]
+    assert all(judged({name: code}, *[{name: code[:end]}] * 2, as_files=True) for end in range(len(code)))
 
 
 def test_files():
