@@ -6,6 +6,7 @@ import gc
 import math
 import os
 import signal
+import sys
 from pathlib import Path
 
 import pytest
@@ -36,6 +37,8 @@ settings.register_profile(
 )
 settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "fixed"))
 
+# As in an activated environment: `swarm python` names any other `python` on PATH.
+os.environ["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), *os.get_exec_path()])
 
 # A shell without job control starts what it puts into the background with interrupts ignored, and processes
 # started by tests would inherit that; a handler of our own is not inherited.

@@ -11,6 +11,9 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+_ASK_PATH = ["-Ic", "import os, sys; sys.stdout.buffer.write(os.fsencode(sys.executable))"]
+_ANSWER_TIMEOUT_S = 10.0
+
 
 def launch(words: list[str], settings: dict[str, object], variables: dict[str, str]) -> int:
     """Become the user's Python with these arguments; on Windows, run it and return its exit code.
@@ -24,8 +27,15 @@ def launch(words: list[str], settings: dict[str, object], variables: dict[str, s
     prefixes = filter(None, map(os.environ.get, ("VIRTUAL_ENV", "CONDA_PREFIX")))
     is_own = all(os.path.realpath(one) == os.path.realpath(sys.prefix) for one in prefixes)
     python, more = (sys.executable, {}) if is_own else _active_python()
-    words = _with_script(words, python)
-    if more is not None:
+    flags, script_at = _read_options(words)
+    if script_at < len(words):
+        words = [*words[:script_at], _script(words[script_at], python), *words[script_at + 1 :]]
+    if words != _ASK_PATH and (other := _other_python(python)):  # that may be a wrapper of this command
+        _say(f"this runs {python}, not {other} from PATH; to use that one, install swarm with its pip")
+    if isolating := [one for one in flags if one in "EIS"]:
+        if any(settings.values()):
+            _say(f"running on this computer only: with -{isolating[0]}, Python does not load swarm")
+    elif more is not None:
         environment.setdefault("PYTHONHASHSEED", "0")  # as on the nodes: a fork keeps the hashes of texts
         environment = with_startup(environment, {**settings, **more})
     if os.name != "nt":
@@ -42,21 +52,61 @@ def is_remote_by_default(environment: Mapping[str, str]) -> bool:
     return environment.get("SWARM_REMOTE", "").lower() not in ("", "0", "false", "no", "off")
 
 
-def _with_script(words: list[str], python: str) -> list[str]:
-    """Return Python's arguments with a console script in place of a program that does not exist."""
-    at = 0
-    while at < len(words) and words[at].startswith("-"):
-        option = words[at][1:].lstrip("bBdiOPqRsuvx")
-        if words[at] == "-" or option.startswith(("c", "m")):
-            return words
+def _read_options(words: list[str]) -> tuple[str, int]:
+    """Return the letters of Python's flags, and the position of its script; beyond the end without one."""
+    at, flags = 0, ""
+    while at < len(words) and (word := words[at]).startswith("-"):
+        option = word[1:].lstrip("bBdEiIOPqRsStuvVx")
+        flags += word[1 : len(word) - len(option)]
+        if word == "-" or option.startswith(("c", "m")):
+            return flags, len(words)
         at += 1 + (option in ("W", "X", "-check-hash-based-pycs"))
-    if at >= len(words) or os.path.dirname(name := words[at]):
-        return words
-    if os.path.exists(f"{name}/__main__.py" if os.path.isdir(name) else name):
-        return words
+        if word == "--":
+            break
+    return flags, at
+
+
+def _script(name: str, python: str) -> str:
+    """Return the name of a program, or if that does not exist, the path of such a console script."""
+    if os.path.dirname(name) or os.path.exists(f"{name}/__main__.py" if os.path.isdir(name) else name):
+        return name
     from swarm.cli.tools.console_scripts import find_script
 
-    return [*words[:at], find_script(name, python), *words[at + 1 :]]
+    return find_script(name, python)
+
+
+def _other_python(python: str) -> str:
+    """Return the `python` on PATH if it is another interpreter or environment, else ""."""
+    name = "python.exe" if os.name == "nt" else "python"
+    paths = [os.path.join(one, name) for one in os.environ.get("PATH", "").split(os.pathsep)]
+    found = next((one for one in paths if os.path.isfile(one) and os.access(one, os.X_OK)), python)
+    if found == python or _identity(found) == _identity(python):
+        return ""
+    try:
+        with open(found, "rb") as file:
+            is_shim = file.read(2) == b"#!" or "python" not in os.path.basename(os.path.realpath(found))
+    except OSError:  # such as the link to the Microsoft Store
+        return ""
+    return "" if is_shim and _identity(_behind_shim(found)) == _identity(python) else found
+
+
+def _behind_shim(path: str) -> str:
+    """Return the Python that a shim starts, such as pyenv's; the shim itself if it does not tell."""
+    import subprocess
+
+    try:
+        null = subprocess.DEVNULL
+        return os.fsdecode(
+            subprocess.check_output([path, *_ASK_PATH], stdin=null, stderr=null, timeout=_ANSWER_TIMEOUT_S)
+        )
+    except (OSError, subprocess.SubprocessError):
+        return path
+
+
+def _identity(python: str) -> str:
+    """Return the real path of a Python's virtual environment, or else of the interpreter."""
+    settings = os.path.join(os.path.dirname(python), os.pardir, "pyvenv.cfg")
+    return os.path.realpath(settings if os.path.exists(settings) else python)
 
 
 def _active_python() -> tuple[str, dict[str, object] | None]:
@@ -73,8 +123,14 @@ def _active_python() -> tuple[str, dict[str, object] | None]:
         return python.python, {"libraries": [str(Path(__file__).parents[3]), *site.getsitepackages()]}
     if any(Path(one, "pools").exists() for one in places):
         return python.python, {}
-    from swarm.cli.text import printable_lines
-
-    line = f"running on this computer only: {python.prefix} lacks this release of swarm; install it there"
-    sys.stderr.write(f"swarm: {printable_lines(line)}\n")
+    _say(f"running on this computer only: {python.prefix} lacks this release of swarm; install it there")
     return python.python, None
+
+
+def _say(line: str) -> None:
+    if not line.isprintable():
+        from swarm.cli.text import printable_lines
+
+        line = printable_lines(line)
+    if sys.stderr:
+        sys.stderr.write(f"swarm: {line}\n")

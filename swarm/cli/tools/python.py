@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import re
 from pathlib import Path
 from typing import Any
 
@@ -81,11 +80,6 @@ def python_command(words: tuple[str, ...], **given: Any) -> int:
     The program needs no change, and the exit code is its own. SCRIPT may also be a command of the active
     environment, such as black.
     """
-    for word in words:
-        if re.match(r"-[bBdiOPqsuvx]*[EIS]", word):
-            raise click.UsageError(f"leave out {word}: with it, Python does not load swarm")
-        if not word.startswith("-") or word[:2] in ("-c", "-m"):
-            break
     return launch(list(words), *settings_of(**given))
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -16,12 +17,12 @@ KINDS = {
     "of pathos ": "from pathos.pools import ProcessPool; p = ProcessPool(1); p.close(); p.join()",
     "commands": f"import subprocess as s, sys, threading as t; t.Thread(target=s.run, args=[{BUSY}]).start()",
     "threads": "from concurrent.futures import ThreadPoolExecutor as E; E().submit(int)",
-    "spreads only": "import multiprocessing.popen_fork, subprocess, threading",
 }
 
 
 def run(folder, *words):
-    variables = os.environ | {"PYTHONWARNINGS": "ignore", "PATH": f"{folder}/bin:/usr/bin:/bin"}
+    path = f"{folder}/bin:{Path(sys.executable).parent}:/usr/bin:/bin"
+    variables = os.environ | {"PYTHONWARNINGS": "ignore", "PATH": path, "SWARM_REMOTE": ""}
     command = [sys.executable, "-m", "swarm", "python", *words]
     return subprocess.run(command, cwd=folder, env=variables, capture_output=True, text=True, check=False)
 
@@ -33,6 +34,44 @@ def test_the_last_line_names_work_that_is_not_spread(tmp_path, kind):
     (line,) = run(tmp_path, "-c", KINDS[kind]).stderr.splitlines()
     assert kind in line
     assert "ProcessPoolExecutor" in line
+
+
+@pytest.mark.parametrize(
+    "source",
+    [
+        "import multiprocessing.pool, multiprocessing.popen_fork, concurrent.futures.thread",
+        f"import subprocess, sys; subprocess.run({BUSY})",
+        "import threading; threading.Thread(target=int).start()",
+    ],
+)
+def test_a_program_without_parallel_work_gets_no_line(tmp_path, source):
+    done = run(tmp_path, "-c", source)
+    assert (done.returncode, done.stderr) == (0, "")
+
+
+@pytest.mark.parametrize("options", ["-I -c", "-uEc", "-W ignore -X utf8 -S -c"])
+def test_options_that_keep_swarm_out_run_as_under_python(tmp_path, options):
+    source = "import os, sys; print(sys.flags, *map(os.getenv, ['PYTHONPATH', 'SWARM_STARTUP']))"
+    words = [*options.split(), source]
+    done = run(tmp_path, *words)
+    assert (done.stdout, done.stderr) == (subprocess.check_output([sys.executable, *words], text=True), "")
+
+
+def test_a_line_says_that_such_an_option_defeats_those_of_swarm(tmp_path):
+    assert "-I" in run(tmp_path, "--remote", "-I", "-c", "pass").stderr
+    assert not run(tmp_path, "--remote", "-Wignore::ImportWarning", "-c", "pass", "-I").stderr
+
+
+def test_another_python_on_the_path_is_named_but_not_a_shim_of_this_one(tmp_path):
+    (python := tmp_path / "bin/python").parent.mkdir()
+    for words in ("", "-m swarm python"):
+        python.write_text(f'#!/bin/sh\nexec {sys.executable} {words} "$@"\n')
+        python.chmod(0o755)
+        assert not run(tmp_path, "-c", "pass").stderr
+    python.unlink()
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", tmp_path], check=True)
+    (line,) = run(tmp_path, "-V").stderr.splitlines()
+    assert (str(python) in line, sys.executable in line) == (True, True)
 
 
 def test_a_console_script_runs_unless_a_program_has_its_name(tmp_path):

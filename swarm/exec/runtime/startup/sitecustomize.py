@@ -102,7 +102,7 @@ def about_processes(starter: str | None) -> str:
     return "" if starter is None else f"{_HERE}{kind} not spread; {cure}"
 
 
-def _about_other_work(before: os.times_result) -> str:
+def _about_other_work(before: os.times_result, seconds: float) -> str:
     """Likewise for a program without those. This looks at its traces, since watching would slow it."""
     spent, threading = (
         [now - then for now, then in zip(os.times(), before, strict=True)],
@@ -111,12 +111,17 @@ def _about_other_work(before: os.times_result) -> str:
     if "xdist.dsession" in sys.modules:
         cure = "use `swarm map --workspace -- python -m pytest {} ::: tests/test_*.py`"
         return f"{_HERE}the workers of pytest-xdist are not spread; {cure}"
-    if sum(spent[2:4]) > sum(spent[:2]) / 4:
+    # Threads and executors are numbered. A single thread is usually a library's helper.
+    executors = sys.modules.get("concurrent.futures.thread")
+    has_executor = executors and getattr(executors.ThreadPoolExecutor, "_counter", int)()
+    next_thread, children_s = threading.Thread().name if threading else "Thread-1", sum(spent[2:4])
+    may_overlap = has_executor or next_thread != "Thread-1" or children_s > 1.2 * seconds + 0.5
+    if may_overlap and children_s > sum(spent[:2]) / 4:
         cure = "start them in the calls of a ProcessPoolExecutor, or with `swarm map`"
         return f"{_HERE}commands and other child processes are not spread; {cure}"
-    if "concurrent.futures.thread" in sys.modules or (threading and threading.Thread().name != "Thread-1"):
+    if has_executor or next_thread not in ("Thread-1", "Thread-2"):
         return f"{_HERE}threads are not spread; give the calls to a ProcessPoolExecutor"
-    return f"{_HERE}swarm spreads only the calls of a Pool, ProcessPoolExecutor or joblib"
+    return ""
 
 
 def _say_last_line(pid: int, began_s: float, times: os.times_result, finder: AfterImport) -> None:
@@ -125,7 +130,9 @@ def _say_last_line(pid: int, began_s: float, times: os.times_result, finder: Aft
     seconds, summary = time.monotonic() - began_s, sys.modules.get("swarm.pools.summary")
     verdict = summary.verdict(seconds) if summary else ""
     if not verdict and "swarm.client.mesh" not in sys.modules:  # else Dask, Ray or the program used the mesh
-        verdict = about_processes(finder.starter) or _about_other_work(times)
+        verdict = about_processes(finder.starter) or _about_other_work(times, seconds)
+        if not verdict:
+            return
     try:
         sys.stdout.flush()
         os.write(2, f"swarm: {seconds:.{int(seconds < 10)}f} s{verdict}\n".encode())
