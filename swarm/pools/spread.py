@@ -64,17 +64,11 @@ def _dask_scheduler() -> Any:
         workspace: Any = can_use_workspace(session.mesh) and new_workspace(Path.cwd())
         mesh = swarm.connect(workspace=workspace, output=True)
         atexit.register(mesh.close)
-    return importlib.import_module("swarm.compat.dask").get
+    return importlib.import_module("swarm.compat.dask").get_like_threads
 
 
 def _compute(graph: Any, keys: Any, **options: Any) -> Any:
-    from swarm.errors import SerializationError
     from swarm.pools.options import may_spread
-    from swarm.pools.summary import say
 
-    try:
-        if may_spread():
-            return _dask_scheduler()(graph, keys, **options)
-    except SerializationError as error:
-        say(f"a Dask graph runs on this computer: {error}")
-    return importlib.import_module("dask.threaded").get(graph, keys, **options)
+    get = _dask_scheduler() if may_spread() else importlib.import_module("dask.threaded").get
+    return get(graph, keys, **options)

@@ -10,7 +10,7 @@ from typing import Any
 
 import dask
 import dask.threaded
-from dask._task_spec import Task
+from dask._task_spec import Task, cull
 from dask.core import flatten
 from dask.local import nested_get
 
@@ -19,9 +19,12 @@ from swarm.adapter.serialization import reducing
 from swarm.compat.dask.client_files import ClientFiles
 from swarm.compat.dask.graphs import Graph, needed, source_of
 from swarm.compat.dask.partitions import Partition, job_for
+from swarm.compat.dask.shared_state import SharedState
 from swarm.compat.dask.shuffles import with_task_shuffles
 from swarm.compat.dask.stores import local_keys
 from swarm.compat.dask.submission import Futures, submit_graph
+from swarm.errors import SerializationError
+from swarm.pools.summary import say
 
 __all__ = ["get"]
 
@@ -51,6 +54,23 @@ def get(dsk: Any, keys: Any, **_other_schedulers_options: Any) -> Any:
     return _compute(dsk, keys, is_persisting=False)
 
 
+def get_like_threads(dsk: Any, keys: Any, **options: Any) -> Any:
+    """Do :func:`get` for a program that expects Dask's threads, which take what the nodes cannot.
+
+    Raises:
+        SharedStateChanged: a task has changed a variable or an argument, unlike the first of its function.
+    """
+    wanted = set(flatten([keys]))
+    state = SharedState(with_task_shuffles(needed(dsk, wanted), wanted), wanted)
+    if not (obstacle := state.try_first_calls()):
+        try:
+            return _compute_graph(dict(cull(state.graph, wanted)), keys, is_persisting=False, state=state)
+        except SerializationError as error:
+            obstacle = str(error)
+    say(f"a Dask graph runs on this computer: {obstacle}")
+    return dask.threaded.get(state.graph, keys, **options)
+
+
 def _persist(collections: Sequence[Any], optimize_graph: bool = True, **_options: Any) -> Any:
     """Compute collections, and return them with their partitions left on the nodes."""
     scheduler = partial(_compute, is_persisting=True)
@@ -62,7 +82,11 @@ get.persist = _persist  # type: ignore[attr-defined]  # `dask.persist` looks for
 
 def _compute(dsk: Any, keys: Any, is_persisting: bool) -> Any:
     wanted = set(flatten([keys]))
-    graph = with_task_shuffles(needed(dsk, wanted), wanted)
+    return _compute_graph(with_task_shuffles(needed(dsk, wanted), wanted), keys, is_persisting)
+
+
+def _compute_graph(graph: Graph, keys: Any, is_persisting: bool, state: SharedState | None = None) -> Any:
+    wanted = set(flatten([keys]))
     local = {key: graph[key] for key in local_keys(graph)}
     inputs = {key for node in local.values() for key in node.dependencies} - local.keys()
     local |= needed(graph, {key for key in inputs if _is_at_hand(graph, key)})
@@ -79,7 +103,7 @@ def _compute(dsk: Any, keys: Any, is_persisting: bool) -> Any:
         ):
             sharing.callback(files.close)
             with reducing(files.reduce), mesh.in_callers_folder():
-                futures = submit_graph(job, on_nodes, remote, numbers)
+                futures = submit_graph(job, on_nodes, remote, numbers, state)
             kept = {key: futures[key] for key in wanted - local.keys()}
             values = _compute_here(job, local, futures, list(wanted & local.keys())) if local else {}
             if is_persisting:

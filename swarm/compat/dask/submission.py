@@ -20,6 +20,7 @@ from swarm.compat.dask.graphs import Graph, has_prefix
 from swarm.compat.dask.locality import handles_of
 from swarm.compat.dask.partitions import SUBMITTING, Partition
 from swarm.compat.dask.runner import make_runner
+from swarm.compat.dask.shared_state import SharedState
 
 Futures: TypeAlias = dict[Hashable, swarm.Future[Any]]
 
@@ -90,7 +91,9 @@ def _is_value(node: Any) -> bool:
     return isinstance(node, DataNode) or isinstance(getattr(node, "func", None), Partition)
 
 
-def submit_graph(job: OpenJob, graph: Graph, wanted: set[Hashable], numbers: list[int]) -> Futures:
+def submit_graph(
+    job: OpenJob, graph: Graph, wanted: set[Hashable], numbers: list[int], state: SharedState | None = None
+) -> Futures:
     """Submit a graph, add the numbers of its tasks to `numbers`, and return the futures of the wanted keys.
 
     Every other future is dropped with the submission of its last user, which lets the mesh free its value.
@@ -104,7 +107,9 @@ def submit_graph(job: OpenJob, graph: Graph, wanted: set[Hashable], numbers: lis
             with job.bunch():
                 for task in some:
                     inputs = {key: futures[key] for key in task.needs()}
-                    futures.update(_known(job, task, inputs) or _submit(job, runner, task, inputs, numbers))
+                    futures.update(
+                        _known(job, task, inputs) or _submit(job, runner, task, inputs, numbers, state)
+                    )
                     for key in inputs:
                         uses[key] -= 1
                         if not uses[key]:
@@ -125,7 +130,12 @@ def _known(job: OpenJob, task: _Fused, inputs: Futures) -> Futures:
 
 
 def _submit(
-    job: OpenJob, runner: Callable[..., Any], task: _Fused, inputs: Futures, numbers: list[int]
+    job: OpenJob,
+    runner: Callable[..., Any],
+    task: _Fused,
+    inputs: Futures,
+    numbers: list[int],
+    state: SharedState | None,
 ) -> Futures:
     """Submit a task and return the futures of the keys that it computes."""
     last = next(reversed(task.chain))
@@ -135,6 +145,9 @@ def _submit(
     options = {"name": key_split(last), "outputs": len(task.splits) or 1}
     handles = [] if inputs else handles_of(steps[0])
     given = {"swarm-files": handles} if handles else inputs  # no node asks for them; they place the task
-    future = job.submit(task_of(runner, (toolz.compose_left(*steps), given), {}, options))
+    call = toolz.compose_left(*steps)
+    if watch := state and state.watch(task.chain):
+        call = partial(watch.run_on_node, call)
+    future = job.submit(task_of(runner, (call, given), {}, options))
     numbers.append(future.task)
     return {key: future[number] for number, key in enumerate(task.splits)} or {last: future}
