@@ -26,6 +26,7 @@ __all__ = [
     "audit_tests",
     "begin",
     "can_trace",
+    "divert_caches",
     "end",
     "has_connection",
     "is_audited_test",
@@ -53,6 +54,11 @@ def can_trace() -> bool:
 def path_to_top() -> str:
     """Return the path from the project to where the names of a footprint begin; "." with one folder."""
     return str(call_watcher[0]("path_to_top"))
+
+
+def divert_caches() -> None:
+    """Let a traced executor write libraries' caches into a folder of swarm's; :func:`begin` does too."""
+    call_watcher[0]("divert_caches")
 
 
 def has_connection() -> bool:

@@ -22,11 +22,13 @@ class Layout(NamedTuple):
     Attributes:
         top: the client's absolute path of the tree, with slashes, and one at the end.
         project: the name of the folder in which tasks start.
-        home: the client's home folder, if something of the workspace is in it.
+        home: the client's home folder without links, unless it is on another drive.
         needs_tracing: whether a node that cannot translate paths has to refuse the tasks.
         places: the names of the folders and files that are described in full.
         inodes: of those, if a node that sees the very same may use them directly.
         by_name: those that tasks may also read by their base names.
+        home_link: the path by which the client knows its home folder, if that leads through a link.
+        home_identity: tells that folder from another at the same path.
     """
 
     top: str = ""
@@ -36,6 +38,8 @@ class Layout(NamedTuple):
     places: tuple[str, ...] = ()
     inodes: tuple[str, ...] = ()
     by_name: tuple[str, ...] = ()
+    home_link: str = ""
+    home_identity: str = ""
 
     def tree_name(self, name: str) -> str:
         """Return a node's name for one of the client."""

@@ -34,8 +34,7 @@ class Finding(NamedTuple):
         bases = {"root": root, "home": os.path.expanduser("~"), "temporary": tempfile.gettempdir()}
         path = os.path.normpath(os.path.join(bases[self.base], self.name))
         states = {self.state, state_at(path)}
-        # Libraries make folders for their settings, and resolving a path tests the folders above it.
-        is_incidental = (self.base == "home" and self.name[0] == ".") or root.startswith(path + os.sep)
+        is_incidental = root.startswith(path + os.sep)  # resolving a path tests the folders above it
         return "" if len(states) == 1 or (is_incidental and states == {ABSENT, FOLDER}) else path
 
 

@@ -152,9 +152,11 @@ class TaskObserver:
         """
         for name, use in self._uses.items():
             path, is_inside = os.path.join(self._root, name), name[0] != "/"
-            if use & _WRITTEN or not use & (_MISSED | _LISTED):
+            # A task that empties a folder beside the added ones and makes it anew has not seen its files.
+            is_unseen = use & _LISTED and name in (entries or ()) and not self._layout.covers(name)
+            if (use & _WRITTEN and not is_unseen) or not use & (_MISSED | _LISTED):
                 continue
-            if use & _MISSED:
+            if use & _MISSED and not is_unseen:
                 end = None if name in (entries or ()) or os.path.lexists(path) else ""
             elif not is_inside:  # a folder with content keeps its meaning on the node, unless it is swarm's
                 is_above = use & _ABOVE and path.startswith(f"{node_home}/")

@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from typing import Final, final
 
 from swarm.workspace.findings import ABSENT, Finding, state_at
+from swarm.workspace.folders.node_home import NodeHome, only_tests, prefixes
 from swarm.workspace.observer import installation
 from swarm.workspace.opens import LIST, OPEN, REMOVE, RUN, Request
 
 _SYSTEM: Final = (
-    *("/dev/", "/proc/", "/sys/", "/var/lib/", "/nix/", "/snap/"),
-    *("/System/", "/Library/", "/private/etc/", "/system/", "/apex/"),
+    *("/dev/", "/proc/", "/sys/", "/var/lib/", "/var/cache/", "/nix/", "/snap/"),
+    *("/System/", "/Library/", "/private/etc/"),
+    *("/system/", "/system_ext/", "/apex/", "/linkerconfig/", "/vendor/", "/product/", "/odm/"),  # Android
 )
 _HARMLESS_DEVICES: Final = (
     *(
@@ -38,18 +40,17 @@ class Surroundings:
     Args:
         root: without links.
         own: the folders that swarm keeps for the executor, each with a final slash.
+        node: its home folder.
 
     Attributes:
         temporary: the temporary files and folders that the tasks have made.
     """
 
-    def __init__(self, root: str, own: tuple[str, ...]) -> None:
+    def __init__(self, root: str, own: tuple[str, ...], node: NodeHome) -> None:
         self.temporary: set[str] = set()
-        self._root, self._home = root, os.path.expanduser("~").rstrip("/")
-        caches = [f"{self._home}/.cache", f"{self._home}/Library/Caches", "/var/cache"]
-        caches += filter(None, [os.environ.get("XDG_CACHE_HOME")])
-        self._writable = (*own, *_HARMLESS_DEVICES, *_prefixes(caches))
-        self._of_shell = _prefixes([os.environ.get(name, "") for name in ("PWD", "OLDPWD")])  # it tests them
+        self._root, self._node, self._home = root, node, node.path
+        self._writable = (*own, *_HARMLESS_DEVICES)
+        self._of_shell = prefixes([os.environ.get(name, "") for name in ("PWD", "OLDPWD")])  # it tests them
         self._found: dict[str, bytes] = {}
         self._lacked: set[str] = set()
         self._given: object = None
@@ -61,22 +62,13 @@ class Surroundings:
         self.temporary = set(filter(os.path.lexists, self.temporary))
         if self._given != (libraries, programs, temporary):
             self._given, self._programs, self._scratch = (libraries, programs, temporary), programs, temporary
-            self._scratches = _prefixes([temporary, "/tmp", "/var/tmp"])  # noqa: S108 - only compared
-            beside = [
-                f"{os.path.dirname(one)}/{last}" for one in programs for last in ("lib", "libexec", "share")
-            ]
-            places = _prefixes(
-                [*libraries, *programs, *beside, *os.environ.get("LD_LIBRARY_PATH", "").split(":")]
-            )
-            apart = [
-                one
-                for one in places
-                if not f"{self._home}/".startswith(one) and not self._root.startswith(one)
-            ]
+            self._scratches = prefixes([temporary, "/tmp", "/var/tmp"])  # noqa: S108 - only compared
+            places = self._node.installation(libraries, programs)
+            apart = [one for one in places if not self._root.startswith(one)]
             self._installed = (*installation(), *_SYSTEM, *apart)
 
     def is_own(self, path: str) -> bool:
-        """Return whether a path is temporary, in a cache or swarm's, so that nobody waits for its changes."""
+        """Return whether a path is temporary or swarm's, so that nobody waits for its changes."""
         return f"{path}/".startswith(self._writable) or path.startswith(tuple(self.temporary))
 
     def allows_change(self, path: str, request: Request) -> bool:
@@ -91,8 +83,8 @@ class Surroundings:
                 self.temporary.add(path)
                 self._found.pop(path, None)
                 return True
-        if request.makes_folder and self._is_setting(path):
-            return True
+        if request.makes_folder and (self._node.is_cache(path) or self._node.is_container(path)):
+            return True  # a node that cannot trace has no overlay
         fails = (
             is_there
             if request.makes_folder
@@ -102,7 +94,9 @@ class Surroundings:
 
     def allows_look(self, path: str, request: Request) -> bool:
         """Return whether a call may read, list or test something, and record what it finds."""
-        if self.is_own(path):
+        if self.is_own(path) or self._node.is_cache(path):
+            return True
+        if only_tests(request) and self._node.is_container(path):
             return True
         folder, name = os.path.split(path)
         if folder in self._programs and not os.path.exists(path):
@@ -111,14 +105,13 @@ class Surroundings:
             return True
         if self.is_own(os.path.realpath(path)):  # the temporary folder of a Mac is behind a link
             return True
-        is_setting = self._is_setting(path)
         if request.action == LIST:
-            return is_setting
+            return False
         if os.path.isdir(path):
             above = (self._root, *self._of_shell, *self._scratches, *self._installed, *self._writable)
             if any([one.startswith(f"{path.rstrip('/')}/") for one in above]):
                 return True
-        elif request.action in (OPEN, RUN) and os.path.exists(path) and not is_setting:
+        elif request.action in (OPEN, RUN) and os.path.exists(path) and not self._is_setting(path):
             return False
         if path not in self._found:
             self._found[path] = state_at(path)
@@ -155,8 +148,3 @@ class Surroundings:
 
     def _which(self, name: str) -> str | None:
         return shutil.which(name, path=os.pathsep.join(self._programs))
-
-
-def _prefixes(folders: Iterable[str]) -> tuple[str, ...]:
-    forms = {form for one in folders if os.path.isabs(one) for form in (one, os.path.realpath(one))}
-    return tuple([f"{one.rstrip('/')}/" for one in forms])

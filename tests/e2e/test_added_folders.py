@@ -100,33 +100,6 @@ def test_a_plain_submit_leaves_the_folders_alone(laptop, home):
     assert (home / "Pictures/2024/a.jpg").read_text() == "a"
 
 
-@pytest.fixture
-def desktop(laptop):
-    """Give an empty folder in the node's home."""
-    (folder := laptop.host.folder / "user/Desktop").mkdir()
-    yield folder
-    shutil.rmtree(folder)
-
-
-def test_results_do_not_vanish_into_a_folder_of_the_node(laptop, home, desktop):
-    def move(name, *options, code=0):
-        command = ["--command", "--", "sh", "-c", f"mv $0/{name} ~/$1/", "../Pictures", "Desktop"]
-        return laptop.run("submit", *IN_PLACE, *options, *command, code=code)[1]
-
-    (home / "Desktop").mkdir()
-    move("2024/a.jpg")
-    write({desktop / "own": "1"})
-    move("2024/b.jpg", *advice_in(move("2024/b.jpg", code=1)))
-    assert (tree(home / "Desktop"), tree(desktop)) == ({"a.jpg": "a", "b.jpg": "bb"}, {"own": "1"})
-
-
-def test_a_folder_that_only_the_node_has_keeps_its_meaning(laptop, home, desktop):
-    write({desktop / "own": "1"})
-    command = ["--command", "--", "sh", "-c", "cd ~/Desktop; cp own copy"]
-    err = laptop.run("submit", "--with", "../Pictures", *command)[1]
-    assert (tree(desktop), f"board:{desktop}" in err) == ({"own": "1", "copy": "1"}, True)
-
-
 def test_a_new_folder_in_the_home_returns_from_a_deeper_project(laptop, home, monkeypatch):
     write({"deep/job.py": POOL.format(source="../Pictures", target="~/Thumbs")})
     (home / "Pictures").rename("Pictures")

@@ -109,7 +109,7 @@ class ResultTree:
         added = [one for one in map(Path, origins) if not one.is_relative_to(root) and one != one.parent]
         path = Path(os.path.normpath(root / from_result_name(name)))
         home = Path.home().resolve()
-        if added and home in path.parents[:-1] and any([home in one.parents for one in (*added, root)]):
+        if added and home in path.parents[:-1]:
             if not path.parts[len(home.parts)].startswith("."):
                 return path
         for folder in [*added, root] if added else ():

@@ -117,7 +117,8 @@ def misses_in(note: str, origins: Sequence[str], since: float) -> Iterator[Miss]
                 if path := _users_file(pattern, base, since):
                     is_listed = pattern.partition("\0")[0].endswith("/*")
                     is_partial = is_relative and "\0" in pattern  # as a plain map's folders are meant to be
-                    is_data = not is_partial and _has_existed(path, since) and is_users(path, folders[0])
+                    is_own = is_users(path, folders[0]) or (not is_listed and _is_setting(path, folders))
+                    is_data = not is_partial and _has_existed(path, since) and is_own
                     if is_listed and not is_partial:
                         if is_users(path.parent, folders[0]) or (is_data and is_home(path.parent)):
                             path = path.parent
@@ -187,6 +188,17 @@ def _folders_for(paths: set[Path], project: Path) -> list[str]:
     return sorted([os.path.commonpath(group) for group in groups.values()])
 
 
+def _is_setting(path: Path, folders: list[Path]) -> bool:
+    """Return whether a path is hidden in the home folder, which work with added folders takes for its own."""
+    home, has_added = _home(), any([not one.is_relative_to(folders[0]) for one in folders])
+    is_hidden = home in path.parents and path.parts[len(home.parts)].startswith(".")
+    return has_added and is_hidden and not any([path.is_relative_to(one) for one in folders if one != home])
+
+
+def _home() -> Path:
+    return Path(os.path.expanduser("~")).resolve()  # noqa: PTH111 - it never raises
+
+
 def _users_file(pattern: str, folder: Path, since: float) -> Path | None:
     from swarm.workspace.capture import is_unlisted  # nodes do not need it
 
@@ -197,6 +209,7 @@ def _users_file(pattern: str, folder: Path, since: float) -> Path | None:
     for match in glob.iglob(pattern, root_dir=folder):  # noqa: PTH207 - it may be absolute
         path = Path(os.path.normpath(folder / match))
         steps = [one for one in (path, *path.parents) if not folder.is_relative_to(one)]
+        steps = [one for one in steps if one == path or one != _home() / ".cache"]
         if (steps or (is_in_home and path == folder)) and path.name not in seen and path.exists():
             if path == folder / ".git" or not any([is_unlisted(one.parent, one.name) for one in steps]):
                 if _has_existed(path, since):

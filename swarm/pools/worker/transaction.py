@@ -83,6 +83,7 @@ class Transaction:
         self._compiled: set[str] = set()
         if self._is_traced:
             signal.signal(confinement.stop_signal(), self._on_stop)
+            confinement.divert_caches()  # imports write there before the first block
         else:
             confinement.audit_tests()
         sys.addaudithook(self._on_event)

@@ -15,6 +15,7 @@ from swarm.trees.layout import Layout, is_within, steps_to
 from swarm.trees.privacy import is_home
 from swarm.workspace.capture import Capture, Rules, entry_of
 from swarm.workspace.folders.advice import is_users
+from swarm.workspace.folders.identity import identity_of
 from swarm.workspace.manifest import UNASKED, Entry
 from swarm.workspace.paths import UNOBSERVED
 
@@ -81,7 +82,7 @@ class AddedFolders:
         own = {self._root / name.partition("/")[0] for name in named if not is_within(name, "..")}
         places = sorted({*self.places, *self._spellings(), *(own if self._is_partial else [self._root])})
         every = [self._root, *places, *[one for pair in self._links().items() for one in pair]]
-        homes = _homes_around(places)
+        homes = _homes(self._root)
         top = Path(os.path.commonpath([*homes, *[one.parent for one in every]]))
         is_shared = not is_live and all(self.places.values())
         given = [
@@ -93,8 +94,10 @@ class AddedFolders:
             homes[-1].as_posix().rstrip("/") if homes else "",
             needs_tracing,
             tuple([one.relative_to(top).as_posix() for one in places]),
-            tuple([str(one.stat().st_ino) * (one in self.places) for one in places if is_shared]),
+            tuple([identity_of(one) * (one in self.places) for one in places if is_shared]),
             tuple([one.relative_to(top).as_posix() for one in given if not is_live]),
+            homes[0].as_posix() if homes[1:] else "",
+            identity_of(homes[-1]) if homes else "",
         )
 
     def describe(self, entries: dict[str, Entry], rules: Rules) -> None:
@@ -169,12 +172,13 @@ class AddedFolders:
         """Return the folders beside the added ones and in the home, where programs put their results."""
         found: list[Path] = []
         parents = {one.parent.resolve() for one in (*self.places, *self._spellings()) if one.is_dir()}
-        if parents and Path.home().resolve() in _homes_around([self._root, *self.places]):
-            parents.add(Path.home().resolve())
+        if self.places:
+            found += _homes(self._root)[-1:]
+            parents.update(found)
         for parent in sorted(parents):
             is_listed = any([parent.is_relative_to(one.path) for one in self._parts])
             is_listed |= parent.is_relative_to(self._root) and not self._is_partial
-            if not is_listed and (parent == Path.home().resolve() or is_users(parent, self._root, True)):
+            if not is_listed and (parent in _homes(self._root) or is_users(parent, self._root, True)):
                 if self._watch is not None:
                     self._watch(str(parent), self.name_of(parent))
                 with contextlib.suppress(OSError), os.scandir(f"{parent}{UNOBSERVED}") as listing:
@@ -239,10 +243,11 @@ class _Part(Mapping[str, Entry]):
         )
 
 
-def _homes_around(paths: list[Path]) -> list[Path]:
-    """Return the spellings of the home folder that one of some paths lies in."""
-    homes = [one for one in (Path.home(), Path.home().resolve()) if one != one.parent]
-    return [one for one in homes if any([one in path.parents for path in paths])]
+def _homes(project: Path) -> list[Path]:
+    """Return the spellings of the home folder, the real one last; none if no tree can hold it."""
+    home = Path(os.path.expanduser("~"))
+    homes = dict.fromkeys([home, home.resolve()] if home.is_absolute() and os.path.isdir(home) else [])
+    return [one for one in homes if one != one.parent and one.anchor == project.anchor]
 
 
 def _name_of(path: Path, root: Path) -> str:

@@ -12,97 +12,115 @@ from typing import final
 
 from swarm.trees.layout import Layout, is_within, steps_to
 from swarm.workspace.errors import FileUnavailable
-from swarm.workspace.opens import RUN, WHERE, Request
+from swarm.workspace.folders.identity import is_on_network, shared_places, shares_home
+from swarm.workspace.folders.node_home import NodeHome, only_tests
+from swarm.workspace.opens import OPEN, RUN, WHERE, Request
 
 
 @final
 class ClientView:
     """Sends system calls into the tree at `root`.
 
-    A path in one of the workspace's folders always leads there. So does one beside such a folder or in the
-    client's home folder, unless it is hidden or the node has something there. Any other path in the client's
-    home folder means the node's home folder.
+    A path in one of the workspace's folders always leads there. So does one beside such a folder, unless it
+    is hidden or the node has something there. The client's home folder is in the tree too, apart from what
+    `NodeHome` lists. Nothing in the home of the node's owner can be changed, unless that is the client's own.
 
     Args:
         root: without links.
         layout: of the tree.
         own: folders that the node needs for itself, which may lie in the project on the client's own node.
         inode: of the project on the client.
-
-    Attributes:
-        written: the visible files and folders of the node's home in which tasks have written.
+        node: its home folder.
     """
 
-    def __init__(self, root: str, layout: Layout, own: Iterable[str], inode: str) -> None:
-        self.written: set[str] = set()
-        self._root, self._layout, self._top = root, layout, layout.top
-        self._home = os.path.expanduser("~").rstrip("/")
+    def __init__(self, root: str, layout: Layout, own: Iterable[str], inode: str, node: NodeHome) -> None:
+        self._root, self._layout, self._top, self._node = root, layout, layout.top, node
         places = [self._top + name for name in layout.places]
+        self._homes = [one for one in (layout.home, layout.home_link) if one]
+        self._is_at_home, shared = shares_home(layout, inode), shared_places(layout)
+        temporary = os.environ.get("TMPDIR", "").rstrip("/")
         needed = [*own, sys.prefix, sys.base_prefix, *sys.modules["swarm"].__path__, "/proc", "/sys"]
+        needed += [temporary] if node.name_of(temporary) else []
         needed = [one for one in needed if not any([is_within(place, one) for place in places])]
-        self._own = tuple([f"{one}/" for one in (*needed, os.path.dirname(root))])
+        self._own = tuple([f"{one}/" for one in (*needed, *shared, os.path.dirname(root))])
+        self._installed = (*self._own, *node.installation(sys.path, os.get_exec_path()))
+        self._above_installed = {step for one in self._installed for step in steps_to(one)[:-2]}
         self._above = {"", *[step for name in layout.places for step in steps_to(name)[:-1]]}
-        self._temporary = os.environ.get("TMPDIR", "").rstrip("/")
-        shared = {"/", "/tmp", "/var/tmp", "/dev/shm", self._temporary}  # noqa: S108
-        self._parents = set(map(os.path.dirname, places)) - shared
-        # Work that uses its folders only by their base names, as with 0.5.0, means the node's home.
-        self._has_two_homes = bool(layout.home) and (layout.needs_tracing or not layout.by_name)
-        if self._has_two_homes:
+        public = {"/", "/tmp", "/var/tmp", "/dev/shm", temporary, *map(os.path.dirname, shared)}  # noqa: S108
+        self._parents = set(map(os.path.dirname, places)) - public
+        # Work that uses folders as with 0.5.0, by base name or on a shared disk, may mean the node's home.
+        self._reads_node_home = bool(shared or (layout.by_name and not layout.needs_tracing))
+        if layout.home and not self._reads_node_home:
             self._parents.add(layout.home)
-            with contextlib.suppress(OSError):
-                self._has_two_homes = str(os.stat(self._top + layout.project).st_ino) != inode
+            self._above.update(steps_to(layout.home[len(self._top) :]))
 
     def answer(self, request: Request) -> int | None:
         """Translate the paths of a call; see `Tracer`.
 
         Raises:
             OSError: the call cannot be changed.
-            FileUnavailable: it would leave a file on the node that is meant for a folder of the client.
+            FileUnavailable: it would change a file of the node's owner, or one that cannot return.
         """
-        try:
+        # The caller may have died, or have passed a bad descriptor.
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
             if request.action == WHERE:
                 return self._tell_folder(request)
-            if (other := request.other_path()) and (moved := self._moved(*other)):
-                request.redirect_other(moved)
-            if request.given and (moved := self._moved(request.given, request.path)):
-                if request.action == RUN and not os.path.lexists(
-                    moved
-                ):  # it would not get its registers back
-                    return -errno.ENOENT
-                request.redirect(moved)
-            if self._has_two_homes and request.given and request.is_change:
-                self._check_write(request)
-        except (FileNotFoundError, ProcessLookupError):  # the caller has died, or has passed a bad descriptor
-            pass
+            if request.given:
+                return self._translate(request)
         return None
 
-    def _check_write(self, request: Request) -> None:
-        path, home = os.path.realpath(request.path), os.path.realpath(f"{self._home}/")
-        if not path.startswith(f"{home}/") or f"{path}/".startswith(self._own) or os.path.isdir(path):
-            return
-        name = path[len(home) + 1 :]
-        is_temporary = self._temporary.startswith(f"{home}/") and is_within(path, self._temporary)
-        if "/." in f"/{name}" or "__pycache__" in name or is_temporary:
-            return
-        first = name.partition("/")[0]
-        own, meant = f"{home}/{first}", f"{self._layout.home}/{first}"
-        is_new = (request.flags & os.O_CREAT or request.source) and not os.path.lexists(path)
-        if is_new and self._client_has(meant) and not os.path.ismount(own):  # a mounted one may be shared
-            why = f"it writes into {meant!r}, but the node has a folder of its own there"
-            raise FileUnavailable(f"{why}; to send it, add --with {shlex.quote(meant)}")
-        self.written.add(own)
+    def _translate(self, request: Request) -> int | None:
+        other = ""
+        if second := request.other_path():
+            other, is_moved = self._moved(request, *second)
+            if is_moved:
+                request.redirect_other(other)
+        path, is_moved = self._moved(request, request.given, request.path)
+        if is_moved:
+            request.redirect(path)
+        if (result := self._node.divert(request, path.rstrip("/"), other)) is not None:
+            return result
+        if request.action == RUN and request.changed and not os.path.lexists(request.path):
+            return -errno.ENOENT  # it would not get its registers back
+        if not self._is_at_home and not path.startswith("/dev/"):
+            self._check_change(request.new_link() or request)
+        return None
 
-    def _client_has(self, folder: str) -> bool:
-        return os.path.isdir(f"{self._root}/{folder.removeprefix(self._top)}")
+    def _check_change(self, request: Request) -> None:
+        if not request.is_change or (request.makes_folder and os.path.lexists(request.path)):
+            return
+        for given in filter(None, (request.path, request.source)):
+            follows = request.follows_links and not request.flags & os.O_EXCL
+            folder, last = (given, "") if follows else os.path.split(given.rstrip("/"))
+            path = os.path.join(os.path.realpath(folder), last).rstrip("/")
+            if "/__pycache__" not in path and (meant := self._unsent_folder(path)):
+                cure = f"to send it, add --with {shlex.quote(meant)}"
+                raise FileUnavailable(f"it changes {meant!r}, which is outside the workspace; {cure}")
 
-    def _is_free(self, path: str) -> bool:
-        """Return whether the node has nothing at a path of the client. Desktops make empty folders."""
-        if not os.path.lexists(own := self._on_node(path)):
-            return True
-        if self._has_two_homes and os.path.dirname(path) == self._layout.home and self._client_has(path):
-            with contextlib.suppress(OSError), os.scandir(own) as entries:
-                return own != self._temporary and next(entries, None) is None
-        return False
+    def _unsent_folder(self, path: str) -> str:
+        """Return what the client has to add before a task may change a real path of the node, else ""."""
+        if is_within(path, self._root):
+            name = self._name_in_home(self._on_client(path)) or ""
+            # The client saves no hidden file in its home unasked.
+            if not name.startswith(".") or self._layout.covers(path[len(self._root) + 1 :]):
+                return ""
+        elif f"{path}/".startswith(self._own):
+            return ""
+        elif not (name := self._node.name_of(path) or self._name_in_home(path) or ""):
+            beside = [one for one in steps_to(path) if os.path.dirname(one) in self._parents]
+            is_namesake = beside and self._client_has(beside[-1]) and not is_on_network(beside[-1])
+            return beside[-1] if is_namesake else ""
+        tops = [one for one in steps_to(name) if not self._node.is_container(f"{self._node.path}/{one}")]
+        return f"{self._layout.home or '~'}/{tops[0] if tops else name}"
+
+    def _client_has(self, path: str) -> bool:
+        return os.path.lexists(self._in_tree(path))
+
+    def _in_tree(self, path: str) -> str:
+        return f"{self._root}/{path[len(self._top) :]}".rstrip("/")
+
+    def _name_in_home(self, path: str) -> str | None:
+        return next((path[len(one) + 1 :] for one in self._homes if is_within(path, one)), None)
 
     def _tell_folder(self, request: Request) -> int | None:
         folder, (address, room) = os.readlink(f"/proc/{request.pid}/cwd"), request.arguments[:2]
@@ -117,49 +135,78 @@ class ClientView:
     def _on_client(self, path: str) -> str:
         return os.path.normpath(self._top + path[len(self._root) + 1 :])
 
-    def _moved(self, given: str, path: str) -> str:
-        """Return the path that a call is to use, "" for its own."""
-        leaves_tree = False
+    def _moved(self, request: Request, given: str, path: str) -> tuple[str, bool]:
+        """Return the absolute path that a call is to use, and whether that is another than its own."""
+        reached = ""
         if not given.startswith("/"):
             base = os.readlink(path[: -len(given) - 1])
-            if leaves_tree := is_within(base, self._root):
-                if is_within(os.path.normpath(f"{base}/{given}"), self._root) or self._top[0] != "/":
-                    return ""
+            if is_within(base, self._root):
+                reached = os.path.normpath(f"{base}/{given}")
+                is_inside = is_within(reached, self._root)
+                if self._top[0] != "/" or (
+                    is_inside and (self._is_at_home or self._layout.covers(reached[len(self._root) + 1 :]))
+                ):
+                    return reached, False
                 base = self._on_client(base)
+                if is_inside and self._name_in_home(self._on_client(reached)) is None:
+                    return reached, False
             given = os.path.join(base, given)
         plain = "/" + os.path.normpath(given).lstrip("/")
-        moved = plain if f"{plain}/".startswith(self._own) else self._place_of(plain)
-        if moved == plain and not leaves_tree:
-            return ""
+        moved = plain if f"{plain}/".startswith(self._own) else self._place_of(plain, request)
+        if moved == (reached or plain):
+            return moved, False
         literal = f"{self._root}/{given.removeprefix(self._top)}"  # in it, `..` may follow a link
-        return literal if os.path.normpath(literal) == moved else moved + "/" * given.endswith("/")
+        return literal if os.path.normpath(literal) == moved else moved + "/" * given.endswith("/"), True
 
-    def _place_of(self, path: str) -> str:
-        home, meant = self._layout.home, path
-        if home and self._home and is_within(path, self._home) and not is_within(path, home):
-            is_as_given = path.startswith(self._top) and self._layout.covers(path[len(self._top) :])
-            meant = path if is_as_given else home + path[len(self._home) :]
-        if is_within(meant, self._top) and self._is_in_tree(name := meant[len(self._top) :]):
-            return f"{self._root}/{name}".rstrip("/")
-        on_node = self._on_node(path)
-        return self._root if is_within(self._top, path) and not os.path.lexists(on_node) else on_node
+    def _covers(self, path: str) -> bool:
+        return path.startswith(self._top) and self._layout.covers(path[len(self._top) :])
+
+    def _place_of(self, path: str, request: Request) -> str:
+        if not (self._is_at_home or self._covers(path)):
+            if (name := self._name_in_home(path)) is not None:
+                return self._place_in_home(path, name, f"{self._node.path}/{name}", request)
+            if self._layout.home and (name := self._node.name_of(path)) is not None:
+                return self._place_in_home(path, name, path, request)
+        if is_within(path, self._top) and self._is_in_tree(path[len(self._top) :]):
+            return self._in_tree(path)
+        return self._root if is_within(self._top, path) and not os.path.lexists(path) else path
+
+    def _place_in_home(self, path: str, name: str, on_node: str, request: Request) -> str:
+        """Return where a path leads, given its name in either home folder, and its namesake on the node."""
+        node, meant = self._node, f"{self._layout.home}/{name}"
+        if self._covers(meant) or not name:
+            return self._in_tree(meant)
+        if f"{path}/".startswith(self._installed):
+            return path
+        is_scratch = f"{node.path}/".startswith(self._own)  # the HOME of an isolated node
+        if node.is_cache(on_node) or (f"{on_node}/".startswith(self._installed) and not is_scratch):
+            return on_node
+        if self._client_has(meant):
+            return self._in_tree(meant)
+        if only_tests(request) and node.is_container(on_node):
+            return on_node
+        # Programs test or enter each folder on the way to their own.
+        if path in self._above_installed and request.action != OPEN and os.path.isdir(path):
+            if name[0] == "." or not request.is_change:
+                return path
+        return on_node if self._means_node(path, name, on_node) and not is_scratch else self._in_tree(meant)
+
+    def _means_node(self, path: str, name: str, on_node: str) -> bool:
+        """Return whether a path spells out something that only the node's home has."""
+        first = name.partition("/")[0]
+        top = on_node.removesuffix(name) + first
+        # The tasks of a Windows client keep the node's HOME.
+        is_clients = self._top[0] != "/" or self._name_in_home(path) is not None
+        if (is_clients and not self._reads_node_home) or self._node.is_container(top):
+            return False
+        return os.path.lexists(top) and not self._client_has(f"{self._layout.home}/{first}")
 
     def _is_in_tree(self, name: str) -> bool:
         if self._layout.covers(name):
             return True
         if name in self._above:
             path = os.path.normpath(self._top + name)
-            return path in self._parents or self._is_free(path)
+            return path in self._parents or not os.path.lexists(path)
         path = self._top + next(step for step in steps_to(name) if step not in self._above)
         parent, last = os.path.split(path)
-        if parent in self._parents and last[0] != ".":
-            return self._is_free(path)
-        return self._is_free(parent)
-
-    def _on_node(self, path: str) -> str:
-        """Return the node's own place for a path of the client."""
-        home = self._layout.home
-        if not home or not is_within(path, home):
-            return path
-        first = path[len(home) + 1 :].partition("/")[0]
-        return path if os.path.lexists(f"{home}/{first}") else self._home + path[len(home) :] or "/"
+        return not os.path.lexists(path if parent in self._parents and last[0] != "." else parent)

@@ -45,6 +45,7 @@ from swarm.wire.messages import ENCODING_RAW, ERROR_TASK, KIND_PYTHON
 from swarm.workspace import opens
 from swarm.workspace.errors import NeedsPrivileges
 from swarm.workspace.folder_orders import ORDERS
+from swarm.workspace.folders.identity import is_same, shared_places, shares_home
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import Header
 from swarm.workspace.paths import TREE_PREFIX, Relocation
@@ -187,7 +188,8 @@ class TaskTree:
     def use_client_paths(self) -> None:
         """Let tasks find the folders of a workspace that has several where the client has them."""
         layout = self.header.layout
-        if layout.top and self.is_tracing() and not self._shares_folders():
+        has_all = shared_places(layout) and shares_home(layout, self.header.inode)
+        if layout.top and self.is_tracing() and not has_all:
             self._call("translate", True, [one for one in sys.path if "-packages" in one])
             self._own_home = str(Path.home())
             self._relocate()
@@ -198,19 +200,12 @@ class TaskTree:
 
     def check_folders(self) -> None:
         """Leave a task to another node if it would not find the added folders here."""
-        if self._why_unwatched and self.header.layout.needs_tracing and not self._shares_folders():
+        if self._why_unwatched and self.header.layout.needs_tracing and not shared_places(self.header.layout):
             layout = self.header.layout
             name = layout.shown(next((one for one in layout.places if one != layout.project), layout.project))
             why = f"{CANNOT_FETCH} ({self._why_unwatched})"
             text = f"the task has {name!r} outside its project, but {why}; move it into the project"
             raise AttemptFailed(Failure(ERROR_TASK, "FileUnavailable", sendable(text), "", b""))
-
-    def _shares_folders(self) -> bool:
-        layout = self.header.layout
-        pairs = [
-            (layout.top + name, one) for name, one in zip(layout.places, layout.inodes, strict=False) if one
-        ]
-        return bool(pairs) and all([_is_visible(*pair) for pair in pairs])
 
     # Functions
 
@@ -358,7 +353,7 @@ class TaskTree:
             relocated.inward[:] = [Relocation(of_windows, str(self.root))]
             relocated.outward[:] = [Relocation([str(self.root)], top)]
             return
-        if roots and not self.header.is_in_place and _is_visible(roots[0], self.header.inode):
+        if roots and not self.header.is_in_place and is_same(roots[0], self.header.inode):
             roots = []  # a node that sees the very folder needs no other paths
         relocated.inward[:] = [Relocation(roots, str(self.folder), is_nested)] if roots or is_nested else []
         relocated.outward[:] = [Relocation([str(self.folder)], roots[0])] if roots else []
@@ -465,15 +460,6 @@ class TaskTree:
             traceback.print_exc(file=sys.__stderr__)
         finally:
             os._exit(1)
-
-
-def _is_visible(folder: str, inode: str) -> bool:
-    """Return whether this node has the very folder of the client."""
-    with contextlib.suppress(OSError):
-        if str(Path(folder).stat().st_ino) == inode:
-            os.close(os.open(folder, os.O_RDONLY))  # a sandbox hides it only from this
-            return True
-    return False
 
 
 def _relocate_variables(relocations: list[Relocation]) -> None:

@@ -33,7 +33,6 @@ from swarm.exec.isolation.killing import kill_descendants
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.usage import process_tree
 from swarm.exec.runtime import client_requests
-from swarm.exec.runtime.calls.outside_writes import left_on_node
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.workspace import locked_opens
 from swarm.exec.runtime.workspace.open_files import OpenFiles, has_proc, held_among, open_in, open_in_group
@@ -54,6 +53,7 @@ from swarm.workspace.errors import (
     Outdated,
     Refused,
 )
+from swarm.workspace.folders.node_home import NodeHome
 from swarm.workspace.folders.view import ClientView
 from swarm.workspace.gate import Gate
 from swarm.workspace.inotify import FolderEvents
@@ -103,6 +103,7 @@ class Watcher:
         self._first = (self._manifest, self._digest)  # of the job, to which later versions refer
         self._gate = Gate(self._tree, Header())
         self._view: ClientView | None = None
+        self._home: NodeHome | None = None  # where `~` is not meant for the node
         self._content: ContentCache | None = None
         self._tracer = Tracer(self._judge)
         self._failure: Exception | None = None
@@ -207,7 +208,18 @@ class Watcher:
         """Begin or cease to let tasks use the client's paths, given the folders of the node's packages."""
         own = [self._node_home, str(self._store.parent), *libraries]
         header = self._manifest.header
-        self._view = ClientView(self._tree.root, header.layout, own, header.inode) if is_on else None
+        self._home = self._spared_home() if is_on else None
+        self._view = self._home and ClientView(self._tree.root, header.layout, own, header.inode, self._home)
+
+    def divert_caches(self) -> None:
+        """Do `swarm.adapter.confinement.divert_caches`."""
+        self._spared_home()
+
+    def _spared_home(self) -> NodeHome:
+        if self._home is None:
+            overlay = Path(self._node_home, ENVIRONMENTS, "caches")
+            self._home = NodeHome(overlay, [str(self._store.parent), str(Path(self._tree.root).parent)])
+        return self._home
 
     def path_to_top(self) -> str:
         """Do `swarm.adapter.confinement.path_to_top`."""
@@ -249,7 +261,9 @@ class Watcher:
         from swarm.workspace.confinement import Confinement  # only pools need these
         from swarm.workspace.surroundings import Surroundings
 
-        around = self._surroundings = self._surroundings or Surroundings(self._tree.root, self._own)
+        around = self._surroundings = self._surroundings or Surroundings(
+            self._tree.root, self._own, self._spared_home()
+        )
         around.begin(*places)
         processes = partial(process_tree, os.getppid())
         self._confinement = Confinement(self._tree, around, allows_network, processes, self._exist_on_client)
@@ -260,8 +274,6 @@ class Watcher:
         confinement, self._confinement = self._confinement, None
         assert confinement is not None, "`confine` comes first"
         self.forget_observations()
-        if self._view is not None:
-            self._view.written.clear()  # those were refused
         if written := confinement.written():
             open_files = self._with_those_of_children(open_files)
         try:
@@ -277,6 +289,8 @@ class Watcher:
 
     def forget_observations(self) -> None:
         """Begin a record of misses."""
+        if self._home is not None:
+            self._home.record_size()
         self._observer = TaskObserver(self._tree.root, self._skipped, layout=self._manifest.header.layout)
 
     def check(self, untraced: list[str]) -> str:
@@ -343,9 +357,6 @@ class Watcher:
                 tree.restore(changes)
             self._gate.appends.clear()
             self._gate.claims.clear()
-        if self._view is not None:
-            writes.warnings += map(left_on_node, filter(os.path.exists, sorted(self._view.written)))
-            self._view.written.clear()
         return writes.originals, writes.warnings
 
     def written(self, tails: Path) -> dict[str, Written | None]:
@@ -383,7 +394,8 @@ class Watcher:
             packed.unlink(missing_ok=True)
 
     def _answer(self, request: Request | None) -> int | None:
-        result = self._view.answer(request) if self._view and request else None
+        paths = self._view or self._home
+        result = paths.answer(request) if paths and request else None
         is_answered = result is not None or (request is not None and request.action in VIEW_ACTIONS)
         return result if is_answered else self._gate.answer(request)
 
