@@ -80,6 +80,7 @@ from swarm.node.reports import (
     inventory_of,
     leadership_news,
     report_rows,
+    take_snapshot_reports,
 )
 from swarm.node.restore import remembered_members
 from swarm.node.routing import Router
@@ -437,9 +438,11 @@ class Node:
     def on_object_missing(self, name: ObjectName, failed: list[NodeId], now: float) -> None:
         """A `FetchObject` failed at these holders."""
         self._advance(now)
+        entry = self.exec.find_entry(name)
+        is_replica = entry is not None and entry.is_to_stay and not entry.is_present
         self.exec.on_object_missing(name, failed, now)
         self.records.on_object_missing(name, now)
-        if is_block(name[0]) and failed == [self._me]:  # a writer may be waiting
+        if (is_replica or is_block(name[0])) and failed == [self._me]:  # a writer or a job may be waiting
             self._answer_order(OBJECT_LOST, [[[*name, self._me]]])
             if damaged := copy_rows(self.exec, [name]):
                 self._answer_order(OBJECT_COPIED, [damaged])
@@ -844,6 +847,8 @@ class Node:
             for (job, task), saved in self.exec.saved.items():
                 self._own.append(Message(leader, TASK_CHECKPOINT, [job, task, saved.to_wire()]))
             self.exec.saved.clear()
+        if self.exec.snapshots or self.exec.segments:
+            self._own.extend(take_snapshot_reports(self.exec, leader))
         if self.exec.cpu_shares:
             self._own.append(Message(leader, TASK_OUTPUT, [[], list(self.exec.cpu_shares.values())]))
             self.exec.cpu_shares.clear()

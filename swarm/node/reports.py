@@ -19,6 +19,7 @@ from swarm.wire.messages import (
     OBJECT_LOST,
     REPORT_WANTED,
     RETRACTED,
+    SNAPSHOT_TAKEN,
     TASK_OUTPUT,
     TASKS_BESIDE,
 )
@@ -53,6 +54,16 @@ def report_rows(core: ExecCore, reports: Reports) -> list[tuple[int, list[object
     _add_batches(messages, OBJECT_LOST, list(reports.lost))
     _add_batches(messages, RETRACTED, returned)
     _add_batches(messages, OBJECT_COPIED, copy_rows(core, reports.copied))
+    return messages
+
+
+def take_snapshot_reports(core: ExecCore, leader: NodeId) -> list[Effect]:
+    """Return the messages about new snapshots, behind those that say where their segments are."""
+    batches = cut_rows(copy_rows(core, core.segments))
+    messages: list[Effect] = [Message(leader, OBJECT_COPIED, [batch]) for batch in batches]
+    messages.extend([Message(leader, SNAPSHOT_TAKEN, body) for body in core.snapshots.values()])
+    core.segments.clear()
+    core.snapshots.clear()
     return messages
 
 

@@ -21,7 +21,6 @@ class SchedulerConfig:
             restarts is back by then.
         recopy_bytes_s: rate at which the leader makes those copies; under half of a 20 Mbit/s link.
         result_copies: copies of each large result of an ended job, >= 1.
-        result_copy_bytes_max: larger results are copied only when their holder leaves.
         result_wait_s: how long the end of a job waits for those copies, >= 0; after that, one on disk is
             enough. About ten megabytes cross Wi-Fi in that time.
         end_confirm_s: how long to wait for a replica holder to store a job's end before it is reported. A
@@ -83,7 +82,6 @@ class SchedulerConfig:
     recopy_delay_s: float = 5.0
     recopy_bytes_s: float = 1e6
     result_copies: int = 2
-    result_copy_bytes_max: int = 64 * 1024 * 1024
     result_wait_s: float = 2.0
     end_confirm_s: float = 1.0
     collect_s: float = 2.0
@@ -160,7 +158,6 @@ class SchedulerConfig:
             if not value >= 0.1:
                 raise ConfigError(f"{name} must be at least 0.1, not {value}")
         for name in (
-            "result_copy_bytes_max",
             "result_wait_s",
             "keep_s",
             "default_duration_s",

@@ -35,6 +35,9 @@ process gives up its executor for a while (`swarm.exec.pool.hibernation`).
 ``[CPU_SHARE, handle, share, seconds]`` says that a command has computed for so long with this share of a
 core. The node's end adds ``[WITHDRAWN, handle]``: it has had no effect, and will have none.
 
+``[SNAPSHOT, handle, job, new segments, head, is it a checkpoint?]`` announces a snapshot of a script or
+command (`swarm.wire.snapshots`). ``[SEEK, handle, offset]`` says where its next standard output belongs.
+
 An input that is nil is the output of the RUN before. If that one failed or was recalled, the executor answers
 ``[DECLINED, handle]`` and does not run the task.
 """
@@ -65,6 +68,8 @@ CLAIM: Final = 14
 HIBERNATE: Final = 15
 CPU_SHARE: Final = 16
 WITHDRAWN: Final = 17
+SNAPSHOT: Final = 18
+SEEK: Final = 19
 
 GRACE_S: Final = 10.0
 

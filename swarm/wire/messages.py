@@ -181,6 +181,9 @@ counts"""
 TASK_CHECKPOINT: Final = 126
 """[job, task, checkpoint | nil] to the leader, and from it to holders: the state that a task has saved
 (`swarm.wire.task_checkpoints`); nil: the task has ended, drop it"""
+SNAPSHOT_TAKEN: Final = 127
+"""[job, task, attempt, inputs_digest, checkpoint, newer] to the leader: the heads of an attempt's last
+checkpoint and of a snapshot since then, each empty for none (`swarm.wire.snapshots`)"""
 
 # Who takes which kinds: orders are fenced, the rest is facts and news
 
@@ -198,6 +201,7 @@ REPORTS_TO_LEADER: Final = (
     JOB_RELEASE,
     REPORTS_LOST,
     TASKS_BESIDE,
+    SNAPSHOT_TAKEN,
     TASK_CHECKPOINT,  # also from it
     ESTIMATES,  # to who may become one
     NODE_RECORDS,  # also from it
@@ -370,6 +374,8 @@ ENCODING_VERDICT: Final = 9
 """of the output of a comparison, which is never an object (`swarm.wire.validation`)"""
 ENCODING_MEMBER: Final = 10
 """of data in a part only: where in a pack the bytes of a small input are (`swarm.wire.slices`)"""
+ENCODING_SNAPSHOT: Final = 11
+"""of the output of a submitted script or command, which is always inline: a head (`swarm.wire.snapshots`)"""
 
 ENCODINGS: Final = (
     ENCODING_RAW,

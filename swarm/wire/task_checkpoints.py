@@ -24,6 +24,8 @@ DURABLE: Final = 2
 """Likewise never dropped, and synced."""
 PINNED_SIZE_MAX: Final = 4096
 """A larger one is `ORDINARY`."""
+SNAPSHOT_MARK: Final = b"/snapshot"
+"""Follows the `inputs_digest` of a head (`swarm.wire.snapshots`), so that nodes before 0.7 ignore it."""
 
 
 @final
@@ -47,6 +49,10 @@ class TaskCheckpoint(Record):
 
     def fields(self) -> tuple[object, ...]:
         return (self.serial, self.inputs_digest, self.data, self.kind)
+
+    def is_snapshot(self) -> bool:
+        """Return whether its data are the head of a snapshot."""
+        return self.inputs_digest.endswith(SNAPSHOT_MARK)
 
     def to_wire(self) -> list[object]:
         """Return the layout described at the top of this module."""

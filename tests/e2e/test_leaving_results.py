@@ -1,14 +1,13 @@
-"""A node that leaves hands on what only it has: results that were too large to be copied before."""
+"""A result of any size outlasts the node that made it."""
 
 from __future__ import annotations
 
 import json
 
-from swarm.scheduler.config import SchedulerConfig
 from tests.mesh_processes import Host, Node, agreed_leader, finished_json, finished_well, wait_for
 
 ALONE = ("--no-multicast", "--listen", "127.0.0.1", "--cores", "1")
-SIZE = SchedulerConfig().result_copy_bytes_max + 1_000_000
+SIZE = 70_000_000
 LEAVING_S = 120.0
 
 
@@ -17,7 +16,7 @@ def large_objects(node: Node) -> int:
     return sum(path.stat().st_size == SIZE for path in node.home.store.glob("*"))
 
 
-def test_a_large_result_is_there_after_its_only_holder_left(host: Host) -> None:
+def test_a_large_result_is_there_after_its_maker_left(host: Host) -> None:
     first, second = host.node("one", *ALONE), host.node("two", *ALONE)
     second.join(first.join("--new")["invitation"])
     wait_for(lambda: agreed_leader([first, second]), 60.0, "two nodes that agree")
@@ -28,7 +27,7 @@ def test_a_large_result_is_there_after_its_only_holder_left(host: Host) -> None:
     at = ("--home", str(first.home.root))
     job = finished_json(host.swarm("submit", "flow.json", "--detach", "--json", *at))["job"]
     wait_for(lambda: first.ask("job", {"job": job})["state"] == "done", 60.0, "the end of the job")
-    assert (large_objects(first), large_objects(second)) == (0, 1)
+    wait_for(lambda: (large_objects(first), large_objects(second)) == (1, 1), 60.0, "the second copy")
     said = finished_well(host.swarm("leave", "--home", str(second.home.root)), LEAVING_S)
     assert said.endswith("has left\n"), "nothing is on its disk alone"
     finished_well(host.swarm("results", job, "--output", "found", *at), 60.0)

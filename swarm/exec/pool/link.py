@@ -41,6 +41,8 @@ from swarm.wire.executor_frames import (
     OUTPUT,
     READY,
     RECALLED,
+    SEEK,
+    SNAPSHOT,
     WHEELS,
     ExecutorFrameReader,
     pack_executor_frame,
@@ -59,6 +61,8 @@ _FRAME_SIZES: Final = {
     DONE: 4,
     FAILED: 4,
     OUTPUT: 4,
+    SEEK: 3,
+    SNAPSHOT: 6,
     HIBERNATE: 8,
 }
 _ENDS: Final = (DONE, FAILED, DECLINED)

@@ -70,9 +70,17 @@ from swarm.exec.worker.slots import Slots
 from swarm.exec.worker.states import ExecutorState, Run, RunState
 from swarm.wire.executor_frames import CANCELLED, JOB_OVER, OUT_OF_TIME
 from swarm.wire.facts import Completion, Failure, Output, digest_of_inputs
-from swarm.wire.messages import INLINE_SIZE_MIN, KIND_COMPARISON, KIND_PROCESS, KIND_PROGRAM
+from swarm.wire.live import STREAMS_MAX
+from swarm.wire.messages import (
+    ENCODING_SNAPSHOT,
+    INLINE_SIZE_MIN,
+    KIND_COMPARISON,
+    KIND_PROCESS,
+    KIND_PROGRAM,
+)
 from swarm.wire.orders import Assignment, InputRef
 from swarm.wire.ranges import MARK
+from swarm.wire.snapshots import segment_name
 from swarm.wire.task_checkpoints import CHECKPOINT_SIZE_MAX, ORDINARY, TaskCheckpoint
 
 REPORT_PAUSE_S: Final = 0.003
@@ -135,6 +143,8 @@ class ExecCore:
         self.printed: Final = PrintedRows(config.printed_bytes_max)
         self.saved: Final[dict[tuple[JobId, int], TaskCheckpoint]] = {}  # for the node to tell and clear
         self.cpu_shares: Final[dict[int, list[object]]] = {}  # likewise; rows of TASK_OUTPUT by executor
+        self.snapshots: Final[dict[AttemptKey, list[object]]] = {}  # likewise; bodies of SNAPSHOT_TAKEN
+        self.segments: Final[list[ObjectName]] = []  # likewise; the new ones of those snapshots
         self._counts: Final = ExecCounts()
         self._inputs: Final = Inputs(node_id, self._runs, self._table, self._dispatcher, self._counts)
         self.lifecycle: Final = Lifecycle(
@@ -283,7 +293,11 @@ class ExecCore:
             return outputs
         stored = list(outputs)
         for number, output in enumerate(outputs):
-            if output.data is not None and output.size > INLINE_SIZE_MIN:
+            if (
+                output.data is not None
+                and output.size > INLINE_SIZE_MIN
+                and output.encoding != ENCODING_SNAPSHOT
+            ):
                 self._effects.append(SpillObject((assignment.job, assignment.task, number), output.data))
                 stored[number] = Output(output.digest, output.size, output.encoding, None)
         return stored
@@ -355,9 +369,40 @@ class ExecCore:
             run.checkpoint = TaskCheckpoint(serial, digest, data, kind if run.is_process else ORDINARY)
             self.saved[key] = run.checkpoint
 
+    def on_segments(self, job: JobId, segments: list[Output], now: float) -> None:
+        """An executor has put segments into the store. They go with their job, even if its run is gone."""
+        for segment in segments:
+            name = segment_name(job, segment.digest)
+            self.put_object(name, segment, now)
+            self.segments.append(name)
+
+    def on_task_snapshot(
+        self, executor: int, handle: int, head: bytes, is_checkpoint: bool, now: float
+    ) -> None:
+        """A run has taken a snapshot, or waits for the segments of one."""
+        self._advance_clock(now)
+        run = self._sent_run(executor, handle)
+        if run is not None and len(head) <= CHECKPOINT_SIZE_MAX:
+            run.checkpoint_head = head if is_checkpoint else run.checkpoint_head
+            run.newer_head = b"" if is_checkpoint else head
+            self._announce(run)
+
+    def _announce(self, run: Run) -> None:
+        digest = digest_of_inputs(run.digests)
+        self.snapshots[run.key()] = [*run.key(), digest, run.checkpoint_head, run.newer_head]
+
+    def on_task_seek(self, executor: int, handle: int, offset: int) -> None:
+        """The next standard output of a run belongs at an offset: it has resumed, or left some out."""
+        run = self._sent_run(executor, handle)
+        if run is not None:
+            run.printed_bytes = run.printed_bytes or [0] * (STREAMS_MAX + 1)
+            run.printed_bytes[1] = offset
+
     def tell_checkpoints_again(self) -> None:
-        """Put the checkpoints of all runs into `saved`: the leader may lack them."""
+        """Put the checkpoints of all runs into `saved` and `snapshots`: the leader may lack them."""
         for run in self._runs.all():
+            if run.checkpoint_head or run.newer_head:
+                self._announce(run)
             if run.checkpoint is not None:
                 self.saved[(run.assignment.job, run.assignment.task)] = run.checkpoint
 

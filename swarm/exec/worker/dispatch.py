@@ -41,7 +41,7 @@ from swarm.exec.worker.pipeline import Durations, fair_share
 from swarm.exec.worker.runs import Runs
 from swarm.exec.worker.slots import PROCESS_LANE, WORK_LANE, Lane, Slots
 from swarm.exec.worker.states import OWN, Executor, ExecutorState, Run, RunState
-from swarm.wire.facts import Output, digest_of_inputs
+from swarm.wire.facts import Output
 from swarm.wire.messages import KIND_COMPARISON
 from swarm.wire.orders import Assignment, InputRef
 
@@ -515,7 +515,6 @@ class Dispatcher:
             if len(digests) < run.input_count:
                 digests.append(value.digest)
         run.digests = digests
-        saved = run.checkpoint
         if not executor.outbox:
             self._touched.append(executor)
         task = ExecutorTask(
@@ -534,7 +533,7 @@ class Dispatcher:
             assignment.disk_bytes,
             assignment.environment,
             executor.units,
-            b"" if saved is None or saved.inputs_digest != digest_of_inputs(digests) else saved.data,
+            run.restored(),
             assignment.signature,
         )
         executor.outbox.append(task)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from swarm.core.errors import DecodeError
+from swarm.core.ids import JOB_ID_SIZE
 from swarm.exec.worker.core import ExecCore
 from swarm.wire.codec import Body
 from swarm.wire.executor_frames import (
@@ -16,6 +17,8 @@ from swarm.wire.executor_frames import (
     LEFT,
     OUTPUT,
     RECALLED,
+    SEEK,
+    SNAPSHOT,
     STOPPED,
     WITHDRAWN,
 )
@@ -61,6 +64,11 @@ def _take_news(core: ExecCore, executor: int, kind: int, handle: int, body: Body
         core.on_task_withdrawn(executor, handle, now)
     elif kind == CHECKPOINT:
         core.on_task_checkpoint(executor, handle, body.take_bytes(), body.take_index(), now)
+    elif kind == SNAPSHOT:
+        core.on_segments(body.take_id(JOB_ID_SIZE), outputs_untrusted(body.take_list()), now)
+        core.on_task_snapshot(executor, handle, body.take_bytes(), body.take_bool(), now)
+    elif kind == SEEK:
+        core.on_task_seek(executor, handle, body.take_int())
     elif kind == CLAIM:
         name = body.take_text()
         core.claims.take(executor, name, body.take_bool())

@@ -35,8 +35,10 @@ from swarm.core.effects import ExecutorTask
 from swarm.core.ids import AttemptKey, ObjectName
 from swarm.core.resources import HeldUnits
 from swarm.exec.worker.output_quota import TextRoom
+from swarm.wire.facts import digest_of_inputs
 from swarm.wire.messages import KIND_PROCESS, KIND_PYTHON
 from swarm.wire.orders import Assignment, without_attachment
+from swarm.wire.task_checkpoints import SNAPSHOT_MARK
 
 OWN: Final = b"own "
 """Begins the environment of runs at normal priority. A process cannot regain a priority that it gave up."""
@@ -86,11 +88,13 @@ class Run:
         printed_bytes: output so far by stream, empty before the first.
         text_room: for what it prints, None before it does.
         checkpoint: the newest that it has saved, or else was assigned with.
+        checkpoint_head, newer_head: as in SNAPSHOT_TAKEN.
     """
 
     __slots__ = (
         "assignment",
         "checkpoint",
+        "checkpoint_head",
         "digests",
         "environment",
         "executor",
@@ -102,6 +106,7 @@ class Run:
         "is_process",
         "missing_count",
         "names",
+        "newer_head",
         "order",
         "printed_bytes",
         "slot",
@@ -138,9 +143,18 @@ class Run:
         self.fetch_ended = 0.0
         self.digests: list[bytes] = []
         self.checkpoint = assignment.checkpoint
+        self.checkpoint_head = self.newer_head = b""
         self.is_alone = False
         self.printed_bytes: list[int] = []
         self.text_room: TextRoom | None = None
+
+    def restored(self) -> bytes:
+        """Return the data of the checkpoint that it resumes from, b"" for none."""
+        saved = self.checkpoint
+        if saved is None or self.checkpoint_head:
+            return self.checkpoint_head
+        is_own = saved.inputs_digest.removesuffix(SNAPSHOT_MARK) == digest_of_inputs(self.digests)
+        return saved.data if is_own else b""
 
     def awaits_call(self) -> bool:
         """Return whether it is a lent call without its payload, as a leader older than 0.5 orders it."""

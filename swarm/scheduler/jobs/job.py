@@ -94,7 +94,7 @@ class Job:
         slice_tasks: how many tasks one step of a long operation handles.
         backlog: what did not fit into the step in which a task ended; `work_off` continues it.
         slots: of the mesh, as of the last pass in which the job had ready tasks to spare.
-        retry_plan, digests: see `resubmit` and `reruns.submitted`.
+        retry_plan, has_lost_segments, digests: see `resubmit` and `reruns.submitted`.
         groups: the tasks that are groups (see `groups`) -> bytes that a reader lacks, by node, once asked.
         task_count, work_count: how many it has had, and how many of those are not data.
         meta: that of its first part.
@@ -168,6 +168,7 @@ class Job:
         self.slice_tasks, self.slots, self._heavy_bytes = slice_tasks, 1.0, 0
         self.backlog: list[Fanout] = []
         self.retry_plan: object = None
+        self.has_lost_segments = False
         self.digests: list[bytes] = []
         self.groups: dict[int, dict[NodeId, int]] = {}
         self._ready_groups: list[Task] = []

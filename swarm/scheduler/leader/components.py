@@ -26,6 +26,7 @@ from swarm.scheduler.replication.loans import Loans
 from swarm.scheduler.replication.record_replicas import Custody
 from swarm.scheduler.replication.replicator import Replicator
 from swarm.scheduler.replication.result_durability import Results
+from swarm.scheduler.replication.snapshots import Snapshots
 from swarm.scheduler.replication.task_checkpoints import TaskCheckpoints
 from swarm.scheduler.replication.trimming import Trimming
 from swarm.scheduler.term import Part, Term
@@ -70,6 +71,7 @@ class Components:
         self.custody: Final = Custody(term)
         self.replicator: Final = Replicator(term)
         self.results: Final = Results(term, self.replicator)
+        self.snapshots: Final = Snapshots(term, self.replicator, self.checkpoints)
         self.dispatcher.names = term.names
         self.dispatcher.relay = self.results.relay_inputs
         self.loans: Final = Loans(term, self.results)
@@ -96,6 +98,7 @@ class Components:
             self.validator,
             self.reputation,
             self.results,
+            self.snapshots,
             self.loans,
             self.logs,
             self.archivist,

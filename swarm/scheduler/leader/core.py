@@ -93,6 +93,7 @@ from swarm.wire.messages import (
     OBJECT_PUSHED,
     REPORTS_LOST,
     RETRACTED,
+    SNAPSHOT_TAKEN,
     TASK_CHECKPOINT,
     TASK_OUTPUT,
     TASKS_BESIDE,
@@ -467,6 +468,8 @@ class Scheduler:
                 self._components.reputation.want_look(now)
         elif kind == JOB_RELEASE:
             self.term.touch(take_release(self.jobs, self.pending, body))
+        elif kind == SNAPSHOT_TAKEN:
+            self._components.snapshots.receive(sender, body)
         elif kind == ASK:
             self._receive_query(sender, body, now)
 
@@ -616,6 +619,8 @@ class Scheduler:
                 continue
             self._live[job.order] = job
             self.dispatcher.cancel_stopped(job)
+            if job.work_count == 1 and not job.is_session:
+                self._components.snapshots.settle(job, now)
             self._ends.end_if_complete(job, now)
             self._tidy(job, now)
             if job_id in self.checkpoints.jobs:

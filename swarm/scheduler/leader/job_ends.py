@@ -36,6 +36,7 @@ class JobEnds:
         self._background: Final = components.background
         self._custody: Final = components.custody
         self._results: Final = components.results
+        self._snapshots: Final = components.snapshots
         self._archivist: Final = components.archivist
         self._logs: Final = components.logs
         self._takeover: Final = takeover
@@ -68,6 +69,8 @@ class JobEnds:
             or self._background.has(job.job)
         ):
             self._results.stop_waiting(job)
+            return False
+        if not self._snapshots.may_end(job, len(self._watches.watchers(job.job)) > 0, now):
             return False
         may_end = self._results.may_end(job, now)
         if may_end or not job.is_complete():

@@ -21,8 +21,9 @@ from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.recovery.loading import verdict_of
 from swarm.scheduler.recovery.script_starts import restarts_of
 from swarm.wire.codec import unpack_untrusted
-from swarm.wire.messages import AUXILIARY, KIND_SCRIPT
+from swarm.wire.messages import AUXILIARY, KIND_PROGRAM, KIND_SCRIPT
 from swarm.wire.processes import META_KEY
+from swarm.wire.snapshots import PAYLOAD_KEY
 
 LASTING: Final = ("wall_s", "submitted_at", "ended_at", "sessions", "restarts", "resumes", "usage", "calls")
 """The fields that only the leader that ended a job knows. They travel with its end and into its tombstone."""
@@ -45,7 +46,7 @@ def row_of(job: Job, records: JobRecords, now: float) -> dict[str, object]:
         row["script"] = path[:1000] if isinstance(path, str) else ""
         restarts = restarts_of(records.facts_of(job.job).of_task(job.task_count - 1))
         row["restarts"] = restarts
-        if restarts and _has_checkpoint(job):
+        if restarts and _has_in_payload(job, "checkpoint"):
             row["resumes"] = True
         done, total = job.pool_calls
         if done >= 0:
@@ -104,13 +105,24 @@ def is_script(job: Job) -> bool:
     return [task.spec.kind for task in job.tasks.read([last])] == [KIND_SCRIPT]
 
 
-def _has_checkpoint(script: Job) -> bool:
-    payloads = [task.spec.payload for task in script.tasks.read([script.task_count - 1])]
+def about_stdout(job: Job) -> dict[str, object]:
+    """Return the fields of "results" by which a client finds the standard output of a script or command."""
+    told: dict[str, object] = {"is_script": True} if is_script(job) else {}
+    if job.work_count == 1 and _has_in_payload(job, PAYLOAD_KEY):
+        told["keeps_stdout"] = True
+    if told:
+        told["ran_on"] = job.tasks[job.task_count - 1].ran_on
+    return told
+
+
+def _has_in_payload(job: Job, key: str) -> bool:
+    tasks = job.tasks.read([job.task_count - 1] if job.task_count - 1 in job.tasks else [])
+    payloads = [task.spec.payload for task in tasks if task.spec.kind in (KIND_PROGRAM, KIND_SCRIPT)]
     try:
-        order = unpack_untrusted(payloads[0])
+        order = unpack_untrusted(payloads[0]) if payloads else None
     except DecodeError:
         return False
-    return isinstance(order, dict) and "checkpoint" in order
+    return isinstance(order, dict) and key in order
 
 
 def submission_time(row: object) -> float:

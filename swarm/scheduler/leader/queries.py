@@ -7,7 +7,7 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.reruns import submitted
 from swarm.scheduler.jobs.task_states import DONE
 from swarm.scheduler.leader.explanations import why_unfit_without
-from swarm.scheduler.leader.job_rows import is_script, row_of
+from swarm.scheduler.leader.job_rows import about_stdout, row_of
 from swarm.scheduler.leader.paging import LIST, Cursor
 from swarm.scheduler.leader.resubmit import again
 from swarm.scheduler.leader.results import arguments_of, calls_of, captured_stdout, outcomes_of, results_of
@@ -79,7 +79,7 @@ def _tell_results(
         return (False, {"code": CODE_FAILED, "message": records.budget.why_oversized(job.job)})
     if op == "results":
         results = results_of(job, cursor, args.get("first"))
-        return (True, cursor.finish({**results, "is_script": True} if is_script(job) else results, op))
+        return (True, cursor.finish({**results, **about_stdout(job)}, op))
     if op == "outcomes":
         return (True, cursor.finish(outcomes_of(job, cursor, args), op))
     if op == "calls":

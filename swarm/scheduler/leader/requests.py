@@ -12,7 +12,7 @@ from typing import Final, TypeAlias, final
 
 from swarm.core.effects import Message
 from swarm.core.errors import DecodeError
-from swarm.core.ids import JOB_ID_SIZE, ids_beginning
+from swarm.core.ids import JOB_ID_SIZE, JobId, ids_beginning, short
 from swarm.scheduler.jobs.checkpoints import propose
 from swarm.scheduler.jobs.history import POOL_TIMES_BYTES_MAX
 from swarm.scheduler.jobs.job import Job
@@ -28,16 +28,19 @@ from swarm.scheduler.leader.usage import usage_of
 from swarm.scheduler.recovery.takeover import Takeover
 from swarm.scheduler.replication.drain import only_on
 from swarm.scheduler.replication.loans import failures_for, lost_inputs_untrusted
+from swarm.scheduler.replication.snapshots import has_lost_segments
 from swarm.scheduler.term import TIMER_EXPIRE, TIMER_REQUESTS
 from swarm.scheduler.workers import lowest_level
 from swarm.wire.levels import LEVEL_0_2
 from swarm.wire.messages import ANSWER, INTENT_CANCEL, LEND
 from swarm.wire.processes import META_KEY, PROCESS_OPS
+from swarm.wire.snapshots import is_segment
 
 Answer: TypeAlias = tuple[bool, object]
 """Whether a request succeeded, and its value or its error."""
 
 STILL_READING: Final = "a new leader is still reading the records of jobs; try again in a minute"
+NO_ROOM: Final = "no room for a second copy of its results"
 WAITING_MAX: Final = 10_000
 LOOK_S: Final = 0.2
 
@@ -58,6 +61,8 @@ class Requests:
         self._dispatcher: Final = components.dispatcher
         self._watches: Final = components.watches
         self._archivist: Final = components.archivist
+        self._snapshots: Final = components.snapshots
+        self._replicator: Final = components.replicator
         self._files: Final = components.files
         self._listings: Final = components.listings
         self._directory: Final = components.directory
@@ -82,7 +87,13 @@ class Requests:
                 self._retry_at = min(self._retry_at, now + LOOK_S if is_early else asked.until)
                 self._timers.set(TIMER_REQUESTS, b"", self._retry_at)
             return
-        if op in PROCESS_OPS or not self._archivist.take_question(asked, now):
+        if op == "locate" and is_segment(asked.args.get("task")):
+            found = self._snapshots.locate(
+                asked.args.get("job"), asked.args["task"], asked.args.get("output")
+            )
+            told = {"code": CODE_NO_MESH, "message": found} if isinstance(found, str) else found
+            self._effects.append(Message(sender, ANSWER, [request, not isinstance(found, str), told]))
+        elif op in PROCESS_OPS or not self._archivist.take_question(asked, now):
             ok, value = _ANSWERS.get(op, Requests.answer_query)(self, asked, now)
             gaps = self._listings.gaps(asked, now)
             fields: list[object] = [request, ok, value, gaps] if gaps else [request, ok, value]
@@ -163,6 +174,7 @@ class Requests:
         """Answer what would be lost if a node left."""
         alone = only_on(asked.args.get("node"), self._jobs, self._dispatcher.workers)
         self._archivist.add_only_on(asked.args.get("node"), alone)
+        self._snapshots.add_only_on(asked.args.get("node"), alone)
         self._files.add_only_on(asked.args.get("node"), alone)
         return (True, alone)
 
@@ -196,6 +208,8 @@ class Requests:
         op, args, is_sure = asked.op, asked.args, self._dispatcher.has_all_reports()
         if op == "jobs":
             self._listings.name_unread()
+        elif op == "again" and isinstance(ended := find_job(self._jobs, args.get("job")), Job):
+            ended.has_lost_segments = has_lost_segments(ended, self._replicator)
         ok, value = answer_question(
             self._jobs,
             self._records,
@@ -209,6 +223,7 @@ class Requests:
         )
         if op == "jobs" and isinstance(value, list):
             value = sorted(self._archivist.summaries() + value, key=submission_time)
+            _note_single_copies(value, self._replicator.without_room())
         elif ok and isinstance(value, dict) and "history" in value:
             job = find_job(self._jobs, args.get("job"))
             assert isinstance(job, Job), "there was an answer about it"
@@ -257,6 +272,14 @@ class Requests:
             self._records.add_completion(job.job, completion)
             self._takeover.on_completion(job.job, completion, False, now)
         return {"needed": needed}
+
+
+def _note_single_copies(rows: list[object], jobs: list[JobId]) -> None:
+    names = [short(job) for job in jobs]
+    for row in rows if names else []:
+        if isinstance(row, dict) and row.get("job") in names:
+            row["has_one_copy"] = True
+            row["reason"] = f"{row['reason']}; {NO_ROOM}" if row.get("reason") else NO_ROOM
 
 
 _ANSWERS: Final[dict[str, Callable[[Requests, Request, float], Answer]]] = {

@@ -76,7 +76,9 @@ class TakeoverHooks(Leader):
         if is_block(found.job):
             self._components.files.blocks.take_found(found, now)
             return True
-        return self._components.archivist.take_found(found, now)
+        return self._components.archivist.take_found(found, now) or self._components.snapshots.take_found(
+            found, now
+        )
 
     def on_adopted(self, job: Job, found: list[Found], now: float) -> None:
         if job.has_brought and any([_is_upload(job, row) for row in found]):

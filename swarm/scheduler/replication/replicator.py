@@ -147,6 +147,7 @@ class Replicator(Part):
         self._pushed = 0
         self._transfers: Final[dict[ObjectName, Entry]] = {}
         self._waiting: Final[dict[ObjectName, Entry]] = {}  # for a transfer to end
+        self._refused: Final[dict[ObjectName, Entry]] = {}  # by a node, since their last new replica
         self._unswept: Final[dict[JobId, bool]] = {}
         self._sweeping: list[Entry] = []
         self._sweep_at = math.inf
@@ -179,6 +180,7 @@ class Replicator(Part):
         """Stop looking after an entry, but remember its holders."""
         self._end_transfer(entry)
         entry.owner, entry.refs = None, []
+        self._refused.pop(entry.key, None)
 
     def drop(self, entry: Entry) -> None:
         """Forget an entry. Its replicas stay where they are."""
@@ -211,6 +213,11 @@ class Replicator(Part):
         ]
         return [one for one in asked if not entry.replicas[one.node].unsynced]
 
+    def without_room(self) -> list[JobId]:
+        """Return the jobs with an object that has one holder, because the other nodes do not take it."""
+        single = [one for one in self._refused.values() if one.wanted > len(self.holders(one)) == 1]
+        return list({one.key[0]: True for one in single if one.failures >= len(self._able(one)) - 1})
+
     def _entry(self, key: ObjectName) -> Entry:
         entries = self._table.setdefault(key[0], {})
         entry = entries.get((key[1], key[2]))
@@ -242,6 +249,7 @@ class Replicator(Part):
             return
         self._end_transfer(entry)
         entry.failures, entry.is_stuck, entry.pause_s = 0, False, PAUSE_FIRST_S
+        self._refused.pop(entry.key, None)
         sources = [one for one in entry.replicas if one != node]
         if route.pusher is not None:
             route.pusher.cut_to.pop(node, None)
@@ -492,6 +500,7 @@ class Replicator(Part):
         if route.pusher is not None:
             route.pusher.note_cut(route.target.node, True, now)
         elif is_refused:
+            self._refused[entry.key] = entry
             entry.refusals[route.target.node] = entry.retry_at + (FETCH_S if entry.takers else 0.0)
             entry.pause_s = min(2 * entry.pause_s, PAUSE_MAX_S)
 

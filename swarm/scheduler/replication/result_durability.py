@@ -7,8 +7,7 @@ final *waits* until its large results are safe: `result_copies` nodes have confi
 what holders have that are out of reach counts as lost, whatever gossip says of them. If all are there and
 only their disks fail, the job ends as it is, and the log says so.
 
-Results beyond `result_copy_bytes_max` are copied only when their holders are to leave. Outputs of tasks with
-the option `replicas` get that many holders at once, of any size, for as long as somebody needs them.
+Outputs of tasks with the option `replicas` get that many holders at once, for as long as somebody needs them.
 
 A task whose inputs none of its nodes can fetch waits while they are relayed. If no route works, the producer
 runs again on another node, at most `MOVES_MAX` times; otherwise the task waits and says why.
@@ -166,9 +165,6 @@ class Results(Owner):
             return replicas if replicas > 1 else 0
         if job.is_session or not task.is_kept:
             return 0
-        size = sum([output.size for output in task.outputs or []])
-        if replicas == 1 and size > self._config.result_copy_bytes_max:
-            return 1
         return max(replicas, self._config.result_copies)
 
     def _wanted_of_loan(self, job: Job, task: Task) -> int:

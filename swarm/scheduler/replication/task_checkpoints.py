@@ -71,7 +71,8 @@ class TaskCheckpoints:
         self._put(job, task, saved)
         if saved.kind != PINNED:
             row = pack([job, task, saved.to_wire()])
-            self.effects.append(Persist(TABLE, _key(job, task), row, saved.kind == DURABLE))
+            is_synced = saved.kind == DURABLE or saved.is_snapshot()  # the one before it loses its segments
+            self.effects.append(Persist(TABLE, _key(job, task), row, is_synced))
         return True
 
     def pass_on(self, job: JobId, task: int, saved: TaskCheckpoint, workers: dict[NodeId, Worker]) -> None:
@@ -92,7 +93,9 @@ class TaskCheckpoints:
 
     def drop_ended(self, job_id: JobId, job: Job | None, workers: dict[NodeId, Worker]) -> None:
         """Have all nodes drop the checkpoints of a job's ended tasks; all of them if `job` is None."""
-        for index in list(self.jobs.get(job_id, {})):
+        for index, saved in list(self.jobs.get(job_id, {}).items()):
+            if job is not None and not job.verdict and saved.is_snapshot():
+                continue  # its result may yet be lost
             if job is None or job.verdict or not job.may_run(index) or job.is_final_task(index):
                 self._drop(job_id, index)
                 for node in self._others(workers):

@@ -17,6 +17,7 @@ from swarm.scheduler.leader.retention.archive import read_head, read_page
 from swarm.scheduler.leader.subscriptions import Watches
 from swarm.scheduler.records.archived_jobs import Archived
 from swarm.scheduler.replication.replicator import Owner, Replicator
+from swarm.scheduler.replication.snapshots import has_lost_segments
 from swarm.wire.facts import digest_of
 from swarm.wire.messages import ANSWER, RELEASE_OBJECTS
 from swarm.wire.orders import InputRef
@@ -183,6 +184,7 @@ class ArchiveReader:
             return
         index = request.args.get("task")
         if request.op == "again":
+            job.has_lost_segments = has_lost_segments(job, self._replicator)
             self._find_holders(job, [task.index for task in job.tasks.unpacked()], -1)
         elif request.op == "locate" and isinstance(index, int) and index in job.tasks:
             number = request.args.get("output", 0)

@@ -29,6 +29,7 @@ from swarm.scheduler.records.job_facts import JobRecord
 from swarm.scheduler.recovery.inventory import Found
 from swarm.scheduler.recovery.loading import verdict_of
 from swarm.scheduler.replication.replicator import Entry, Owner, Replicator
+from swarm.scheduler.replication.snapshots import result_head
 from swarm.scheduler.term import Term
 from swarm.scheduler.workers import lowest_level
 from swarm.wire.codec import Body
@@ -141,7 +142,8 @@ class Archivist(Owner):
                 return
         is_fetched = job.job in self._unfetched and not self._unfetched[job.job]
         fields: list[object] = [now - job.ended_at, keep_of(job, self._config), is_fetched]
-        objects = [draft[-1], *draft[:-1], *large_objects(job)]
+        head = result_head(job)
+        objects = [draft[-1], *draft[:-1], *large_objects(job), *(head.refs() if head else [])]
         fields.extend([final_row(job, self._jobs, self._records, now), job.retry_of, pack_objects(objects)])
         self._records.forget(job.job, job.verdict, now, fields)
 
@@ -189,8 +191,7 @@ class Archivist(Owner):
         config = self._config
         entry.level, entry.must_sync = LEVEL_0_2, entry.key[0] in self._drafts
         entry.not_before = 0.0 if entry.must_sync else self._check_from
-        result_copies = 1 if entry.size() > config.result_copy_bytes_max else config.result_copies
-        entry.wanted = config.replicas if entry.key[1] == ARCHIVE_TASK else result_copies
+        entry.wanted = config.replicas if entry.key[1] == ARCHIVE_TASK else config.result_copies
         return True
 
     def before_transfer(self, entry: Entry, target: NodeId) -> None:

@@ -179,8 +179,8 @@ def test_only_results_are_copied() -> None:
     assert [task for _, task in wanted(env)] == [1]
 
 
-def test_what_is_too_large_stays_where_it_is_until_its_holder_leaves() -> None:
-    env, holder = ended(config=SchedulerConfig(replicas=1, result_copy_bytes_max=LARGE - 1))
+def test_a_single_copy_stays_where_it_is_until_its_holder_leaves() -> None:
+    env, holder = ended(config=SchedulerConfig(replicas=1, result_copies=1))
     assert wanted(env) == []
     alone = only_on(holder, env.core.jobs, env.core.dispatcher.workers)
     counts = {"results": 1, "bytes": LARGE, "records": int(holder == ME), "others": 2}

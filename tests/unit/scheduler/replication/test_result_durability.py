@@ -55,8 +55,8 @@ def test_a_node_alone_waits_for_no_copy() -> None:
     assert (env.job().verdict, env.now) == ("done", 0.0)
 
 
-def test_nor_does_a_result_that_is_too_large_to_be_copied() -> None:
-    env, _, _ = waiting(config=SchedulerConfig(replicas=1, result_copy_bytes_max=LARGE - 1))
+def test_nor_does_a_result_of_which_one_copy_is_wanted() -> None:
+    env, _, _ = waiting(config=SchedulerConfig(replicas=1, result_copies=1))
     keep(env)
     assert (env.job().verdict, env.now) == ("done", 0.0)
 
