@@ -10,6 +10,7 @@ from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.listing_order import audited_caller
 from swarm.exec.runtime.python_path import path_with_own_python
 from swarm.exec.runtime.this_task import is_last
+from swarm.exec.runtime.workspace.windows_defaults import use_windows_text, windows_encoding
 from swarm.serialization.program_image import Image, ImageWriter, Name, Pickled, dump_named, own_modules
 from swarm.workspace.observations import Observations, unobserved
 
@@ -31,6 +32,8 @@ __all__ = [
     "retire_executor",
     "take_misses",
     "take_observations",
+    "use_windows_text",
+    "windows_encoding",
 ]
 
 _had_ip_socket = [False]

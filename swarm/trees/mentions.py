@@ -55,7 +55,6 @@ class Mentions:
     Attributes:
         read: what may be read.
         adrift: the rest of what is read below a folder of unknown name; "*" if such a folder is listed.
-        backslashed: what Python code reads by a path with backslashes.
         written: what is only written, so that just its folder is needed.
         made: what is created by a call that fails if it exists.
         streamed: what Spark itself brings to the tasks.
@@ -68,7 +67,6 @@ class Mentions:
     def __init__(self, arguments: Sequence[str] = ()) -> None:
         self.read: Final[set[str]] = set()
         self.adrift: Final[set[str]] = set()
-        self.backslashed: Final[set[str]] = set()
         self.written: Final[set[str]] = set()
         self.made: Final[set[str]] = set()
         self.streamed: Final[set[str]] = set()
@@ -137,7 +135,7 @@ class Mentions:
     def keep_code(self) -> None:
         """Forget all paths but those of modules and scripts."""
         self.read.intersection_update(self.code)
-        for paths in (self.adrift, self.backslashed, self.written, self.streamed):
+        for paths in (self.adrift, self.written, self.streamed):
             paths.clear()
 
     def _note_names(self, node: ast.AST) -> None:
@@ -281,7 +279,6 @@ class Mentions:
 
     def _read(self, paths: list[str], are_paths: bool = False) -> None:
         self.read.update(_patterns(paths, are_paths))
-        self.backslashed.update(_patterns([path for path in paths if "\\" in path], are_paths))
         if all([path == _UNKNOWN or path.startswith(f"{_UNKNOWN}/") for path in paths]):
             self.adrift.update(_patterns(paths) or ["*"] * are_paths)
 

@@ -78,7 +78,6 @@ class Selection:
         self._shown: list[str] = []
         self._size = 0
         self._not_wanted: set[str] = set()
-        self._backslashed: list[str] = []
 
     def __repr__(self) -> str:
         """Return a text that changes with the files: environments are packed once for each such text."""
@@ -135,10 +134,6 @@ class Selection:
             is_sent = name in self.files or name in without or name in mentions.streamed
             if is_sent and (paths := [one for one in paths_listed(name) if _is_below(one)]):
                 self._add_pattern(f"the files named in {name}", True, paths)
-        # Only Windows finds them, and a pattern that matches nothing on the node raises no error there.
-        self._backslashed = sorted(
-            [one for one in mentions.backslashed if "\\" not in one and _is_below(one) and any(_matches(one))]
-        )
         self.scripts.update({self._root / name for name in mentions.scripts} & {*self.files.values()})
         for pattern in () if mentions.makes_unknown else filter(_is_below, mentions.read | mentions.written):
             for folder in _parents(pattern):
@@ -200,11 +195,6 @@ class Selection:
             if reason == ELSEWHERE:
                 cure = f"nodes use their own; {cure_outside(names[0]) or _WORK_ABOVE}"
             lines.append(f"not sending {listed(names)} ({reason}); {cure}")
-        if self._backslashed:
-            lines.append(
-                f"nodes will not find {listed(self._backslashed)}, which the script writes with backslashes; "
-                "use /, which works on Windows too"
-            )
         return lines
 
     def hint(self, error: str) -> str:

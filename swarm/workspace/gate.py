@@ -70,6 +70,17 @@ class Gate:
             self._prepare(request)
         return None
 
+    def turn_backslashes(self, request: Request) -> None:
+        """Give a call from Windows its paths with slashes, before anything judges them; raises OSError."""
+        if "\\" in request.given + request.given_source and self._header.is_of_windows:
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the caller has died
+                if source := _with_slashes(request.given_source, request.source):
+                    request.redirect_other(source)
+                path = _with_slashes(request.given, request.path)
+                if path and (request.action != RUN or os.path.lexists(path)):
+                    request.redirect(path)
+                    request.given = path
+
     def _redirect(self, request: Request, given: str) -> int | None:
         """Answer a call with a path of the client, such as one from a data file, from the tree."""
         name = given.removeprefix(next(filter(given.startswith, self._roots)))[:-1]
@@ -196,3 +207,11 @@ class Gate:
             before, _, name = os.path.realpath(path).partition(f"{self._tree.root}/")
             return "" if before else name
         return ""
+
+
+def _with_slashes(given: str, path: str) -> str:
+    """Return the absolute form of a path with backslashes; "" for others, and for a drive or a share."""
+    if given.find("\\") <= 0 or given[1] == ":":
+        return ""
+    folder = "" if given.startswith("/") else os.readlink(path[: -len(given) - 1])
+    return os.path.normpath(os.path.join(folder, given.replace("\\", "/")))  # Windows resolves `..` by text

@@ -100,6 +100,11 @@ class Header(NamedTuple):
     folds_case: bool = False
     layout: Layout = Layout()
 
+    @property
+    def is_of_windows(self) -> bool:
+        """Whether the client separates the parts of paths by backslashes."""
+        return any([not root.startswith("/") for root in self.roots.splitlines()])
+
 
 class Manifest(NamedTuple):
     """One version of a workspace.

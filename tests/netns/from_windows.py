@@ -76,6 +76,56 @@ def test_a_pool(house, line):
     compare(house, "job.py")
 
 
+MAPPING = """
+import csv, glob, multiprocessing, os, time
+from pathlib import Path
+def work(x):
+    time.sleep(0.2)
+    {}
+if __name__ == "__main__":
+    os.makedirs("out", exist_ok=True)
+    with multiprocessing.Pool() as pool:
+        print(pool.map(work, {}, 1))
+"""
+OF_WINDOWS = {
+    "glob": (
+        "Path('out', Path(x).stem).write_bytes(open(x, 'rb').read()); return x, os.path.basename(x)",
+        "sorted(glob.glob('data/*.txt'))",
+    ),
+    "line ends": ("with open(f'out/{x}.txt', 'w') as file: print(x * x, file=file)", "range(10)"),
+    "late accents": (
+        "with open(f'out/{x}.csv', 'w', newline='') as file: csv.writer(file).writerow([x, 'ü' * (x > 3)])",
+        "range(10)",
+    ),
+    "printing": ("print('Müller\\n', end='', flush=True)", "range(10)"),
+    "backslashes": (
+        (
+            "new = x.replace('data', 'out'); Path(new + '~').write_text(open(x).read()); "
+            "os.rename(new + '~', new); return new"
+        ),
+        r"sorted(glob.glob(r'data\*.txt'))",
+    ),
+}
+
+
+@pytest.mark.parametrize(
+    ("name", "command"),
+    [*[(name, "python --remote") for name in OF_WINDOWS], ("backslashes", "submit --spread --save . --tree")],
+)
+def test_a_program_gives_its_windows_answer(house, name, command):
+    for number in range(10):
+        text = f"{'Meyer' if number < 4 else 'Müller'} {number}\r\n"
+        house.write(f"data/{number}.txt", "").write_bytes(text.encode("cp1252"))
+    house.write("job.py", MAPPING.format(*OF_WINDOWS[name]))
+    runs = []
+    for start in ("python", f"swarm {command}"):
+        output, errors = house.sh(f"rm -rf out; {start} job.py")
+        runs.append((output, {path.name: path.read_bytes() for path in house.work.glob("out/*")}))
+    assert runs[1] == runs[0], errors
+    assert "submit" in command or "% of the work" in errors, errors
+    assert "runs on" not in errors
+
+
 def contents(folder):
     return sorted(path.read_text() for path in folder.rglob("*") if path.is_file())
 

@@ -14,6 +14,7 @@ from swarm.cli.submit.input_files import absolute, piped_input, shared_inputs, u
 from swarm.cli.submit.launch import Kept, Work, launch
 from swarm.cli.submit.options import JobCommand, job_options, task_options
 from swarm.cli.windows_words import local_path, with_slashes
+from swarm.exec.runtime.workspace.windows_defaults import ENCODING_VARIABLE, windows_encoding
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -165,6 +166,8 @@ def _script(
         check_checkpoint(payload["checkpoint"], {}, ())
     if given["shows_output"]:
         payload["env"] = {OUTPUT_VARIABLE: "1"}
+    if given.get("spread") and (encoding := windows_encoding()):
+        payload["env"] = {**payload.get("env", {}), ENCODING_VARIABLE: encoding}
     piped = _inherited_input(words, payload, given["is_module"]) if stdin is None else piped_input(stdin)
 
     def fill(job: ClientJob) -> Kept:

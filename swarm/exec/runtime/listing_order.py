@@ -15,6 +15,8 @@ if TYPE_CHECKING:
     from types import FrameType
     from typing import Any
 
+WINDOWS_MODULE = "_swarm_windows_defaults"
+"""Is beside that link if the client runs Windows."""
 _IMPORTERS = (
     "_frozen_importlib_external",
     "importlib._bootstrap_external",
@@ -77,7 +79,9 @@ class _Ordered:
 
 
 def audited_caller(event: str, frame: FrameType) -> FrameType:
-    """Return the frame that has caused an audit event, given the innermost one, which may order a listing."""
+    """Return the frame that has caused an audit event, given the innermost one, which may be a wrapper."""
+    if str(frame.f_globals.get("__name__")).endswith(".windows_defaults"):
+        return frame.f_back or frame
     return (frame.f_back or frame) if event != "open" and frame.f_globals is globals() else frame
 
 
@@ -98,6 +102,8 @@ def install(orders: str) -> None:
 if __name__ == "sitecustomize":
     _folder, _own = os.path.dirname(__file__), sys.modules.pop(__name__)
     install(f"{_folder}/orders")
+    if os.path.lexists(f"{_folder}/{WINDOWS_MODULE}.py"):
+        __import__(WINDOWS_MODULE).install()
     sys.path[:] = [place for place in sys.path if place != _folder]
     try:
         __import__(__name__)  # the one that this hides

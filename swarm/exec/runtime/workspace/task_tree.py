@@ -32,7 +32,7 @@ from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, missing_object, node_failure, sendable
 from swarm.exec.runtime.this_task import RunningTask, was_asked
-from swarm.exec.runtime.workspace import locked_opens
+from swarm.exec.runtime.workspace import locked_opens, windows_defaults
 from swarm.exec.runtime.workspace.open_files import open_to_write
 from swarm.exec.runtime.workspace.watcher import Watcher
 from swarm.trees.changes import Written
@@ -156,7 +156,7 @@ class TaskTree:
         self._version = (job, ahead.digest + manifest.digest)
 
     def order_listings(self) -> None:
-        """Have this Python and those that it starts list folders in the client's order."""
+        """Have this Python and those that it starts list folders and read paths as the client does."""
         orders = self.root.parent / ORDERS
         orders.mkdir(parents=True, exist_ok=True)
         with contextlib.suppress(FileExistsError):
@@ -164,6 +164,10 @@ class TaskTree:
         places = [str(orders.parent), os.environ.get("PYTHONPATH")]
         os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, places))
         listing_order.install(str(orders))
+        if self.header.is_of_windows:
+            with contextlib.suppress(FileExistsError):
+                (orders.parent / f"{listing_order.WINDOWS_MODULE}.py").symlink_to(windows_defaults.__file__)
+            windows_defaults.install()
 
     def watch(self) -> None:
         """Have the opens of all tasks from now on seen, if that is needed and possible."""

@@ -394,6 +394,8 @@ class Watcher:
             packed.unlink(missing_ok=True)
 
     def _answer(self, request: Request | None) -> int | None:
+        if request:
+            self._gate.turn_backslashes(request)
         paths = self._view or self._home
         result = paths.answer(request) if paths and request else None
         is_answered = result is not None or (request is not None and request.action in VIEW_ACTIONS)
