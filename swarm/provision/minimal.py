@@ -39,8 +39,9 @@ DRIVERS: Final = (
 )
 """Wired networks of virtual machines, PCs and Raspberry Pis; those that a kernel lacks are left out."""
 
-_PACKAGES: Final = ("python3", "python3-cryptography", "busybox-static")
-_NEEDED: Final = re.compile(r"lib(?!db5|selinux|acl|pcre|apt)|python3|busybox|zlib")
+_PACKAGES: Final = ("python3", "python3-cryptography", "busybox-static", "libstdc++6")
+"""Wheels such as NumPy's may expect the C++ library of the system (PEP 599)."""
+_NEEDED: Final = re.compile(r"lib(?!db5|selinux|acl|pcre|apt)|python3|busybox|zlib|openssl-provider")
 """Of their dependencies; the others only serve dpkg."""
 _UNUSED: Final = (
     "usr/share",

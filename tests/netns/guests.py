@@ -1,8 +1,8 @@
 """Systems that have never seen swarm: Debian userlands, and virtual machines on a tap device.
 
 ``python -m tests.netns.guests FOLDER PART...`` fetches and builds what `test_guests.py` needs, which then
-uses no network but its own. A PART is `minimal-ARCH`, `userland-SUITE-ARCH`, `debian` or `mirror`.
-Needs root.
+uses no network but its own. A PART is `minimal-ARCH`, `board-NAME`, `userland-SUITE-ARCH`, `debian` or
+`mirror`. Needs root.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+from swarm.packages.resolver import download_wheels
 from swarm.provision import debian, minimal, wheelhouse
 from tests.netns.lab import NamespaceHost
 
@@ -19,7 +20,16 @@ GATEWAY = "10.94.0.1"
 EMULATORS = {
     "amd64": ("qemu-system-x86_64", "-cpu max", "ttyS0"),
     "arm64": ("qemu-system-aarch64", "-machine virt -cpu cortex-a53", "ttyAMA0"),
+    "pi5": ("qemu-system-aarch64", "-machine virt -cpu cortex-a76", "ttyAMA0"),
+    "pi4_32": ("qemu-system-aarch64", "-machine virt -cpu cortex-a72", "ttyAMA0"),
+    "pi2": ("qemu-system-arm", "-machine virt,highmem=off -cpu cortex-a7", "ttyAMA0"),
 }
+BOARDS = {
+    "pi5": ("arm64", "arm64", "arm64-16k"),
+    "pi4_32": ("armhf", "arm64", "arm64"),
+    "pi2": ("armhf", "armhf", "armmp"),
+}
+"""Debian 13 with a kernel like a Raspberry Pi's: the architectures of system and kernel, and its flavour."""
 DEBIAN = "systemd-sysv,udev,dbus,sudo,apt,cloud-init,linux-image-cloud-amd64,zstd,libopenmpi3"
 """Open MPI's libraries are there already, because unpacking them under emulation takes minutes."""
 MIRRORED = ("openmpi-bin", "python3-mpi4py", "rsync")
@@ -91,6 +101,27 @@ def make_userland(root: Path, suite: str, arch: str, downloads: Path) -> None:
         (root / name).mkdir(exist_ok=True)
 
 
+def board_archive(folder: Path, arch: str) -> debian.Archive:
+    """Return Debian 13, whose index is fetched only once."""
+    cache = folder / "downloads/debian"
+    return debian.Archive(
+        "trixie", arch, cache, update=not any(cache.glob(f"trixie-{arch}/lists/*Packages*"))
+    )
+
+
+def make_board(folder: Path, name: str) -> None:
+    """Download the system and the kernel of one of `BOARDS`, and NumPy where the index has it."""
+    arch, kernel_arch, flavour = BOARDS[name]
+    own, kernels = folder / f"board-{name}", board_archive(folder, kernel_arch)
+    own.mkdir(exist_ok=True)
+    shutil.copy(*kernels.download([kernels.first_dependency(f"linux-image-{flavour}")]), own / "kernel.deb")
+    _, *system = minimal.download_system(board_archive(folder, arch), "armmp" if arch == "armhf" else arch)
+    for number, package in enumerate(system):
+        shutil.copy(package, own / f"system-{number}.deb")
+    if arch == "arm64":
+        download_wheels(["numpy"], ["3.13-linux-aarch64"], own, [], own)
+
+
 def make(folder: Path, part: str) -> None:
     """Make a part, unless it was made before."""
     kind, *words = part.split("-")
@@ -101,6 +132,8 @@ def make(folder: Path, part: str) -> None:
         make_debian(folder / part)
     elif kind == "mirror":
         make_mirror(folder / part, folder / "downloads")
+    elif kind == "board":
+        make_board(folder, *words)
     elif kind == "userland":
         make_userland(folder / part, *words, folder / "downloads")
     else:

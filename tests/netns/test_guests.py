@@ -18,11 +18,13 @@ from pathlib import Path
 
 import pytest
 
-from swarm.provision.wheelhouse import DEBIAN_MACHINES, repack_installed
+from swarm.provision import minimal
+from swarm.provision.wheelhouse import DEBIAN_MACHINES, gather, repack_installed
 from tests import cards
 from tests.e2e.test_maintenance import wheel_with
 from tests.mesh_processes import EXAMPLES, Node, finished, finished_json, finished_well, wait_for
 from tests.netns import guests
+from tests.netns.household_cache import python_of
 from tests.netns.lab import Lab, needs_lab, skipped_for
 from tests.unit.workspace import test_tracer
 
@@ -70,6 +72,20 @@ def read(_):
 if __name__ == "__main__":
     with multiprocessing.Pool() as pool:
         print(*pool.apply(read, [0]))
+"""
+SPREAD = """
+import multiprocessing, os, subprocess, sys
+from pathlib import Path
+def work(path):
+    Path("out").mkdir(exist_ok=True)
+    Path("out", path.name + ".tmp").write_bytes(path.read_bytes()[::-1])
+    os.replace(f"out/{path.name}.tmp", f"out/{path.name}")
+    with open("rows.csv", "a") as file:
+        print(path.name, path.stat().st_size, file=file)
+    return subprocess.check_output(["md5sum", path], text=True)[:8], os.path.exists("absent")
+if __name__ == "__main__":
+    with multiprocessing.Pool() as pool:
+        print(pool.map(work, sorted(Path(sys.argv[1]).iterdir()), 1))
 """
 SERVICE = """
 import signal, sys
@@ -356,6 +372,38 @@ def test_a_board_from_a_card_is_used_upgraded_and_loses_power(lab: Lab, tmp_path
         qemu.wait()
         print((member.host.folder / "console.log").read_text(errors="replace")[-3000:])
         (tmp_path / "disk.img").unlink()
+
+
+def boot_board(lab: Lab, out: Path, name: str) -> Owner:
+    """Boot the minimal image on one of `guests.BOARDS`, beside a member that runs no tasks."""
+    files, arch = made(f"board-{name}"), guests.BOARDS[name][0]
+    member = member_of(lab, True, "--preset", "wan", "--cores", "0")
+    recipe = minimal.Recipe("trixie", arch, member.ask("invite")["invitation"], "pi", 'preset = "wan"\n', ())
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(minimal, "download_system", lambda *_: sorted(files.glob("*.deb")))
+        patch.setenv("PATH", f"{os.environ['PATH']}:{python_of('3.13').parent}")  # for its bytecode
+        wheels = gather(list(files.glob("*.whl")), out)
+        minimal.build_image(recipe, wheels, guests.board_archive(FOLDER, arch), out)
+    qemu = guests.boot(member.host, name, out, 1024, append="quiet")
+    try:
+        wait_for(lambda: qemu.poll() is not None or any(row["slots"] for row in member.ask("nodes")), WAIT_S)
+        assert qemu.poll() is None, qemu.communicate()
+    finally:
+        print((member.host.folder / "console.log").read_text(errors="replace")[-3000:])
+    return Owner(member)
+
+
+@needs_lab("dnsmasq", "mksquashfs")
+@pytest.mark.parametrize("name", guests.BOARDS)
+def test_work_gives_the_local_result_on_an_arm_kernel(lab: Lab, tmp_path: Path, name: str) -> None:
+    owner = boot_board(lab, tmp_path, name)
+    if guests.BOARDS[name][0] == "arm64":
+        said = owner.types("swarm run --all -- python -c 'import numpy; print(numpy.arange(5).sum())'")
+        assert said.split()[-1] == "10"
+    (owner.folder / "job.py").write_text(SPREAD)
+    owner.types("mkdir ../photos; for n in 1 2 3 4 5 6; do seq $n 70000 >../photos/$n.jpg; done")
+    rest = "job.py ../photos; md5sum out/*; sort rows.csv; rm -r out rows.csv"
+    assert owner.types(f"swarm submit --spread --save . --tree {rest}") == owner.types(f"python {rest}")
 
 
 @pytest.fixture
