@@ -274,7 +274,7 @@ class Sources:
         return [active().minor, *map(modified_ns, [*paths, os.environ.get("PIP_CONFIG_FILE", "")])]
 
     def _fetch(self, lines: Sequence[str], platform: Platform, folder: Path, may_defer: bool) -> None:
-        words = ["download", "--no-deps", "--dest", str(folder), *_words_for(platform)]
+        words = ["download", "--no-deps", "--dest", str(folder), *words_for(platform)]
         failures: list[PipFailed] = []
 
         def check(download: Download) -> None:
@@ -343,7 +343,7 @@ class Sources:
             return dict(known)
         files: list[list[str]] = []
         with tempfile.TemporaryDirectory(prefix="swarm-pip-") as scratch, contextlib.suppress(PipFailed):
-            self._pip(["download", "--dest", scratch, *_words_for(platform)], lines)
+            self._pip(["download", "--dest", scratch, *words_for(platform)], lines)
             files = [path.name.split("-") for path in Path(scratch).glob("*.whl")]
         found = {normalized(name): version for name, version, *_ in files}
         if not self._is_offline:
@@ -383,6 +383,7 @@ def _is_refusal(error: PipFailed) -> bool:
     return "Retrying (" not in error.output and bool(_UNSUITABLE.search(error.output))
 
 
-def _words_for(platform: Platform) -> list[str]:
+def words_for(platform: Platform) -> list[str]:
+    """Return the options with which pip downloads wheels for a platform."""
     tags = [f"--platform={tag}" for tag in platform.tags()]
     return ["--only-binary=:all:", f"--python-version={platform.python}", f"--abi={platform.abi}", *tags]

@@ -32,7 +32,8 @@ SCRIPT: Final = "install.py"
 _LOADER: Final = '''"""Installs swarm and joins a mesh."""
 import os, sys, types
 if sys.version_info < (3, 11):
-    sys.exit("swarm: needs Python 3.11 or later, and this is " + sys.version.split()[0])
+    sys.exit("swarm: needs Python 3.11 or later, and this is " + sys.version.split()[0]
+             + "; install one, and begin the line with its name, such as python3.13")
 for name, source in {sources!a}:
     module = sys.modules[name] = types.ModuleType(name)
     exec(compile(source, name, "exec"), module.__dict__)

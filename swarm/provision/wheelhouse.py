@@ -7,15 +7,19 @@ import hashlib
 import importlib.metadata
 import importlib.util
 import re
+import tempfile
 import zipfile
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Final
 
 from swarm.core.errors import ConfigError
-from swarm.packages.pip import PipFailed
+from swarm.packages.pip import PipFailed, run_pip
+from swarm.packages.platforms import assumed_platform
 from swarm.packages.resolver import download_wheels
-from swarm.packages.sources import SILENT_INDEX
+from swarm.packages.sources import SILENT_INDEX, words_for
+from swarm.packages.specifiers import applies, parsed
 from swarm.provision.wheel_choice import (
     FOR_EXTRA,
     PROJECT,
@@ -32,6 +36,8 @@ from swarm.version import WHY_PURE_FILE
 Wheelhouse = dict[Wheel, Path]
 """Wheels and where they are, the preferred ones first."""
 
+PYTHONS: Final = ("3.11", "3.12", "3.13", "3.14", "3.15")
+"""All that swarm supports."""
 DEBIAN_PYTHONS: Final = {"bookworm": "3.11", "trixie": "3.13"}
 DEBIAN_MACHINES: Final = {"amd64": "x86_64", "arm64": "aarch64", "armhf": "armv7l"}
 
@@ -50,6 +56,16 @@ def debian_platform(python: str, machine: str) -> Platform:
 def debian_platforms(*machines: str) -> list[Platform]:
     """Return the platforms of the supported Debian releases on some architectures."""
     return [debian_platform(python, machine) for python in DEBIAN_PYTHONS.values() for machine in machines]
+
+
+def laptop_platforms() -> list[Platform]:
+    """Return every supported Python on 64-bit Linux, from the C library of RHEL 9 on, and on macOS."""
+    return [
+        Platform(python, system, machine, glibc)
+        for system, glibc in (("linux", 34), ("darwin", 0))
+        for machine in ("x86_64", "aarch64")
+        for python in PYTHONS
+    ]
 
 
 def build_target(platform: Platform) -> str:
@@ -93,22 +109,10 @@ def complete(wheels: Wheelhouse, platforms: Iterable[Platform], cache: Path, dow
         cache: the folder of earlier downloads.
         download: whether to ask the index.
     """
-
-    def add_cached() -> None:
-        known = {wheel.file for wheel in wheels}
-        wheels.update(
-            {describe(path): path for path in sorted(cache.glob("*.whl")) if path.name not in known}
-        )
-
-    add_cached()
+    _add_cached(wheels, cache)
     is_whole = True
     for platform in platforms if download else []:
-        chosen = {wheel.name: wheel for wheel in choose(wheels, platform)}
-        names = missing(wheels, platform) + ([] if "pip" in chosen else ["pip"])
-        if "msgpack" in chosen and chosen["msgpack"].is_pure:  # its fallback is many times slower
-            names.append("msgpack")
-        for name in names:  # one by one: pip keeps nothing if one fails
-            lines = [line for line in _needs(wheels, chosen.values()) if name_in(line) == name] or [name]
+        for lines in _wanted(wheels, platform).values():  # one by one: pip keeps nothing if one fails
             cache.mkdir(parents=True, exist_ok=True)
             try:
                 is_whole &= download_wheels(lines, [str(platform)], cache, [], cache)
@@ -116,8 +120,68 @@ def complete(wheels: Wheelhouse, platforms: Iterable[Platform], cache: Path, dow
                 if SILENT_INDEX in str(error):  # the index is out of reach, and each try takes long
                     return False
                 is_whole = False
-            add_cached()
+            _add_cached(wheels, cache)
     return is_whole
+
+
+def prefetch(
+    wheels: Wheelhouse, platforms: Sequence[Platform], cache: Path, announce: Callable[[], None]
+) -> bool:
+    """Fill the cache of :func:`complete` for many platforms; return False if the index does not answer.
+
+    It takes one run of pip for each platform that lacks a wheel, several at once, and builds nothing from
+    source. It calls `announce` before any download.
+    """
+
+    def fetch(family: list[Platform]) -> bool:
+        with tempfile.TemporaryDirectory(dir=cache) as scratch:  # its Pythons share the largest wheel
+            has_answered = all(_download(wheels, platform, Path(scratch)) for platform in family)
+            for path in Path(scratch).glob("*.whl"):
+                path.replace(cache / path.name)
+        return has_answered
+
+    _add_cached(wheels, cache)
+    families: dict[tuple[str, str], list[Platform]] = {}
+    for platform in platforms:
+        if missing(wheels, platform):
+            families.setdefault((platform.system, platform.machine), []).append(platform)
+    if families:
+        announce()
+        cache.mkdir(parents=True, exist_ok=True)
+    with ThreadPoolExecutor() as threads:
+        return all(threads.map(fetch, families.values()))
+
+
+def _download(wheels: Wheelhouse, platform: Platform, folder: Path) -> bool:
+    """Get what the index has of the wheels that a platform lacks; return whether it has answered."""
+    target, wanted = assumed_platform(str(platform)), _wanted(wheels, platform)
+    for names in dict.fromkeys([tuple(wanted), tuple(missing(wheels, platform))]):  # then only the essential
+        needs = [parsed(line) for name in names for line in wanted[name]]
+        # pip would judge the markers by this computer.
+        lines = [f"{need.name}{need.specifier}" for need in needs if applies(need, target)]
+        try:
+            run_pip(["download", "--dest", str(folder), *words_for(target)], lines, folder)
+        except PipFailed as error:
+            if "Retrying (" in error.output:
+                return False
+        else:
+            break
+    return True
+
+
+def _add_cached(wheels: Wheelhouse, cache: Path) -> None:
+    known = {wheel.file for wheel in wheels}
+    wheels.update({describe(path): path for path in sorted(cache.glob("*.whl")) if path.name not in known})
+
+
+def _wanted(wheels: Wheelhouse, platform: Platform) -> dict[str, list[str]]:
+    """Return the requirements that are worth a download for a platform, by distribution."""
+    chosen = {wheel.name: wheel for wheel in choose(wheels, platform)}
+    names = missing(wheels, platform) + ([] if "pip" in chosen else ["pip"])
+    if "msgpack" in chosen and chosen["msgpack"].is_pure:  # its fallback is many times slower
+        names.append("msgpack")
+    needs = _needs(wheels, chosen.values()) if names else []
+    return {name: [line for line in needs if name_in(line) == name] or [name] for name in names}
 
 
 def missing(wheels: Wheelhouse, platform: Platform) -> list[str]:

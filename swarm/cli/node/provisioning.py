@@ -84,16 +84,21 @@ def wheels_for(
     home: Path,
     scratch: Path,
     has_system_packages: bool = True,
+    others: Sequence[Platform] = (),
 ) -> Wheelhouse:
     """Return all wheels at hand, after trying to download those that some platforms lack.
 
     It names those that are still missing, except cryptography if the boards' Python `has_system_packages`.
+    The `others` get what the index has for them.
     """
-    from swarm.provision.wheelhouse import complete, download_command, gather, missing
+    from swarm.provision.wheelhouse import complete, download_command, gather, missing, prefetch
 
     wheels = gather(given, scratch)
     served = [platform for platform in platforms if platform.machine in ("x86_64", "aarch64")]  # by the index
-    if not complete(wheels, served, home / "downloads/wheels", download=not offline):
+    cache = home / "downloads/wheels"
+    note = "downloading wheels for other systems and Pythons; they are kept for the next time"
+    is_silent = not offline and not prefetch(wheels, others, cache, lambda: complain(note))
+    if not complete(wheels, served, cache, download=not (offline or is_silent)) or is_silent:
         complain("some wheels could not be downloaded from the package index; --offline skips the attempt")
     for platform in platforms:
         names = missing(wheels, platform)
@@ -196,7 +201,13 @@ def print_install_line(
 ) -> None:
     """Start the server of `swarm invite --install`, and print the line to paste."""
     from swarm.provision import offer
-    from swarm.provision.wheelhouse import DEBIAN_MACHINES, debian_platform, debian_platforms
+    from swarm.provision.wheelhouse import (
+        DEBIAN_MACHINES,
+        debian_platform,
+        debian_platforms,
+        laptop_platforms,
+        missing,
+    )
 
     invitations = _invitations_by_host(invitation, home, listen)
     host, *others = invitations
@@ -211,7 +222,9 @@ def print_install_line(
             pythons = dict(map(source.archive_for, source.machines))
             oldest = [debian_platform("3.11", machine) for machine in source.machines]
             platforms = [platform._replace(python=source.version) for platform in oldest]
-        found = wheels_for(platforms, wheels, offline, home, folder, has_system_packages=not pythons)
+        laptops = [] if pythons else laptop_platforms()
+        found = wheels_for(platforms, wheels, offline, home, folder, not pythons, laptops)
+        unserved = [one for one in laptops if str(one) not in map(str, platforms) and missing(found, one)]
         made = offer.start_offer(listener, folder, found, invitations, expires, home, pythons)
         undo.pop_all()
     if allow_upgrades:  # at the end, where the owner who pastes it can see and remove it
@@ -222,7 +235,7 @@ def print_install_line(
         made = made._replace(command=f"{made.command} --lend")
     builds = builds_of(found, platforms) | ({"needs_cryptography": []} if pythons else {})
     if as_json:
-        print_json({**made._asdict(), **builds})
+        print_json({**made._asdict(), **builds, "lacks_wheels": list(map(str, unserved))})
         return
     click.echo(made.command)
     until = time.strftime("%a %H:%M", time.localtime(made.expires))
@@ -233,5 +246,9 @@ def print_install_line(
         + builds_text(builds, platforms),
         err=True,
     )
+    if unserved:
+        names = ", ".join(map(str, unserved[:3])) + (f" and {len(unserved) - 3} more" if unserved[3:] else "")
+        cure = "leave out --offline" if offline else "use another Python there, or add them with --wheels"
+        click.echo(f"The line lacks wheels for {names}; for such a computer, {cure}.", err=True)
     if host.startswith("127.") or host == "::1":
         complain(f"only this machine can reach {host}; name another address with --listen")
