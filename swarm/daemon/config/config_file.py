@@ -266,6 +266,8 @@ def keep_options(kept: Path, options: DaemonOptions) -> None:
     """
     before = _kept(kept)
     now = {**before, **{name: value for name, value in _given(options).items() if name in _KEPT}}
+    if options.lend and not options.sandbox and not before.get("lend"):
+        now["sandbox"] = ISOLATED  # one from before the lending is no consent
     if now != before:
         write_private(kept, to_json(now) + "\n")
 
