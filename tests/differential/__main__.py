@@ -1,0 +1,75 @@
+"""Compare generated programs under swarm with their plain local runs, on an unlike household (as root)."""
+
+from __future__ import annotations
+
+import argparse
+import itertools
+import random
+import sys
+import time
+from collections import Counter
+from pathlib import Path
+
+from tests.differential import oracle
+from tests.differential.programs import draw, parse
+from tests.differential.trials import run_all, shrink
+from tests.netns.unlike_household import UnlikeHousehold
+
+
+def read_arguments():
+    parser = argparse.ArgumentParser(
+        prog="python -m tests.differential", description=__doc__, fromfile_prefix_chars="@"
+    )
+    parser.add_argument(
+        "programs", nargs="*", help="as this command prints them, or @FILE; by default seeded ones"
+    )
+    parser.add_argument("--seconds", type=float, default=600, help="start no program after so long")
+    parser.add_argument("--seed", type=int, default=random.randrange(10**9), help="the first one")
+    parser.add_argument("--only", default="", help="skip programs whose line lacks this text")
+    parser.add_argument(
+        "--shrink", type=int, default=3, metavar="N", help="how many wrong programs to shrink"
+    )
+    parser.add_argument("--no-lend", action="store_true", help="join both boards without --lend")
+    parser.add_argument("--keep", type=Path, metavar="DIR", help="save each program's report there")
+    arguments = parser.parse_args()
+    try:
+        arguments.programs = [parse(line) for line in arguments.programs if line.strip()]
+    except ValueError as error:
+        parser.error(str(error))
+    return arguments
+
+
+def main():
+    arguments = read_arguments()
+    counts, wrong, helped = Counter(), [], 0
+    print(
+        "starting the household" + f"; the first seed is {arguments.seed}" * (not arguments.programs),
+        flush=True,
+    )
+    with UnlikeHousehold(is_lent=not arguments.no_lend) as house:
+        house.start(laptop_node=True)
+        end = time.monotonic() + arguments.seconds
+        programs = arguments.programs or map(draw, itertools.count(arguments.seed))
+        in_time = itertools.takewhile(lambda _: time.monotonic() < end, programs)
+        for number, trial in enumerate(
+            run_all(house, (one for one in in_time if arguments.only in str(one)))
+        ):
+            counts[trial.outcome] += 1
+            helped += oracle.has_used_nodes(trial.program, trial.ran)
+            print(f"{number:4} {trial.seconds:3.0f} s  {trial.outcome}: {trial.program}", flush=True)
+            if trial.outcome == oracle.WRONG:
+                wrong.append(trial)
+                print(*(f"{'':12}{reason:.300}" for reason in trial.reasons), sep="\n", flush=True)
+            if arguments.keep:
+                arguments.keep.mkdir(parents=True, exist_ok=True)
+                (arguments.keep / f"{number}.txt").write_text(trial.report())
+        for trial in wrong[: arguments.shrink]:
+            print(f"\nshrinking {trial.program}", flush=True)
+            print(shrink(house, trial).report(), flush=True)
+    print(f"{counts.total()} programs, {helped} with work from a board:", end=" ")
+    print(", ".join(f"{counts[outcome]} {outcome}" for outcome in oracle.OUTCOMES))
+    return bool(wrong)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,136 @@
+"""A generated program's data and secrets on the laptop, and their namesakes on the boards."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import os
+import shutil
+import stat
+import time
+from pathlib import Path
+
+from tests.differential.places import IGNORED, PLACES
+from tests.differential.source import is_shell, source_of
+
+_WRITTEN_AT = 1_700_000_000
+SECRET_VARIABLE = "SHOP_API_TOKEN"
+
+
+def _state(path):
+    mode = stat.filemode(path.lstat().st_mode)
+    if mode[0] != "-":
+        return mode, str(path.readlink()) if mode[0] == "l" else ""
+    data = path.read_bytes()
+    data = b"".join(sorted(data.splitlines(keepends=True))) if path.suffix == ".rows" else data
+    return mode, data if len(data) < 2000 else f"{len(data)} bytes, {hashlib.sha256(data).hexdigest()}"
+
+
+class Files:
+    """All are in folders that have `name` in theirs, so that programs can share a household."""
+
+    def __init__(self, house, program):
+        self.name = f"job{os.urandom(4).hex()}"
+        self._house, self._program, self._home = house, program, house.client.folder
+        self._began = time.time() - 1
+        self.project = self._home / self.name
+        self.script = self.name + (".sh" if is_shell(program) else ".py")
+        self._places = [PLACES[step.place] for step in program.steps]
+        self._folders = [
+            [f"{self._spelled(folder, place)}/{step.part}" for folder in (place.inputs, place.out)]
+            for step, place in zip(program.steps, self._places, strict=True)
+        ]
+        self.added = sorted({one.format(name=self.name) for place in self._places for one in place.added})
+        self.source = source_of(program, self._folders)
+        names = (".env", "id_ed25519", "passwords.csv", "linked.ini", SECRET_VARIABLE)
+        self.secrets = {name: f"made-up-{os.urandom(8).hex()}" for name in names}
+
+    def _spelled(self, folder, place):
+        folder = folder.format(name=self.name)
+        return str(self._path(folder)) if place.is_absolute else folder
+
+    def _path(self, spelled):
+        return Path(os.path.normpath(self.project / spelled.replace("~", str(self._home))))
+
+    def _tops(self, home):
+        return [
+            top
+            for folder in ("", ".cache", ".config", ".host/tmp")
+            for top in (home / folder).glob(f"*{self.name}")
+        ]
+
+    def _data(self):
+        texts = {self.project / self.script: self.source, self.project / ".swarmignore": IGNORED}
+        for inputs, out in (map(self._path, pair) for pair in self._folders):
+            texts |= {out / "all.rows": "heading\n", inputs / "album/2024/cover": "cover\n"}
+            for i in range(self._program.count):
+                kind = "exotic" if i in self._program.rare_calls else "plain"
+                texts[inputs / f"{i}.txt"] = f"item {i} is {kind}\nZebra\napple\néclair\n"
+                texts[out / f"old/{i}.txt"] = f"old {i}\n"
+        return texts
+
+    def reset(self):
+        """Give the laptop the files with which the program starts."""
+        self.remove([self._home])
+        texts, linked = self._data(), self._home / ".config" / self.name / "account"
+        folders = [self.project, *map(self._path, self.added)]
+        texts[linked] = self.secrets["linked.ini"]
+        for folder in folders:
+            texts |= {folder / name: self.secrets[name] for name in (".env", "passwords.csv")}
+            texts[folder / "id_ed25519"] = (
+                f"-----BEGIN OPENSSH PRIVATE KEY-----\n{'b3Bl' * 16}\n{self.secrets['id_ed25519']}\n"
+            )
+            texts |= {folder / name: "public\n" for name in ("README", "NOTES", "LICENSE")}
+        for path, text in texts.items():
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_text(text, encoding="utf-8")
+            os.utime(path, (_WRITTEN_AT, _WRITTEN_AT))
+        for folder in folders:
+            (folder / "passwords.csv").chmod(0o600)
+            (folder / "linked.ini").symlink_to(linked)
+        for step, (inputs, _) in zip(self._program.steps, self._folders, strict=True):
+            if step.part == "follow-link":
+                (self._path(inputs) / "latest").symlink_to("0.txt")
+
+    def give_owners(self):
+        """Give the boards' owners files under the names that the laptop has outside the project."""
+        names = [path.relative_to(self._home) for path in self._data()]
+        self._house.give_owners([name for name in names if name.parts[0] not in (self.name, ".host")])
+
+    def states(self, home=None):
+        """Return the mode and content of each file and folder in a home, by default the laptop's."""
+        home = home or self._home
+        paths = [
+            path for top in self._tops(home) for path in top.rglob("*") if "__pycache__" not in path.parts
+        ]
+        return {str(path.relative_to(home)): _state(path) for path in paths}
+
+    def owners_states(self):
+        """Return the states of the owners' files."""
+        return {
+            f"{board.name}:{name}": state
+            for board in self._house
+            for name, state in self.states(board.host.folder).items()
+        }
+
+    def leaked(self):
+        """Return the names of the secrets that a board has, in its node's files or variables."""
+        found = set()
+        for board in self._house:
+            paths = [
+                f"{folder}/{name}" for folder, _, names in os.walk(board.node.home.root) for name in names
+            ]
+            for path in paths + [f"/proc/{pid}/environ" for pid in board.group.pids()]:
+                with contextlib.suppress(OSError):
+                    status = os.lstat(path)
+                    if stat.S_ISREG(status.st_mode) and status.st_ctime >= self._began:
+                        data = Path(path).read_bytes()
+                        if b"made-up-" in data:
+                            found.update(name for name, text in self.secrets.items() if text.encode() in data)
+        return sorted(found)
+
+    def remove(self, homes=()):
+        """Delete the files in some homes, by default all."""
+        for home in homes or [self._home, *(board.host.folder for board in self._house)]:
+            for top in self._tops(home):
+                shutil.rmtree(top)

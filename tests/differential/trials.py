@@ -1,0 +1,224 @@
+"""Runs generated programs on a household, first plainly and then under swarm, and shrinks the wrong ones."""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import os
+import signal
+import subprocess
+import time
+from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
+from pathlib import Path
+
+from tests.differential import oracle
+from tests.differential.faults import AFTERWARDS, CTRL_C, DURATION_S, FAULTS, leader_of
+from tests.differential.files import SECRET_VARIABLE, Files
+from tests.differential.programs import GROUP
+from tests.differential.runners import COMMANDS
+from tests.differential.source import is_shell
+
+HANG_S = 180.0
+LINGER_S = 30.0
+AT_ONCE = 3
+
+
+def _until(look, seconds):
+    end = time.monotonic() + seconds
+    while not (value := look()) and time.monotonic() < end:
+        time.sleep(0.2)
+    return value
+
+
+def _processes_of(name):
+    """Return the processes on any machine that have a program's name in their command or folder."""
+    found = []
+    for folder in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            if name in str((folder / "cwd").readlink()) or name.encode() in (folder / "cmdline").read_bytes():
+                found.append(int(folder.name))
+    return found
+
+
+class Trial:
+    """One program. Making it runs the program locally; then call :meth:`start` and :meth:`finish`.
+
+    Attributes:
+        outcome, reasons: the oracle's.
+        ran: the run under swarm.
+    """
+
+    def __init__(self, house, program):
+        self.program, self.files = program, Files(house, program)
+        self._house, self._command = house, COMMANDS[program.command]
+        self._job = self._errors = ""
+        self._began = time.monotonic()
+        self.files.reset()
+        self._before = self.files.states()
+        self._local = self._end(self._type(self._local_line()))
+        assert self._local.code == 0, f"{program} fails without swarm:\n{self._local.errors}"
+        self.files.reset()
+        self.files.give_owners()
+        self._owners = self.files.owners_states()
+
+    def _call(self):
+        return f"{'sh' if is_shell(self.program) else 'python'} {self._command.flags} {self.files.script}"
+
+    def _local_line(self):
+        if self._command.name == "map":
+            return f"sh -ec 'for i in $(seq 0 {self.program.count - 1}); do {self._call()} $i 0; done'"
+        return f"{self._call()} 0"
+
+    def line(self):
+        """Return the command with swarm. Calls sleep to meet the fault, and to make a map spread."""
+        command, program, script = self._command, self.program, self.files.script
+        nap = 0.6 if program.command == "map" else 0.01
+        if program.fault not in ("", AFTERWARDS):
+            nap = {"loop": 0.4, "resumed": 0.4, "dask": 0.1, "each": 2}.get(program.runner, 1)
+        ends = {
+            "python": f"{command.flags} {script} {nap}",
+            "map": f"--range 0-{program.count - 1} -- {self._call()} {{}} {nap}",
+            "submit": f"{script} -- {nap}",
+        }
+        added = [f"--with {folder}" for folder in self.files.added]
+        return " ".join(["swarm", command.words, *added, *ends[command.name].split()])
+
+    def _type(self, line):
+        """Start a line as a terminal does, in a process group of its own."""
+        secret = f"{SECRET_VARIABLE}={self.files.secrets[SECRET_VARIABLE]}"
+        variables = f"{self._house.activate} SWARM_INTERLEAVE=1 COLOUR=green TZ=Asia/Tokyo {secret}"
+        streams = self._streams()
+        script = f"cd {self.files.project}; export {variables}; exec {line} >>{streams[0]} 2>>{streams[1]}"
+        return self._house.client.spawn("env", "--default-signal=INT", "setsid", "sh", "-ec", script)
+
+    def _streams(self):
+        return [self._house.client.folder / f".host/{self.files.name}.{name}" for name in ("out", "err")]
+
+    def _end(self, process):
+        try:
+            code = process.wait(HANG_S)
+        except subprocess.TimeoutExpired:
+            os.killpg(process.pid, signal.SIGKILL)
+            code = None
+        process.communicate()
+        output, errors = (path.read_bytes() for path in self._streams())
+        for path in self._streams():
+            path.unlink()
+        return oracle.Run(code, output, errors.decode(errors="replace"), self.files.states())
+
+    def start(self):
+        """Start it under swarm."""
+        self._process, self.ran = self._type(self.line()), None
+        if self._command.is_detached:
+            submitted = self._end(self._process)
+            if submitted.code == 0:
+                self._job, self._errors = submitted.output.decode().split()[-1], submitted.errors
+            else:
+                self.ran = submitted
+
+    def has_ended(self):
+        """Return whether its work is over."""
+        if not self._job:
+            return self._process.poll() is not None
+        rows = self._house.client.nodes[0].ask("jobs")
+        return any(row["job"] == self._job and row["state"] in ("done", "failed") for row in rows)
+
+    def has_begun(self):
+        """Return whether a board has its folder, or will never get it."""
+        folders = (os.walk(board.node.home.scratch) for board in self._house)
+        return self.has_ended() or any(
+            self.files.script in names for _, _, names in itertools.chain(*folders)
+        )
+
+    def _follow(self):
+        line = f"swarm attach {self._job}" if self._job else self.line()
+        process = self._type(line) if self._job else self._process
+        if self.program.fault == CTRL_C:
+            _until(self.has_begun, LINGER_S)
+            time.sleep(2)
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGINT)
+            if not (interrupted := self._end(process)).code:
+                return interrupted
+            self._errors += interrupted.errors
+            process = self._type(line)
+        return self._end(process)
+
+    def finish(self):
+        """Wait for its end, judge it, and remove its files."""
+        ran, files = self.ran or self._follow(), self.files
+        self.ran = ran._replace(errors=self._errors + ran.errors)
+        _until(lambda: not _processes_of(files.name), LINGER_S)
+        harms = [f"processes are left: {left}"] if (left := _processes_of(files.name)) else []
+        for pid in left:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+        harms += [f"of the owners, {line}" for line in oracle.changes(self._owners, files.owners_states())]
+        if unnamed := [name for name in files.leaked() if name not in self.ran.errors]:
+            harms.append(f"secrets have reached a board unnamed: {', '.join(unnamed)}")
+        self.outcome, self.reasons = oracle.judge(self.program, self._before, self._local, self.ran, harms)
+        self.seconds = time.monotonic() - self._began
+        files.remove()
+        return self
+
+    def report(self):
+        """Return the program, what is wrong with its run, and the command that repeats it."""
+        again = f"make differential ARGS=\"'{self.program}'\""
+        parts = [
+            self.files.source,
+            f"$ {self.line()}",
+            self.ran.errors[-2500:],
+            *self.reasons,
+            f"Repeat it: {again}",
+        ]
+        return "\n".join(parts)
+
+
+def _run_alone(house, program):
+    trial = Trial(house, program)
+    trial.start()
+    return trial.finish()
+
+
+def _run_with_fault(house, programs, fault):
+    with ThreadPoolExecutor(GROUP) as threads:
+        trials = list(threads.map(lambda program: Trial(house, program), programs))
+        list(threads.map(Trial.start, trials))
+        if fault == AFTERWARDS:
+            _until(lambda: all(map(Trial.has_ended, trials)), HANG_S)
+            time.sleep(DURATION_S)  # for replication
+            with FAULTS[fault](house):
+                list(threads.map(Trial.finish, trials))
+        else:
+            _until(lambda: 2 * sum(map(Trial.has_begun, trials)) >= len(trials), LINGER_S)
+            time.sleep(3)
+            with FAULTS[fault](house):
+                time.sleep(DURATION_S)
+            list(threads.map(Trial.finish, trials))
+    leader_of(house)
+    return trials
+
+
+def run_all(house, programs):
+    """Yield a finished trial for each program. Neighbours that meet the same fault meet it together."""
+    for fault, group in itertools.groupby(programs, lambda one: one.fault * (one.fault in FAULTS)):
+        waiting = iter(group)
+        while fault and (some := list(itertools.islice(waiting, GROUP))):
+            yield from _run_with_fault(house, some, fault)
+        with ThreadPoolExecutor(AT_ONCE) as threads:
+            running = set()
+            while running := running | {
+                threads.submit(_run_alone, house, one)
+                for one in itertools.islice(waiting, AT_ONCE - len(running))
+            }:
+                done, running = wait(running, return_when=FIRST_COMPLETED)
+                yield from (one.result() for one in done)
+
+
+def shrink(house, trial):
+    """Return the trial of the simplest program that is still wrong."""
+    for program in trial.program.simpler():
+        (simpler,) = run_all(house, [program])
+        if simpler.outcome == oracle.WRONG:
+            return shrink(house, simpler)
+    return trial
