@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import zlib
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING, Final, final
 
 from swarm.client.connection.script_restart import ask_patiently
@@ -24,6 +24,7 @@ from swarm.wire.messages import AUXILIARY, ENCODING_RAW, INLINE_SIZE_MAX, KIND_D
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
     from swarm.client.mesh import Mesh
+    from swarm.exec.runtime.reuse.node_files import NodeFile
 
 _INLINE_BYTES_MAX: Final = 4 * 1024 * 1024
 """Small segments stay in the memory of the job's keepers. Beyond this sum they are padded, and go to disk."""
@@ -55,6 +56,20 @@ class Journal:
             for row in rows
             if row.get("parent") in scripts and row["name"] == JOURNAL_NAME
         ]
+
+    def is_restart(self) -> bool:
+        """Return whether the script has been started before, in this job or in one that it retries."""
+        question = {"job": self._script, "first": PAST_ALL_TASKS}
+        if ask_patiently(self._mesh, "results", question).get("retry_of"):
+            return True
+        rows = ask_patiently(self._mesh, "job", {"job": self._script})["tasks_detail"]
+        return any([row["attempts"] > 1 for row in rows])
+
+    def changed(self, used: Collection[tuple[str, NodeFile]]) -> set[tuple[str, NodeFile]]:
+        """Return which of the programs that records name, each with its node, are no longer the same."""
+        from swarm.client.reuse.node_check import changed_files  # first attempts do without
+
+        return changed_files(self._mesh, used)
 
     def append(self, segment: bytes) -> int:
         """Add to this attempt's stream, wait for the replicas, and return how many bytes each takes."""

@@ -2,15 +2,22 @@
 
 from __future__ import annotations
 
+import functools
 import sys
-from typing import Any, NamedTuple
+from types import FunctionType
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from swarm.adapter.fingerprints import WITHOUT_GLOBALS, Fingerprints, is_of_python, main_as_one
-from swarm.adapter.workers import Image, Name, own_modules
+from swarm.adapter.workers import Image, ImageWriter, Name, own_modules
 from swarm.pools.snapshot.layers import LayerWriter
 from swarm.pools.snapshot.libraries.changes import find
 from swarm.pools.snapshot.libraries.object_graph import STATE, package_of
 from swarm.pools.worker.generators import is_shared_generator
+
+if TYPE_CHECKING:
+    from swarm.adapter.replay import NodeFile
+
+_DEFINITIONS: Final = (type, FunctionType, type(functools.cache(len)))
 
 
 class Scope(NamedTuple):
@@ -18,7 +25,7 @@ class Scope(NamedTuple):
 
     Attributes:
         names: the definitions that calls have named.
-        variables: the program's global ones.
+        variables: the program's global ones, in the records of 0.6.0. Later ones count what the names reach.
         packages: whose settings were sent.
         environ: the names of environment variables.
     """
@@ -29,22 +36,55 @@ class Scope(NamedTuple):
     environ: tuple[str, ...] = ()
 
 
-def sent_scope(writer: LayerWriter, names: list[Name]) -> Scope:
-    """Return the scope of the layers so far, given the definitions that were asked for."""
-    own, tops = (
-        {"__main__", "__mp_main__", *own_modules()},
-        [(home, one.split(".")[0]) for home, one in names],
-    )
-    variables = {
-        (main_as_one(home), name)
-        for home, name in [*writer.variables, *tops]
-        if home in own and not is_of_python(name)
-    }
-    return Scope(tuple(names), tuple(sorted(variables)), tuple(sorted(writer.packages)))
+class Context(NamedTuple):
+    """What a record depends on besides its arguments and files. Those of 0.6.0 have a scope and one digest.
+
+    Attributes:
+        parts: what each part of the scope is, in words, and its digest.
+        modules: what its worker has imported or tried to, with the versions.
+        node, programs: where it ran, and the programs that it has started or lacked there.
+    """
+
+    scope: Scope
+    parts: tuple[tuple[str, bytes], ...]
+    modules: frozenset[tuple[str, str]] = frozenset()
+    node: str = ""
+    programs: frozenset[NodeFile] = frozenset()
+
+
+def sent_packages(writer: LayerWriter) -> tuple[str, ...]:
+    """Return the packages whose settings are in the layers so far."""
+    return tuple(sorted(writer.packages))
+
+
+def parts_of_scope(writer: LayerWriter, scope: Scope, root: str) -> list[tuple[str, bytes]]:
+    """Return `Context.parts` for the code, globals, initializer and settings; raises what pickling does."""
+    settings, own = _settings_of(writer, scope), {"__main__", "__mp_main__", *own_modules()}
+    # The pool's layers also have the globals of its other functions.
+    reach = ImageWriter(id)
+    reach.first_reducer = writer.reduce
+    reach.layer(scope.names, (writer.initializer, settings))
+    found = [*reach.variables, *[(home, one.split(".")[0]) for home, one in scope.names]]
+    parts: dict[str, object] = {}
+    for home, name in sorted({(main_as_one(home), name) for home, name in found if home in own}):
+        value, shown = vars(sys.modules[home]).get(name), f"{home}.{name}".removeprefix("__main__.")
+        if name == "__doc__":  # Python 3.13 removes its indentation
+            parts[f"the text {shown!r}"] = str(value).split()
+        elif not is_of_python(name):
+            parts[f"the {'definition of' if isinstance(value, _DEFINITIONS) else 'global'} {shown!r}"] = value
+    parts |= {"the initializer, or an argument of it": writer.initializer, "a library's setting": settings}
+    digests = Fingerprints(root, WITHOUT_GLOBALS, writer.reduce, across_edits=True).of_each(parts.values())
+    return list(zip(parts, digests, strict=True))
 
 
 def digest_of_scope(writer: LayerWriter, scope: Scope, root: str) -> bytes:
-    """Return a digest of the initializer, globals and settings; raises what pickling does."""
+    """Return the one digest that a record of 0.6.0 has for the same."""
+    values = [(name in (known := vars(sys.modules[home])), known.get(name)) for home, name in scope.variables]
+    whole = writer.initializer, values, _settings_of(writer, scope)
+    return Fingerprints(root, WITHOUT_GLOBALS, writer.reduce).of(whole)
+
+
+def _settings_of(writer: LayerWriter, scope: Scope) -> list[tuple[Any, Any]]:
     packages, settings = {*scope.packages, *sys.stdlib_module_names}, list[tuple[Any, Any]]()
     for some in writer.settings:
         for change in [*some.changes, *[Image().load(one.data, one.buffers) for one in some.standard]]:
@@ -55,6 +95,4 @@ def digest_of_scope(writer: LayerWriter, scope: Scope, root: str) -> bytes:
                 settings += [((*change.path, step), None) for step in change.removed]
         settings += [((name,), one) for name, one in some.native.items() if name in packages]
         settings += [((one.text,), Image().load(one.values)) for one in some.calls]
-    settings.sort(key=lambda one: one[0])
-    values = [(name in (known := vars(sys.modules[home])), known.get(name)) for home, name in scope.variables]
-    return Fingerprints(root, WITHOUT_GLOBALS, writer.reduce).of((writer.initializer, values, settings))
+    return sorted(settings, key=lambda one: one[0])

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import stat
+import sys
 from pathlib import Path
 from typing import Final, NamedTuple, TypeAlias
 
@@ -15,8 +16,11 @@ from swarm.pools.calls import Conflict
 from swarm.pools.worker.history import Provenance
 
 Content: TypeAlias = tuple[int, int, bytes, int]
-"""The owner's permissions, the size, the digest if the file was read, and otherwise its time."""
+"""The owner's permissions, the size, the digest if the file was read, and otherwise its time.
 
+A folder has its type and the size -1, and what is absent has no type either."""
+
+_SCRIPT: Final = Path(getattr(sys.modules["__main__"], "__file__", ""))
 _confirmed: Final[set[int]] = set()
 """Hashes of the contents and listings that this attempt has had at some time."""
 
@@ -40,6 +44,9 @@ class Inputs(NamedTuple):
     def present(self, root: Path, seen: Observations) -> Observations:
         """Return the batch's observations with the versions that the files have now; raises Conflict."""
         versions = seen.versions | {name: _confirm(root, name, one) for name, one in self.contents.items()}
+        for name in [name for name, one in versions.items() if not one[1:]]:  # the commit judges these
+            if version_at(root / name) == versions[name]:
+                _confirmed.add(hash((root, name, _content(root / name, versions[name], False))))
         for name, content in self.remembered.items():
             if name in self.current or hash((root, name, content)) not in _confirmed:
                 _confirm(root, name, content)
@@ -66,7 +73,7 @@ def inputs_of(root: Path, footprint: Footprint, provenance: Provenance, appended
             for name, one in seen.versions.items()
             if one[1:]
         },
-        {name: _content(root / name, one, True) for name, one in provenance.versions.items() if one[1:]},
+        {name: _content(root / name, one, name not in provenance.tested) for name, one in provenance.versions.items() if name not in provenance.listed},
         provenance.listed,
         frozenset(appended - footprint.begun),
         frozenset(current),
@@ -80,7 +87,10 @@ def _lists_as(root: Path, seen: Observations, name: str, names: frozenset[str]) 
 
 def _confirm(root: Path, name: str, content: Content) -> tuple[int, ...]:
     version = version_at(root / name)
-    if version[1:2] != content[1:2] or _content(root / name, version, bool(content[2])) != content:
+    is_read = bool(content[2])
+    if not is_read and version and content[0] and root / name == _SCRIPT:
+        return version  # an import tests it, and so does `Path(__file__).resolve()`
+    if (is_read and version[1:2] != content[1:2]) or _content(root / name, version, is_read) != content:
         raise Conflict(f"{name!r} has changed")
     _confirmed.add(hash((root, name, content)))
     return version
@@ -88,6 +98,8 @@ def _confirm(root: Path, name: str, content: Content) -> tuple[int, ...]:
 
 @functools.lru_cache(maxsize=8192)
 def _content(path: Path, version: tuple[int, ...], is_read: bool) -> Content:
+    if not version[1:]:
+        return sum(version), -1, b"", 0
     digest = b""
     if is_read and version_at(path)[:3] == version[:3]:
         with reading(path) as file:

@@ -31,7 +31,7 @@ class Entry:
         series: see `Chunk`.
         runs: the first ordinal and the count of each piece.
         keys: a digest of the function and the arguments of each call.
-        context: the `Scope` of its globals, and their digest.
+        context: see `Context`.
         after: the keys of the calls that had changed its worker.
         shape: the start, count and chunk size of each piece, if its results depend on them.
         is_pure: it has neither files nor output, so its calls can be replayed one by one.
@@ -161,7 +161,7 @@ class Matching:
         self, entries: list[Entry], find: Callable[[Entry], list[Call | None]], with_files: bool
     ) -> Iterator[tuple[Entry, list[Run]]]:
         for entry in entries:
-            if not (self._index.awaited.isdisjoint(entry.after) and self._suits(entry, with_files)):
+            if not (self._suits(entry, with_files) and self._index.awaited.isdisjoint(entry.after)):
                 continue
             calls = find(entry)
             if self._may_wait and None in calls:

@@ -19,6 +19,12 @@ def script_id() -> str:
     return os.environ.get("SWARM_JOB", "") if is_script else ""
 
 
+def call_totals() -> dict[str, int]:
+    """Return how many calls of each series the script has submitted."""
+    with _lock:
+        return dict(_counts)
+
+
 def number_calls(function: str, chunks: list[Chunk]) -> None:
     """Set the `series` and `ordinal` of chunks that the program has just submitted."""
     from swarm.adapter.reruns import checkpoint_digest  # only submitted scripts load it

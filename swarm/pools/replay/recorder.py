@@ -11,17 +11,19 @@ from typing import IO, Any, Final, NamedTuple, final
 
 from swarm.adapter.files import HeldWrites
 from swarm.adapter.fingerprints import BY_NAME, DIGEST_BYTES, WITH_GLOBALS, Fingerprints
-from swarm.adapter.replay import TREE_PREFIX, Relocation
-from swarm.adapter.workers import dump_named
+from swarm.adapter.replay import ANY_MODULE, TREE_PREFIX, Relocation, given_variables, module_version
+from swarm.adapter.workers import Name, dump_named
 from swarm.pools import summary
 from swarm.pools.calls import Conflict, NeedsClient
 from swarm.pools.core.state import Batch, Chunk
 from swarm.pools.driver import Driver
 from swarm.pools.remote import Remote
-from swarm.pools.replay.context import Scope, digest_of_scope, sent_scope
+from swarm.pools.replay.context import Context, Scope, digest_of_scope, parts_of_scope, sent_packages
 from swarm.pools.replay.files import inputs_of
 from swarm.pools.replay.matching import Entry, Matching, Run, split_keys
 from swarm.pools.replay.store import Store
+from swarm.pools.replay.tally import VARYING
+from swarm.pools.worker.history import Provenance
 from swarm.pools.worker.task import Reply
 
 _FREE_S: Final = 1.0
@@ -36,10 +38,16 @@ _WAITS_MAX: Final = 10
 
 
 class Ticket(NamedTuple):
-    """The keys of each piece of a batch and its `Entry.context`, as they were when it left."""
+    """What identifies a batch, as it was when it left.
+
+    Attributes:
+        keys: of each piece.
+        own, shared: the context of its own calls, and of all that its worker may have run; None for unknown.
+    """
 
     keys: list[bytes]
-    context: tuple[Scope, bytes]
+    own: Context
+    shared: Context | None
 
 
 @final
@@ -51,7 +59,8 @@ class Recorder:
         self._credit_s, self._credit_bytes = _FREE_S, float(_FREE_BYTES)
         self._changers: frozenset[bytes] | None = frozenset()
         self._scope: tuple[object, Scope] = None, Scope()
-        self._digests: dict[Scope, bytes | NeedsClient] = {}
+        self._contexts: dict[Scope, Context | NeedsClient] = {}
+        self._changes: dict[object, str] = {}
         self._keys: dict[Chunk, bytes] = {}
         self._taken: dict[Chunk, bytearray] = {}
         self._values: dict[Entry, dict[int, Any]] = {}
@@ -60,8 +69,8 @@ class Recorder:
 
     # Recording
 
-    def ticket(self, batch: Batch) -> Ticket | None:
-        """Return what identifies the calls of a batch that was just pickled, None if it gets no record."""
+    def ticket(self, batch: Batch, names: Iterable[Name]) -> Ticket | None:
+        """Return what identifies a batch that was just pickled with some definitions, None if it gets no record."""
         if batch.is_trial or not self._store.is_open:
             return None
         began_s = time.thread_time()
@@ -71,8 +80,11 @@ class Recorder:
             if TREE_PREFIX in str(self._remote.workspace.root.relative_to(self._root)):
                 # The names of its files then contain the folder of this attempt.
                 raise NeedsClient("the script is given a folder of its node")
-            scope = self._sent_scope()
-            return Ticket(self._keys_of(batch.calls), (scope, self._digest(scope)))
+            scope, shared = self._sent_scope(), None
+            own = self._context(scope._replace(names=tuple(sorted(names))))
+            with contextlib.suppress(NeedsClient):
+                shared = self._context(scope)
+            return Ticket(self._keys_of(batch.calls), own, shared)
         except (Exception, NeedsClient) as error:
             self._note_obstacle(batch, error)
             return None
@@ -85,6 +97,8 @@ class Recorder:
         """Record a batch that has just arrived. Its commit may have to wait long for earlier calls."""
         self._credit_s += _SHARE * reply.seconds
         self._credit_bytes += _BYTES_PER_S * reply.seconds
+        for chunk, start, count in batch.calls:
+            self._store.tally.on_computed(chunk.series, [(chunk.ordinal + start, count)])
         provenance = reply.provenance
         sent = zip(ticket.keys if ticket else (), values, strict=False)
         keys = b"".join([some[: len(done) * DIGEST_BYTES] for some, done in sent])
@@ -96,10 +110,8 @@ class Recorder:
             inputs = inputs_of(self._root, reply.record.footprint, provenance, appended)
             if ticket is not None:
                 entry = self._entry(batch, reply, keys, list(map(len, values)))
-                entry.context, entry.is_pure = (
-                    ticket.context,
-                    not (writes.names() or reply.output or entry.shape),
-                )
+                entry.context = _context_of(ticket, provenance, batch.node.name)
+                entry.is_pure = not (writes.names() or reply.output or entry.shape)
                 self._add(entry, inputs, self._portable(reply, values), writes)
         except (Exception, NeedsClient) as error:
             if not writes.is_discarded:
@@ -148,6 +160,8 @@ class Recorder:
 
     def _note_obstacle(self, batch: Batch, why: object) -> None:
         """Say it once, unless it is only each worker's first batch, which often loads something."""
+        for chunk, start, size in batch.calls:
+            self._store.tally.on_computed(chunk.series, [(chunk.ordinal + start, size)], str(why))
         name, nodes = batch.function.name, list(self._pool.scheduler.backlog.nodes.values())
         count = self._obstacles[name] = self._obstacles.get(name, 0) + 1
         if count > 2 * sum([one.slots for one in nodes]) and not self._pool.is_stopped:
@@ -157,7 +171,8 @@ class Recorder:
     # Identity
 
     def _keys_of(self, calls: Iterable[tuple[Chunk, int, int]]) -> list[bytes]:
-        prints = Fingerprints(str(self._root), WITH_GLOBALS if self._pool.standby is None else BY_NAME)
+        depth = WITH_GLOBALS if self._pool.standby is None else BY_NAME
+        prints = Fingerprints(str(self._root), depth, across_edits=not self._store.began_in_0_6)
 
         def keys_of(chunk: Chunk, start: int, count: int) -> bytes:
             def digest(function: Any, items: Sequence[Any]) -> bytes:
@@ -170,27 +185,48 @@ class Recorder:
 
     def _sent_scope(self) -> Scope:
         remote, standby = self._remote, self._pool.standby
-        names, unchecked, environ = sent = remote.sent()
+        names, _, environ = sent = remote.sent()
         if sent != self._scope[0]:
-            scope = Scope() if standby is None else standby.call(sent_scope, sorted(names))
-            self._scope = (names, unchecked, environ), scope._replace(environ=tuple(sorted(environ)))
+            packages = () if standby is None else standby.call(sent_packages)
+            self._scope = sent, Scope(tuple(sorted(names)), (), packages, tuple(sorted(environ)))
         return self._scope[1]
 
-    def _digest(self, scope: Scope) -> bytes:
-        """Return that of what workers get, within a scope of any attempt; raises NeedsClient."""
-        if scope not in self._digests:
+    def _context(self, scope: Scope) -> Context:
+        """Return what workers get now, within a scope of any attempt; raises NeedsClient."""
+        if scope not in self._contexts:
             standby, root = self._pool.standby, str(self._root)
             try:
                 self._remote.include(set(scope.names), set(scope.packages))
-                inner = b"" if standby is None else standby.call(digest_of_scope, scope, root)
-                self._digests[scope] = Fingerprints(root, BY_NAME).of(
-                    self._remote.process(scope.environ), inner
-                )
+                parts = [] if standby is None else standby.call(parts_of_scope, scope, root)
+                process = Fingerprints(root, BY_NAME).of((self._remote.process(scope.environ), given_variables()))
+                parts.append(("an environment variable, or the script's folder or arguments", process))
+                self._contexts[scope] = Context(scope, tuple(parts))
             except NeedsClient as reason:
-                self._digests[scope] = reason
-        if isinstance(digest := self._digests[scope], NeedsClient):
-            raise digest.with_traceback(None)
-        return digest
+                self._contexts[scope] = reason
+        if isinstance(context := self._contexts[scope], NeedsClient):
+            raise context.with_traceback(None)
+        return context
+
+    def _change_of(self, context: Context) -> str:
+        """Return what differs from the context of a record, "" if nothing does; raises NeedsClient."""
+        for name, version in sorted(context.modules):
+            if module_version(name) != version:
+                return "packages have changed" if name == ANY_MODULE else f"the module {name!r} has changed"
+        # The script may now give settings to a package that only its calls had imported.
+        packages = tuple(sorted({*context.scope.packages, *[name for name, _ in context.modules]}))
+        before, now = dict(context.parts), dict(self._context(context.scope._replace(packages=packages)).parts)
+        for part in [*[one for one in before if one in now], *sorted(before.keys() ^ now.keys())]:
+            if before.get(part) != now.get(part):
+                return f"{part} has changed" + f" ({VARYING})" * (not part.startswith("the definition"))
+        changed = [one for one in context.programs if (context.node, one) in self._store.changed_programs]
+        return min(changed).change() if changed else ""
+
+    def _change_since_0_6(self, scope: Scope, digest: bytes) -> str:
+        standby, root = self._pool.standby, str(self._root)
+        self._remote.include(set(scope.names), set(scope.packages))
+        inner = b"" if standby is None else standby.call(digest_of_scope, scope, root)
+        is_same = Fingerprints(root, BY_NAME).of(self._remote.process(scope.environ), inner) == digest
+        return "" if is_same else f"a global or a setting has changed ({VARYING})"
 
     # Replaying
 
@@ -227,6 +263,14 @@ class Recorder:
             self._values[entry] = values
         return Reply(output=output, record=record), taken
 
+    def on_replayed(self, entry: Entry, runs: list[Run], conflict: object = None) -> None:
+        """Take a record that was committed, or why it was not."""
+        if conflict is not None:
+            self._store.tally.on_rejected(entry.series, entry.runs, str(conflict))
+            return
+        self._store.tally.on_reused(entry.series, [(one.chunk.ordinal + one.start, one.size) for one in runs])
+        summary.say("reusing the finished calls of an earlier run")  # the count follows when the script ends
+
     def _load(self, body: IO[bytes], writes: HeldWrites) -> tuple[dict[int, Any], list[tuple[int, Any]]]:
         root, results, output = pickle.load(body)
         writes.load(body, self._root)
@@ -241,13 +285,31 @@ class Recorder:
         return record._replace(footprint=record.footprint._replace(seen=seen))
 
     def _suits(self, entry: Entry, with_files: bool) -> bool:
-        with contextlib.suppress(Exception, NeedsClient):
-            if with_files:
+        try:
+            if (context := entry.context) not in self._changes:
+                is_current = isinstance(context, Context)
+                self._changes[context] = self._change_of(context) if is_current else self._change_since_0_6(*context)
+            if not (change := self._changes[context]) and with_files:
                 with self._store.body_of(entry) as file:
                     inputs, record = pickle.load(file)
                 inputs._replace(continued=()).present(self._root, record.footprint.seen)
-            return bool(self._digest(entry.context[0]) == entry.context[1])
-        return False
+        except (Exception, NeedsClient) as error:
+            change = str(error) or repr(error)
+            self._changes.setdefault(entry.context, change)
+        if not (change or self._store.index.awaited.isdisjoint(entry.after)):
+            change = "they followed other calls that had changed their worker's globals"
+        if change:
+            self._store.tally.on_rejected(entry.series, entry.runs, change)
+        return not change
+
+
+def _context_of(ticket: Ticket, provenance: Provenance, node: str) -> Context:
+    """Return that of a batch that has ended; raises NeedsClient."""
+    if (context := ticket.shared if provenance.follows_change else ticket.own) is None:
+        raise NeedsClient("other calls change its worker's globals")
+    names = [*provenance.modules, *[ANY_MODULE] * provenance.starts_python]
+    modules = frozenset([(name, version) for name in names if (version := module_version(name)) is not None])
+    return context._replace(modules=modules, node=node, programs=provenance.programs)
 
 
 def _relocated(moved: Relocation, content: Any) -> Any:

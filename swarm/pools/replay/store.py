@@ -20,17 +20,20 @@ from typing import IO, Final, final
 
 import swarm
 from swarm.adapter import make_private
-from swarm.adapter.replay import Journal
+from swarm.adapter.replay import Journal, NodeFile
 from swarm.pools import summary
 from swarm.pools.options import may_spread
+from swarm.pools.replay.context import Context
 from swarm.pools.replay.matching import Entry, Index
-from swarm.pools.replay.order import script_id
+from swarm.pools.replay.order import call_totals, script_id
+from swarm.pools.replay.tally import Tally
 
 BYTES_MAX: Final = 1024**3
 CALLS_MAX: Final = 2_000_000
 """Of all attempts together."""
 _DISK_SHARE: Final = 8
-_FORMAT: Final = 2
+_FORMAT_0_6: Final = 2
+_FORMAT: Final = 3
 """Raise it when a record or a fingerprint changes: the nodes may be upgraded between two attempts."""
 _FRAME: Final = struct.Struct("<BQQ")
 _SEGMENT_BYTES: Final = 1024 * 1024
@@ -49,6 +52,8 @@ class Store:
     Attributes:
         index: the earlier records that have not been used.
         is_open: whether it takes new ones.
+        tally: what has become of each call.
+        began_in_0_6: whether that release has written records. All keys are then made as it made them.
     """
 
     def __init__(self, journal: Journal, bytes_max: int) -> None:
@@ -61,9 +66,21 @@ class Store:
             threading.Event(),
         )
         self._sent = self._end = 0
+        self.tally, self.began_in_0_6, self._programs = Tally(), False, set[tuple[str, NodeFile]]()
         for segments in journal.earlier():
             self._load(segments)
         threading.Thread(target=self._keep_sending, name="swarm journal", daemon=True).start()
+
+    @functools.cached_property
+    def changed_programs(self) -> set[tuple[str, NodeFile]]:
+        """Those of the earlier records, with their nodes. Its first use asks them, and raises SwarmError."""
+        return self._journal.changed(self._programs)
+
+    def report(self) -> None:
+        """Say how many calls were reused, and why the others were not."""
+        if may_spread() and (totals := call_totals()):
+            line = self.tally.line(totals, summary.reasons.get(summary.OBSTACLE, ""))
+            summary.say(line + "; the records of swarm 0.6.0 name no programs or packages" * self.began_in_0_6)
 
     @contextlib.contextmanager
     def body_of(self, entry: Entry) -> Iterator[IO[bytes]]:
@@ -113,11 +130,15 @@ class Store:
         while file.seek(at) + _FRAME.size <= end:
             layout, head_bytes, body_bytes = _FRAME.unpack(file.read(_FRAME.size))
             at += _FRAME.size + head_bytes + body_bytes
-            if layout != _FORMAT or at > end:  # the attempt has ended in the middle of a record
+            if layout not in (_FORMAT_0_6, _FORMAT) or at > end:  # the attempt has ended in mid-record
                 return
             entry = pickle.loads(file.read(head_bytes))
             entry.offset, self._call_count = at - body_bytes, self._call_count + entry.count
             self.index.add(entry)
+            self.tally.on_loaded(entry.series, entry.runs)
+            self.began_in_0_6 |= layout == _FORMAT_0_6
+            if isinstance(context := entry.context, Context):
+                self._programs.update([(context.node, one) for one in context.programs])
 
     def _keep_sending(self) -> None:
         began_s = time.monotonic()
@@ -160,6 +181,8 @@ def _opened() -> Store | None:
         # On a connection of its own, no batch waits behind a segment, and the program cannot close it.
         journal = Journal(make_private(swarm.connect(output=False)), script_id())
         store = Store(journal, min(BYTES_MAX, shutil.disk_usage(".").free // _DISK_SHARE))
+        if store.index.left or journal.is_restart():
+            atexit.register(store.report)
     except (swarm.SwarmError, OSError) as error:
         summary.say(f"calls are not recorded, so a restart will repeat them: {error}")
         return None

@@ -5,16 +5,19 @@ from __future__ import annotations
 import functools
 import gc
 import math
+import os
 import time
 from collections.abc import Sequence
 from types import ModuleType
 from typing import Any, Final, NamedTuple, final
 
 from swarm.adapter import confinement
+from swarm.adapter.traces import NodeFile, programs_of, uses_packages
 from swarm.pools.sharing import digest_of, is_immutable
 from swarm.pools.snapshot.libraries.changes import Change, find, states_at
 from swarm.pools.snapshot.libraries.object_graph import STATE, package_of
 from swarm.pools.worker.generators import Generators, is_shared_generator
+from swarm.pools.worker.imports import Imports
 from swarm.pools.worker.state import globals_digest
 
 _CACHED: Final = type(functools.cache(len))
@@ -31,7 +34,11 @@ class Provenance(NamedTuple):
         obstacle: why there must be none.
         changes_worker, follows_change: whether it has changed the globals, and whether an earlier batch has.
         changes_arguments: its results depend on where its chunks begin and end.
-        versions, listed: what the worker may remember of files that earlier batches have read.
+        versions, listed: what the worker may remember of files that earlier batches have read or looked for.
+        tested: those of `versions` whose content it has not seen.
+        programs: what this batch has started or lacked on the node, and what its worker may remember of that.
+        modules: those that the worker has imported or tried to; only the top-level ones of installed packages.
+        starts_python: whether a child may have imported any others.
     """
 
     obstacle: str
@@ -40,6 +47,10 @@ class Provenance(NamedTuple):
     changes_arguments: bool
     versions: dict[str, tuple[int, ...]]
     listed: dict[str, frozenset[str]]
+    tested: frozenset[str] = frozenset()
+    programs: frozenset[NodeFile] = frozenset()
+    modules: frozenset[str] = frozenset()
+    starts_python: bool = False
 
 
 @final
@@ -55,6 +66,8 @@ class History:
         self._owner: object = None
         self._changed_pools: set[int] = set()
         self._credit_s, self._lasting_obstacle = _FREE_S, ""
+        self._read, self._programs, self._starts_python = set[str](), frozenset[NodeFile](), False
+        self._imports = Imports()
         self.begin()
 
     def begin(self) -> None:
@@ -111,10 +124,17 @@ class History:
             self.changes_arguments,
             dict(self._versions),
             dict(self._listed),
+            frozenset(self._versions.keys() - self._read),
+            self._programs | programs_of(footprint.trace, os.get_exec_path()),
+            self._imports.names(),
+            self._starts_python or uses_packages(footprint.trace),
         )
         self._changed_pools.update([pool] * is_changed)
         if (self._is_first or self._has_stored or has_set_up) and not self._lasting_obstacle:
-            names = (seen.read & seen.versions.keys()) - seen.written
+            self._programs, self._starts_python = found.programs, found.starts_python
+            # A mere test must not replace the version whose content the worker has.
+            names = seen.versions.keys() - seen.written - (self._read - seen.read)
+            self._read |= seen.read & names
             self._versions |= {name: seen.versions[name] for name in names}
             self._listed |= {name: one for name, one in seen.listed.items() if name in seen.versions}
             if len(self._versions) > _INHERITED_MAX:

@@ -7,17 +7,20 @@ Pythons makes digests differ, never agree.
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import enum
 import functools
 import hashlib
+import inspect
 import io
 import itertools
 import marshal
 import os
 import pickle
+import re
 import sys
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from types import CodeType, FunctionType, GetSetDescriptorType, MemberDescriptorType, ModuleType
 from typing import Any, Final, final
 
@@ -65,9 +68,12 @@ class Fingerprints:
         root: the program's folder.
         depth: `BY_NAME`, `WITHOUT_GLOBALS` or `WITH_GLOBALS`.
         reduce: is asked first how to take an object apart.
+        across_edits: whether the program's text may differ between the runs. Line numbers then do not count,
+            while docstrings, the annotations of classes and the options of dataclasses do.
     """
 
-    def __init__(self, root: str, depth: int, reduce: Callable[[Any], Any] | None = None) -> None:
+    def __init__(self, root: str, depth: int, reduce: Callable[[Any], Any] | None = None, across_edits: bool = False) -> None:
+        self._across_edits = across_edits
         LOCAL_MODULES.names()
         self._root, self._mark, self._depth = root, os.fsencode(root), depth
         self._pickler = ByValuePickler(io.BytesIO(), 5, "", None)
@@ -81,6 +87,11 @@ class Fingerprints:
         """Return the digest of a value and of an earlier digest; raises whatever pickling does."""
         self._seen = {}
         return _digest(key + self._encode(value))
+
+    def of_each(self, values: Iterable[object]) -> list[bytes]:
+        """Return a digest of each value, which also tells what it shares with the earlier ones."""
+        self._seen = {}
+        return [_digest(self._encode(one)) for one in values]
 
     def _encode(self, item: Any) -> bytes:
         kind = type(item)
@@ -127,7 +138,7 @@ class Fingerprints:
             return (("array", repr(item.dtype.descr), item.shape, item.flags.f_contiguous, content),)
         if kind is CodeType:
             if piece := piece_of(item):
-                return (("source", piece.text, piece.line, piece.class_name),)
+                return (("source", piece.text, 0 if self._across_edits else piece.line, piece.class_name),)
             return "code", item.co_code, item.co_consts, item.co_names, item.co_varnames, item.co_argcount
         if kind is object and self._depth != WITHOUT_GLOBALS:
             raise pickle.PicklingError("an `object()` has nothing but its identity")
@@ -159,7 +170,7 @@ class Fingerprints:
         if is_given or (self._depth == BY_NAME and "<" not in item.__qualname__):
             return (label,)
         if isinstance(item, type):
-            return label, type(item), item.__bases__, _members(item)
+            return label, type(item), item.__bases__, _members(item), *(_declared(item) if self._across_edits else ())
         if type(item) is _CACHED:
             return label, item.__wrapped__
         known, used = item.__globals__, {}
@@ -194,6 +205,22 @@ def _is_flat(item: Any) -> bool:
 
 def _counted(variables: Any) -> tuple[tuple[str, Any], ...]:
     return tuple([(name, variables[name]) for name in sorted(variables.keys() - _OF_PYTHON)])
+
+
+def _declared(kind: Any) -> tuple[object, ...]:
+    """Return what `_members` leaves out, and only an edit can change."""
+    options, fields = vars(kind).get("__dataclass_params__"), vars(kind).get("__dataclass_fields__", {})
+    text, annotations = vars(kind).get("__doc__"), dict[str, Any]()
+    with contextlib.suppress(NameError):  # Python 3.14 evaluates them only now
+        annotations = inspect.get_annotations(kind)
+    is_written = isinstance(text, str) and not text.startswith(f"{kind.__name__}(")
+    return (
+        text.split() if is_written else None,
+        # Only words, since the modules of the standard library's types differ between Pythons.
+        [(name, re.sub(r"\b[a-z_]\w*\.| at 0x\w+", "", repr(one))) for name, one in annotations.items()],
+        [getattr(options, name, None) for name in ("init", "repr", "eq", "order", "unsafe_hash", "frozen")],
+        [(one.init, one.repr, one.hash, one.compare, one.kw_only is True, dict(one.metadata)) for one in fields.values()],
+    )
 
 
 def _members(kind: Any) -> object:

@@ -1,0 +1,1 @@
+"""Deciding which finished work of an earlier job or attempt still counts."""

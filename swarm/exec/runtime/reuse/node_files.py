@@ -1,0 +1,90 @@
+"""The programs and files of its node that some work has used, in a form that nodes can check later."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+from pathlib import Path
+from typing import NamedTuple
+
+from swarm.exec.runtime.packages.import_hook import SETTINGS
+from swarm.workspace.tracing.builds import build_of
+from swarm.workspace.tracing.trace import Program, Trace
+
+
+class NodeFile(NamedTuple):
+    """A program, or any other path outside the work's folders.
+
+    Attributes:
+        name: of a program; else an absolute path.
+        search: the folders in which a program was looked for, as in PATH; "" for any other path.
+        version: a program's build, or as :func:`version_at` returns it; "" if there was none.
+    """
+
+    name: str
+    search: str
+    version: str
+
+    def change(self) -> str:
+        """Return the reason to give if it is no longer so."""
+        what = f"the program {self.name!r}" if self.search else repr(self.name)
+        return f"{what} has changed, or its node is away"
+
+
+def programs_of(trace: Trace, search: list[str]) -> frozenset[NodeFile]:
+    """Return the installed programs that some work has started or lacked, given the folders of its PATH."""
+    folders = [one for one in search if one.startswith("/") and not _is_sent(one)]
+    found, whole = set[NodeFile](), os.pathsep.join(folders)
+    for one in trace.programs:
+        if one.path.startswith("/") and not (_is_sent(one.path) or _is_own_python(one)):
+            folder, name = os.path.split(one.path)
+            # Then a new program in an earlier folder is a change too.
+            is_searched = _build_in(one.name, whole) == one.build
+            found.add(NodeFile(one.name, whole, one.build) if is_searched else NodeFile(name, folder, one.build))
+    for folder, name in [os.path.split(one.name) for one in trace.missing]:
+        if folder[:1] in ("", "/"):
+            found.add(NodeFile(name, folder or whole, ""))
+    return frozenset(found)
+
+
+def uses_packages(trace: Trace) -> bool:
+    """Return whether some work has started a Python, or a program that came with a package."""
+    return any(
+        [one.name.startswith("python") or _is_sent(one.path) or _is_own_python(one) for one in trace.programs]
+    )
+
+
+def version_at(path: str) -> str:
+    """Return what tells the versions of a file or folder apart, "" if there is none."""
+    try:
+        status = Path(path).stat()
+    except OSError:
+        return ""
+    return f"{status.st_size}-{status.st_mtime_ns}"
+
+
+def present_versions(files: list[tuple[str, str]]) -> tuple[list[tuple[str, str]], str]:
+    """Be the task that answers for the name and search of each `NodeFile`, as `NodeCalls` expects it.
+
+    Each gets two versions: where the work has looked, and where work on this node would look.
+    """
+    return [
+        (_build_in(name, search), _build_in(name, None if os.pathsep in search else search))
+        if search
+        else (version_at(name), version_at(name))
+        for name, search in files
+    ], ""
+
+
+def _build_in(name: str, search: str | None) -> str:
+    return build_of(shutil.which(name, path=search) or "")
+
+
+def _is_sent(path: str) -> bool:
+    """Return whether a path is in the virtual environment of the job, which may be gone later."""
+    return path.startswith(f"{sys.prefix}/") and Path(sys.prefix, SETTINGS).exists()
+
+
+def _is_own_python(program: Program) -> bool:
+    return os.path.realpath(program.path) == os.path.realpath(sys.executable)

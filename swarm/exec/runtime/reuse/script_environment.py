@@ -1,0 +1,76 @@
+"""The variables and module versions that a submitted script was given, whichever node it runs on."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import re
+import sys
+import zlib
+from pathlib import Path
+from typing import Final
+
+from swarm.exec.ipc.environment import INHERITED_VARIABLE, Description, described
+from swarm.exec.runtime.packages.import_hook import METADATA, SETTINGS, read_marshalled
+from swarm.packages.catalog import CATALOG_VARIABLE
+from swarm.packages.installed import OF_SWARM, Installed, header
+from swarm.packages.platforms import installed_folders
+from swarm.wire.facts import digest_of
+
+ANY_MODULE: Final = "*"
+"""Stands for the imports of a child process, which are not known."""
+
+
+def given_variables() -> list[tuple[str, str]]:
+    """Return the user's variables that came with the job."""
+    return sorted([one for one in _description().variables.items() if not one[0].startswith("SWARM_")])
+
+
+@functools.cache
+def module_version(name: str) -> str | None:
+    """Return the version of a module's distribution, or a digest of the user's own module; it loads neither.
+
+    It is "" if there is no such module, and None for what swarm itself runs on.
+    """
+    if name == ANY_MODULE:
+        given = _description()
+        packages = given.variables.get(CATALOG_VARIABLE) or sorted(_versions().items())
+        return digest_of(ascii((packages, given.requirements, given.modules)).encode()).hex()
+    version, place = _versions().get(name.partition(".")[0], ""), name.replace(".", "/")
+    for folder in [one for one in map(str, sys.path) if version is not None and "-packages" not in one]:
+        for path in (Path(folder, place, "__init__.py"), Path(folder, f"{place}.py")):
+            with contextlib.suppress(OSError):
+                return digest_of(path.read_bytes()).hex()
+    return version
+
+
+@functools.cache
+def _description() -> Description:
+    folder = os.environ.get(INHERITED_VARIABLE)
+    return described(Path(folder, "description").read_bytes()) if folder else Description({}, b"", [], [])
+
+
+@functools.cache
+def _versions() -> dict[str, str | None]:
+    """Return those of the top-level modules that are installed, or that arrive when they are imported."""
+    owners: dict[str, dict[str, str]] = {}
+    for name, (version, folder) in installed_folders(sys.path).items():
+        one = Installed(name, version, folder)
+        # What is built from a folder changes without its version.
+        sources = re.findall(r"(?m)^\w.*\.py,.*$", one.record) if one.text("direct_url.json") else []
+        content = digest_of(ascii(sorted(sources)).encode()).hex() if sources else ""
+        for module in {*re.findall(r"(?m)^(\w+)[/.]", one.record), *one.text("top_level.txt").split()}:
+            owners.setdefault(module, {})[name] = version + content
+    with contextlib.suppress(FileNotFoundError):  # the node has all that the client has
+        settings, texts = read_marshalled(sys.prefix, SETTINGS), read_marshalled(sys.prefix, METADATA)
+        for module, names in settings["pending"].items():
+            for name in names:
+                files, version = texts.get(name, {}), settings["source"]
+                if files.get("METADATA") and not (module in settings["editable"] or "direct_url.json" in files):
+                    version = "".join(header(zlib.decompress(files["METADATA"]).decode(), "Version"))
+                owners.setdefault(module.partition(".")[0], {})[name] = version
+    return {
+        module: None if any([name in OF_SWARM for name in some]) else " ".join(sorted(some.values()))
+        for module, some in owners.items()
+    }
