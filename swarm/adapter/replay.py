@@ -3,10 +3,18 @@
 from __future__ import annotations
 
 from swarm.client.management.journal import Journal
-from swarm.exec.runtime.reuse.node_files import NodeFile
 from swarm.exec.runtime.reuse.script_environment import ANY_MODULE, given_variables, module_version
 from swarm.trees.originals import digest_and_size
 from swarm.workspace.observations import version_at
 from swarm.workspace.paths import TREE_PREFIX, Relocation
 
-__all__ = ["ANY_MODULE", "TREE_PREFIX", "Journal", "NodeFile", "Relocation", "digest_and_size", "given_variables", "module_version", "version_at"]
+__all__ = [
+    "ANY_MODULE",
+    "TREE_PREFIX",
+    "Journal",
+    "Relocation",
+    "digest_and_size",
+    "given_variables",
+    "module_version",
+    "version_at",
+]

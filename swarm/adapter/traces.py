@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from swarm.exec.runtime.reuse.node_files import NodeFile, programs_of, uses_packages
 from swarm.workspace.tracing.builds import absent_here, build_of
 from swarm.workspace.tracing.judge import DENIED, FAILED, LEFT_ALIVE, MISSING, UNKNOWN_CALL, Doubt, judge
 from swarm.workspace.tracing.trace import Child, Missing, Program, Trace
@@ -15,9 +16,12 @@ __all__ = [
     "Child",
     "Doubt",
     "Missing",
+    "NodeFile",
     "Program",
     "Trace",
     "absent_here",
     "build_of",
     "judge",
+    "programs_of",
+    "uses_packages",
 ]

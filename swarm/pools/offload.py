@@ -173,6 +173,11 @@ class Offload:
         attempt.writes, (entry, runs) = HeldWrites(), batch.record
         attempt.reply, attempt.values = self._recorder.restore(entry, runs, attempt.writes)
 
+    def _on_replayed(self, batch: Batch, conflict: NeedsClient | None) -> None:
+        if self._recorder is not None and batch.record is not None:
+            entry, runs = batch.record
+            self._recorder.on_replayed(entry, runs, conflict)
+
     def _rows(self) -> list[tuple[str, str, int]]:
         try:
             self._session = current_session()
@@ -224,7 +229,7 @@ class Offload:
                 summary.say(f"{_name_of(batch)} fails here with {piece.error!r}, so nodes get one try")
         try:
             attempt.payload = attempt.payload or self._remote.payload(batch)
-            attempt.ticket = self._recorder.ticket(batch) if self._recorder else None
+            attempt.ticket = self._recorder.ticket(batch, attempt.payload.names) if self._recorder else None
             is_fresh = attempt.check is not None and attempt.check.needs_new_process()
             version = attempt.version or self._current_version()
             with holding_writes() as attempt.writes:
@@ -337,7 +342,9 @@ class Offload:
                 self._committer.commit(
                     attempt.reply.record, attempt.writes, self._scheduler.backlog.limit == 1
                 )
+                self._on_replayed(batch, None)
             except NeedsClient as reason:
+                self._on_replayed(batch, reason)
                 self._fail(batch, cause_of(reason), reason)
                 return
             except Exception as error:  # some files may be in place, so nothing runs again

@@ -37,11 +37,12 @@ _pool_numbers: Final = itertools.count(1)
 
 
 class Payload(NamedTuple):
-    """The pickled calls of a batch; see `Order`."""
+    """The pickled calls of a batch (see `Order`), and the program's definitions that they name."""
 
     pieces: list[tuple[Any, ...]]
     parts: list[bytes]
     python: str
+    names: set[Name]
 
 
 @final
@@ -85,11 +86,13 @@ class Remote:
     def payload(self, batch: Batch) -> Payload:
         """Pickle the calls of a batch, each piece apart so that it gets copies of its own."""
         pieces, parts, pythons = list[tuple[Any, ...]](), dict[bytes, int](), {""}
+        names: set[Name] = set()
         functions: dict[int, tuple[object, list[list[bytes | int]]]] = {}
 
         def dump(value: object) -> list[list[bytes | int]]:
             pickled = dump_named(value, inspector := Inspector(), script_by_value=self._standby is None)
             pythons.add(self._check(inspector.mentions(pickled.data), pickled.python))
+            names.update(pickled.names)
             self.include(pickled.names, packages_in(pickled.data) if batch.is_trial else set())
             return [
                 [
@@ -122,7 +125,7 @@ class Remote:
         python = ""
         for one in pythons:
             python = stricter_python(python, one)
-        return Payload(pieces, list(parts), python)
+        return Payload(pieces, list(parts), python, names)
 
     def submit(
         self, session: Session, batch: Batch, payload: Payload, version: Any, is_fresh: bool

@@ -37,9 +37,13 @@ def changed_files(mesh: Mesh, used: Collection[tuple[str, NodeFile]]) -> set[tup
 def _ask_nodes(mesh: Mesh, asked: list[tuple[str, str]]) -> dict[str, dict[tuple[str, str], tuple[str, str]]]:
     calls, nodes, ended = NodeCalls(mesh, _ANSWER_S), mesh.nodes(), dict[str, tuple[Any, str]]()
     with mesh.open_job("check of programs", auxiliary=True) as job:
-        calls.submit_each(nodes, lambda node: job.submit(call_on(node, "check", present_versions, asked)), LEVEL_0_7)
+        calls.submit_each(
+            nodes, lambda node: job.submit(call_on(node, "check", present_versions, asked)), LEVEL_0_7
+        )
         while calls.open:
             ended |= calls.take_ended()
         job.close(cancel=calls.has_cancelled)
     names = {node["id"]: node["name"] for node in nodes}
-    return {names[node]: dict(zip(asked, found, strict=True)) for node, (found, why) in ended.items() if not why}
+    return {
+        names[node]: dict(zip(asked, found, strict=True)) for node, (found, why) in ended.items() if not why
+    }

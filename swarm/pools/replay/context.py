@@ -15,7 +15,7 @@ from swarm.pools.snapshot.libraries.object_graph import STATE, package_of
 from swarm.pools.worker.generators import is_shared_generator
 
 if TYPE_CHECKING:
-    from swarm.adapter.replay import NodeFile
+    from swarm.adapter.traces import NodeFile
 
 _DEFINITIONS: Final = (type, FunctionType, type(functools.cache(len)))
 

@@ -73,7 +73,11 @@ def inputs_of(root: Path, footprint: Footprint, provenance: Provenance, appended
             for name, one in seen.versions.items()
             if one[1:]
         },
-        {name: _content(root / name, one, name not in provenance.tested) for name, one in provenance.versions.items() if name not in provenance.listed},
+        {
+            name: _content(root / name, one, name not in provenance.tested)
+            for name, one in provenance.versions.items()
+            if name not in provenance.listed
+        },
         provenance.listed,
         frozenset(appended - footprint.begun),
         frozenset(current),

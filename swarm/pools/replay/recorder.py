@@ -198,7 +198,9 @@ class Recorder:
             try:
                 self._remote.include(set(scope.names), set(scope.packages))
                 parts = [] if standby is None else standby.call(parts_of_scope, scope, root)
-                process = Fingerprints(root, BY_NAME).of((self._remote.process(scope.environ), given_variables()))
+                process = Fingerprints(root, BY_NAME).of(
+                    (self._remote.process(scope.environ), given_variables())
+                )
                 parts.append(("an environment variable, or the script's folder or arguments", process))
                 self._contexts[scope] = Context(scope, tuple(parts))
             except NeedsClient as reason:
@@ -214,7 +216,10 @@ class Recorder:
                 return "packages have changed" if name == ANY_MODULE else f"the module {name!r} has changed"
         # The script may now give settings to a package that only its calls had imported.
         packages = tuple(sorted({*context.scope.packages, *[name for name, _ in context.modules]}))
-        before, now = dict(context.parts), dict(self._context(context.scope._replace(packages=packages)).parts)
+        before, now = (
+            dict(context.parts),
+            dict(self._context(context.scope._replace(packages=packages)).parts),
+        )
         for part in [*[one for one in before if one in now], *sorted(before.keys() ^ now.keys())]:
             if before.get(part) != now.get(part):
                 return f"{part} has changed" + f" ({VARYING})" * (not part.startswith("the definition"))
@@ -288,7 +293,9 @@ class Recorder:
         try:
             if (context := entry.context) not in self._changes:
                 is_current = isinstance(context, Context)
-                self._changes[context] = self._change_of(context) if is_current else self._change_since_0_6(*context)
+                self._changes[context] = (
+                    self._change_of(context) if is_current else self._change_since_0_6(*context)
+                )
             if not (change := self._changes[context]) and with_files:
                 with self._store.body_of(entry) as file:
                     inputs, record = pickle.load(file)

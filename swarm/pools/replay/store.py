@@ -20,7 +20,8 @@ from typing import IO, Final, final
 
 import swarm
 from swarm.adapter import make_private
-from swarm.adapter.replay import Journal, NodeFile
+from swarm.adapter.replay import Journal
+from swarm.adapter.traces import NodeFile
 from swarm.pools import summary
 from swarm.pools.options import may_spread
 from swarm.pools.replay.context import Context
@@ -80,7 +81,9 @@ class Store:
         """Say how many calls were reused, and why the others were not."""
         if may_spread() and (totals := call_totals()):
             line = self.tally.line(totals, summary.reasons.get(summary.OBSTACLE, ""))
-            summary.say(line + "; the records of swarm 0.6.0 name no programs or packages" * self.began_in_0_6)
+            summary.say(
+                line + "; the records of swarm 0.6.0 name no programs or packages" * self.began_in_0_6
+            )
 
     @contextlib.contextmanager
     def body_of(self, entry: Entry) -> Iterator[IO[bytes]]:

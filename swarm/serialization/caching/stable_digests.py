@@ -72,7 +72,9 @@ class Fingerprints:
             while docstrings, the annotations of classes and the options of dataclasses do.
     """
 
-    def __init__(self, root: str, depth: int, reduce: Callable[[Any], Any] | None = None, across_edits: bool = False) -> None:
+    def __init__(
+        self, root: str, depth: int, reduce: Callable[[Any], Any] | None = None, across_edits: bool = False
+    ) -> None:
         self._across_edits = across_edits
         LOCAL_MODULES.names()
         self._root, self._mark, self._depth = root, os.fsencode(root), depth
@@ -170,7 +172,13 @@ class Fingerprints:
         if is_given or (self._depth == BY_NAME and "<" not in item.__qualname__):
             return (label,)
         if isinstance(item, type):
-            return label, type(item), item.__bases__, _members(item), *(_declared(item) if self._across_edits else ())
+            return (
+                label,
+                type(item),
+                item.__bases__,
+                _members(item),
+                *(_declared(item) if self._across_edits else ()),
+            )
         if type(item) is _CACHED:
             return label, item.__wrapped__
         known, used = item.__globals__, {}
@@ -219,7 +227,10 @@ def _declared(kind: Any) -> tuple[object, ...]:
         # Only words, since the modules of the standard library's types differ between Pythons.
         [(name, re.sub(r"\b[a-z_]\w*\.| at 0x\w+", "", repr(one))) for name, one in annotations.items()],
         [getattr(options, name, None) for name in ("init", "repr", "eq", "order", "unsafe_hash", "frozen")],
-        [(one.init, one.repr, one.hash, one.compare, one.kw_only is True, dict(one.metadata)) for one in fields.values()],
+        [
+            (one.init, one.repr, one.hash, one.compare, one.kw_only is True, dict(one.metadata))
+            for one in fields.values()
+        ],
     )
 
 

@@ -41,7 +41,9 @@ def programs_of(trace: Trace, search: list[str]) -> frozenset[NodeFile]:
             folder, name = os.path.split(one.path)
             # Then a new program in an earlier folder is a change too.
             is_searched = _build_in(one.name, whole) == one.build
-            found.add(NodeFile(one.name, whole, one.build) if is_searched else NodeFile(name, folder, one.build))
+            found.add(
+                NodeFile(one.name, whole, one.build) if is_searched else NodeFile(name, folder, one.build)
+            )
     for folder, name in [os.path.split(one.name) for one in trace.missing]:
         if folder[:1] in ("", "/"):
             found.add(NodeFile(name, folder or whole, ""))

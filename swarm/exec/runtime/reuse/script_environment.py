@@ -14,8 +14,9 @@ from typing import Final
 from swarm.exec.ipc.environment import INHERITED_VARIABLE, Description, described
 from swarm.exec.runtime.packages.import_hook import METADATA, SETTINGS, read_marshalled
 from swarm.packages.catalog import CATALOG_VARIABLE
-from swarm.packages.installed import OF_SWARM, Installed, header
+from swarm.packages.installed import Installed, header
 from swarm.packages.platforms import installed_folders
+from swarm.packages.resolver import OF_SWARM
 from swarm.wire.facts import digest_of
 
 ANY_MODULE: Final = "*"
@@ -67,7 +68,9 @@ def _versions() -> dict[str, str | None]:
         for module, names in settings["pending"].items():
             for name in names:
                 files, version = texts.get(name, {}), settings["source"]
-                if files.get("METADATA") and not (module in settings["editable"] or "direct_url.json" in files):
+                if files.get("METADATA") and not (
+                    module in settings["editable"] or "direct_url.json" in files
+                ):
                     version = "".join(header(zlib.decompress(files["METADATA"]).decode(), "Version"))
                 owners.setdefault(module.partition(".")[0], {})[name] = version
     return {
