@@ -70,7 +70,7 @@ class Recorder:
     # Recording
 
     def ticket(self, batch: Batch, names: Iterable[Name]) -> Ticket | None:
-        """Return what identifies a batch that was just pickled with some definitions, None if it gets no record."""
+        """Return what identifies a batch whose pickles name some definitions, None if it gets no record."""
         if batch.is_trial or not self._store.is_open:
             return None
         began_s = time.thread_time()

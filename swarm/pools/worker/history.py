@@ -37,7 +37,7 @@ class Provenance(NamedTuple):
         versions, listed: what the worker may remember of files that earlier batches have read or looked for.
         tested: those of `versions` whose content it has not seen.
         programs: what this batch has started or lacked on the node, and what its worker may remember of that.
-        modules: those that the worker has imported or tried to; only the top-level ones of installed packages.
+        modules: those that the worker has imported or tried to; of installed packages, the top ones.
         starts_python: whether a child may have imported any others.
     """
 
