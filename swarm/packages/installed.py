@@ -16,6 +16,12 @@ from typing import Any, Final, final
 from swarm.packages.active import active
 from swarm.packages.platforms import installed_folders, normalized
 
+OF_SWARM: Final = frozenset(
+    "attrs cffi cloudpickle cryptography h11 idna msgpack outcome pycparser sniffio sortedcontainers "  # noqa: SIM905 - two lines
+    "swarm-mesh threadpoolctl trio trio-websocket ujson wsproto".split()
+)
+"""Executors may have loaded these, so a node keeps its own version where that is allowed."""
+
 _OF_THE_INSTALLER: Final = ("INSTALLER", "REQUESTED", "direct_url.json")
 _LIBRARY: Final = re.compile(rb'\.(so[.\d]*|dylib|dll)"')
 

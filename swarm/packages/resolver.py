@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple, final
 
 from swarm.core.errors import ConfigError
-from swarm.packages.installed import Installed, header
+from swarm.packages.installed import OF_SWARM, Installed, header
 from swarm.packages.pip import CONSTRAINTS, PipFailed, run_pip
 from swarm.packages.platforms import Platform, assumed_platform, normalized, own_platform
 from swarm.packages.sources import SILENT_INDEX, Large, Sources, Unavailable, platform_here
@@ -33,12 +33,6 @@ if TYPE_CHECKING:
 
 INFERRED_SIZE_MAX: Final = 500_000_000
 """Bytes of the wheels for one node, unless the user has named the packages."""
-OF_SWARM: Final = frozenset(
-    "attrs cffi cloudpickle cryptography h11 idna msgpack outcome pycparser sniffio sortedcontainers "  # noqa: SIM905 - two lines
-    "swarm-mesh threadpoolctl trio trio-websocket ujson wsproto".split()
-)
-"""Executors may have loaded these, so a node keeps its own version where that is allowed."""
-
 _DOWNLOADS_MAX: Final = 4
 _REMOTE_FILE: Final = re.compile(r"(-[rc]|--requirement|--constraint)[=\s]*\w+://")
 

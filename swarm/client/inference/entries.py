@@ -13,8 +13,7 @@ from typing import Final
 from swarm.client.inference.imported import OF_ADAPTERS
 from swarm.packages.active import active
 from swarm.packages.catalog import LOOSE, Entry, packed_catalog
-from swarm.packages.installed import Installed
-from swarm.packages.resolver import OF_SWARM
+from swarm.packages.installed import OF_SWARM, Installed
 
 _MODULE: Final = r"(?m)^{0}([^\W\d]\w*)(?:/|(?:\.[\w-]+)?\.(?:py|pyc|so|pyd),)"
 _SMALL: Final = ("entry_points.txt", "top_level.txt", "INSTALLER", "REQUESTED", "requires.txt")

@@ -14,9 +14,8 @@ from typing import Final
 from swarm.exec.ipc.environment import INHERITED_VARIABLE, Description, described
 from swarm.exec.runtime.packages.import_hook import METADATA, SETTINGS, read_marshalled
 from swarm.packages.catalog import CATALOG_VARIABLE
-from swarm.packages.installed import Installed, header
+from swarm.packages.installed import OF_SWARM, Installed, header
 from swarm.packages.platforms import installed_folders
-from swarm.packages.resolver import OF_SWARM
 from swarm.wire.facts import digest_of
 
 ANY_MODULE: Final = "*"
