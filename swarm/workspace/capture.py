@@ -37,6 +37,7 @@ class Rules(NamedTuple):
         spelled: the paths that the work names, as it spells them.
         is_on_node: the folder is a task's copy of a workspace, so what has arrived there may leave.
         asked: folders whose content is sent even if git ignores it, or if they are links.
+        given: those of them in which nothing is ignored, and which may themselves be hidden.
     """
 
     ignore: IgnoreRules
@@ -46,6 +47,7 @@ class Rules(NamedTuple):
     spelled: Collection[str] = ()
     is_on_node: bool = False
     asked: Collection[str] = ()
+    given: Collection[str] = ()
 
 
 def entry_of(path: str, status: os.stat_result, state: int = ON_DEMAND, rank: float = 0) -> Entry:
@@ -193,7 +195,12 @@ class Capture:
             return folder.state
         if self._rules.ignore.is_excluded(Path(self._root, name)) and not self._is_asked(name):
             return IGNORED
-        return HIDDEN if "/." in f"/{name}" else ON_DEMAND
+        return HIDDEN if "/." in f"/{name}"[len(self._given_around(name)) :] else ON_DEMAND
+
+    def _given_around(self, folder: str) -> str:
+        """Return the innermost given folder at or above a folder, after a slash; "" if there is none."""
+        steps = steps_to(folder) if self._rules.given else ()
+        return next((f"/{step}" for step in reversed(steps) if step in self._rules.given), "")
 
     def _is_asked(self, folder: str) -> bool:
         return any([step in self._rules.asked for step in steps_to(folder)]) if self._rules.asked else False
@@ -242,11 +249,12 @@ class Capture:
     def _described(self, folder: str, ranks: dict[str, int], state: int) -> dict[str, Entry]:
         """Return the entries for some names in a folder, given the state that they inherit."""
         prefix, rules = f"{folder}/" if folder else "", self._rules
-        is_free = state == IGNORED or (rules.is_on_node and not rules.is_whole)
+        given = self._given_around(folder)
+        is_free = state == IGNORED or given or "." in rules.given or (rules.is_on_node and not rules.is_whole)
         ignore = rules.ignore.without_git() if self._is_asked(folder) else rules.ignore
         is_ignored = None if is_free else ignore.matcher(Path(self._root, folder))
         found: dict[str, Entry] = {}
-        in_hidden = "/." in f"/{folder}"
+        in_hidden = "/." in f"/{folder}"[len(given) :]
         for last in sorted(ranks):
             if (entry := self._entry(name := prefix + last, last, state, ranks[last])) is None:
                 continue
@@ -281,7 +289,7 @@ class Capture:
                 return entry_of(path, status, state, rank)
             if name in self._rules.left_out or (not stat.S_ISREG(status.st_mode) and is_cache(Path(path))):
                 return None
-            if last[0] == "." and self._is_litter(Path(path)):
+            if last[0] == "." and name not in self._rules.given and self._is_litter(Path(path)):
                 return None
             if stat.S_ISLNK(status.st_mode):
                 if target := self._target_inside(path):

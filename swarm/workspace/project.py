@@ -22,6 +22,7 @@ from swarm.core.errors import ConfigError
 from swarm.trees.ignore_files import IGNORE_FILES, IgnoreRules
 from swarm.trees.layout import FOLDERS_VARIABLE, is_within, steps_to
 from swarm.trees.privacy import OTHERS_READ, composed, is_home, is_key
+from swarm.trees.secrets import secrets_among, secrets_line
 from swarm.trees.selection import ELSEWHERE, Selection, mentions_of
 from swarm.trees.walk import listed
 from swarm.wire.facts import digest_of
@@ -36,6 +37,7 @@ from swarm.workspace.manifest import (
     ENTRIES_MAX,
     HIDDEN,
     ON_DEMAND,
+    ON_OPEN,
     OUTSIDE,
     PRIVATE,
     UNASKED_BYTES_MAX,
@@ -114,6 +116,8 @@ class Workspace:
         self._can_include = relocate and flag == "--with"  # snapshots and adapters have one folder
         self._relocates = relocate and not self._is_partial
         self._added: dict[str, Path] = {}
+        self._secrets: dict[str, str] = {}  # of the added names, with what the user is told
+        self._given: set[str] = set()  # added folders of the project, in which files may yet appear
         self._sealed: set[str] = set()
         self._links: dict[str, Entry] = {}
         self._wanted: list[str] = []
@@ -141,13 +145,29 @@ class Workspace:
     # What the work names
 
     def add(self, path: Path | str, name: str | None = None) -> None:
-        """Send a file or folder even if it is hidden, ignored, private or outside; see `Selection.add`."""
-        added = Selection()
-        added.add(Path(path), name)
-        for place, own in added.files.items():
+        """Send a file or folder even if it is hidden, ignored, private or outside; see `Selection.add`.
+
+        The secrets inside a folder are named, and leave only when they are opened or with detached work.
+        """
+        added, whole = Selection(), Path(os.path.abspath(path))
+        added.add(whole, name)
+        inner = {own.relative_to(whole).as_posix(): place for place, own in added.files.items()}
+        top = inner.pop(".", ".")
+        self.add_files(added.files, top, secrets_among(whole, inner) if inner else {})
+        if self.is_live and whole.is_dir() and whole == self.root / top:
+            self._given.add(top)
+
+    def add_files(self, files: dict[str, Path], top: str, secrets: dict[str, str]) -> None:
+        """Send files by their names in the project, given the :func:`secrets_among` those below `top`."""
+        prefix = "" if top == "." else f"{top}/"
+        for place, own in files.items():
+            if not (secret := secrets.get(place.removeprefix(prefix)) if place != top else None):
+                self._secrets.pop(place, None)
+            elif place not in self._added:
+                self._secrets[place] = prefix + secret
             if self._added.setdefault(place, own) != own and own.is_file():
                 raise ConfigError(f"{own} and {self._added[place]} would both be called {place!r}")
-        self.selection.files.update(added.files)
+        self.selection.files.update(files)
 
     def include(self, path: Path | str, is_argument: bool = False) -> None:
         """Let tasks use a folder or file where it is. Hidden and private files in a folder stay here.
@@ -304,7 +324,8 @@ class Workspace:
         """Return the names of the files that are sent ahead, and of the others that tasks may ask for."""
         entries = self.entries().items()
         ahead, rest = [
-            [name for name, one in entries if one.state == which and one.size] for which in (AHEAD, ON_DEMAND)
+            [name for name, one in entries if one.state in which and one.size]
+            for which in ([AHEAD], [ON_DEMAND, ON_OPEN])
         ]
         return ahead, [name for name in rest if not self._is_input(name)] if self._inputs else rest
 
@@ -389,7 +410,7 @@ class Workspace:
         return around[0] if around else entry_to_send(self.entries(), name)
 
     def skipped(self) -> list[str]:
-        """Return a line for each argument that is too large to be included; it raises as :meth:`entries`."""
+        """Return the lines about added secrets and oversized arguments; raises as :meth:`entries`."""
         if self._folders.places or self._asked or self._added:
             self.entries()
         return self._folders.skipped
@@ -455,6 +476,8 @@ class Workspace:
             if self._entries is None:
                 entries = self._capture()
                 self._choose_ahead(entries)
+                if self._secrets:
+                    self._folders.skipped.append(secrets_line(self._secrets.values(), self.is_detached))
                 self._entries = self._with_recent(entries, entries)
             return self._entries
 
@@ -621,7 +644,14 @@ class Workspace:
             [os.path.isdir(one.parent / ORDERS) for one in trees]
         )
         rules = Rules(
-            self.ignore, self.is_whole, self.selection.named, self._left_out, spelled, is_on_node, self._asked
+            self.ignore,
+            self.is_whole,
+            self.selection.named,
+            self._left_out,
+            spelled,
+            is_on_node,
+            self._asked | self._given,
+            self._given,
         )
         entries, self._capturing = {}, None
         if self._is_partial:
@@ -642,7 +672,8 @@ class Workspace:
         for name in added:
             path, seen = self._added[name], entries.get(name, Entry(0))
             try:
-                entry = entry_of(str(path), path.stat(), rank=seen.rank)
+                state = ON_OPEN if name in self._secrets and not self.is_detached else ON_DEMAND
+                entry = entry_of(str(path), path.stat(), state, seen.rank)
             except OSError:
                 is_exact &= name not in entries
             else:
@@ -729,7 +760,9 @@ class Workspace:
             return entry._replace(state=state)
         try:
             return self.source.keep(name, self._path_of(name), entry)
-        except (FileNotFoundError, PermissionError):
+        except FileNotFoundError:  # a task that asks for it hears that it has changed
+            return entry._replace(state=entry.state if entry.state != AHEAD else ON_DEMAND)
+        except PermissionError:
             return entry._replace(state=UNREADABLE)
         except OSError as error:
             raise ConfigError(f"cannot copy {name!r} to {self.source.folder}: {error.strerror}") from None
@@ -740,7 +773,8 @@ class Workspace:
         is_asked = self.is_whole or name in self._added or name in self.returned
         if not (is_asked or composed(name) in self.selection.named) and is_key(self._path_of(name)):
             return PRIVATE
-        return 0 if os.access(self._path_of(name), os.R_OK) else UNREADABLE
+        path = self._path_of(name)
+        return UNREADABLE if not os.access(path, os.R_OK) and os.path.exists(path) else 0
 
     def _path_of(self, name: str) -> str:
         return str(self._added.get(name) or f"{self.root}/{name}")

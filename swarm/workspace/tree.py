@@ -20,7 +20,15 @@ from swarm.workspace.cache import ContentCache
 from swarm.workspace.errors import FileUnavailable
 from swarm.workspace.folder_orders import FolderOrders
 from swarm.workspace.inotify import FolderEvents
-from swarm.workspace.manifest import AHEAD, ON_DEMAND, UNASKED_BYTES_MAX, WITHHELD, Entry, smallest_first
+from swarm.workspace.manifest import (
+    AHEAD,
+    ON_DEMAND,
+    ON_OPEN,
+    UNASKED_BYTES_MAX,
+    WITHHELD,
+    Entry,
+    smallest_first,
+)
 
 Changes: TypeAlias = dict[str, os.stat_result | None]
 """What is at each name now, None for nothing; each folder comes before its content."""
@@ -171,7 +179,7 @@ class Tree:
     def lock(self) -> None:
         """Fill the smallest placeholders if the client is there, and make the others unreadable."""
         self.is_locked = True
-        sizes = {name: one.size for name, one in self.entries.items() if one.state == ON_DEMAND}
+        sizes = {name: one.size for name, one in self.entries.items() if one.state in (ON_DEMAND, ON_OPEN)}
         wanted = {*smallest_first(sizes, UNASKED_BYTES_MAX)}.intersection(self.placeholders.values())
         try:
             self.content.prefetch(sorted(wanted))

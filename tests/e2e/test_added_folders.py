@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shlex
@@ -281,3 +282,17 @@ def test_a_miss_outlasts_a_restart_of_the_mesh(laptop, home):
     laptop.invitation = node.ask("invite", {"client": True})["invitation"]
     err = laptop.run("attach", job, code=1)[1]
     assert advice_in(err) == ["--with", str(home / "Pictures")]
+
+
+@pytest.mark.parametrize(
+    "command", [("map", "--range=1"), ("map", "--workspace", "--range=1"), ("submit", "--command")]
+)
+def test_the_secrets_of_a_whole_folder_are_named_and_arrive_when_opened(laptop, home, command):
+    write({"data/a": "1", "data/.git/config": "2", "data/.env": "3", "../token": "4"})
+    Path("data/link").symlink_to(home / "token")
+    words = ["--with", "data", "--", "sh", "-c", "cat data/a data/.git/config"]
+    out, err = laptop.run(*command, *words)
+    assert (out, [name for name in (".env", ".git", "link") if f"data/{name}" not in err]) == ("12", [])
+    if "submit" in command:
+        files = json.loads(laptop.run(*command, "--dry-run", "--json", *words)[0])["files"]
+        assert files["sent"] == []

@@ -109,7 +109,7 @@ def _command(
     from swarm.client.specs.tasks import program
 
     workspace, shared = (None, given["shared"]) if given["working_dir"] else workspace_for(words, given)
-    inputs = shared_inputs(shared, words)
+    inputs = shared_inputs(shared, words, workspace)
     if workspace is not None:
         workspace.scan(words, given["env"], list(inputs))
     use_workspace(workspace, options)

@@ -7,7 +7,7 @@ import functools
 import os
 import sys
 import threading
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -24,10 +24,13 @@ STDIN_PATIENCE_S: Final = 5.0
 """Programs often inherit a pipe that nobody ever writes to or closes; waiting for that would never end."""
 
 
-def shared_inputs(paths: Iterable[Path], command: Sequence[str]) -> dict[str, Data]:
+def shared_inputs(
+    paths: Iterable[Path], command: Sequence[str], workspace: Workspace | None = None
+) -> dict[str, Data]:
     """Return the files of ``--with`` by their path in the task's folder, and a program such as ``./run.sh``.
 
-    A file below the current directory keeps its relative path; any other is placed by its name.
+    A file below the current directory keeps its relative path; any other is placed by its name. The secrets
+    in a folder are named, and left to the `workspace` if there is one.
 
     Raises:
         ConfigError: one cannot be read.
@@ -43,8 +46,36 @@ def shared_inputs(paths: Iterable[Path], command: Sequence[str]) -> dict[str, Da
         place = whole.relative_to(here).as_posix() if here in whole.parents else whole.name
         if sources.setdefault(place, whole) != whole:
             raise click.UsageError(f"--with {path} and {sources[place]} would both be called {place!r}")
-    covered = [place for place in sources if any([up.as_posix() in sources for up in Path(place).parents])]
-    return {place: read_input(path) for place, path in sources.items() if place not in covered}
+    inputs: dict[str, Data] = {}
+    left_out: set[str] = set()
+    for place, path in sorted(sources.items()):
+        if place in left_out or not any([up.as_posix() in sources for up in Path(place).parents]):
+            without = _set_aside(path, place, sources, workspace) if os.path.isdir(path) else set()  # noqa: PTH112
+            left_out.update([f"{place}/{name}" for name in without])
+            inputs[place] = read_input(path, without)
+    return {place: inputs[place] for place in sources if place in inputs}
+
+
+def _set_aside(folder: Path, place: str, asked: Container[str], workspace: Workspace | None) -> set[str]:
+    """Return the names that the archive of a folder goes without, and tell of them and of its secrets."""
+    from swarm.trees.secrets import leads_out, secrets_among, secrets_line
+    from swarm.trees.walk import listed, walk
+
+    entries = list(walk(folder, is_strict=False))
+    links = {one.name for one in entries if one.is_link and leads_out(one.path, folder)}
+    if names := [f"{place}/{one}" for one in sorted(links) if f"{place}/{one}" not in asked]:
+        cure = "to send it, add it with --with" if Path.cwd() in folder.parents else "put a copy in its place"
+        complain(f"not sending {listed(names)} (a link out of the folder); {cure}")
+    files = [one.name for one in entries if one.is_file and f"{place}/{one.name}" not in asked]
+    secrets = {
+        name: top for name, top in secrets_among(folder, files).items() if f"{place}/{top}" not in asked
+    }
+    if workspace is not None:
+        workspace.add_files({f"{place}/{name}": folder / name for name in secrets}, place, secrets)
+        return {*links, *secrets}
+    if secrets:
+        complain(secrets_line([f"{place}/{top}" for top in secrets.values()]))
+    return links
 
 
 def workspace_for(

@@ -60,7 +60,7 @@ class MapTasks:
         shared = given["shared"]
         if given["workspace"]:
             self._workspace, shared = workspace_for(self._files.words_to_scan(rows), given, given["in_place"])
-        self._shared = shared_inputs(shared, template.words)
+        self._shared = shared_inputs(shared, template.words, self._workspace)
         results = [folder for folder in (given["save"], given["output"]) if folder is not None]
         is_guessed = self._is_plain and not given["verbatim"]
         self._folders = NamedFolders(

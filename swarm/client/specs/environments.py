@@ -59,8 +59,9 @@ from swarm.packages import catalog
 from swarm.serialization.folders.archives import packed_files
 from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL, needs_in
 from swarm.serialization.serialize import dump_plain_call
-from swarm.trees.ignore_files import IGNORE_FILE, IgnoreRules, files_to_send, files_unasked
+from swarm.trees.ignore_files import IGNORE_FILE, IgnoreRules, files_unasked
 from swarm.trees.layout import Layout
+from swarm.trees.secrets import files_naming_secrets
 from swarm.trees.selection import Selection
 from swarm.trees.walk import listed
 from swarm.wire.facts import digest_of
@@ -313,7 +314,7 @@ def _pack(environment: Mapping[str, Any]) -> bytes:
     archives: list[Data] = []
     working_dir, needs = b"", ""
     files_of = functools.partial(
-        files_to_send,
+        files_naming_secrets,
         excludes=_list_of(environment, "excludes"),
         names=_list_of(environment, "ignore_files"),
         say=lambda line: say(f"swarm: {line}\n"),

@@ -9,6 +9,7 @@ import operator
 import shutil
 import stat
 import tempfile
+from collections.abc import Container
 from pathlib import Path
 from typing import Any, Final, final
 
@@ -26,8 +27,10 @@ INPUT_FILE_SIZE_MAX: Final = 4 * 1024 * 1024 * 1024
 _archive_numbers: Final = itertools.count()
 
 
-def read_input(path: Path) -> Data:
+def read_input(path: Path, without: Container[str] = ()) -> Data:
     """Return a file, or a packed directory, as the input of a task. It is read again when it is sent.
+
+    A directory goes `without` some names.
 
     Raises:
         ConfigError: it cannot be read or is too large.
@@ -36,7 +39,7 @@ def read_input(path: Path) -> Data:
         file, encoding = path, ENCODING_RAW
         if path.is_dir():
             file, encoding = Path(_archive_folder().name, str(next(_archive_numbers))), ENCODING_DIRECTORY
-            pack_directory(path, file)
+            pack_directory(path, file, without=without)
         status = file.stat()
         if status.st_size > INPUT_FILE_SIZE_MAX:
             raise ConfigError(f"the input {str(path)!r} is larger than {INPUT_FILE_SIZE_MAX >> 30} GiB")

@@ -13,7 +13,7 @@ import posixpath
 import shutil
 import stat
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Container, Iterator, Mapping
 from pathlib import Path, PurePosixPath
 from typing import IO, TYPE_CHECKING
 
@@ -27,11 +27,14 @@ if TYPE_CHECKING:
     from swarm.trees.staging import Staged
 
 
-def pack_directory(folder: Path, target: Path, comment: str = "", since: float | None = None) -> None:
+def pack_directory(
+    folder: Path, target: Path, comment: str = "", since: float | None = None, without: Container[str] = ()
+) -> None:
     """Write everything in a folder into the new file `target`, with a comment that unpacking ignores.
 
     `since` is the `time.time` at which a task began. Files that it has not written since, but moved or dated,
     then keep their times. The others are unpacked in the order of theirs: this computer's clock may be wrong.
+    The names in `without` are left out.
 
     Raises:
         ValueError: it has something that is no file, folder or link, or that may not be read.
@@ -45,7 +48,7 @@ def pack_directory(folder: Path, target: Path, comment: str = "", since: float |
             top = tarfile.TarInfo(".")
             top.type, top.mode = tarfile.DIRTYPE, 0o755
             archive.addfile(top)
-        entries = list(walk(folder, skip=_check_packable))
+        entries = list(walk(folder, skip=lambda entry: entry.name in without or _check_packable(entry)))
         if since is not None:
             entries.sort(key=lambda entry: entry.status.st_mtime_ns * entry.is_file)
         for name, path, status in entries:

@@ -149,7 +149,7 @@ class InputFiles:
             assert given.path is not None, "only files are linked"
             self._linked.append((place, given.path, given.path.stat()))
             return
-        for path in [place, *place.rglob("*")] if place.is_dir() else [place]:
+        for path in _paths_of(given, place):
             if path.is_symlink() or path.is_dir():
                 continue
             if is_writable or os.geteuid() == 0:
@@ -160,6 +160,14 @@ class InputFiles:
             path.chmod(path.stat().st_mode & ~_WRITE_BITS)
             if os.geteuid() == 0:
                 self._guarded.append((path, path.lstat()))
+
+
+def _paths_of(given: TaskInput, place: Path) -> list[Path]:
+    """Return what an input has put at a place. A folder of a workspace may have other files besides."""
+    if given.encoding == ENCODING_DIRECTORY:
+        with given.open() as archive:
+            return [place / name for name, _ in open_files(archive)]
+    return list(place.rglob("*")) if place.is_dir() else [place]
 
 
 def _is_written(file: Path, before: os.stat_result) -> bool:
