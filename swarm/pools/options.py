@@ -27,6 +27,7 @@ class Options:
         paths, variables: to send although they are hidden, ignored, private or secret.
         root: the folder in which the program started, "" without the command.
         temporary: the folder of ``--with-temp``, or "".
+        node: the only one that gets calls, for `swarm doctor --work`; "" for all.
         environ: the variables with which it started.
         is_extension: whether they come from `%load_ext swarm` and `%swarm`.
     """
@@ -37,7 +38,7 @@ class Options:
         self.remote = self.unchecked = (
             "SWARM_JOB" in os.environ
         )  # a script that 0.5.0 has stored says neither
-        self.temporary = ""
+        self.temporary = self.node = ""
         self.paths: list[str] = []
         self.variables: list[str] = []
 

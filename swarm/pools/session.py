@@ -83,7 +83,7 @@ class Session:
                 raise
             self._rows_due_s = time.monotonic() + NODES_AGE_S / 2
         own = "" if with_own else own_node_id()
-        rows = [one for one in self._rows if one["id"] != own]
+        rows = [one for one in self._rows if one["id"] != own and options.node in ("", one["name"])]
         if current := [one for one in rows if feature_level(one) >= WORKSPACE_LEVEL]:
             return sorted(current, key=lambda one: -(one["speed"] or 0))
         too_old = f"swarm is too old on {', '.join([one['name'] for one in rows])}; run `swarm upgrade`"
