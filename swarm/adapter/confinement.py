@@ -15,8 +15,9 @@ from types import FrameType
 from typing import Any, Final, final
 
 from swarm.exec.runtime.client_requests import call_watcher, is_traced
+from swarm.exec.runtime.import_probes import sitecustomize as import_probes
 from swarm.workspace.errors import Outdated, Refused
-from swarm.workspace.observations import Footprint
+from swarm.workspace.observations import Footprint, Observations
 
 __all__ = [
     "EVENTS",
@@ -28,6 +29,7 @@ __all__ = [
     "can_trace",
     "divert_caches",
     "end",
+    "end_setup",
     "has_connection",
     "is_audited_test",
     "path_to_top",
@@ -77,7 +79,15 @@ def begin(allows_network: bool) -> None:
     """Confine this executor and its children; `allows_network` lets them reach other computers."""
     libraries = [*map(str, sys.path), sys.prefix, os.path.dirname(os.path.dirname(__file__))]  # noqa: PTH120
     places = (libraries, os.get_exec_path(), tempfile.gettempdir())
+    if can_trace():
+        import_probes.install()
     call_watcher[0]("confine", allows_network, stop_signal() if can_trace() else 0, places)
+
+
+def end_setup() -> Observations:
+    """Return `Footprint.seen` so far. The processes that run now may stay, unless they are writing a file."""
+    seen: Observations = call_watcher[0]("end_setup")
+    return seen
 
 
 def end() -> Footprint | Exception:

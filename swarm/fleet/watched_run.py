@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import errno
-import os
 import socket
 import tempfile
 import threading
@@ -13,14 +12,13 @@ from functools import partial
 from pathlib import Path
 from typing import TypeVar, final
 
-from swarm.exec.isolation.killing import kill_descendants
+from swarm.exec.runtime.workspace.trace_server import TraceServer
 from swarm.fleet.unsent_files import UnsentFiles
 from swarm.trees.walk import listed
 from swarm.workspace import opens
-from swarm.workspace.errors import FileUnavailable
+from swarm.workspace.errors import FileUnavailable, NeedsPrivileges
 from swarm.workspace.manifest import manifest_untrusted
-from swarm.workspace.tracer import Tracer
-from swarm.workspace.tracer_process import fork_server, receive, send
+from swarm.workspace.tracer_process import TracerProcess, receive, send
 
 T = TypeVar("T")
 
@@ -42,7 +40,6 @@ class WatchedRun:
     ) -> None:
         self._folder, self._manifest, self._mark = folder, manifest, mark
         self._spared, self._tell = spared, warn
-        self._failure, self._must_repeat, self._has_warned = "", False, False
         self._to_parent: socket.socket | None = None
 
     def run(self, command: Callable[[Callable[[], None] | None], T], variables: Mapping[str, str]) -> T:
@@ -56,12 +53,13 @@ class WatchedRun:
             unsent = UnsentFiles(self._folder, entries, Path(scratch), self._warn)
             del entries
             if unsent.absent and not self._obstacle(variables):
-                result = self._run_traced(command, unsent)
-                if self._failure:
-                    raise FileUnavailable(self._failure)
-                if not self._mark.exists():
-                    return result
-        self._do_without(unsent, self._obstacle(variables))
+                try:
+                    return self._run_traced(command, unsent)
+                except NeedsPrivileges as obstacle:
+                    self._mark.touch()
+                    self._warn(f"starting again, as {obstacle}")
+        if unsent.absent:
+            self._warn(_unwatched(unsent, self._obstacle(variables)))
         return command(None)
 
     def _obstacle(self, variables: Mapping[str, str]) -> str:
@@ -74,41 +72,29 @@ class WatchedRun:
         return "it starts a setuid program or a debugger" if self._mark.exists() else ""
 
     def _run_traced(self, command: Callable[[Callable[[], None]], T], unsent: UnsentFiles) -> T:
-        (to_tracer, to_command), (events, to_parent) = socket.socketpair(), socket.socketpair()
-        tracer = fork_server(partial(self._serve, unsent), to_command, to_parent)
-        self._spared.append(tracer)
+        events, to_parent = socket.socketpair()
+        tracer = TracerProcess(partial(self._serve, unsent), to_parent)
+        self._spared.append(tracer.pid)
         thread = threading.Thread(target=self._relay, args=(events,), daemon=True)
         thread.start()
-        with to_tracer, events:
+        with events:
             try:
-                return command(partial(_install, to_tracer, tracer))
+                result = command(partial(_install, tracer))
+                tracer.call("raise_failure")
+                return result
             finally:
-                to_tracer.shutdown(socket.SHUT_WR)
+                tracer.close()
                 thread.join()
-                os.waitpid(tracer, 0)
-                self._spared.remove(tracer)
+                self._spared.remove(tracer.pid)
 
     def _relay(self, events: socket.socket) -> None:
         with contextlib.suppress(EOFError):
             while True:
-                if isinstance(event := receive(events), str):
-                    self._tell(event)
-                else:
-                    self._failure = str(event)
+                self._tell(receive(events))
 
-    def _serve(self, unsent: UnsentFiles, to_command: socket.socket, to_parent: socket.socket) -> None:
-        self._to_parent, refusal = to_parent, None
-        self._spared.append(os.getpid())
-        pid = receive(to_command)
-        tracer = Tracer(partial(self._judge, unsent))
-        tracer.pass_libraries(str(self._folder), str(self._folder.resolve()))
-        try:
-            tracer.attach(pid)
-        except OSError as error:
-            refusal = error
-        send(to_command, refusal)
-        while True:
-            self._do_without(unsent, receive(to_command))
+    def _serve(self, unsent: UnsentFiles, calls: socket.socket, to_parent: socket.socket) -> None:
+        self._to_parent = to_parent
+        _SnapshotServer(self._folder, unsent, self._spared, self._warn).serve(calls)
 
     def _warn(self, text: str) -> None:
         if self._to_parent is None:
@@ -116,49 +102,55 @@ class WatchedRun:
         else:
             send(self._to_parent, text)
 
-    def _do_without(self, unsent: UnsentFiles, reason: str) -> None:
-        if reason and unsent.absent and not self._has_warned:
-            self._has_warned = True
-            names = [
-                f"{folder}/{last}".lstrip("/") for folder, some in unsent.absent.items() for last in some
-            ]
-            self._warn(
-                f"the command cannot be watched ({reason}), so it finds no {listed(names)}; "
-                "add --with for those that it needs"
-            )
 
-    def _judge(self, unsent: UnsentFiles, request: opens.Request | None) -> int | None:
+@final
+class _SnapshotServer(TraceServer):
+    """Shows the command the files that its snapshot lacks."""
+
+    def __init__(
+        self, folder: Path, unsent: UnsentFiles, spared: list[int], warn: Callable[[str], None]
+    ) -> None:
+        super().__init__(folder)
+        self._tracer.pass_libraries(str(folder), str(folder.resolve()))
+        self._unsent, self._warn, self._has_warned = unsent, warn, False
+        self._spared += spared
+
+    def do_without(self, reason: str) -> None:
+        """Say once why the command cannot be watched."""
+        if not self._has_warned:
+            self._has_warned = True
+            self._warn(_unwatched(self._unsent, reason))
+
+    def _answer(self, request: opens.Request | None) -> int | None:
         if request is None:
-            self._do_without(unsent, "a process hides its memory")
+            self.do_without("a process hides its memory")
             return None
+        if self._failure is not None:
+            raise self._failure
+        if obstacle := request.obstacle():
+            raise NeedsPrivileges(obstacle)
         try:
-            if obstacle := request.obstacle():
-                self._mark.touch()
-                self._must_repeat = True
-                self._warn(f"starting again, as {obstacle}")
-            elif not (self._failure or self._must_repeat):
-                return unsent.answer(request)
-        except FileUnavailable as error:
-            self._failure = str(error)
+            return self._unsent.answer(request)
         except (FileNotFoundError, ProcessLookupError):  # the caller has died
             return -errno.EIO
         except OSError as error:
-            self._failure = (
+            raise FileUnavailable(
                 f"uses {request.given or '.'!r}, which was not sent in full and cannot be shown "
                 f"({error.strerror}); add --with for the files that are named as not sent"
-            )
-        if self._failure and self._to_parent is not None:
-            send(self._to_parent, FileUnavailable(self._failure))
-        kill_descendants(os.getppid(), self._spared)
-        return -errno.EIO
+            ) from None
 
 
-def _install(line: socket.socket, tracer: int) -> None:
-    opens.allow_tracer(tracer)
-    send(line, os.getpid())
+def _unwatched(unsent: UnsentFiles, reason: str) -> str:
+    names = [f"{folder}/{last}".lstrip("/") for folder, some in unsent.absent.items() for last in some]
+    return (
+        f"the command cannot be watched ({reason}), so it finds no {listed(names)}; "
+        "add --with for those that it needs"
+    )
+
+
+def _install(tracer: TracerProcess) -> None:
     try:
-        if refusal := receive(line):
-            raise refusal
+        tracer.trace_this_thread()
         opens.install_filter(opens.ALL_ACTIONS)
     except OSError as error:
-        send(line, str(error.strerror))
+        tracer.call("do_without", str(error.strerror))

@@ -16,11 +16,12 @@ from typing import Final, final
 from swarm.workspace.errors import Outdated, Refused
 from swarm.workspace.folder_orders import ORDERS
 from swarm.workspace.manifest import Entry
-from swarm.workspace.observations import Footprint
+from swarm.workspace.observations import Footprint, Observations
 from swarm.workspace.observer import TaskObserver, absolute
 from swarm.workspace.opens import CHANGE, LIST, LOCK, NETWORK, OPEN, REMOVE, RUN, SIGNAL, Request
 from swarm.workspace.paths import UNOBSERVED
 from swarm.workspace.surroundings import Surroundings
+from swarm.workspace.tracing.trace import Trace
 from swarm.workspace.tree import Tree
 
 _PYTHON_STARTED: Final = f"/{os.path.dirname(ORDERS)}/sitecustomize.py"
@@ -94,8 +95,8 @@ class Confinement:
             elif request.given:
                 self._judge_named(request)
 
-    def footprint(self, held: Collection[str]) -> Footprint:
-        """Return what the task has done, given which of :meth:`written` it keeps open."""
+    def footprint(self, held: Collection[str], trace: Trace) -> Footprint:
+        """Return what the task has done, given which of :meth:`written` it keeps open, and its processes."""
         for name, before in self._in_place.items():
             if (after := _version(self._root + name)) != before and after[0] == before[0] and after[1]:
                 raise Refused(f"it updates {name!r} in place")
@@ -106,7 +107,7 @@ class Confinement:
         if locks := empty | (gone & self._markers):
             raise Refused(f"it uses {min(locks)!r} as a lock")
         temporary = frozenset(filter(os.path.lexists, self._around.temporary))
-        seen, entries = self._observer.observations(self._tree.entries), self._tree.entries
+        seen, entries = self.observations(), self._tree.entries
         size = sum([entries.get(name, Entry(0)).size for name in seen.read])
         size += sum([self._check_content(name, temporary) for name in self.written()])
         return Footprint(
@@ -127,7 +128,12 @@ class Confinement:
             size,
             bool(self.written()),
             bool(held),
+            self._observer.with_paths(trace),
         )
+
+    def observations(self) -> Observations:
+        """Return what the task has observed in the workspace so far."""
+        return self._observer.observations(self._tree.entries)
 
     def written(self) -> set[str]:
         """Return the names that the task may have changed."""
@@ -155,6 +161,8 @@ class Confinement:
         return 0
 
     def _judge_network(self, request: Request) -> None:
+        if made := request.new_socket():
+            self._judge_path(made.path, made)
         host, port = request.peer()
         if port is None and host:
             if not (self._around.is_own(host) or host.removeprefix("/var").startswith(_NAME_SERVICES)):

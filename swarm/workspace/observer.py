@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import glob
 import os
+import stat
 import sys
 from collections.abc import Container, Iterator, Mapping
 from typing import Final, final
@@ -14,10 +15,12 @@ from swarm.workspace.manifest import ENTRIES_MAX, Entry
 from swarm.workspace.observations import Observations, version_of
 from swarm.workspace.opens import CHANGING_FLAGS, LIST, NETWORK, OPEN, REMOVE, RUN, Request
 from swarm.workspace.paths import UNOBSERVED
+from swarm.workspace.tracing.trace import Trace
 
 _READ, _LISTED, _TESTED, _MISSED, _WRITTEN, _CREATED, _BY_RELATIVE_PATH = (1 << bit for bit in range(7))
 _ABOVE: Final = 1 << 7
 """A program has listed a folder around its own, as the executor does for its own ends."""
+_REPLACED: Final = 1 << 8
 _VIRTUAL: Final = ("/dev/", "/proc/", "/sys/")
 _INSTALLED: Final = ("/bin/", "/etc/", "/lib/", "/lib64/", "/run/", "/sbin/", "/usr/", "/var/run/")
 _LISTED_NAMES_MAX: Final = 200
@@ -35,6 +38,7 @@ class TaskObserver:
 
     Attributes:
         has_news: whether :meth:`lacking` is worth calling.
+        records_all: record the uses of what exists, as a full record does, and still serve :meth:`lacking`.
     """
 
     def __init__(
@@ -44,17 +48,12 @@ class TaskObserver:
         is_full: bool = False,
         layout: Layout | None = None,
     ) -> None:
-        self.is_full, self.has_news = is_full, False
+        self.is_full, self.records_all, self.has_news = is_full, False, False
         self._root = f"{root}/"
         self._skipped = _VIRTUAL + (installation() if skipped is None else skipped)
         self._uses: dict[str, int] = {}
         self._layout, self._unobserved = layout or Layout(), -1
         self._uses_network, self._is_complete = False, True
-
-    @property
-    def is_empty(self) -> bool:
-        """Whether no path is recorded."""
-        return not self._uses
 
     def note(self, request: Request | None) -> None:
         """Record a call that is about to go on; None stands for one that is unreadable."""
@@ -86,7 +85,8 @@ class TaskObserver:
         if request.source and action == REMOVE:
             is_there = os.path.lexists(request.source)
             self._add(
-                absolute(request.given_source, request.source), _READ | _WRITTEN if is_there else _MISSED
+                absolute(request.given_source, request.source),
+                _READ | _WRITTEN | _REPLACED if is_there else _MISSED,
             )
         if not os.access(path, os.F_OK):
             creates = flags & os.O_CREAT or request.source
@@ -97,12 +97,10 @@ class TaskObserver:
                 return  # it will fail, so an earlier miss of the path stands
         elif flags & os.O_DIRECTORY:
             use = _TESTED | _BY_RELATIVE_PATH * (given[0] != "/")
-        elif not self.is_full:
+        elif self.is_full or (self.records_all and not request.makes_folder):
+            use |= _use_of_existing(request)
+        else:
             return
-        elif action not in (OPEN, RUN) or flags & (os.O_PATH | os.O_EXCL):
-            use |= 0 if request.source else _TESTED
-        elif not flags & os.O_TRUNC and flags & (os.O_ACCMODE | os.O_APPEND) != os.O_WRONLY | os.O_APPEND:
-            use |= _READ
         self._add(absolute(given, path), use)
 
     def _is_skipped(self, path: str) -> bool:
@@ -113,7 +111,8 @@ class TaskObserver:
             use &= 0 if path.startswith(_VIRTUAL) else _WRITTEN
         if use and "/__pycache__" not in path:
             name = f"{path}/".removeprefix(self._root)[:-1] or "."
-            self._uses[name] = self._uses.get(name, 0) | use
+            before = self._uses.get(name, 0)
+            self._uses[name] = before | (use & ~_REPLACED if before & _CREATED else use)
             self.has_news |= bool(
                 use & _MISSED or (use & _LISTED and (name == path or not self._layout.covers(name)))
             )
@@ -129,7 +128,7 @@ class TaskObserver:
             for name in having(_READ | _LISTED | _TESTED | _MISSED)
             if name[0] != "/"
         }
-        top = Entry(os.stat(self._root).st_mode)
+        top = Entry(stat.S_IFDIR)
         versions = {name: version_of(entries.get(at[:-1]) if at else top) for name, at in targets.items()}
         gone: dict[str, list[str]] = {}
         for name in having(_WRITTEN):
@@ -142,6 +141,15 @@ class TaskObserver:
         return Observations(
             read, listed, tested, missed, written, created, versions, self._uses_network, self._is_complete
         )
+
+    def with_paths(self, trace: Trace) -> Trace:
+        """Return a trace with the paths of this record that are in the task's folder."""
+        read, written, replaced = [
+            frozenset([name for name, use in self._uses.items() if use & kind and name[0] != "/"])
+            for kind in (_READ, _WRITTEN, _REPLACED)
+        ]
+        is_complete = trace.is_complete and self._is_complete
+        return trace._replace(is_complete=is_complete, read=read, written=written, replaced=replaced)
 
     def lacking(self, node_home: str, entries: Container[str] | None = None) -> Iterator[str]:
         """Yield patterns for what the task did without, as `swarm.exec.ipc.missed_files` takes them.
@@ -188,6 +196,17 @@ class TaskObserver:
         # Programs, settings and the sources for a traceback are searched in many places.
         is_search = path.endswith(".py") or os.path.dirname(path) in os.get_exec_path()
         return [one for one in places if not is_search and "/." not in one.replace("/..", "")]
+
+
+def _use_of_existing(request: Request) -> int:
+    action, flags = request.action, request.flags
+    if action not in (OPEN, RUN) or flags & (os.O_PATH | os.O_EXCL):
+        return (0 if request.source else _TESTED) | _REPLACED * (action == REMOVE)
+    if flags & os.O_TRUNC:
+        return _REPLACED
+    if flags & os.O_APPEND:
+        return _READ * (flags & os.O_ACCMODE != os.O_WRONLY)
+    return _READ | _REPLACED * bool(flags & os.O_ACCMODE)
 
 
 def installation() -> tuple[str, ...]:

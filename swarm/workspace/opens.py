@@ -1,5 +1,6 @@
 """A seccomp filter that stops a task at each use of a path, until `swarm.workspace.tracer` has answered.
 
+It lets the calls of `swarm.workspace.tracing.system_calls` pass, and reports any that neither file lists.
 It needs Linux 5.3, and no privileges. Source: seccomp(2); for the numbers of system calls
 `arch/*/syscall*.tbl` and `include/uapi/asm-generic/unistd.h`.
 """
@@ -17,8 +18,10 @@ import stat
 import struct
 import sys
 import weakref
-from collections.abc import Container
+from collections.abc import Container, Iterable
 from typing import Any, Final, NamedTuple, final
+
+from swarm.workspace.tracing.system_calls import COLUMNS, harmless, reported_name
 
 WATCH_VARIABLE: Final = "SWARM_WATCH_OPENS"
 """``0`` in the environment of a node or task does without the filter."""
@@ -42,9 +45,12 @@ WHERE: Final = 13
 """The task asks for its current directory."""
 OTHER: Final = 14
 """A use of a path that matters only where paths are translated."""
+UNKNOWN: Final = 15
+"""Any call that is neither harmless nor one of the above."""
 _NEW: Final = os.O_CREAT | os.O_EXCL
 CHANGING_FLAGS: Final = os.O_ACCMODE | os.O_CREAT | os.O_TRUNC
-TREE_ACTIONS: Final = (OPEN, RUN, REMOVE, LOOK, LIST, READ_LINK, USE, TRACE, NETWORK, CHANGE, LOCK, SIGNAL)
+_FOLLOWED: Final = (OPEN, RUN, REMOVE, LOOK, LIST, READ_LINK, USE, TRACE, NETWORK, CHANGE, LOCK, SIGNAL)
+TREE_ACTIONS: Final = (*_FOLLOWED, UNKNOWN)
 VIEW_ACTIONS: Final = (ATTRIBUTES, WHERE, OTHER)
 """What a `ClientView` has to see as well."""
 ALL_ACTIONS: Final = range(9)
@@ -117,24 +123,28 @@ _NUMBERS: Final[Any] = (  # on x86_64, x86, arm, and both aarch64 and riscv64
     (_Call(WHERE, -1, -1), 79, 183, 183, 17),  # getcwd
     (_Call(OTHER, -1, 0), 137, 99, 99, 43),  # statfs
     (_Call(OTHER, -1, 0), None, 268, 266, None),  # statfs64
-    (_Call(OTHER, -1, 0), 132, 30, None, None),  # utime
-    (_Call(OTHER, -1, 0), 235, 271, 269, None),  # utimes
-    (_Call(OTHER, -1, 0), 189, 227, 227, 6),  # lsetxattr
-    (_Call(OTHER, -1, 0), 198, 236, 236, 15),  # lremovexattr
+    (_Call(CHANGE, -1, 0), 132, 30, None, None),  # utime
+    (_Call(CHANGE, -1, 0), 235, 271, 269, None),  # utimes
+    (_Call(CHANGE, 0, 1), 261, 299, 326, None),  # futimesat
+    (_Call(CHANGE, -1, 0), 189, 227, 227, 6),  # lsetxattr
+    (_Call(CHANGE, -1, 0), 198, 236, 236, 15),  # lremovexattr
     (_Call(OTHER, -1, 1), 254, 292, 317, 27),  # inotify_add_watch
     (_Call(LOCK, 0, -1), 73, 143, 143, 32),  # flock
     (_Call(LOCK, 0, -1, name="fcntl"), 72, 221, 221, 25),
     (_Call(SIGNAL, -1, -1), 62, 37, 37, 129),  # kill
+    (_Call(SIGNAL, -1, -1), *[434] * 4),  # pidfd_open
     (_Call(TRACE, -1, -1), 101, 26, 26, 117),  # ptrace
     (_Call(TRACE, -1, -1, name="clone"), 56, 120, 120, 220),
     (_Call(NETWORK, -1, -1, name="socket"), 41, 359, 281, 198),
     (_Call(NETWORK, -1, -1, name="connect"), 42, 362, 283, 203),
+    (_Call(NETWORK, -1, -1, name="bind"), 49, 361, 282, 200),
     (_Call(NETWORK, -1, -1, name="socketcall"), None, 102, None, None),
+    (_Call(UNKNOWN, -1, -1, name="shmget"), 29, 395, 307, 194),
+    (_Call(UNKNOWN, -1, -1, name="semget"), 64, 393, 299, 190),
 )
-_COLUMNS: Final = {0xC000003E: 0, 0x40000003: 1, 0x40000028: 2, 0xC00000B7: 3, 0xC00000F3: 3}
 _CALLS: Final[dict[int, dict[int, _Call]]] = {
     machine: {number: call for call, *numbers in _NUMBERS if (number := numbers[column])}
-    for machine, column in _COLUMNS.items()
+    for machine, column in COLUMNS.items()
 }
 _SECCOMP: Final = {
     "x86": (354, 317),
@@ -148,7 +158,8 @@ _SECCOMP: Final = {
 _IO_URING_SETUP: Final = 425
 _X32: Final = 0x40000000
 _LOAD, _IS_EQUAL, _IS_AT_LEAST, _HAS_BITS, _AND, _RETURN = 0x20, 0x15, 0x35, 0x45, 0x54, 0x06
-_ALLOW, _STOP, _UNKNOWN = 0x7FFF0000, 0x7FF00000, 0x00050000 | errno.ENOSYS
+_JUMP: Final = 0x05
+_ALLOW, _STOP, _REFUSE = 0x7FFF0000, 0x7FF00000, 0x00050000 | errno.ENOSYS
 _SPEC_ALLOW, _CLONE_UNTRACED, _SYS_CONNECT = 4, 0x800000, 3
 _PR_CAPBSET_DROP, _PR_SET_NO_NEW_PRIVS, _PR_GET_NO_NEW_PRIVS, _PR_SET_PTRACER = 24, 38, 39, 0x59616D61
 _AT_FDCWD, _AT_NOFOLLOW, _AT_EMPTY_PATH = -100, 0x100, 0x1000
@@ -165,7 +176,10 @@ _OWN: Final = re.compile(r"/(?:proc/(?:thread-)?self|dev(?=/fd/))(/.*)", re.DOTA
 
 def call_of(machine: int, number: int) -> _Call | None:
     """Return what a system call does, None if the filter does not stop it."""
-    return _CALLS[machine].get(number)
+    call = _CALLS[machine].get(number)
+    if call is None and number not in harmless(machine):
+        return _Call(UNKNOWN, -1, -1, name=reported_name(machine, number))
+    return call
 
 
 def check_support() -> None:
@@ -211,7 +225,7 @@ def filter_code(actions: Container[int], is_strict: bool = True, quiet_site: int
     rows = [(_LOAD, 0, 0, 4)]
     for machine, known in _CALLS.items():
         calls = {number: call for number, call in known.items() if call.action in actions}
-        count, rules = len(calls), [(_LOAD, 0, 0, 0)]
+        rules = [(_LOAD, 0, 0, 0)]
         for number, call in calls.items():
             if exemption := _exemption(call):
                 at = 1 if call.name == "fcntl" else max(call.at_flags, 0)
@@ -222,12 +236,25 @@ def filter_code(actions: Container[int], is_strict: bool = True, quiet_site: int
                 rules += [(_IS_EQUAL, 0, 4, quiet_site % _PAGE_BYTES), (_LOAD, 0, 0, 32)]
                 rules += [(_HAS_BITS, 2, 0, CHANGING_FLAGS | os.O_DIRECTORY), (_HAS_BITS, 0, 1, os.O_CLOEXEC)]
                 rules += [(_RETURN, 0, 0, _ALLOW), (_RETURN, 0, 0, _STOP)]
-        if is_strict:
-            rules += [(_IS_AT_LEAST, count + 3, 0, _X32), (_IS_EQUAL, count + 2, 0, _IO_URING_SETUP)]
-        rules += [(_IS_EQUAL, count - at, 0, number) for at, number in enumerate(calls)]
-        rules += [(_RETURN, 0, 0, verdict) for verdict in (_ALLOW, _STOP, _UNKNOWN)]
-        rows += [(_IS_EQUAL, 0, len(rules), machine), *rules]
-    return b"".join([struct.pack("<HBBI", *row) for row in [*rows, (_RETURN, 0, 0, _UNKNOWN)]])
+        rules += _by_number(machine, calls, _STOP if UNKNOWN in actions else _ALLOW, is_strict)
+        rows += [(_IS_EQUAL, 1, 0, machine), (_JUMP, 0, 0, len(rules)), *rules]
+    return b"".join([struct.pack("<HBBI", *row) for row in [*rows, (_RETURN, 0, 0, _REFUSE)]])
+
+
+def _by_number(
+    machine: int, stopped: Iterable[int], otherwise: int, is_strict: bool
+) -> list[tuple[int, int, int, int]]:
+    """Return rows that answer each range of numbers, in ascending order."""
+    verdicts = dict.fromkeys([*harmless(machine), *_CALLS[machine]], _ALLOW) | dict.fromkeys(stopped, _STOP)
+    verdicts |= {_IO_URING_SETUP: _REFUSE} if is_strict else {}
+    starts = dict.fromkeys([0, *[number + 1 for number in verdicts]], otherwise) | verdicts
+    starts[_X32] = _REFUSE if is_strict else otherwise
+    rows, current = [], starts[0]
+    for start, verdict in sorted(starts.items()):
+        if verdict != current:
+            rows += [(_IS_AT_LEAST, 1, 0, start), (_RETURN, 0, 0, current)]
+            current = verdict
+    return [*rows, (_RETURN, 0, 0, current)]
 
 
 def _exemption(call: _Call) -> list[tuple[int, int, int, int]]:
@@ -236,6 +263,8 @@ def _exemption(call: _Call) -> list[tuple[int, int, int, int]]:
         return [(_HAS_BITS, 0, 1, _AT_EMPTY_PATH)]
     if call.name == "fcntl":
         return [(_IS_EQUAL, len(_SET_LOCK) - at, 0, command) for at, command in enumerate(_SET_LOCK)]
+    if call.action == UNKNOWN:  # with the key IPC_PRIVATE, no other program can find the object
+        return [(_IS_EQUAL, 0, 1, 0)]
     if call.name == "clone":
         return [(_HAS_BITS, 1, 0, _CLONE_UNTRACED)]
     return [(_IS_AT_LEAST, 0, 1, _SYS_CONNECT + 1)] if call.name == "socketcall" else []
@@ -325,6 +354,21 @@ def given_path(pid: int, machine: int, call: _Call, arguments: list[int]) -> byt
     return b"" if call.path < 0 else _memory().text(pid, arguments[call.path] & mask)
 
 
+def complaint_in(pid: int, machine: int, number: int, arguments: list[int]) -> bytes:
+    """Return the beginning of what a call writes to standard error, else b""."""
+    name, is_wide = harmless(machine).get(number), machine & _IS_64_BITS
+    descriptor, address, count = [one if is_wide else one & 0xFFFFFFFF for one in arguments[:3]]
+    if descriptor != 2 or name not in ("write", "writev"):
+        return b""
+    pieces, vector = [(address, count)], struct.Struct("<QQ" if is_wide else "<II")
+    try:
+        if name == "writev":
+            pieces = list(vector.iter_unpack(_memory().read(pid, address, vector.size * min(count, 8))))
+        return b"".join([_memory().read(pid, at, min(size, _PAGE_BYTES)) for at, size in pieces if size])
+    except OSError:
+        return b""
+
+
 def only_reads(call: _Call, arguments: list[int]) -> bool:
     """Return whether its registers show that a call changes and starts nothing."""
     if call.flags >= 0 and not call.name:
@@ -382,6 +426,11 @@ class Request:
         request.given_source = request.source = source
         request._peer = peer
         return request
+
+    @property
+    def name(self) -> str:
+        """Of an `UNKNOWN` or `NETWORK` call."""
+        return self._call.name
 
     @property
     def used(self) -> str:
@@ -450,10 +499,12 @@ class Request:
         return "a program uses ptrace" if self.action == TRACE else ""
 
     def reaches_network(self) -> bool:
-        """Return whether a `NETWORK` call connects by IP, or makes a socket that can send unconnected."""
+        """Return whether a `NETWORK` call connects by IP, takes a fixed port, or makes a datagram socket."""
         if self._peer is not None:
             return self._peer[1] is not None
         name, first, second, _ = self._socket_call()
+        if name == "bind":
+            return bool(self._address("bind")[1])
         if name == "connect":
             first = int.from_bytes(_memory().read(self.pid, second, 2), "little")
         elif not name or second & 0xF == socket.SOCK_STREAM:
@@ -467,10 +518,18 @@ class Request:
 
     def peer(self) -> tuple[str, int | None]:
         """Return the host and port to which a `NETWORK` call connects, a socket's path and None, or ""."""
-        if self._peer is not None:
-            return self._peer
+        return self._address("connect") if self._peer is None else self._peer
+
+    def new_socket(self) -> Request | None:
+        """Return the creation of a file, if a `NETWORK` call binds a socket to a path."""
+        name, port = self._address("bind") if self.pid else ("", None)
+        if port is not None or not name or _memory().read(self.pid, self._socket_call()[2] + 2, 1) == b"\0":
+            return None
+        return Request.of_python(CHANGE, os.path.realpath(self._path(-1, os.fsencode(name))[1]), _NEW)
+
+    def _address(self, call: str) -> tuple[str, int | None]:
         name, _, address, size = self._socket_call()
-        data = _memory().read(self.pid, address, min(size, 128)) if name == "connect" else b""
+        data = _memory().read(self.pid, address, min(size, 128)) if name == call else b""
         family, data = int.from_bytes(data[:2], "little"), data.ljust(24, b"\0")
         if family in (socket.AF_INET, socket.AF_INET6):
             host = data[4:8] if family == socket.AF_INET else data[8:24]
@@ -481,7 +540,7 @@ class Request:
     def _socket_call(self) -> tuple[str, int, int, int]:
         name, (first, second, third) = self._call.name, self.arguments[:3]
         if name == "socketcall":
-            name = {1: "socket", _SYS_CONNECT: "connect"}.get(first, "")
+            name = {1: "socket", 2: "bind", _SYS_CONNECT: "connect"}.get(first, "")
             first, second, third = struct.unpack("<III", _memory().read(self.pid, second, 12))
         return name, first, second, third
 

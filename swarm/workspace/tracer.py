@@ -19,15 +19,28 @@ from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import Final, NamedTuple, TypeVar, final
 
-from swarm.workspace.opens import CHANGE, LOOK, NETWORK, RUN, Request, call_of, given_path, only_reads
+from swarm.workspace.opens import (
+    CHANGE,
+    LOOK,
+    NETWORK,
+    OPEN,
+    RUN,
+    Request,
+    call_of,
+    complaint_in,
+    given_path,
+    only_reads,
+)
+from swarm.workspace.tracing.recorder import IMPORT_MARKS, Recorder
 
 T = TypeVar("T")
 
 _CONT, _SYSCALL, _GETREGSET, _SETREGSET = 7, 24, 0x4204, 0x4205
-_SEIZE, _LISTEN, _GET_SYSCALL_INFO = 0x4206, 0x4208, 0x420E
-_OPTIONS: Final = 0x1 | 0x2 | 0x4 | 0x8 | 0x80 | 0x100000
-"""TRACESYSGOOD, TRACEFORK, TRACEVFORK, TRACECLONE, TRACESECCOMP and EXITKILL."""
+_GETEVENTMSG, _SEIZE, _LISTEN, _GET_SYSCALL_INFO = 0x4201, 0x4206, 0x4208, 0x420E
+_OPTIONS: Final = 0x1 | 0x2 | 0x4 | 0x8 | 0x10 | 0x80 | 0x100000
+"""TRACESYSGOOD, TRACEFORK, TRACEVFORK, TRACECLONE, TRACEEXEC, TRACESECCOMP and EXITKILL."""
 _EVENT_SECCOMP, _EVENT_STOP, _CALL_ENDED = 7, 128, signal.SIGTRAP | 0x80
+_EVENTS_OF_FORK, _EVENT_EXEC, _AT_ENTRY = (1, 2, 3), 4, b"\1"
 _OWN_TRACEES: Final = 0x40000000 | 0x20000000
 """__WALL and __WNOTHREAD."""
 _INFO: Final = struct.Struct("=4xIQQQ6Q")
@@ -72,10 +85,13 @@ class Tracer:
     Attributes:
         lock: is held while `judge` runs, which it does in a thread of its own.
         site: the address from which the call that is judged was made.
+        recorder: is told of all processes, and of the calls that were judged.
     """
 
     def __init__(self, judge: Callable[[Request | None], int | None]) -> None:
         self.lock: Final = threading.Lock()
+        self.recorder: Final = Recorder()
+        self._access = ctypes.PyDLL(None, use_errno=True).access
         self._judge, self._thread, self.site = judge, 0, 0
         self._ptrace = ctypes.PyDLL(None, use_errno=True).ptrace
         self._ptrace.argtypes = (ctypes.c_int, ctypes.c_int, ctypes.c_void_p, ctypes.c_void_p)
@@ -142,10 +158,41 @@ class Tracer:
             self._set_registers(pid, altered.machine, altered.arguments, True, altered.result)
         if event == _EVENT_SECCOMP:
             self._stopped.append(pid)
-        elif event == _EVENT_STOP and number != signal.SIGTRAP:  # it stays stopped until SIGCONT
+            return
+        with self.recorder.lock:
+            self._record(pid, status)
+        if event == _EVENT_STOP and number != signal.SIGTRAP:  # it stays stopped until SIGCONT
             self._ptrace(_LISTEN, pid, 0, 0)
         elif os.WIFSTOPPED(status):
-            self._ptrace(_CONT, pid, 0, 0 if event or number == _CALL_ENDED else number)
+            self._resume(pid, 0 if event or number == _CALL_ENDED else number)
+
+    def _resume(self, pid: int, number: int = 0) -> None:
+        self._ptrace(
+            _SYSCALL if pid in self._altered or self.recorder.follows(pid) else _CONT, pid, 0, number
+        )
+
+    def _record(self, pid: int, status: int) -> None:
+        event, recorder = status >> 16, self.recorder
+        if not os.WIFSTOPPED(status):
+            recorder.on_end(pid, os.waitstatus_to_exitcode(status))
+        elif event == _EVENT_STOP:
+            recorder.on_thread(pid)
+        elif event in _EVENTS_OF_FORK:
+            recorder.on_thread(self._other_thread(pid))
+        elif event == _EVENT_EXEC:
+            recorder.on_program(pid, self._other_thread(pid))
+        elif status >> 8 == _CALL_ENDED and self._ptrace(_GET_SYSCALL_INFO, pid, _INFO.size, self._info) > 0:
+            machine, _, _, value, *arguments = _INFO.unpack(self._info)
+            if self._info[0] == _AT_ENTRY:
+                recorder.on_step(pid, complaint_in(pid, machine, value, arguments))
+            else:
+                recorder.on_result(pid, ctypes.c_int32(value).value)
+
+    def _other_thread(self, pid: int) -> int:
+        """Return the thread that an event is about, or `pid` itself if that was killed."""
+        other = ctypes.c_ulong(pid)
+        self._ptrace(_GETEVENTMSG, pid, 0, ctypes.addressof(other))
+        return other.value
 
     def _answer(self, pid: int) -> None:
         if self._ptrace(_GET_SYSCALL_INFO, pid, _INFO.size, self._info) < 0:
@@ -154,6 +201,9 @@ class Tracer:
             return
         machine, self.site, stack, number, *arguments = _INFO.unpack(self._info)
         request, result = self._verdict(pid, machine, stack, number, arguments)
+        if request is not None:
+            with self.recorder.lock:
+                self.recorder.on_call(request)
         # Skipping a call differs between machines and kernels. With these arguments it fails on all.
         changed = {0: -1, 1: -1, 2: -1} if result is not None else request and request.changed
         if changed:
@@ -162,7 +212,7 @@ class Tracer:
                 request and request.action != RUN
             ):  # a new program has its own registers
                 self._altered[pid] = _Altered(machine, {at: arguments[at] for at in changed}, result, request)
-        self._ptrace(_SYSCALL if pid in self._altered else _CONT, pid, 0, 0)
+        self._resume(pid)
 
     def _verdict(
         self, pid: int, machine: int, stack: int, number: int, arguments: list[int]
@@ -172,8 +222,15 @@ class Tracer:
         try:
             given = given_path(pid, machine, call, arguments)
             if given.startswith(self._libraries) and only_reads(call, arguments) and b".." not in given:
-                return None, None
+                if (
+                    call.action != OPEN
+                    or not self._access(given, os.R_OK)
+                    or ctypes.get_errno() != errno.EACCES
+                ):
+                    return None, None
             request = Request(pid, machine, stack, call, arguments, given)
+            if request.given in IMPORT_MARKS:
+                return request, None
         except OSError as error:
             # The kernel refuses a bad pointer too, and a LOOK reads no content.
             if error.errno in (errno.EFAULT, errno.EIO, errno.ESRCH) or call.action in (

@@ -12,9 +12,12 @@ import signal
 import socket
 import struct
 import sys
+import threading
 import traceback
 from collections.abc import Callable
-from typing import Any, Final
+from typing import Any, Final, final
+
+from swarm.workspace.opens import allow_tracer
 
 _LENGTH: Final = struct.Struct("<I")
 
@@ -39,8 +42,55 @@ def receive(line: socket.socket) -> Any:
     return pickle.loads(exactly(_LENGTH.unpack(exactly(_LENGTH.size))[0]))
 
 
-def fork_server(serve: Callable[..., object], *lines: socket.socket) -> int:
-    """Call `serve` with some sockets in a child, which takes them over and closes all else; return its id."""
+@final
+class TracerProcess:
+    """The parent's end of such a child.
+
+    Args:
+        serve: runs in the child, and gets the socket of :meth:`call` and the other `lines`.
+        lines, keeps_all: as for :func:`fork_server`.
+    """
+
+    def __init__(self, serve: Callable[..., object], *lines: socket.socket, keeps_all: bool = False) -> None:
+        self._calls, calls = socket.socketpair()
+        self._lock = threading.RLock()
+
+        def serve_alone(*own: socket.socket) -> None:
+            if keeps_all:  # else it would never see its parent hang up
+                self._calls.close()
+            serve(*own)
+
+        self.pid: Final = fork_server(serve_alone, calls, *lines, keeps_all=keeps_all)
+
+    def call(self, method: str, *arguments: object) -> Any:
+        """Return or raise what a method of the child's server does. Without the child, this process ends."""
+        try:
+            with self._lock:
+                send(self._calls, (method, *arguments))
+                value, error = receive(self._calls)
+        except BaseException:  # noqa: BLE001 - after any other, the reply would be taken for the next call's
+            os._exit(1)
+        if error is not None:
+            raise error
+        return value
+
+    def trace_this_thread(self) -> None:
+        """Have this thread and all that it starts traced; OSError if the system refuses."""
+        allow_tracer(self.pid)
+        self.call("trace", threading.get_native_id())
+
+    def close(self) -> None:
+        """End the child, and with it all that it traces."""
+        with self._calls:
+            self._calls.shutdown(socket.SHUT_WR)
+            os.waitpid(self.pid, 0)
+
+
+def fork_server(serve: Callable[..., object], *lines: socket.socket, keeps_all: bool = False) -> int:
+    """Call `serve` with some sockets in a child, and return its id.
+
+    The child takes the sockets over, and closes all other descriptors unless it `keeps_all`.
+    """
     if pid := os.fork():
         for line in lines:
             line.close()
@@ -48,12 +98,8 @@ def fork_server(serve: Callable[..., object], *lines: socket.socket) -> int:
     try:
         gc.freeze()  # the parent's garbage would close descriptors whose numbers are used again
         signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())  # a task may signal its group
-        for descriptor in {*map(int, os.listdir("/proc/self/fd"))} - {
-            0,
-            1,
-            2,
-            *[one.fileno() for one in lines],
-        }:
+        kept = {0, 1, 2, *[one.fileno() for one in lines]}
+        for descriptor in () if keeps_all else {*map(int, os.listdir("/proc/self/fd"))} - kept:
             os.closerange(descriptor, descriptor + 1)
         serve(*lines)
     except (EOFError, ConnectionError):

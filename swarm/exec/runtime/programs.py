@@ -54,6 +54,7 @@ from swarm.exec.ipc.withdrawal import before_effect
 from swarm.exec.isolation.killing import kill_children
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.usage import children_of, is_ending, process_tree
+from swarm.exec.runtime import import_probes
 from swarm.exec.runtime.calls.outside_writes import with_scripts
 from swarm.exec.runtime.calls.program_slots import held_slot
 from swarm.exec.runtime.calls.work_folder import unpack_selection
@@ -65,7 +66,13 @@ from swarm.exec.runtime.data.files import InputFiles, inside, keep_place, making
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.python_path import path_with_own_python
-from swarm.exec.runtime.start_errors import is_shortage, missing_command, not_found, why_not_started
+from swarm.exec.runtime.start_errors import (
+    is_first_step,
+    is_shortage,
+    not_found,
+    reported_missing,
+    why_not_started,
+)
 from swarm.exec.runtime.startup import with_startup
 from swarm.exec.runtime.unfinished import stopping
 from swarm.exec.runtime.unfinished.task_files import TaskFiles
@@ -77,10 +84,14 @@ from swarm.wire.codec import unpack_untrusted
 from swarm.wire.facts import Failure, Output
 from swarm.wire.messages import ENCODING_RAW, ERROR_TASK
 from swarm.workspace.paths import is_filled
+from swarm.workspace.tracing.builds import interpreter_of
+from swarm.workspace.tracing.judge import unstarted
+from swarm.workspace.tracing.trace import Trace
 
 if TYPE_CHECKING:
-    from swarm.exec.runtime.workspace.program_tracer import ProgramTracer
+    from swarm.exec.runtime.workspace.plain_commands import PlainCommands
     from swarm.exec.runtime.workspace.task_tree import TaskTree
+    from swarm.workspace.observations import Observations
 
 TAIL_SIZE_MAX: Final = 4096
 """Bytes of the last output that a failure shows."""
@@ -104,7 +115,9 @@ HOME_VARIABLE: Final = "SWARM_HOME"
 _script_variables: Final[dict[str, str]] = {}
 _beside: Final[list[Path]] = []
 _tree: Final[list[TaskTree]] = []
-_tracer: Final[list[ProgramTracer]] = []
+_plain: Final[list[PlainCommands]] = []
+last_trace: Final[list[Trace]] = [Trace()]
+"""Of the last program or script that this executor has tried to start."""
 
 Stream = Callable[[int, bytes], None]
 """Takes what a program printed: 1 (stdout) or 2 (stderr), and the bytes."""
@@ -166,8 +179,8 @@ def run_program(
                 slot = stack.enter_context(held_slot(writer.store.parent / ENVIRONMENTS))
                 argv = [word.replace(SLOT_MARK, str(slot)) for word in argv]
             stack.enter_context(watching(saved))
-            tracer = None if created is None or _tree else _tracer_for(order, writer.store.parent)
-            guarded = _guard_output(scratch.parent, _tree[0] if _tree else tracer, stream)
+            tracer = _tracer_for(order.environment, writer.store.parent, created is not None)
+            guarded = _guard_output(scratch.parent, tracer is not None, stream)
             run = _Run(label, argv, folder, environment, order.is_shell, stdin, stdout, guarded, tracer)
             run.files, run.home = created, scratch.parent
             if created is not None:
@@ -192,10 +205,10 @@ def _put_inputs(order: _ProgramOrder, inputs: list[TaskInput], folder: Path) -> 
     return files
 
 
-def _guard_output(home: Path, watcher: TaskTree | ProgramTracer | None, stream: Stream) -> Stream:
+def _guard_output(home: Path, is_traced: bool, stream: Stream) -> Stream:
     """Return a stream whose output counts as an effect, as does all that an untraced program may do."""
     keep_here = cache(partial(before_effect, home))
-    if watcher is None or not watcher.is_tracing():
+    if not is_traced:
         keep_here()
 
     def guarded(number: int, data: bytes) -> None:
@@ -205,19 +218,24 @@ def _guard_output(home: Path, watcher: TaskTree | ProgramTracer | None, stream: 
     return guarded
 
 
-def _tracer_for(order: _ProgramOrder, node_home: Path) -> ProgramTracer | None:
-    from swarm.exec.runtime.workspace.program_tracer import ProgramTracer  # most executors need none
+def _tracer_for(
+    variables: dict[str, str], node_home: Path, returns_files: bool
+) -> TaskTree | PlainCommands | None:
+    """Return what starts a program under the tracer; None if it cannot, or declares all its files."""
+    if _tree or not returns_files:
+        return _tree[0] if _tree and _tree[0].is_tracing() else None
+    from swarm.exec.runtime.workspace.plain_commands import PlainCommands  # most executors need none
     from swarm.workspace.opens import WATCH_VARIABLE
 
-    if order.environment.get(WATCH_VARIABLE) == "0":
+    if variables.get(WATCH_VARIABLE) == "0":
         return None
-    _tracer[:] = _tracer or [ProgramTracer(node_home)]
-    return _tracer[0]
+    _plain[:] = _plain or [PlainCommands(node_home)]
+    return _plain[0] if _plain[0].is_tracing() else None
 
 
 def helper_pids() -> list[int]:
     """Return the children of this executor that watch its tasks."""
-    return [*[tree.watcher for tree in _tree], *[tracer.pid for tracer in _tracer]]
+    return [*[tree.watcher for tree in _tree], *[one.watcher for one in _plain]]
 
 
 def _restored_file(order: _ProgramOrder, folder: Path) -> Path | None:
@@ -357,7 +375,8 @@ def run_script(
                 running.enter_context(saver.watching())
                 environment |= {**saver.variables, CHECKPOINT_VARIABLE: str(folder / path)}
                 inherited.append(saver.line.fileno())
-            run = _Run(label, argv, folder, environment, False, stdin, None, stream, inherited=inherited)
+            tracer = _tracer_for(environment, writer.store.parent, returns_files=False)
+            run = _Run(label, argv, folder, environment, False, stdin, None, stream, tracer, inherited)
             run.files, run.home = created, scratch.parent
             run.finish(settle)
         return [
@@ -504,7 +523,11 @@ def _collect(
 
 
 class _Run:
-    """One run of a program: starts it, passes on what it prints, and waits for its end."""
+    """One run of a program: starts it, passes on what it prints, and waits for its end.
+
+    Attributes:
+        trace, seen: what it has done and observed, once it has ended; `seen` is None if it was not traced.
+    """
 
     def __init__(
         self,
@@ -516,10 +539,12 @@ class _Run:
         stdin: Path | None,
         stdout: Path | None,
         stream: Stream,
-        tracer: ProgramTracer | None = None,
+        tracer: TaskTree | PlainCommands | None = None,
         inherited: Sequence[int] = (),
     ) -> None:
         self._label, self._tracer = label, tracer
+        self.trace = last_trace[0] = Trace()
+        self.seen: Observations | None = None
         self._command = (["sh", "-c", *argv] if is_shell else argv, folder, environment)
         self._stream = stream
         self.cpu_share: CpuShare | None = None
@@ -546,24 +571,40 @@ class _Run:
                     argv,
                     executable=None if is_shell or not tracer else _located(argv[0], environment),
                     cwd=folder,
-                    env=environment,
                     shell=is_shell,
                     stdin=source,
                     stdout=target,
                     stderr=subprocess.PIPE,
                     pass_fds=inherited,
                 )
-                self._process = spawn() if tracer is None else tracer.start(spawn, folder, self._siblings)
+                self._process = self._start(spawn)
             except (OSError, ValueError) as error:
+                self._end_trace()
+                if tracer is not None and not _tree:
+                    tracer.check()
                 if is_shortage(error):
                     raise
-                is_there = "/" in argv[0] and (folder / argv[0]).exists()  # what it needs is missing then
-                if isinstance(error, FileNotFoundError) and not is_there:
-                    raise AttemptFailed(not_found(argv[0])) from None
-                if isinstance(error, FileNotFoundError) and (name := missing_command(*self._command)):
-                    raise AttemptFailed(not_found(name)) from None
-                why = why_not_started(error, argv[0], folder)
-                raise wrong(f"{label} cannot be started: {why}") from None
+                raise _start_failure(error, label, argv[0], folder) from None
+
+    def _start(self, spawn: Callable[..., subprocess.Popen[bytes]]) -> subprocess.Popen[bytes]:
+        _, folder, variables = self._command
+        if self._tracer is None:
+            return spawn(env=variables)
+        if not _tree:  # whose executor has it already
+            variables = {
+                **(variables or os.environ),
+                "PYTHONPATH": import_probes.python_path(variables or os.environ),
+            }
+        home = (_tree[0].root if _tree else folder).parent
+        self._tracer.tracer.call(
+            "begin_command", str(home), str(folder), os.get_exec_path(variables), self._siblings
+        )
+        return self._tracer.start(partial(spawn, env=variables))
+
+    def _end_trace(self) -> None:
+        if self._tracer is not None:
+            self.trace, self.seen = self._tracer.tracer.call("end_command")
+            last_trace[0] = self.trace
 
     def pid(self) -> int:
         """Return the id of its process."""
@@ -580,20 +621,18 @@ class _Run:
             self._pass_on(selector)
         self._reap(0)
         status = process.wait()
+        self._end_trace()
         kill_children(self._siblings)  # what it left running
         for pipe in (process.stdout, process.stderr):
             if pipe is not None:
                 pipe.close()
         if self._serve_at != serve_at:
             self._finish_serving()
-        if self._tracer is not None:
-            self._tracer.finish()
+        if self._tracer is not None and not _tree:
+            self._tracer.check()
         self._check_files()
         if self._stdout and self._tail[2]:  # streamed output would be shown again with each attempt
-            name, said = missing_command(*self._command), self._tail[2].decode(errors="replace")
-            # A pipeline ends with the status of its last program, so there the shell's complaint must do.
-            if name and (name if status == 127 else f": {name}: ") in said:
-                raise AttemptFailed(not_found(name, said, status_text(127)))
+            self._check_begun(status)
         if status or self._kill_at:
             words, ended = verdict(self._label, status), status_text(status)
             if (size := self._log_stdout(logged_max)) >= _PIECE_SIZE:
@@ -605,6 +644,17 @@ class _Run:
             )
         if settle is not None:
             settle(self._used)
+
+    def _check_begun(self, status: int) -> None:
+        """Send a command on to another node if it has never begun, for lack of a program."""
+        (argv, folder, variables), said = self._command, self._tail[2].decode(errors="replace")
+        if self.trace.is_complete:
+            names = [name for name in unstarted(self.trace) if name in said]
+        else:
+            names = reported_missing(said, status, folder, (variables or {}).get("PATH"))
+        for name in names:
+            if status != 126 and is_first_step(name, argv, folder):  # 126: it exists, but cannot be run
+                raise AttemptFailed(not_found(name, said, status_text(127)))
 
     def _check_files(self) -> None:
         """Fail a program that has missed a file of its workspace; give its output the client's paths."""
@@ -696,6 +746,15 @@ class _Run:
                 self._tail[1] = (self._tail[1] + data)[-TAIL_SIZE_MAX:]
                 self._stream(1, data)
         return size
+
+
+def _start_failure(error: OSError | ValueError, label: str, command: str, folder: Path) -> AttemptFailed:
+    if isinstance(error, FileNotFoundError):
+        if "/" not in command or not (folder / command).exists():
+            return AttemptFailed(not_found(command))
+        if (name := interpreter_of(str(folder / command))) and not (folder / name).exists():
+            return AttemptFailed(not_found(name))
+    return wrong(f"{label} cannot be started: {why_not_started(error, command, folder)}")
 
 
 def _located(program: str, environment: dict[str, str] | None) -> str | None:

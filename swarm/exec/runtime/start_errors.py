@@ -14,28 +14,11 @@ from typing import Final
 from swarm.core.machines import architecture, program_architecture
 from swarm.wire.facts import PROGRAM_NOT_FOUND, Failure
 from swarm.wire.messages import ERROR_TASK
+from swarm.workspace.tracing.builds import head_of
 
-_HEAD_SIZE: Final = 256
-"""As much as Linux reads of a line that begins with #!."""
 _CURE: Final = "check the name, or install it there"
-_OF_SHELLS: Final = (
-    ".",
-    "cd",
-    "command",
-    "eval",
-    "exec",
-    "exit",
-    "export",
-    "set",
-    "source",
-    "time",
-    "ulimit",
-)
-_INTERPRETER: Final = re.compile(rb"#! *(?:/\S*/env +(?:-S +)?)?([\w/.+-]+)[ \t\n]")
 _QUOTED: Final = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*"|>&""")
-_STARTERS: Final = ("env", "exec", "ionice", "nice", "nohup", "stdbuf", "time", "timeout", "xargs")
-"""These run a later word of their command line."""
-_SETTING: Final = re.compile(r"\w+=.*|-.*|[\d.]+[smhd]?", re.DOTALL)
+_COMPLAINT: Final = re.compile(r" [^\w\s/.]?([\w/.+-]+)[^\w\s]?(?=: ([^:\n]*))|not found: ([\w/.+-]+)")
 
 
 def own_architecture() -> str:
@@ -56,34 +39,30 @@ def not_found(program: str, output: str = "", status: str = "") -> Failure:
     return Failure(ERROR_TASK, PROGRAM_NOT_FOUND, message, output, b"", status)
 
 
-def missing_command(argv: list[str], folder: Path, environment: dict[str, str] | None) -> str:
-    """Return a missing program that kept a command from doing its work, "" if none is known.
+def reported_missing(errors: str, status: int, folder: Path, search_path: str | None) -> list[str]:
+    """Return the programs that a shell, `env` or the like has said it cannot find, the last first.
 
-    That is a script's interpreter, what `env` and the like were to start, or a program in the pipeline with
-    which ``sh -c`` began and ended. A shell that has done other work must not be run again.
+    A pipeline ends with the status of its last program, so without 127 the wording has to tell.
     """
-    names: list[str] = []
-    command = Path(argv[0]).name
-    if command in ("sh", "bash", "dash", "zsh") and argv[2:] and re.fullmatch(r"-[a-z]*c", argv[1]):
+    names = [
+        name or last
+        for name, reason, last in _COMPLAINT.findall(errors)
+        if status == 127 or last or reason.endswith("not found")
+    ]
+    places = {name: folder / name if "/" in name else name for name in reversed(names) if not name.isdigit()}
+    return [name for name, place in places.items() if not shutil.which(place, path=search_path)]
+
+
+def is_first_step(program: str, argv: list[str], folder: Path) -> bool:
+    """Return whether a command does nothing before or after a missing program, and so has never begun."""
+    if Path(argv[0]).name.endswith("sh") and argv[2:] and re.fullmatch(r"-[a-z]*c", argv[1]):
         line = _QUOTED.sub("?", argv[2].strip())
-        if not re.search(r"[;&\n`(]|\|\|", line.replace("&&", "")):
-            for part in line.partition("&&")[0].split("|"):
-                names += _programs_of(re.split(r"[<>]", part)[0].split())
-    elif command in _STARTERS:
-        names = _programs_of(argv[1:])
-    elif found := _INTERPRETER.match(_head_of(argv[0], folder)):
-        names = [found[1].decode()]
-    path = (environment or {}).get("PATH")
-    names = [name for name in names if name not in _OF_SHELLS and re.fullmatch(r"[\w/.+-]+", name)]
-    return next(
-        (name for name in names if not shutil.which(folder / name if "/" in name else name, path=path)), ""
-    )
-
-
-def _programs_of(words: list[str]) -> list[str]:
-    """Return the programs that the words of one command start."""
-    names = [word for word in words if not _SETTING.fullmatch(word)]
-    return names[: next((count for count, name in enumerate(names, 1) if name not in _STARTERS), None)]
+        is_one_step = not re.search(r"[;&\n`(]|\|\|", line.replace("&&", ""))
+        return is_one_step and program in re.split(r"[\s|<>]", line.partition("&&")[0])
+    first_line = _head_of(argv[0], folder).partition(b"\n")[0]
+    if first_line.startswith(b"#!"):
+        return program.encode() in first_line.split()
+    return program in argv and not Path(argv[0]).name.endswith("sh")
 
 
 def why_not_started(error: OSError | ValueError, command: str, folder: Path) -> str:
@@ -125,9 +104,4 @@ def _lacks_execute_bit(path: Path) -> bool:
 
 def _head_of(command: str, folder: Path) -> bytes:
     """Return the first bytes of a program, b"" when there is none."""
-    place = folder / command if "/" in command else Path(shutil.which(command) or folder)
-    try:
-        with place.open("rb") as file:
-            return file.read(_HEAD_SIZE)
-    except OSError:
-        return b""
+    return head_of(str(folder / command) if "/" in command else shutil.which(command) or "")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import hashlib
 import os
+import re
 import shutil
 import stat
 from collections.abc import Iterable
@@ -43,3 +44,18 @@ def absent_here(names: Iterable[str], folder: str | os.PathLike[str] = ".") -> f
     """Return the names from `Trace.missing` that this computer lacks too, for work in a folder."""
     places = {name: os.path.join(folder, os.path.expanduser(name)) if "/" in name else name for name in names}
     return frozenset([name for name, place in places.items() if not shutil.which(place)])
+
+
+def head_of(path: str) -> bytes:
+    """Return as much of a program as Linux reads to tell its kind, b"" if it cannot be read."""
+    try:
+        with open(path, "rb") as file:
+            return file.read(256)
+    except (OSError, ValueError):
+        return b""
+
+
+def interpreter_of(path: str) -> str:
+    """Return the program that the first line of a script names, else ""."""
+    found = re.match(rb"#! *([\w/.+-]+)[ \t\n]", head_of(path))
+    return found[1].decode() if found else ""

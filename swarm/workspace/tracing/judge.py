@@ -7,7 +7,7 @@ A child has ended      With 0 or by SIGPIPE. With a status that home has confirm
                        work has deleted and replaced nothing. A command's Python worker, by SIGTERM
 A child is left alive  A command's Python worker
 A program is missing   If home lacks it too
-A denied permission    For the kernel's descriptions of the machine, a terminal, and Python's bytecode
+A denied permission    For the system's descriptions of the machine and its caches, a terminal, and bytecode
 A system call          Those of `swarm.workspace.tracing.system_calls`, and those that the tracer follows
 A probe of an import   Always
 =====================  ====================================================================================
@@ -26,7 +26,14 @@ from swarm.workspace.tracing.trace import Child, Trace
 _SIGPIPE, _SIGTERM = 13, 15  # of Linux, whatever system judges
 _GOOD_ENDS: Final = (0, -_SIGPIPE, 128 + _SIGPIPE)
 _GOOD_ENDS_OF_WORKERS: Final = (*_GOOD_ENDS, -_SIGTERM, None)
-_MAY_BE_DENIED: Final = ("/proc/", "/sys/", "/dev/tty/", "/dev/__properties__/", "/linkerconfig/")
+_MAY_BE_DENIED: Final = (
+    "/proc/",
+    "/sys/",
+    "/dev/tty/",
+    "/dev/__properties__/",
+    "/linkerconfig/",
+    "/var/cache/",
+)
 _BYTECODE: Final = "__pycache__"
 
 MISSING: Final = "missing"

@@ -2,29 +2,32 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import stat
 from pathlib import Path
 from typing import Final
 
-from swarm.exec.ipc.withdrawal import before_effect
 from swarm.exec.isolation.usage import process_tree
-from swarm.workspace.opens import NETWORK, OPEN, RUN, SIGNAL, TRACE, Request
+from swarm.workspace.opens import NETWORK, OPEN, RUN, SIGNAL, TRACE, UNKNOWN, Request
 
-_HARMLESS: Final = ("/dev/null", "/dev/tty")
+_HARMLESS: Final = ("/dev/null", "/dev/tty", "/dev/stdin", "/dev/stdout", "/dev/stderr")
 """A task has no terminal, but shells try to open it."""
 _MEMORY_DEVICES: Final = 1
 """The major number of /dev/zero, /dev/urandom and the like."""
 
 
-def guard_effects(request: Request | None, home: Path) -> None:
-    """In the tracer: call `before_effect` unless a call stays within `home`, which must have no links."""
-    try:
-        is_inside = request is not None and _stays_inside(request, home)
-    except OSError:
-        is_inside = False
-    if not is_inside:
-        before_effect(home)
+def effect_of(request: Request | None, home: Path) -> str:
+    """Return in words how a call reaches beyond `home`, which must have no links; "" if it does not."""
+    if request is None:
+        return "it starts a program that cannot be observed"
+    if request.action == UNKNOWN:
+        return f"it uses the system call {request.name}"
+    with contextlib.suppress(OSError):
+        if _stays_inside((request.action == NETWORK and request.new_socket()) or request, home):
+            return ""
+    others = {NETWORK: "it uses the network", SIGNAL: "it sends a signal to another process"}
+    return others.get(request.action, f"it uses {request.given!r}")
 
 
 def _stays_inside(request: Request, home: Path) -> bool:
@@ -41,6 +44,10 @@ def _stays_inside(request: Request, home: Path) -> bool:
     if not request.is_change and not (request.action == OPEN and _is_pipe_or_device(request.path)):
         return True
     if request.given in _HARMLESS or "__pycache__" in request.given.split("/")[-2:]:
+        return True
+    if request.makes_folder and os.path.lexists(request.path):  # as `mkdir -p` does for each parent
+        return True
+    if request.given.startswith("/dev/fd/") and "/fd/pipe:" in os.path.realpath(request.path):
         return True
     # A link may lead out of the folder, or be outside and lead into it.
     paths = [

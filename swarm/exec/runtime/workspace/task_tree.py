@@ -8,11 +8,9 @@ import importlib
 import json
 import os
 import select
-import signal
 import socket
 import sys
 import threading
-import traceback
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -22,10 +20,9 @@ from swarm.core.errors import SwarmError
 from swarm.core.ids import DIGEST_SIZE
 from swarm.exec.ipc.cached_files import USED, mark_used
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, NODE_VARIABLE
-from swarm.exec.isolation import priority
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.scratch_removal import remove_folder
-from swarm.exec.runtime import listing_order, progress_reporting
+from swarm.exec.runtime import import_probes, listing_order, progress_reporting
 from swarm.exec.runtime.checkpointing import frames
 from swarm.exec.runtime.client_requests import call_watcher, is_traced, return_files, tell_waiting, ticket
 from swarm.exec.runtime.data import relocated
@@ -49,7 +46,7 @@ from swarm.workspace.folders.identity import is_same, shared_places, shares_home
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import Header
 from swarm.workspace.paths import TREE_PREFIX, Relocation
-from swarm.workspace.tracer_process import receive, send
+from swarm.workspace.tracer_process import TracerProcess, receive
 
 T = TypeVar("T")
 
@@ -77,7 +74,7 @@ class TaskTree:
         is_newer: whether the tree has another version than the last task was submitted with.
         is_managed: whether the function itself gathers what it wrote, and handles `NeedsPrivileges`.
         named: the outside paths that the running program names. Where nothing sees it, they count as used.
-        watcher: the id of that process.
+        tracer, watcher: that process, and its id.
         only_job: how the stems of a job's tasks begin, if it cannot be traced. Others need a new executor.
     """
 
@@ -102,14 +99,9 @@ class TaskTree:
         self.is_managed = False
         self._unfiltered: ThreadPoolExecutor | None = None
         self._events = FolderEvents()
-        (self._calls, calls), (self._side, side) = socket.socketpair(), socket.socketpair()
-        self._alarm, alarm = socket.socketpair()
-        self.watcher: Final = os.fork()
-        if not self.watcher:
-            self._become_watcher(calls, side, alarm)
-        calls.close()
-        side.close()
-        alarm.close()
+        (self._side, side), (self._alarm, alarm) = socket.socketpair(), socket.socketpair()
+        self.tracer: Final = TracerProcess(self._become_watcher, side, alarm, keeps_all=True)
+        self.watcher: Final = self.tracer.pid
         self._news = select.poll()
         self._news.register(self._alarm, select.POLLIN)
         if self._events.is_complete:
@@ -180,11 +172,11 @@ class TaskTree:
             opens.check_support()
             self._unfiltered = ThreadPoolExecutor(1)
             self._unfiltered.submit(int).result()  # a thread inherits the filter only when it starts
-            opens.allow_tracer(self.watcher)
-            self._call("trace", threading.get_native_id())
+            self.tracer.trace_this_thread()
             more = opens.VIEW_ACTIONS if self.header.layout.top else ()
             opens.install_filter((*opens.TREE_ACTIONS, *more), self.header.is_watched)
             is_traced[0] = True
+            os.environ["PYTHONPATH"] = import_probes.python_path(os.environ)
         except OSError as error:
             self._unfiltered = None
             self._lock(str(error.strerror))
@@ -306,6 +298,10 @@ class TaskTree:
         """Return whether the system calls of programs are seen."""
         return self._unfiltered is not None and not self._why_unwatched
 
+    def start(self, spawn: Callable[[], T]) -> T:
+        """Return what a function does that starts a process, which inherits this thread's filter."""
+        return spawn()
+
     def adopt(self) -> None:
         """Let what was put into the tree count as given to the task."""
         self._call("adopt")
@@ -412,21 +408,17 @@ class TaskTree:
             raise AttemptFailed(node_failure(sendable(reason)))
         return paths + logged
 
-    def _call(self, *call: object) -> Any:
+    def _call(self, method: str, *arguments: object) -> Any:
         try:
             with self._returning:
-                send(self._calls, call)
-                reply = receive(self._calls)
-        except BaseException:  # the watcher is gone, or its reply would be taken for that of the next call
-            os._exit(1)
-        value, error = reply
-        if isinstance(error, NeedsPrivileges) and frames[0][2] == KIND_PYTHON and not self.is_managed:
-            self._restart_unwatched()
-        if isinstance(error, SwarmError) and not isinstance(error, NeedsPrivileges):
-            raise AttemptFailed(Failure(ERROR_TASK, type(error).__name__, sendable(str(error)), "", b""))
-        if error is not None:
-            raise error
-        return value
+                return self.tracer.call(method, *arguments)
+        except NeedsPrivileges:
+            if frames[0][2] == KIND_PYTHON and not self.is_managed:
+                self._restart_unwatched()
+            raise
+        except SwarmError as error:
+            failure = Failure(ERROR_TASK, type(error).__name__, sendable(str(error)), "", b"")
+            raise AttemptFailed(failure) from None
 
     def _restart_unwatched(self) -> NoReturn:
         """End this executor, whose filter cannot be removed. The task's next one here does without."""
@@ -450,20 +442,9 @@ class TaskTree:
                         pass
         os._exit(1)
 
-    def _become_watcher(self, calls: socket.socket, side: socket.socket, alarm: socket.socket) -> NoReturn:
-        try:
-            self._calls.close()
-            self._side.close()
-            signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals())  # a task may signal its group
-            priority.die_with_parent()
-            priority.set_process_name("swarm-files")
-            Watcher(self.root, self._events, self._store, calls, side, alarm).serve()
-        except (EOFError, ConnectionError):
-            pass
-        except BaseException:
-            traceback.print_exc(file=sys.__stderr__)
-        finally:
-            os._exit(1)
+    def _become_watcher(self, calls: socket.socket, side: socket.socket, alarm: socket.socket) -> None:
+        self._side.close()
+        Watcher(self.root, self._events, self._store, side, alarm).serve(calls)
 
 
 def _relocate_variables(relocations: list[Relocation]) -> None:

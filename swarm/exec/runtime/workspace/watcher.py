@@ -17,6 +17,7 @@ import signal
 import socket
 import threading
 import time
+from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Final, final
@@ -24,7 +25,7 @@ from typing import IO, TYPE_CHECKING, Final, final
 from swarm.core.errors import SwarmError
 from swarm.exec.ipc.cached_files import cache_if_pack, mark_used
 from swarm.exec.ipc.downloads import keep_to_rates, why_none
-from swarm.exec.ipc.missed_files import PLACEHOLDER, MissNotes
+from swarm.exec.ipc.missed_files import PLACEHOLDER
 from swarm.exec.ipc.node_requests import is_stop_announced
 from swarm.exec.ipc.store_quota import check_room
 from swarm.exec.ipc.variables import NODE_VARIABLE
@@ -36,7 +37,7 @@ from swarm.exec.runtime import client_requests
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.workspace import locked_opens
 from swarm.exec.runtime.workspace.open_files import OpenFiles, has_proc, held_among, open_in, open_in_group
-from swarm.exec.runtime.workspace.outside_effects import guard_effects
+from swarm.exec.runtime.workspace.trace_server import TraceServer
 from swarm.serialization.folders.directories import pack_directory
 from swarm.trees.changes import Written
 from swarm.trees.layout import Layout
@@ -57,14 +58,14 @@ from swarm.workspace.folders.node_home import NodeHome
 from swarm.workspace.folders.view import ClientView
 from swarm.workspace.gate import Gate
 from swarm.workspace.inotify import FolderEvents
-from swarm.workspace.manifest import WITHHELD, Header, Manifest, manifest_untrusted
+from swarm.workspace.manifest import WITHHELD, Entry, Header, Manifest, manifest_untrusted
 from swarm.workspace.observations import Footprint, Observations
 from swarm.workspace.observer import TaskObserver, installation
-from swarm.workspace.opens import LIST, LOOK, VIEW_ACTIONS, Request
+from swarm.workspace.opens import LIST, LOOK, UNKNOWN, VIEW_ACTIONS, Request
 from swarm.workspace.packs import LOG, manifest_in
 from swarm.workspace.source import EXISTING, VERSION, WRITES
-from swarm.workspace.tracer import Tracer
-from swarm.workspace.tracer_process import receive, send
+from swarm.workspace.tracer_process import send
+from swarm.workspace.tracing.trace import Trace
 from swarm.workspace.tree import Tree
 from swarm.workspace.writes import Writes, written_so_far
 
@@ -79,36 +80,35 @@ _LOGS_MAX: Final = 64
 
 
 @final
-class Watcher:
+class Watcher(TraceServer):
     """See the module's text.
 
     Args:
         root, events: of the tree.
         store: of the node.
-        calls, side: the two sockets.
+        side: the second socket.
         alarm: gets a byte when :meth:`check` has something to tell.
     """
+
+    _observer: TaskObserver
 
     def __init__(
         self,
         root: Path,
         events: FolderEvents,
         store: Path,
-        calls: socket.socket,
         side: socket.socket,
         alarm: socket.socket,
     ) -> None:
-        self._tree, self._store, self._calls, self._side = Tree(root, events), store, calls, side
+        super().__init__(store.parent)
+        self._tree, self._store, self._side = Tree(root, events), store, side
         self._manifest, self._digest = Manifest(Header(), {}, {}), b""
         self._first = (self._manifest, self._digest)  # of the job, to which later versions refer
         self._gate = Gate(self._tree, Header())
         self._view: ClientView | None = None
         self._home: NodeHome | None = None  # where `~` is not meant for the node
         self._content: ContentCache | None = None
-        self._tracer = Tracer(self._judge)
-        self._failure: Exception | None = None
         self._events, self._alarm = events, alarm
-        self._node_home, self._job, self._notes = str(store.parent.resolve()), "", MissNotes()
         own = (root.with_name("environment"), root.with_name("returned"), store, store.parent / ENVIRONMENTS)
         self._own = tuple([f"{form}/" for one in own for form in {one, one.resolve()}])
         self._skipped = (*installation(), *self._own)
@@ -116,22 +116,8 @@ class Watcher:
         self._confinement: Confinement | None = None
         self._refusal: Exception | None = None
         self._stop_signal = 0
-        self._scratch: Path | None = None  # of the executor, once it has run a program
         self._observer = TaskObserver(self._tree.root, self._skipped)
         self._warned, self._started = "", time.time()
-
-    def serve(self) -> None:
-        """Work until the executor ends; raises EOFError then."""
-        while True:
-            # The lock is free during transfers, since the executor may need the tracer to get on with them.
-            method, *arguments = receive(self._calls)
-            reply: tuple[object, Exception | None]
-            try:
-                with self._tracer.lock:
-                    reply = (getattr(self, method)(*arguments), None)
-            except (SwarmError, OSError) as error:
-                reply = (None, error)
-            send(self._calls, reply)
 
     def load(
         self, job: str, ticket: bytes, first: TaskInput, manifest: TaskInput
@@ -200,10 +186,6 @@ class Watcher:
         except ClientRefused as error:
             raise FileUnavailable(f"the task needs the files that earlier calls wrote, but {error}") from None
 
-    def trace(self, thread: int) -> None:
-        """Trace a thread of the executor, which then installs the filter."""
-        self._tracer.attach(thread)
-
     def translate(self, is_on: bool, libraries: list[str]) -> None:
         """Begin or cease to let tasks use the client's paths, given the folders of the node's packages."""
         own = [self._node_home, str(self._store.parent), *libraries]
@@ -268,6 +250,16 @@ class Watcher:
         processes = partial(process_tree, os.getppid())
         self._confinement = Confinement(self._tree, around, allows_network, processes, self._exist_on_client)
         self._refusal, self._stop_signal = None, stop_signal
+        root = Path(self._tree.root)
+        self._tracer.recorder.begin(
+            str(root.parent), str(root / self._manifest.header.layout.project), places[1], False
+        )
+
+    def end_setup(self) -> Observations:
+        """Do `swarm.adapter.confinement.end_setup`."""
+        assert self._confinement is not None, "`confine` comes first"
+        self._tracer.recorder.keep_children()
+        return self._confinement.observations()
 
     def release(self, open_files: OpenFiles) -> Footprint | Exception:
         """Do `swarm.adapter.confinement.end`."""
@@ -276,8 +268,14 @@ class Watcher:
         self.forget_observations()
         if written := confinement.written():
             open_files = self._with_those_of_children(open_files)
+        trace = self._tracer.recorder.end(
+            lambda pid: bool(written and held_among(self._tree.root, written, open_in([pid], {})))
+        )
+        trace = trace if self._stop_signal else Trace()
         try:
-            return self._refusal or confinement.footprint(held_among(self._tree.root, written, open_files))
+            return self._refusal or confinement.footprint(
+                held_among(self._tree.root, written, open_files), trace
+            )
         except Refused as error:
             return error
 
@@ -291,13 +289,17 @@ class Watcher:
         """Begin a record of misses."""
         if self._home is not None:
             self._home.record_size()
-        self._observer = TaskObserver(self._tree.root, self._skipped, layout=self._manifest.header.layout)
+        self._observer = self._observer_for(self._tree.root)
+
+    def _observer_for(self, _folder: str, /) -> TaskObserver:
+        return TaskObserver(self._tree.root, self._skipped, layout=self._manifest.header.layout)
+
+    def _entries(self) -> Mapping[str, Entry]:
+        return self._tree.entries
 
     def check(self, untraced: list[str]) -> str:
         """Raise why the task in progress must fail, once; else return the note about its misses, or ""."""
-        failure, self._failure = self._failure, None
-        if failure is not None:
-            raise failure
+        self.raise_failure()
         if self._observer.is_full:  # whoever has asked for that judges the misses
             return ""
         for path in untraced:  # as in `locked_opens.MISSES`
@@ -405,6 +407,10 @@ class Watcher:
         self, confinement: Confinement, request: Request | None, is_traced: bool = True
     ) -> int | None:
         try:
+            if request is not None and request.action == UNKNOWN:
+                if self._tracer.recorder.is_probing(request.pid):
+                    return None
+                raise Refused(f"it uses the system call {request.name}")  # whose effect may be lasting
             result = self._answer(request) if is_traced and request else None
             if request is None or request.action not in VIEW_ACTIONS:
                 confinement.judge(request)
@@ -445,24 +451,17 @@ class Watcher:
             return self._judge_confined(self._confinement, request)
         if self._refusal is not None and (request is None or request.pid != os.getppid()):
             return -errno.EIO  # a thread of the refused task
-        try:
-            result = self._answer(request)
-        except (SwarmError, OSError) as error:
-            if self._failure is None:
-                self._failure = error
-                self._raise_alarm()
-            send(self._side, error)
-            kill_descendants(os.getppid(), [os.getpid()])
-            return -errno.EIO
-        if request is not None and request.action in VIEW_ACTIONS:
-            return result
-        if self._scratch is not None and (request is None or request.pid != os.getppid()):
-            guard_effects(request, self._scratch)
         observer, had_news = self._observer, self._observer.has_news
-        observer.note(request)
+        result = super()._judge(request)
         if observer.has_news and not (had_news or observer.is_full):
             self._raise_alarm()
         return result
+
+    def _fail(self, error: Exception) -> None:
+        if self._failure is None:
+            self._failure = error
+            self._raise_alarm()
+        send(self._side, error)
 
     def _raise_alarm(self) -> None:
         with contextlib.suppress(BlockingIOError):

@@ -21,7 +21,7 @@ from swarm.exec.runtime.calls.work_folder import WorkFolder
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.programs import _Run, run_program, run_script
-from swarm.exec.runtime.start_errors import missing_command, why_not_started
+from swarm.exec.runtime.start_errors import is_first_step, reported_missing, why_not_started
 from swarm.wire.codec import pack
 from swarm.wire.facts import Failure, Output, digest_of
 from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_RAW, ERROR_NODE
@@ -259,11 +259,20 @@ def test_a_system_of_32_bits_on_a_kernel_of_64_is_what_nodes_tell(monkeypatch: p
     assert host.facts([])["arch"] == "armv7l"
 
 
+def never_begun(argv, folder):
+    done = subprocess.run(argv, cwd=folder, capture_output=True, text=True, check=False)
+    names = reported_missing(done.stderr, done.returncode, folder, None)
+    return next((name for name in names if is_first_step(name, argv, folder)), "")
+
+
+@pytest.mark.parametrize("shell", ["sh", "bash"])
 @pytest.mark.parametrize(
     ("line", "missing"),
     [
-        ("absent 'a;b' > out 2>&1", "absent"),
-        ("cat a | LANG=C absent && echo done", "absent"),
+        ("absent 'a;b' > out", "absent"),
+        ("absent | cat", "absent"),
+        ("cat absent | cat", ""),
+        ("echo a | LANG=C absent && echo done", "absent"),
         ("exec absent", "absent"),
         ("echo a | xargs -n 1 absent", "absent"),
         ("echo 'a | absent'", ""),
@@ -273,13 +282,14 @@ def test_a_system_of_32_bits_on_a_kernel_of_64_is_what_nodes_tell(monkeypatch: p
         ("exit 127", ""),
     ],
 )
-def test_a_shell_moves_on_only_if_it_has_done_nothing_else(tmp_path, line, missing):
-    assert missing_command(["sh", "-c", line], tmp_path, None) == missing
+def test_a_shell_moves_on_only_if_it_has_done_nothing_else(tmp_path, shell, line, missing):
+    assert never_begun([shell, "-c", line], tmp_path) == missing
 
 
 @pytest.mark.parametrize(
-    ("first", "missing"), [("/usr/bin/env absent", "absent"), ("/bin/sh -e", ""), ("/bin/sh\r", "")]
+    ("first", "missing"), [("/usr/bin/env absent", "absent"), ("/bin/sh -e", ""), ("/bin/sh\nabsent", "")]
 )
 def test_a_script_lacks_its_interpreter(tmp_path, first, missing):
     (tmp_path / "go").write_text(f"#!{first}\n")
-    assert missing_command(["./go"], tmp_path, None) == missing
+    (tmp_path / "go").chmod(0o755)
+    assert never_begun(["./go"], tmp_path) == missing

@@ -13,9 +13,9 @@ import pytest
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux traces")
 
 EXECUTOR = """
-import subprocess, sys, types
+import os, subprocess, sys, types
 from pathlib import Path
-from swarm.exec.runtime.workspace import program_tracer
+from swarm.exec.runtime.workspace import plain_commands
 from swarm.workspace import opens, tracer
 
 def logged(*call):
@@ -25,11 +25,12 @@ def logged(*call):
 
 stops, tracer.given_path = Path("stops").absolute(), logged
 opens.may_gain_privileges = lambda: True  # as for a user other than root
-program_tracer.this_task = lambda: types.SimpleNamespace(job="job")
-program_tracer.progress_reporting.note = len
-traced = program_tracer.ProgramTracer(Path("node"))
-traced.start(lambda: subprocess.Popen(sys.argv[1], shell=True), Path.cwd(), [traced.pid]).wait()
-traced.finish()
+plain_commands.this_task = lambda: types.SimpleNamespace(job="job")
+plain_commands.progress_reporting.note = len
+traced = plain_commands.PlainCommands(Path("node"))
+traced.tracer.call("begin_command", os.getcwd(), os.getcwd(), os.get_exec_path(), [])
+traced.start(lambda: subprocess.Popen(sys.argv[1], shell=True)).wait()
+traced.check()
 """
 
 

@@ -1,0 +1,164 @@
+"""The child process that traces an executor's work: pools' calls, commands, scripts and services.
+
+By itself it only records. A workspace (`watcher`) and a snapshot (`swarm.fleet.watched_run`) add their files.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import functools
+import os
+import socket
+from collections.abc import Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from swarm.core.errors import SwarmError
+from swarm.exec.ipc.missed_files import PLAIN_CURE, MissNotes
+from swarm.exec.ipc.withdrawal import before_effect
+from swarm.exec.isolation import priority
+from swarm.exec.isolation.killing import kill_descendants
+from swarm.exec.isolation.sandbox import ENVIRONMENTS
+from swarm.exec.runtime.workspace.outside_effects import effect_of
+from swarm.workspace.errors import NeedsPrivileges
+from swarm.workspace.manifest import Entry
+from swarm.workspace.observations import Observations
+from swarm.workspace.observer import TaskObserver
+from swarm.workspace.opens import RUN, UNKNOWN, VIEW_ACTIONS, Request
+from swarm.workspace.tracer import Tracer
+from swarm.workspace.tracer_process import receive, send
+from swarm.workspace.tracing.trace import Trace
+
+if TYPE_CHECKING:
+    from swarm.exec.runtime.workspace.setuid_proxy import SetuidPrograms
+
+SITE_PROBE: Final = "/dev/null/site/"
+"""Begins the paths by which a thread shows from where the C library opens files."""
+
+
+class TraceServer:
+    """Its parent calls the public methods through a `TracerProcess`.
+
+    Args:
+        node_home: holds the folders of all work.
+    """
+
+    def __init__(self, node_home: Path) -> None:
+        self._tracer = Tracer(self._judge)
+        self._node_home, self._job, self._notes = str(node_home.resolve()), "", MissNotes()
+        self._tracer.pass_libraries(str(node_home), self._node_home, packages=str(node_home / ENVIRONMENTS))
+        self._observer: TaskObserver | None = None
+        self._failure: Exception | None = None
+        self._spared = [os.getpid()]
+        self._scratch: Path | None = None  # of the executor, once it has run a command
+        self._effect, self._sites = "", dict[str, int]()
+
+    def serve(self, calls: socket.socket) -> None:
+        """Work until the parent hangs up; raises EOFError then."""
+        priority.die_with_parent()
+        priority.set_process_name("swarm-files")
+        while True:
+            # The lock is free during transfers, since the executor may need the tracer to get on with them.
+            method, *arguments = receive(calls)
+            reply: tuple[object, Exception | None]
+            try:
+                with self._tracer.lock:
+                    reply = (getattr(self, method)(*arguments), None)
+            except (SwarmError, OSError) as error:
+                reply = (None, error)
+            send(calls, reply)
+
+    def trace(self, thread: int) -> None:
+        """Trace a thread, which then installs the filter."""
+        self._tracer.attach(thread)
+
+    def quiet_site(self) -> int:
+        """Return that argument of `install_filter`, after the opens below `SITE_PROBE`."""
+        own = self._sites.pop("own", -1)
+        return own if all([(own - other) % 4096 for other in self._sites.values()]) else -1
+
+    def begin_command(self, home: str, folder: str, search_path: list[str], siblings: list[int]) -> None:
+        """Begin a record; see `Recorder.begin`. The siblings are the executor's other children."""
+        self._scratch = self._scratch or Path(home).resolve()
+        if folder.startswith(f"{home}/"):
+            folder = f"{self._scratch}{folder[len(home) :]}"
+        self._effect, self._spared = "", [os.getpid(), *siblings]
+        self._observer = self._observer_for(folder)
+        self._observer.records_all = True
+        self._tracer.recorder.begin(str(self._scratch), folder, search_path, True)
+
+    def end_command(self) -> tuple[Trace, Observations]:
+        """Return the record of the command, whose own process has ended."""
+        assert self._observer is not None, "`begin_command` comes first"
+        trace = self._tracer.recorder.end()
+        if any(
+            [one.status is None for one in trace.children]
+        ):  # what they do from now on would be in no record
+            kill_descendants(os.getppid(), self._spared)
+        self._spared = [os.getpid()]
+        seen = self._observer.observations(self._entries())
+        return self._observer.with_paths(trace._replace(effect=self._effect)), seen
+
+    def raise_failure(self) -> None:
+        """Raise why the work was killed, once."""
+        failure, self._failure = self._failure, None
+        if failure is not None:
+            raise failure
+
+    def check_command(self, job: str) -> str:
+        """Do :meth:`raise_failure` for a command without a workspace; return the note about its misses."""
+        self.raise_failure()
+        assert self._observer is not None, "`begin_command` comes first"
+        return self._notes.note(job, self._observer.lacking(self._node_home), PLAIN_CURE)
+
+    def _observer_for(self, folder: str, /) -> TaskObserver:
+        return TaskObserver(folder)
+
+    def _entries(self) -> Mapping[str, Entry]:
+        return {}
+
+    @functools.cached_property
+    def _setuid(self) -> SetuidPrograms:
+        from swarm.exec.runtime.workspace.setuid_proxy import SetuidPrograms  # few tasks need it
+
+        return SetuidPrograms()
+
+    def _answer(self, request: Request | None) -> int | None:
+        """Make the file of a call ready; see `Tracer`. SwarmError and OSError kill the work."""
+        if self._failure is not None:
+            raise self._failure
+        if request and request.given.startswith(SITE_PROBE):
+            self._sites[request.given.removeprefix(SITE_PROBE)] = self._tracer.site
+        elif request and (obstacle := request.obstacle()):
+            self._note(None)
+            if request.action == RUN:
+                with contextlib.suppress(OSError):
+                    if os.access(request.path, os.X_OK) and Path(request.path).is_file():  # else it fails
+                        request.redirect(self._setuid.proxy_for(request.pid, request.path, request.given))
+                    return None
+            raise NeedsPrivileges(obstacle)
+        return None
+
+    def _judge(self, request: Request | None) -> int | None:
+        try:
+            result = None if request and request.action == UNKNOWN else self._answer(request)
+        except (SwarmError, OSError) as error:
+            self._fail(error)
+            kill_descendants(os.getppid(), self._spared)
+            return -errno.EIO
+        if request is None or request.action not in VIEW_ACTIONS:
+            self._note(request)
+        return result
+
+    def _fail(self, error: Exception) -> None:
+        self._failure = self._failure or error
+
+    def _note(self, request: Request | None) -> None:
+        is_of_executor = request is not None and self._tracer.recorder.is_of_executor(request.pid)
+        if self._scratch is not None and not (is_of_executor or self._effect):
+            if effect := effect_of(request, self._scratch):
+                before_effect(self._scratch)
+                self._effect = effect
+        if self._observer is not None and not (is_of_executor and self._observer.records_all):
+            self._observer.note(request)

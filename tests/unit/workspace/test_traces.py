@@ -1,0 +1,189 @@
+"""Real commands leave the traces, and get the verdicts, that the judge's table describes."""
+
+from __future__ import annotations
+
+import ctypes
+import pickle
+import struct
+import subprocess
+import sys
+
+import pytest
+
+from swarm.workspace import opens
+from swarm.workspace.tracing.builds import absent_here, build_of
+from swarm.workspace.tracing.judge import judge, unstarted
+from swarm.workspace.tracing.system_calls import COLUMNS, harmless
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux traces")
+
+EXECUTOR = """
+import os, pickle, subprocess, sys, tempfile
+from pathlib import Path
+from swarm.exec.isolation.priority import adopt_orphans
+from swarm.exec.runtime.import_probes import python_path
+from swarm.exec.runtime.workspace.plain_commands import PlainCommands
+from swarm.workspace.opens import obey_modes
+
+adopt_orphans(), obey_modes()
+os.environ["PYTHONPATH"] = python_path({"PYTHONPATH": os.path.abspath("../site-packages")})
+commands = PlainCommands(Path("node"))
+while argv := pickle.load(sys.stdin.buffer):
+    Path(folder := tempfile.mkdtemp(dir=os.getcwd()), "in").write_text("a\\n")
+    commands.tracer.call("begin_command", os.getcwd(), folder, os.get_exec_path(), [])
+    with tempfile.TemporaryFile() as out:
+        commands.start(lambda: subprocess.call(argv, cwd=folder, stdin=subprocess.DEVNULL, stdout=out))
+    os.write(1, pickle.dumps(commands.tracer.call("end_command")[0]))
+"""
+PROBES = """
+import os, shutil, sys
+shutil.which("unheard"), os.system("absent; /bin/false")
+"""
+
+
+@pytest.fixture(scope="module")
+def traced(tmp_path_factory):
+    top = tmp_path_factory.mktemp("traces")
+    for name in ("home", "site-packages"):
+        (top / name).mkdir()
+    (top / "site-packages/prober.py").write_text(PROBES)
+    (top / "site-packages/keeper.py").write_text(f"{PROBES}frame = sys._getframe()")
+    (top / "secret").touch(0)
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with subprocess.Popen([sys.executable, "-c", EXECUTOR], cwd=top / "home", **pipes) as executor:
+
+        def run(code, program="sh"):
+            executor.stdin.write(pickle.dumps([program, "-c", code]))
+            executor.stdin.flush()
+            return pickle.load(executor.stdout)
+
+        yield run
+        executor.stdin.write(pickle.dumps(None))
+
+
+def doubts(trace, **known):
+    return [f"{one.kind} {one.subject.rpartition('/')[2]}" for one in judge(trace, **known)]
+
+
+@pytest.mark.parametrize("shell", ["sh", "bash"])
+@pytest.mark.parametrize(
+    ("line", "is_unstarted"),
+    [
+        ("sleep 0; absent in 2>/dev/null | tr a b > out", True),
+        ("cat in | absent; echo", True),
+        ("absent in > half; tr a b < half > out", True),
+        ("absent in out; rm in", True),
+        ("x=$(absent); cat in", True),
+        ("env absent || true", True),
+        ("absent in || cat none; :", True),
+        ("for a in 1 2; do absent; done; cat in", True),
+        ("absent in || cat in", False),
+        ("absent in > out 2>/dev/null || cat in > out", False),
+        ("(absent in || cat in) | sort", False),
+        ("if command -v absent; then absent; else echo no absent >&2; fi", False),
+    ],
+)
+def test_a_missing_program_is_a_doubt_and_a_miss_unless_a_fallback_ran(traced, shell, line, is_unstarted):
+    trace = traced(line, shell)
+    assert doubts(trace)[0] == "missing absent"
+    assert "missing absent" not in doubts(trace, absent_at_home=absent_here(["absent", "sh"]))
+    assert unstarted(trace) == ["absent"] * is_unstarted
+
+
+@pytest.mark.parametrize(
+    ("line", "expected"),
+    [
+        ("yes | head -1; sort in | gzip > in.gz; tar cf t in; cp -p in b; ls -l; find . -name a", []),
+        ("mkdir b; cp /bin/cat b/own; PATH=$PATH:$PWD/b; own in; env own in", []),
+        ("echo 'cat in' > plain; chmod +x plain; ./plain", []),
+        ("grep b in | cat", ["failed grep"]),
+        ("bash -c 'kill -9 $$'; :", ["failed bash"]),
+        ("read a < ../../secret; :", ["denied secret"]),
+        ("/no/such/tool; :", ["missing tool"]),
+        ("mkfifo f; cat f f & : > f", ["left_alive cat"]),
+    ],
+)
+def test_what_a_shell_hides_is_judged(traced, line, expected):
+    trace = traced(line)
+    assert (trace.is_complete, doubts(trace)) == (True, expected)
+
+
+@pytest.mark.parametrize(
+    ("code", "expected"),
+    [
+        ("import prober", []),
+        ("import prober, shutil; shutil.which('absent')", ["missing absent"]),
+        ("import keeper, subprocess; subprocess.call('false')", ["failed false"]),
+        ("import subprocess\ntry: subprocess.call('absent')\nexcept OSError: pass", ["missing absent"]),
+        ("import multiprocessing as m\nwith m.get_context('spawn').Pool(1) as p: p.map(abs, [1])", []),
+        ("import ctypes; ctypes.CDLL(None).unshare(0)", ["unknown_call unshare"]),
+    ],
+)
+def test_what_python_handles_is_judged_unless_a_package_probes(traced, code, expected):
+    trace = traced(code, sys.executable)
+    assert doubts(trace) == expected
+    assert ({"unheard", "absent", "false"} <= {*trace.probes}) == ("prober" in code or "keeper" in code)
+
+
+@pytest.mark.parametrize(
+    ("then", "replaces"),
+    [
+        *[("echo >> in; echo > new; mv new other; rm other", False), ("rm in", True), ("mv in out", True)],
+        *[("echo > in", True), ("sed -i s/a/b/ in", True), ("rm in; echo > in", True)],
+    ],
+)
+def test_a_confirmed_status_stays_doubtful_in_work_that_replaces_files(traced, then, replaces):
+    trace = traced(f"grep b in; {then}")
+    assert (trace.replaced, "in" in trace.read & trace.written) == ({*["in"] * replaces}, True)
+    assert doubts(trace, confirmed=judge(traced("grep c in; :"))) == ["failed grep"] * replaces
+
+
+def test_only_work_that_stays_in_its_folders_is_repeatable(traced):
+    assert traced("mkdir -p $PWD/a/b; cat <(cat in) > /dev/stdout", "bash").is_repeatable
+    assert not traced("echo >> ../../log").is_repeatable
+    assert not traced("import socket as s; s.socket(s.AF_UNIX).bind('../../s')", sys.executable).is_repeatable
+
+
+def test_a_build_follows_the_content_and_not_the_place(traced, tmp_path):
+    for name, text in {"a": "#!/bin/sh\n:", "b": "#!/usr/bin/sh\n:", "c": "#!/bin/sh\n: 2"}.items():
+        (tmp_path / name).write_text(text)
+        (tmp_path / name).chmod(0o755)
+    builds = traced(f"cp {tmp_path}/a own; ./own; cd {tmp_path}; ./a; ./c").builds
+    assert builds["a"] == build_of(f"{tmp_path}/b") != builds["c"]
+    assert "own" not in builds
+
+
+def run_filter(code, machine, number, argument=1):
+    data, at, value = struct.pack("<IIQ6Q", number, machine, 0, *[argument] * 6), 0, 0
+    while True:
+        operation, if_true, if_false, operand = struct.unpack_from("<HBBI", code, 8 * at)
+        at += 1 + operand * (operation == 0x05)
+        if operation == 0x06:
+            return {0x7FFF: "pass", 0x7FF0: "stop", 5: "refuse"}[operand >> 16]
+        if operation == 0x20:
+            value = struct.unpack_from("<I", data, operand)[0]
+        holds = {0x15: value == operand, 0x35: value >= operand, 0x45: value & operand}.get(operation)
+        at += if_true if holds else if_false
+
+
+@pytest.mark.parametrize("machine", COLUMNS)
+def test_the_filter_passes_only_harmless_calls_on_every_machine(machine):
+    code = opens.filter_code(range(opens.UNKNOWN + 1))
+    for number in [*range(425), *range(426, 600), *range(0xF0000, 0xF0008)]:
+        call = opens.call_of(machine, number)
+        argument = {"fcntl": 6, "clone": 0x800000}.get(call and call.name, 1)
+        assert run_filter(code, machine, number, argument) == ("stop" if call else "pass"), number
+    assert {run_filter(code, *one) for one in [(machine, 425), (machine, 0x40000001), (8, 0)]} == {"refuse"}
+
+
+@pytest.mark.parametrize("machine", COLUMNS)
+def test_the_numbers_are_those_of_libseccomp(machine):
+    try:
+        name_of = ctypes.CDLL("libseccomp.so.2").seccomp_syscall_resolve_num_arch
+    except OSError:
+        pytest.skip("libseccomp is not installed")
+    name_of.restype = ctypes.c_char_p
+    names = {number: name_of(ctypes.c_uint32(machine), number) for number in harmless(machine)}
+    known = {number: name.decode() for number, name in names.items() if name}
+    assert len(known) > 150
+    assert known.items() <= harmless(machine).items()
