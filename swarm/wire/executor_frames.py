@@ -38,6 +38,8 @@ core. The node's end adds ``[WITHDRAWN, handle]``: it has had no effect, and wil
 ``[SNAPSHOT, handle, job, new segments, head, is it a checkpoint?]`` announces a snapshot of a script or
 command (`swarm.wire.snapshots`). ``[SEEK, handle, offset]`` says where its next standard output belongs.
 
+``[EVIDENCE, handle, data]`` comes before the end of a traced command of a map (`swarm.wire.evidence`).
+
 An input that is nil is the output of the RUN before. If that one failed or was recalled, the executor answers
 ``[DECLINED, handle]`` and does not run the task.
 """
@@ -70,6 +72,7 @@ CPU_SHARE: Final = 16
 WITHDRAWN: Final = 17
 SNAPSHOT: Final = 18
 SEEK: Final = 19
+EVIDENCE: Final = 20
 
 GRACE_S: Final = 10.0
 

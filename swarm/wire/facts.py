@@ -3,8 +3,8 @@
 ``[task, attempt, node, inputs_digest, duration_s, outputs | nil, error | nil]`` with outputs a list of
 ``[digest, size, encoding, data | nil]`` and error ``[kind, type, message, traceback, pickled, status]``, of
 which `status` is left out where it is empty. ``ended_at, slot`` may follow, and then ``fetch_began_s,
-fetch_ended_s``. A fact is never changed and never fenced: anybody may report it at any time
-(docs/internals/protocol.md).
+fetch_ended_s``, and then ``evidence``. A fact is never changed and never fenced: anybody may report it at any
+time (docs/internals/protocol.md).
 """
 
 from __future__ import annotations
@@ -139,12 +139,14 @@ class Completion(Record):
             only, and do not count when completions are compared.
         slot: number of the executor that ran it.
         fetch_began_s, fetch_ended_s: how long before its end its inputs were downloaded; 0 if none was.
+        evidence: of a traced command, see `swarm.wire.evidence`; else b"". It is not compared either.
     """
 
     __slots__ = (
         "attempt",
         "duration_s",
         "ended_at",
+        "evidence",
         "failure",
         "fetch_began_s",
         "fetch_ended_s",
@@ -177,10 +179,11 @@ class Completion(Record):
         self.slot = 0
         self.fetch_began_s = 0.0
         self.fetch_ended_s = 0.0
+        self.evidence = b""
 
     def timed_like(self, other: Completion) -> Completion:
-        """Take the times and the slot of another one, and return this."""
-        self.ended_at, self.slot = other.ended_at, other.slot
+        """Take the times, the slot and the evidence of another one, and return this."""
+        self.ended_at, self.slot, self.evidence = other.ended_at, other.slot, other.evidence
         self.fetch_began_s, self.fetch_ended_s = other.fetch_began_s, other.fetch_ended_s
         return self
 
@@ -204,12 +207,14 @@ class Completion(Record):
         row: list[object] = [self.task, self.attempt, self.node, self.inputs_digest, self.duration_s]
         row.append(outputs)
         row.append(failure)
-        if self.ended_at:
+        if self.ended_at or self.evidence:
             row.append(self.ended_at)
             row.append(self.slot)
-            if self.fetch_began_s:
+            if self.fetch_began_s or self.evidence:
                 row.append(self.fetch_began_s)
                 row.append(self.fetch_ended_s)
+            if self.evidence:
+                row.append(self.evidence)
         return row
 
 
@@ -281,6 +286,8 @@ def _timed(completion: Completion, rest: Body) -> Completion:
     if rest.has_more():
         completion.fetch_began_s = max(0.0, rest.take_number())
         completion.fetch_ended_s = max(0.0, rest.take_number())
+    if rest.has_more():
+        completion.evidence = rest.take_bytes()
     return completion
 
 

@@ -57,6 +57,9 @@ def job_usage_line(job: Mapping[str, Any]) -> str:
         line += f"; {name} alone would take about {seconds_text(alone_s)} ({alone_s / elapsed_s:.1f}x)"
         if alone_s < _GAIN_MIN * elapsed_s:
             line += f"; {_why_no_gain(dict(usage['shares']).get(name, 0.0), alone_s, elapsed_s)}"
+    if programs := usage.get("builds"):
+        more = f" and {len(programs) - NODES_SHOWN_MAX} more" * (len(programs) > NODES_SHOWN_MAX)
+        line += f"; different builds of {', '.join(programs[:NODES_SHOWN_MAX])}{more} did the work"
     return printable(line)
 
 

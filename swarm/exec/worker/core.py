@@ -338,6 +338,12 @@ class ExecCore:
             self.lifecycle.give_back(run.key())
             self.lifecycle.drop(run, "a faster node takes over")
 
+    def on_task_evidence(self, executor: int, handle: int, evidence: bytes) -> None:
+        """A command is about to end, and its completion is to carry this."""
+        run = self._sent_run(executor, handle)
+        if run is not None:
+            run.evidence = evidence
+
     def on_cpu_share(self, executor: int, handle: int, share: float, ran_s: float, now: float) -> None:
         """A command has computed for so many seconds, with this share of a core."""
         self._advance_clock(now)

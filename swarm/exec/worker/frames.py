@@ -13,6 +13,7 @@ from swarm.wire.executor_frames import (
     CPU_SHARE,
     DECLINED,
     DONE,
+    EVIDENCE,
     FAILED,
     LEFT,
     OUTPUT,
@@ -47,6 +48,8 @@ def take_executor_frame(core: ExecCore, executor: int, fields: list[object], now
         # Who could not run a task may lack what an earlier one deleted: a fresh executor takes over.
         stops = kind == STOPPED or failure.kind == ERROR_NODE
         core.on_task_failed(executor, handle, failure, body.take_number(), now, stops)
+    elif kind == EVIDENCE:
+        core.on_task_evidence(executor, handle, body.take_bytes())
     elif kind == BESIDE:
         refusal = core.beside.take(executor, handle, body.has_more() and body.take_bool())
         is_optional = body.has_more() and body.take_bool()

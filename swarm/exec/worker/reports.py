@@ -63,7 +63,9 @@ def completion_of(
 ) -> Completion:
     """Return what a node says of a run that ended there, either with outputs or with a failure."""
     task, attempt = run.assignment.task, run.assignment.attempt
-    return Completion(task, attempt, node, digest_of_inputs(run.digests), duration_s, outputs, failure)
+    completion = Completion(task, attempt, node, digest_of_inputs(run.digests), duration_s, outputs, failure)
+    completion.evidence = run.evidence
+    return completion
 
 
 def add_times(completion: Completion, run: Run, now: float, wall_offset_s: float) -> None:

@@ -88,6 +88,7 @@ class Run:
         printed_bytes: output so far by stream, empty before the first.
         text_room: for what it prints, None before it does.
         checkpoint: the newest that it has saved, or else was assigned with.
+        evidence: for its completion.
         checkpoint_head, newer_head: as in SNAPSHOT_TAKEN.
     """
 
@@ -97,6 +98,7 @@ class Run:
         "checkpoint_head",
         "digests",
         "environment",
+        "evidence",
         "executor",
         "fetch_began",
         "fetch_ended",
@@ -141,6 +143,7 @@ class Run:
         self.source = 0
         self.fetch_began = 0.0
         self.fetch_ended = 0.0
+        self.evidence = b""
         self.digests: list[bytes] = []
         self.checkpoint = assignment.checkpoint
         self.checkpoint_head = self.newer_head = b""

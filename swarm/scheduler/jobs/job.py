@@ -30,6 +30,7 @@ from swarm.scheduler.jobs.ranking import (
     rank_new_tasks,
     urge_chain,
 )
+from swarm.scheduler.jobs.review import Review
 from swarm.scheduler.jobs.task_graph import (
     dependency_failure,
     expected_inputs_digest,
@@ -120,6 +121,7 @@ class Job:
         ready: per class, a heap of `HeapKeys`; stale entries are skipped when popped.
         wanted_runs: kinds of begun tasks with a quorum that lack a run -> whether a node could take it.
         left_out, misses_program: see `swarm.scheduler.placement.left_out`.
+        review: None until a run has come with evidence. Its open tasks may be READY and in no heap.
         planned_kinds: classes of the READY tasks that a plan holds; those are in no heap meanwhile.
         is_in_order: whether ready tasks start in the order of their submission: all ranks stay 0.
         caller: the run of a function that submits it, None for others; it ends with that.
@@ -208,6 +210,7 @@ class Job:
         self.is_discarded = self.has_speculative = self.has_validation = self.has_pinned = False
         self.is_loading = self.is_restored = self.misses_program = False
         self.left_out: dict[tuple[NodeId, bytes], list[object]] = {}
+        self.review: Review | None = None
         self.is_reloaded = self.is_suspended = self.is_withheld = self.is_safekeeping = False
         self.started_at: Final = now
         self.kept_bytes, self.ended_at, self.is_crowded_out = 0, 0.0, False

@@ -12,7 +12,7 @@ from typing import Final, final
 from swarm.core.effects import Notify
 from swarm.core.ids import JobId, short
 from swarm.scheduler.jobs.job import VERDICT_DONE, Job
-from swarm.scheduler.jobs.task_states import DONE, Task
+from swarm.scheduler.jobs.task_states import DONE, READY, Task
 from swarm.scheduler.leader.components import Components
 from swarm.scheduler.leader.outcomes import note_trouble, take_failure, take_success
 from swarm.scheduler.leader.task_intents import is_overruled
@@ -21,6 +21,7 @@ from swarm.scheduler.recovery.earlier_winners import CHOOSER, choice_of, returne
 from swarm.scheduler.recovery.loading import is_vote, verdict_of
 from swarm.scheduler.recovery.script_starts import started_attempt
 from swarm.scheduler.term import TIMER_UNLOCATED
+from swarm.scheduler.validation.reviewer import Reviewer
 from swarm.wire.facts import Completion
 
 
@@ -46,6 +47,8 @@ class Completions:
         self._stragglers: Final = components.stragglers
         self._reputation: Final = components.reputation
         self._validator: Final = components.validator
+        self._reviewer: Final = Reviewer(components.term, components.dispatcher)
+        self._jobs: Final = components.term.jobs
         self._directory: Final = components.directory
         self.unlocated: Final[dict[JobId, list[Task]]] = {}
 
@@ -75,7 +78,35 @@ class Completions:
             job.take_back(task)
         elif job.has_validation and is_vote(task, completion):
             self._apply_vote(job, task, completion, is_live, now)
-        elif completion.failure is None:
+        elif completion.evidence or job.review is not None:
+            self._apply_reviewed(job, self._reviewer.take(job, task, completion, is_live, now), now)
+        else:
+            self._apply_outcome(job, task, completion, is_live, now)
+
+    def settle_reviews(self, now: float) -> None:
+        """Apply the runs that were held back and count now."""
+        for job_id in list(self._reviewer.jobs):
+            job = self._jobs.get(job_id)
+            if job is None or job.review is None or not job.review.open:
+                del self._reviewer.jobs[job_id]
+            elif not job.is_loading:
+                review, count = job.review, -1
+                while count != len(review.open):  # the end of a check decides other tasks
+                    count = len(review.open)
+                    for index in list(review.open):
+                        self._apply_reviewed(job, self._reviewer.settle(job, index, now), now)
+
+    def _apply_reviewed(self, job: Job, outcome: tuple[Completion, bool] | None, now: float) -> None:
+        if outcome is not None:
+            task = job.tasks[outcome[0].task]
+            was_ready = task.state == READY
+            self._touched[job.job] = True
+            self._apply_outcome(job, task, outcome[0], outcome[1], now)
+            if was_ready:  # an open task is in no heap
+                job.push_back(task)
+
+    def _apply_outcome(self, job: Job, task: Task, completion: Completion, is_live: bool, now: float) -> None:
+        if completion.failure is None:
             if is_live:  # else an earlier leader may have granted it
                 claimed = self._reputation.claim_of(completion, task.spec.options.cpus)
                 self._reputation.grant(completion.node, claimed, now, self._records.archived.wall_offset_s)
@@ -83,7 +114,7 @@ class Completions:
         else:
             kind = completion.failure.kind
             if not completion.failure.spares_node():
-                self._quarantine.on_failure(job_id, task, completion.node, kind, self._dispatcher, now)
+                self._quarantine.on_failure(job.job, task, completion.node, kind, self._dispatcher, now)
             take_failure(job, task, completion, completion.failure, self._dispatcher, self._config, now)
             self._directory.note_failure(job, completion.failure)
 

@@ -591,6 +591,7 @@ class Scheduler:
         for job_id in list(self.dispatcher.redundancy.open):
             if not self.jobs[job_id].is_loading:
                 self._completions.judge(self.jobs[job_id], now)
+        self._completions.settle_reviews(now)
         for job_id in list(self._touched):
             job = self.jobs.get(job_id)
             if job is not None and not job.is_loading:

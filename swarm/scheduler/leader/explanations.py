@@ -27,6 +27,7 @@ _PLACED: Final = {
     decisions.WHY_EARLIEST: "the free node that would finish it first",
     decisions.WHY_AWAY: "away from the machine that submitted it",
     decisions.WHY_TAKEN_OVER: "taken over from a slower node",
+    decisions.WHY_SECOND_RUN: "an earlier run had to be confirmed",
     decisions.WHY_FOLLOWS: "its input was made there",
     decisions.WHY_SECOND_COPY: "its second copy finished first",
 }
@@ -139,6 +140,8 @@ class Explainer:
         put_off = {} if self._dispatcher is None else self._dispatcher.put_off.get(self._job.job, {})
         if task.index in put_off:
             return put_off[task.index].removeprefix("waiting: ")
+        if task.why == decisions.WHY_AWAITS_CHECK:
+            return "has run, and waits until another node has confirmed that result or a like one"
         if task.why == decisions.WHY_AWAITS_NODE:
             start = f", in about {_duration(task.why_s - self._now)}" if task.why_s > self._now else ""
             return f"waits for {self._name(task.why_node)}, where it would finish first{start}"

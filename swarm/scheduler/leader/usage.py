@@ -5,6 +5,7 @@ time, None where that is unknown or would include waiting. ``why`` explains a si
 
 With several nodes, ``shares`` has [name, share of the work], and ``alone`` [name, estimated seconds] for the
 whole job on one node that ran some of it: the submitter's, or else the one that did the most.
+``builds`` names the programs of which different builds did the work. Only runs whose outcomes count are used.
 """
 
 from __future__ import annotations
@@ -51,6 +52,7 @@ def usage_of(job: Job, is_script: bool, jobs: dict[JobId, Job], dispatcher: Disp
         "node_count": len(seconds),
         "run_s": round(sum(seconds.values()), 6) if is_timed else None,
         "why": why,
+        **({"builds": mixed} if job.review and (mixed := job.review.mixed_programs()) else {}),
         **(_gain(job, started or [job], seconds, dispatcher) if is_timed and len(seconds) > 1 else {}),
     }
 

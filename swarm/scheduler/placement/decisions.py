@@ -23,6 +23,8 @@ WHY_AWAY: Final = 7
 """Given: its job avoids the machine that submitted it."""
 WHY_TAKEN_OVER: Final = 8
 """Given: it held up the end of its map on another node."""
+WHY_SECOND_RUN: Final = 9
+"""Given: an earlier run was doubtful, or is being checked."""
 
 WHY_AWAITS_NODE: Final = 10
 """Held for the busy `why_node`, where it is expected to start at the leader's time `why_s`."""
@@ -30,3 +32,5 @@ WHY_AWAITS_INPUTS: Final = 11
 """Held until `why_bytes` of inputs have been fetched by `why_node`."""
 WHY_AWAITS_MEASUREMENT: Final = 12
 """Held for a moment: the first tasks of the job run on the best node, to show how large their outputs are."""
+WHY_AWAITS_CHECK: Final = 13
+"""Held: it has run, and waits for a second run of itself or of a task of its kind."""

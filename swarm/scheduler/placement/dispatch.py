@@ -18,16 +18,19 @@ from swarm.core.ids import INDEX_MAX, AttemptKey, JobId, NodeId, short
 from swarm.core.rounding import to_ms
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.review import Review
 from swarm.scheduler.jobs.tally import Vote
 from swarm.scheduler.jobs.task_graph import give_up_outputs
 from swarm.scheduler.jobs.task_states import ASSIGNED, READY, Task
 from swarm.scheduler.placement.decisions import (
+    WHY_AWAITS_CHECK,
     WHY_AWAITS_NODE,
     WHY_AWAY,
     WHY_EARLIEST,
     WHY_FOLLOWS,
     WHY_INPUTS_THERE,
     WHY_ONLY_FIT,
+    WHY_SECOND_RUN,
 )
 from swarm.scheduler.placement.group_orders import describe_groups
 from swarm.scheduler.placement.left_out import note_unfit
@@ -47,6 +50,7 @@ from swarm.scheduler.placement.node_deaths import why_spared
 from swarm.scheduler.placement.planning.experience import Experience
 from swarm.scheduler.placement.planning.planner import Course, Planner
 from swarm.scheduler.placement.redundancy import Redundancy, make_comparison, why_too_few
+from swarm.scheduler.placement.second_runs import is_open, pause_nodes, waiting_tasks, without_paused
 from swarm.scheduler.placement.shared_inputs import prefer_peers
 from swarm.scheduler.placement.shares import Shares
 from swarm.scheduler.workers import CUT_S, Worker, nearest_miss
@@ -211,6 +215,9 @@ class Dispatcher:
         if self.policy is not None:
             self.policy(self, jobs, now)
         else:
+            for job in jobs:
+                if job.review is not None and not job.is_suspended:
+                    self._place_second_runs(job, job.review, now)
             self.maps.begin(jobs)
             shares.begin(jobs, self.workers, self._listed, now)
             while (served := shares.next_job()) is not None:
@@ -222,6 +229,25 @@ class Dispatcher:
                     self._effects.extend(self.maps.take_over(job, self._listed, now))
             self.planner.wake_at = min(self.planner.wake_at, self.maps.wake_at)
         self.planner.finish(now)
+
+    def _place_second_runs(self, job: Job, review: Review, now: float) -> None:
+        """Give out the open tasks of a job, ahead of all others: finished work waits for them."""
+        awaited: list[NodeId] = []
+        for task in waiting_tasks(job, review):
+            workers = [self.workers[node] for node in review.wanted[task.index] if node in self.workers]
+            until = self.ready_at(job, task, workers, now) if workers else math.inf
+            task.why = WHY_AWAITS_CHECK
+            if until > now:
+                self.planner.wake_at = min(self.planner.wake_at, until)
+            elif task.index not in job.suspended_tasks:
+                workers = without_failed_builds(job, task, workers, now)
+                worker = self.choose(job, task, workers, now)
+                if worker is None:
+                    awaited.extend([one.node for one in workers])
+                else:
+                    task.why = WHY_SECOND_RUN
+                    self.give(job, task, worker, False, True)
+        pause_nodes(job, review, self.workers, awaited)
 
     def _take_turn(self, job: Job, most: int, now: float) -> int:
         """Give out so many runs of a job at most; those of begun tasks with a quorum go first."""
@@ -295,6 +321,7 @@ class Dispatcher:
             may_lack = job.misses_program or task.spec.options.environment != b""
             able = without_failed_builds(job, task, workers, now) if may_lack else workers
             able = planner.measuring(course, task, able, now)
+            able = able if job.review is None else without_paused(job, able)
             able = self.redundancy.for_first_run(job, task, able, now) if job.has_validation else able
             near = self.locality.nearest(task, able, now)
             why_near = WHY_INPUTS_THERE if near or AVOID not in job.meta else WHY_AWAY
@@ -321,7 +348,7 @@ class Dispatcher:
     def _place_command(self, job: Job, task: Task, workers: list[Worker], now: float) -> bool:
         """Give out the next task of a map, or put it back; return whether it was given out."""
         able = self.nesting.admitting(job, task, without_failed_builds(job, task, workers, now))
-        worker = self.maps.choose(job, task, able, now)
+        worker = self.maps.choose(job, task, able if job.review is None else without_paused(job, able), now)
         if worker is not None:
             self._start(job, task, worker, True)
             return True
@@ -385,6 +412,8 @@ class Dispatcher:
         """Let a task wait outside its heap that cannot run anywhere now; return whether it does."""
         if job.suspended_tasks and task.index in job.suspended_tasks:
             return True  # it is pushed back when it may go on
+        if job.review is not None and is_open(job, task):
+            return True  # likewise
         if task.tally is not None:
             self.redundancy.begin(job, task)
             return True
@@ -496,8 +525,10 @@ class Dispatcher:
         if spec.options.validation is not None:
             self.redundancy.note_given(job, task, worker, self.now)
         is_lent = worker.memory > worker.memory_bytes  # see `nesting`
-        # The runs of a quorum must be independent, or one faulty node would spoil them all.
-        may_resume = job.job in self.checkpoints and spec.options.validation is None
+        # The runs of a quorum or a review must be independent, or one faulty node would spoil them all.
+        may_resume = (
+            job.job in self.checkpoints and spec.options.validation is None and not is_open(job, task)
+        )
         saved = self.checkpoints[job.job].get(task.index) if may_resume else None
         self._describe_groups(job, task, worker.node)
         order = make_assignment(job, task, attempt, worker.node, is_lent, saved)

@@ -1,8 +1,9 @@
-"""Nodes that would fit a job's tasks but for their Python, a package or a program.
+"""Nodes that would fit a job's tasks but for their Python, a package, a program or their results.
 
 A node gossips its Python. That it cannot build an environment or lacks a program is known only from a failed
 attempt, after which like tasks go elsewhere for a while. A job's watchers get rows ``[node, why, python]``,
-where `python` is the option that rules the node out, if that is the cause. A new leader finds all this anew.
+where `python` is the option that rules the node out, if that is the cause. The name of a missing program and
+the node's system may follow. A new leader finds all this anew.
 """
 
 from __future__ import annotations
@@ -10,7 +11,9 @@ from __future__ import annotations
 from typing import Final
 
 from swarm.core.errors import DecodeError
+from swarm.core.machines import OS_TAG
 from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.review import PROGRAM_PAUSE_S, Exclusion
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.workers import Worker
 from swarm.wire.codec import unpack_untrusted
@@ -21,8 +24,6 @@ from swarm.wire.orders import without_attachment
 
 REBUILD_PAUSE_S: Final = 600.0
 """How long a node that could not build an environment is passed over for the tasks that need it."""
-PROGRAM_PAUSE_S: Final = 60.0
-"""The same for a missing program, but within one job: looking again is cheap."""
 ROWS_MAX: Final = 256
 
 
@@ -41,17 +42,33 @@ def note_unmet_need(
     job: Job, task: Task, worker: Worker, failure: Failure, workers: list[Worker], now: float
 ) -> None:
     """Have like tasks avoid a node that could not build a task's environment or lacks its program."""
-    need, pause_s = without_attachment(task.spec.options.environment), REBUILD_PAUSE_S
     if failure.is_missing_program():
-        job.misses_program = True
-        need, pause_s = program_of(job, task), PROGRAM_PAUSE_S
-    if need:
-        worker.avoid(need, failure.message, now, now + pause_s)
+        program = failure.message.partition("'")[2].partition("'")[0]
+        leave_out(job, task, worker, Exclusion(failure.message, PROGRAM_PAUSE_S, program), workers, now)
+    elif need := without_attachment(task.spec.options.environment):
+        worker.avoid(need, failure.message, now, now + REBUILD_PAUSE_S)
         _note_passed_over(job, task.spec.options, worker, need, workers)
 
 
+def leave_out(
+    job: Job, task: Task, worker: Worker, exclusion: Exclusion, workers: list[Worker], now: float
+) -> bool:
+    """Have a job's tasks with the same program avoid a node; return whether they have not done so yet."""
+    job.misses_program = True
+    if not (need := program_of(job, task)):
+        return False
+    is_new = worker.may_build(need, now)
+    worker.avoid(need, exclusion.why, now, now + exclusion.pause_s)
+    _note_passed_over(job, task.spec.options, worker, need, workers)
+    row = job.left_out.get((worker.node, need), [])
+    if exclusion.program and row[1:] == [exclusion.why, ""]:
+        systems = [tag.removeprefix(OS_TAG) for tag in worker.machine_tags if tag.startswith(OS_TAG)]
+        row.extend([exclusion.program, "".join(systems)])
+    return is_new
+
+
 def program_of(job: Job, task: Task) -> bytes:
-    """Return what is equal for a job's tasks that start the same program; b"" until a node has lacked one."""
+    """Return what is equal for a job's tasks that start the same program; b"" until a node is left out."""
     if not job.misses_program or task.spec.kind != KIND_PROGRAM:
         return b""
     try:

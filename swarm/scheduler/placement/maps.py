@@ -16,10 +16,12 @@ from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.decisions import WHY_AWAITS_NODE, WHY_EARLIEST, WHY_TAKEN_OVER
+from swarm.scheduler.placement.left_out import program_of
 from swarm.scheduler.placement.map_times import MapTimes, size_of
 from swarm.scheduler.placement.node_choice import ALIKE, is_within_reach
 from swarm.scheduler.placement.planning.forecast import LARGE_BYTES, RETRACTIONS_MAX, can_be_planned, width_on
 from swarm.scheduler.placement.planning.links import Links
+from swarm.scheduler.placement.second_runs import new_task_count, without_paused
 from swarm.scheduler.placement.shared_inputs import without_waiting_for_copy
 from swarm.scheduler.workers import Given, Worker
 from swarm.wire.messages import KIND_PROGRAM, RETRACT
@@ -109,7 +111,7 @@ class Maps:
         best_s, best_order, task.why = math.inf, math.inf, 0
         for worker in workers:
             run_s = times.run_s(worker, size, now)
-            may_queue = run_s < 3 * QUEUE_S or job.ready_count > 2 * job.slots
+            may_queue = run_s < 3 * QUEUE_S or new_task_count(job) > 2 * job.slots
             depth = (
                 min(2 + int(QUEUE_S / run_s), DEPTH_MAX) if may_queue and worker.node in times.by_node else 0
             )
@@ -138,7 +140,7 @@ class Maps:
         usual, most = times.runs.units.value or size, 0.0
         for worker in workers:
             most += worker.slots * (1.0 + within_s / times.run_s(worker, usual, now))
-        if most < job.ready_count:
+        if most < new_task_count(job):
             return False
         count, first_s = 0.0, math.inf
         for worker in workers:
@@ -154,17 +156,17 @@ class Maps:
                 if end_s < first_s:
                     first_s, task.why_node, task.why_s = end_s, worker.node, now + free_s
         task.why = WHY_AWAITS_NODE
-        return count >= job.ready_count
+        return count >= new_task_count(job)
 
     def _is_free(self, worker: Worker, task: Task) -> bool:
         return worker.has_room(task.spec.options, 0.0, False, self._config, False, 0)
 
     def take_over(self, job: Job, workers: list[Worker], now: float) -> list[Effect]:
         """After a pass, ask for those last tasks of a map that idle nodes would end sooner."""
-        if job.ready_count or not job.running or job.is_suspended:
+        if new_task_count(job) or not job.running or job.is_suspended:
             return []
         times = self.times_of(job, now)
-        idle = [worker for worker in workers if worker.cpus < worker.slots]
+        idle = [worker for worker in without_paused(job, workers) if worker.cpus < worker.slots]
         if (
             not idle
             or not (times.by_node or times.computes)
@@ -226,7 +228,7 @@ class Maps:
                 run_s = (now - given.began_at + left_s) * ratio if ratio < ALIKE else math.inf
             end_s = times.fetch_s(worker, task) + run_s + times.return_s(worker)
             if end_s < best_s and width_on(options, worker, now) and self._is_free(worker, task):
-                if is_within_reach(job, task, worker, now):
+                if is_within_reach(job, task, worker, now) and worker.may_build(program_of(job, task), now):
                     best, best_s = worker, end_s
         return best
 
@@ -234,4 +236,4 @@ class Maps:
 def _is_plain(job: Job, task: Task, now: float) -> bool:
     """Return whether a task is a command that nothing depends on, and that has had no trouble."""
     is_command = task.spec.kind == KIND_PROGRAM and not (task.dependents or task.spec.options.pin)
-    return is_command and can_be_planned(job, task, now)
+    return is_command and can_be_planned(job, task, now, True)

@@ -17,10 +17,18 @@ _told: Final[set[tuple[str, str]]] = set()
 """Node and reason. A program that submits many jobs hears each once."""
 
 
-def say_left_out(nodes: Iterable[str], why: str) -> None:
-    """Write one line that names the nodes for which this reason is new; `why` ends with the cure."""
+def say_left_out(nodes: Iterable[str], why: str, program: str = "", system: str = "") -> None:
+    """Write one line that names the nodes for which this reason is new; `why` ends with the cure.
+
+    If they lack a `program` that this computer has, the cure is a line that installs it on their `system`.
+    """
     new = sorted({node for node in nodes if (node, why) not in _told})
     _told.update([(node, why) for node in new])
+    if new and program:
+        from swarm.client.jobs.notices.install_line import install_advice  # few jobs need it
+
+        if advice := install_advice(program, system, new):
+            why = f"{why.rpartition('; ')[0]}; {advice}"
     if new:
         more = f" and {len(new) - NAMES_SHOWN_MAX} more" if len(new) > NAMES_SHOWN_MAX else ""
         who = f"{', '.join(new[:NAMES_SHOWN_MAX])}{more} {'are' if len(new) > 1 else 'is'}"
@@ -32,7 +40,7 @@ class LeftOut:
     """Gathers what the leader reports of one job, so that nodes with the same reason share a line."""
 
     def __init__(self) -> None:
-        self._untold: dict[str, list[str]] = {}
+        self._untold: dict[tuple[str, str, str], list[str]] = {}
 
     def take(self, rows: list[object], node_name: Callable[[bytes], str]) -> None:
         """Take the rows of `swarm.scheduler.placement.left_out`; DecodeError if one is malformed."""
@@ -40,14 +48,15 @@ class LeftOut:
         while body.has_more():
             row = body.take_body()
             name, why, python = node_name(row.take_bytes()), row.take_text(), row.take_text()
+            program, system = (row.take_text(), row.take_text()) if row.has_more() else ("", "")
             if python:  # without an explanation, the user has chosen that Python
                 name, why = f"{name} ({why})", explain_need(python)
             if why and not why.startswith(NOT_COLLECTED):
-                self._untold.setdefault(why, []).append(name)
+                self._untold.setdefault((why, program, system), []).append(name)
 
     def tell(self, may_wait: bool = False) -> None:
         """Say what has been gathered, unless it may wait for more."""
         if self._untold and not may_wait:
             untold, self._untold = self._untold, {}
-            for why, names in untold.items():
-                say_left_out(names, why)
+            for (why, program, system), names in untold.items():
+                say_left_out(names, why, program, system)

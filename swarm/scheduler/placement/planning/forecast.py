@@ -103,7 +103,7 @@ def is_usable(worker: Worker) -> bool:
     return is_there and worker.slots > 0 and not worker.held and not worker.quarantine
 
 
-def can_be_planned(job: Job, task: Task, now: float) -> bool:
+def can_be_planned(job: Job, task: Task, now: float, knows_programs: bool = False) -> bool:
     """Return whether a task needs cores for a while and nothing else, and has had no trouble.
 
     All others are left to `swarm.scheduler.placement.node_choice`, which knows what to do about trouble.
@@ -112,7 +112,8 @@ def can_be_planned(job: Job, task: Task, now: float) -> bool:
     if not options.cpus or options.resources or options.is_process or task.is_unplanned:
         return False
     hints = task.spec.hints
-    if job.has_validation or job.misses_program or (hints is not None and (hints.reads or hints.prefer)):
+    misses_program = job.misses_program and not knows_programs
+    if job.has_validation or misses_program or (hints is not None and (hints.reads or hints.prefer)):
         return False  # a plan knows one run of each, and no programs, files or preferences
     if task.failed_on is not None or task.avoided is not None or task.failed_builds is not None:
         return False

@@ -73,7 +73,7 @@ def test_a_node_that_lacks_one_program_gets_only_the_others():
     assert env.job().verdict == "done"
     assert 100 < len(attempts) < 110
     assert any(given.node == ONE and given.order.task >= 50 for given in attempts)
-    assert told(env) == [[ONE, MISSING.message, ""]]
+    assert told(env) == [[ONE, MISSING.message, "", "shrink", ""]]
 
 
 @pytest.mark.parametrize("nodes", [1, 3])

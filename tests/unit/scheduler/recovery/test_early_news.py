@@ -139,4 +139,4 @@ def test_a_result_that_returns_with_the_end_of_its_job_is_not_computed_again(has
     assert env.job().verdict == (VERDICT_DONE if has_result else "")
     assert ((0, 2) in env.take_cancelled(ME)) == has_result
     assert list(env.task(1).holders) == [ONE] * has_result
-    assert env.job().history.run_s[ONE] == pytest.approx(0.2)
+    assert env.job().history.run_s[ONE] == pytest.approx(0.2 if has_result else 0.1 * known)

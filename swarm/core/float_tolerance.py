@@ -10,7 +10,6 @@ from __future__ import annotations
 import cmath
 import math
 import re
-import sys
 from collections.abc import Hashable
 from typing import Any, Final, NamedTuple, final
 
@@ -71,9 +70,8 @@ class Rounding:
             return self.explains(*values, series)
         return self._is_close(*values, True, series)
 
-    def unexplained(self, one: Any, other: Any, series: Hashable) -> Any:
+    def unexplained(self, numpy: Any, one: Any, other: Any, series: Hashable) -> Any:
         """Return a mask of where two NumPy arrays of unequal floats differ by more than rounding."""
-        numpy = sys.modules["numpy"]
         precision = {16: _HALF, 32: _SINGLE}.get(numpy.finfo(one.dtype).bits, _DOUBLE)
         if precision is _DOUBLE and _were_single(*map(float, [*one.real[:50], *other.real[:50]])):
             precision = _SINGLE

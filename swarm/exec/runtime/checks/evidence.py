@@ -1,0 +1,121 @@
+"""Turns the trace and the results of a command into `swarm.wire.evidence` for the leader."""
+
+from __future__ import annotations
+
+import io
+import re
+import sys
+from collections import Counter
+from collections.abc import Callable
+from typing import IO, Final, TypeAlias
+
+from swarm.core.comparison import sample_step, text_of
+from swarm.core.ids import NODE_ID_SIZE, parse_short
+from swarm.exec.ipc.submitter import is_home, locale_text, submitter
+from swarm.exec.runtime.data.task_data import OutputWriter
+from swarm.exec.runtime.start_errors import own_architecture
+from swarm.exec.runtime.this_task import this_task
+from swarm.trees.originals import DELETED, read_originals
+from swarm.wire.evidence import Doubt, Evidence
+from swarm.wire.facts import Output, digest_of
+from swarm.wire.messages import ENCODING_DIRECTORY
+from swarm.workspace.tracing.judge import MISSING, judge, unstarted
+from swarm.workspace.tracing.trace import Trace
+
+Sample: TypeAlias = dict[str, bytes]
+
+FIRST_SAMPLES: Final = 2
+LATER_SAMPLES: Final = 32
+"""Of first and of later attempts, for each job, kind and executor: samples stay in the job's record."""
+SAMPLE_BYTES: Final = 16 * 1024
+READ_BYTES: Final = 16 * 1024 * 1024
+"""About how much is kept, and read, of standard output and of all files together."""
+FILES_MAX: Final = 32
+DOUBTS_MAX: Final = 32
+_LINE_BYTES: Final = 160
+_DIGESTED_LINES: Final = 5000
+_KINDS_MAX: Final = 1024
+# Cuts are made by words, since rounding changes the lengths of numbers.
+_FIRST_WORDS: Final = re.compile(rb"(?:[\s,;]{0,16}[^\s,;]{0,40}){0,16}")
+_FLOAT: Final = re.compile(rb"-?\d{1,20}\.\d+(?:[eE][-+]?\d+)?")
+
+_sampled: Final[Counter[object]] = Counter()
+
+
+def evidence_of(trace: Trace, has_workspace: bool, sample: Callable[[], Sample]) -> bytes:
+    """Return the packed evidence of the running task; `sample` is called if a check may need it."""
+    settings, doubts = submitter(), judge(trace)
+    lasting = judge(trace, confirmed=doubts)
+    told = [
+        Doubt(one.text, "" if one in lasting else one.build or "?", one.subject * (one.kind == MISSING))
+        for one in doubts
+    ]
+    if len(told) > DOUBTS_MAX:
+        told[DOUBTS_MAX:] = [Doubt("many things went wrong")]
+    evidence = Evidence(
+        tuple([parse_short(one, NODE_ID_SIZE) for one in settings.home]),
+        has_workspace,
+        settings.is_checked,
+        trace.is_repeatable and settings.may_repeat,
+        f"{sys.platform} {own_architecture()} {locale_text()}",
+        tuple(trace.builds.items()),
+        tuple(told),
+        tuple(unstarted(trace)[:DOUBTS_MAX]),
+    )
+    return evidence._replace(sample=tuple(sample().items()) if _is_sampled(evidence) else ()).packed()
+
+
+def _is_sampled(evidence: Evidence) -> bool:
+    if not (evidence.home and evidence.has_workspace and evidence.is_checked and evidence.is_repeatable):
+        return False
+    if len(_sampled) > _KINDS_MAX:
+        _sampled.clear()
+    task = this_task()
+    key = (task.job, evidence.kind(), task.attempt > 1)
+    _sampled[key] += 1
+    return _sampled[key] <= (LATER_SAMPLES if task.attempt > 1 else 0 if is_home() else FIRST_SAMPLES)
+
+
+def sample_of(outputs: list[Output], writer: OutputWriter) -> Sample:
+    """Return excerpts of a command's first output, which is its standard output, and of its directories."""
+    sample = {"": b""}
+    for index, output in enumerate(outputs):
+        with writer.path_of(index).open("rb") if output.data is None else io.BytesIO(output.data) as file:
+            if output.encoding == ENCODING_DIRECTORY:
+                sample |= _sample_of_files(file)
+            elif not index:
+                sample[""] = excerpt(file)
+    return sample
+
+
+def _sample_of_files(packed: IO[bytes]) -> Sample:
+    import tarfile  # half a megabyte that most executors never need
+
+    with tarfile.open(fileobj=packed, mode="r:") as archive:
+        made = {one.name: one for one in archive if one.name != "." and "__pycache__" not in one.name}
+        originals = read_originals(archive.pax_headers.get("comment", ""))
+        removed = [f"{name} (removed)" for name, one in originals.items() if one.change == DELETED]
+        names = sorted([*made, *removed])
+        sample = dict.fromkeys(names[:: sample_step(len(names), FILES_MAX)], b"")
+        for member in [made[name] for name in sample if name in made]:
+            file = archive.extractfile(member) if member.isreg() else None
+            sample[member.name] = excerpt(file, len(sample)) if file else ascii(member.linkname).encode()
+    if len(sample) < len(names):
+        sample[f"{len(names)} in all ({digest_of(ascii(names).encode()).hex()})"] = b""
+    return sample
+
+
+def excerpt(file: IO[bytes], share: int = 1) -> bytes:
+    """Return what is compared of one of `share` files: a digest, short text, or some lines of long text."""
+    size_max = SAMPLE_BYTES // share
+    head = file.read(SAMPLE_BYTES + 1)
+    if text_of(head) is None or (len(head) > size_max and b"\0" in head):
+        return b"\0%d %b" % (file.seek(0, io.SEEK_END), digest_of(head))
+    if len(head) <= size_max:
+        return head
+    lines = (head + file.read(READ_BYTES // share)).split(b"\n")
+    half = max(size_max // _LINE_BYTES // 2, 1)
+    chosen = [*lines[:half], *lines[half :: sample_step(len(lines), half)], *lines[-2:]]
+    digested = _FLOAT.sub(b"", b"\n".join(lines[:: sample_step(len(lines), _DIGESTED_LINES)]))
+    summary = f"lines {len(lines)} digest {digest_of(digested).hex()}".encode()
+    return b"\n".join([*[found[0] for line in chosen if (found := _FIRST_WORDS.match(line))], summary])

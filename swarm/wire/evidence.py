@@ -1,0 +1,90 @@
+"""What a node tells the leader about a traced command, so that it can decide whether the run counts.
+
+It is the last field of a completion: the msgpack of the fields of `Evidence`, in their order. It repeats the
+submitter's settings, so a new leader needs nothing but the facts.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from swarm.core.ids import NODE_ID_SIZE, NodeId
+from swarm.wire.codec import Body, pack, unpack_untrusted
+
+
+class Doubt(NamedTuple):
+    """A doubt of `swarm.workspace.tracing.judge`, with what would lift it.
+
+    Attributes:
+        text: a clause for the user; equal for the same trouble on any node.
+        build: of a program whose exit status home can confirm, else "".
+        missing: the name of a program that home may lack too, else "".
+    """
+
+    text: str
+    build: str = ""
+    missing: str = ""
+
+
+class Evidence(NamedTuple):
+    """One run of a command.
+
+    Attributes:
+        home: the nodes on the submitter's computer.
+        has_workspace: whether it stands for a run in the submitter's folder, so that `home` decides.
+        is_checked: whether its kind has to be compared with `home` first.
+        is_repeatable: whether it had no effect outside its folders, and the submitter allows another run.
+        platform: the node's system, processor and locale.
+        builds: the node's programs that it started, as name and build.
+        doubts: empty for a clean run.
+        unstarted: the programs that it could not start, and for which no fallback ran.
+        sample: excerpts of its standard output and files, by name. Most runs have none.
+    """
+
+    home: tuple[NodeId, ...]
+    has_workspace: bool
+    is_checked: bool
+    is_repeatable: bool
+    platform: str
+    builds: tuple[tuple[str, str], ...]
+    doubts: tuple[Doubt, ...] = ()
+    unstarted: tuple[str, ...] = ()
+    sample: tuple[tuple[str, bytes], ...] = ()
+
+    def kind(self) -> tuple[object, ...]:
+        """Return what is equal for runs that one check covers."""
+        return (self.platform, self.builds, tuple(sorted([one.text for one in self.doubts])))
+
+    def packed(self) -> bytes:
+        """Return the bytes for `Completion.evidence`."""
+        return pack([_plain(field) for field in self])
+
+
+def evidence_untrusted(data: bytes) -> Evidence:
+    """Return the evidence of a completion; raises DecodeError."""
+    body = Body([unpack_untrusted(data)]).take_body()
+    return Evidence(
+        tuple([one.take_id(NODE_ID_SIZE) for one in _items(body)]),
+        body.take_bool(),
+        body.take_bool(),
+        body.take_bool(),
+        body.take_text(),
+        tuple([(row.take_text(), row.take_text()) for row in _rows(body)]),
+        tuple([Doubt(row.take_text(), row.take_text(), row.take_text()) for row in _rows(body)]),
+        tuple([one.take_text() for one in _items(body)]),
+        tuple([(row.take_text(), row.take_bytes()) for row in _rows(body)]),
+    )
+
+
+def _plain(value: object) -> object:
+    if isinstance(value, tuple):
+        return [_plain(one) for one in value]
+    return value.encode(errors="backslashreplace").decode() if isinstance(value, str) else value
+
+
+def _items(body: Body) -> list[Body]:
+    return [Body([item]) for item in body.take_list()]
+
+
+def _rows(body: Body) -> list[Body]:
+    return [item.take_body() for item in _items(body)]
