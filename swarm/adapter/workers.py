@@ -25,6 +25,7 @@ __all__ = [
     "discard_writes",
     "dump_named",
     "enter_image",
+    "files_open_to_write",
     "own_modules",
     "path_with_own_python",
     "paths_for_client",
@@ -53,6 +54,13 @@ def discard_writes() -> None:
     """Undo what the running task has written into its workspace."""
     for call in call_watcher:
         call("reset", False)
+
+
+def files_open_to_write() -> set[tuple[int, int]]:
+    """Return the devices and inodes of the regular files that this executor has open for writing."""
+    from swarm.exec.runtime.workspace.open_files import open_to_write  # it needs POSIX
+
+    return set(open_to_write())
 
 
 def take_misses(skipped: tuple[str, ...]) -> tuple[list[str], str]:

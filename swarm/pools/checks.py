@@ -1,79 +1,253 @@
-"""Compares a node's run of a call with a local worker's, before that kind of node is trusted."""
+"""Compares a node's run of some calls with a local one: values, output, exit statuses and files."""
 
 from __future__ import annotations
 
 import contextlib
 import copy
 import difflib
+import locale
 import os
-import time
-from pathlib import Path
+import re
+from collections import Counter
+from pathlib import Path, PurePosixPath
 from typing import Any, Final, final
 
-from swarm.adapter.files import reading
+from swarm.adapter.files import HeldWrites, Workspace, is_unlisted, reading
+from swarm.adapter.traces import FAILED, Doubt, Trace, absent_here, judge
+from swarm.pools.acceptance.sample import MADE, OUTPUT_BYTES_MAX, REMOVED, Sample
+from swarm.pools.commit import TICK_S, changed_at
 from swarm.pools.comparison import Difference, Parts, differences, parts_of, repeated
+from swarm.pools.worker.task import Reply
 
 _FILE_BYTES: Final = 16 * 1024 * 1024
 _LINES_MAX: Final = 200
 _RUNS_MAX: Final = 3
+_PRINTED_TIME: Final = re.compile(
+    r"\d[\d.,]* ?(?:[mµun]?s|secs?|(?:milli)?seconds?|min(?:ute)?s?|\w*/s(?:ec)?)\b|\d+:\d\d(?::\d\d)?"
+)
+"""Rounded durations, rates and clocks differ on a slower node, and yet may repeat there."""
+_TIMED_OUT: Final = (-9, 124, 137)
+"""How `subprocess` and `timeout` end a late program. A slower node would do so for more inputs."""
+_NO: Final = 1
+"""The status with which the likes of `grep`, `cmp` and `test` answer a question."""
 
 
 @final
 class Check:
-    """One call on both sides, in the workspace at `root`.
+    """Some calls on both sides; the node has a `version` of the workspace.
 
-    A node repeats a call that differs. Its warm worker does so first, which is enough to excuse times and
+    A node repeats calls that differ. Its warm worker does so first, which is enough to excuse times and
     random numbers. What is left must also come from a new process.
 
     Attributes:
         found: the differences that every run has shown.
+        first: the node's first reply.
+        suffixes: of the files that this has changed.
+        nearby: likewise for files that have changed here meanwhile, and are named after a command's argument.
     """
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, workspace: Workspace, version: Any) -> None:
         self.found: list[Difference] = []
-        self._root, self._run_count, self._ended_at = root, 0, 0.0
-        self._local: object = None
+        self.first, self.suffixes, self.nearby = Reply(), set[str](), set[str]()
+        self._workspace, self._version, self._root, self._run_count = (
+            workspace,
+            version or {},
+            workspace.top,
+            0,
+        )
+        self._values: dict[tuple[int, int], list[Any]] = {}
+        self._samples: list[Sample] = []
         self._first: Parts | None = None
 
-    def keep_local(self, values: list[Any]) -> None:
-        """Keep the local values before the program can change them."""
-        self._local, self._ended_at = values, time.time()
+    def keep_local(self, order: tuple[int, int], values: list[Any], sample: Sample) -> None:
+        """Keep the local values of a piece before the program can change them."""
+        self._values[order] = values
+        self._samples.append(sample)
         with contextlib.suppress(Exception):
-            self._local = copy.deepcopy(values)
+            self._values[order] = copy.deepcopy(values)
 
     def needs_new_process(self) -> bool:
         """Return whether the next run is the last."""
         return self._run_count == _RUNS_MAX - 1
 
-    def add_run(self, values: list[Any], staged: dict[str, tuple[Path, bool]]) -> bool:
-        """Compare a run of the node, given its files and which are appends; True if that settles it."""
-        remote, local = dict[str, bytes](), dict[str, bytes]()
-        for name, (path, is_append) in staged.items():
-            remote[name] = _end_of(path)
-            with contextlib.suppress(OSError):
-                if is_append:
-                    local[name] = _closest_lines(remote[name], _end_of(self._root / name))
-                elif (self._root / name).stat().st_mtime > self._ended_at:  # written again since
-                    local[name] = remote[name]
-                else:
-                    local[name] = _end_of(self._root / name)
-        parts = parts_of(_single(values), remote)
+    def add_run(self, values: list[list[Any]], writes: HeldWrites, reply: Reply) -> bool:
+        """Compare a run of the node, given the values of its pieces; True if that settles it."""
+        trace = reply.record.footprint.trace
         if self._first is None:
-            self._first, self.found = parts, differences(parts_of(_single(self._local), local), parts)
+            self.first = reply
+            if self._is_home_lacking(trace):
+                return True
+        here, there = self._contents(writes)
+        local = parts_of(_single([one for _, some in sorted(self._values.items()) for one in some]), here)
+        remote = parts_of(_single([one for some in values for one in some]), there)
+        texts = self._statuses(trace) | self._names(writes, reply) | self._outputs(reply)
+        for place, pair in texts.items():
+            local[place], remote[place] = [(place, parts_of(one, {})["result"][1]) for one in pair]
+        if self._first is None:
+            self._first, self.found = remote, differences(local, remote)
+            self.suffixes, self.nearby = {PurePosixPath(one).suffix for one in writes.names()}, self._nearby()
         else:
-            self.found = repeated(self.found, self._first, parts)
+            self.found = repeated(self.found, self._first, remote)
         self._run_count += 1
         return not self.found or self._run_count == _RUNS_MAX
+
+    def judge_failures(self) -> tuple[dict[Doubt, int], set[Doubt]]:
+        """Return for how many inputs home has confirmed each failure of the first run, and which not."""
+        trace, confirmed = self.first.record.footprint.trace, dict[Doubt, int]()
+        counts = Counter([status for sample in self._samples for _, status in sample.statuses])
+        call_count = sum(map(len, self._values.values()))
+        is_quiet = not any([number == 2 for number, _ in self.first.output])
+        for one in [one for one in judge(trace) if one.kind == FAILED and one.status not in _TIMED_OUT]:
+            # Inside a pipeline or a script, only the outcome tells. That is enough for a quiet "no".
+            is_implied = one.status == _NO and is_quiet and not self.found
+            confirmed[one] = min(counts[one.status], call_count) or int(is_implied)
+        return confirmed, self._contradicted(trace)
+
+    def _contradicted(self, trace: Trace) -> set[Doubt]:
+        statuses = [one for sample in self._samples for one in sample.statuses]
+        names, codes = {name for name, _ in statuses}, {_shell_status(code) for _, code in statuses}
+        return {
+            one
+            for one in judge(trace)
+            if one.kind == FAILED and one.subject in names and _shell_status(one.status) not in codes
+        }
+
+    def _is_home_lacking(self, trace: Trace) -> bool:
+        """Return whether the node has run cleanly, and with a program that the local calls did without."""
+        words = {word for sample in self._samples for word in sample.words}
+        names = (
+            words & trace.builds.keys()
+            if words
+            else {one.name for one in trace.programs[:1]} & trace.builds.keys()
+        )
+        return bool(absent_here(names)) and not any([one.kind == FAILED for one in judge(trace)])
+
+    def _statuses(self, trace: Trace) -> dict[str, tuple[Any, Any]]:
+        """Return the exit codes that only one side has had, as they are here and there."""
+        local = [one for sample in self._samples for one in sample.statuses]
+        codes = {0, *[_shell_status(one.status or 0) for one in trace.children]}
+        remote = {one.program.name: one.status for one in trace.children}
+        pairs: dict[str, tuple[Any, Any]] = {
+            name: (code, remote.get(name, 0))
+            for name, code in local
+            if remote and _shell_status(code) not in codes
+        }
+        pairs |= {one.subject: (dict(local)[one.subject], one.status) for one in self._contradicted(trace)}
+        return {f"the exit code of {name!r}": pair for name, pair in pairs.items()}
+
+    def _outputs(self, reply: Reply) -> dict[str, tuple[Any, Any]]:
+        """Return the lines that only one side has printed. Their order depends on buffers."""
+        output, copies = reply.output[reply.setup_output :], [one.output for one in self._samples]
+        texts = b"".join(filter(None, copies)), b"".join([data for number, data in output if number == 1])
+        if None in copies or max(map(len, texts)) >= OUTPUT_BYTES_MAX:
+            return {}
+        here, there = [Counter(_PRINTED_TIME.sub("TIME", _decoded(one)).splitlines()) for one in texts]
+        here, there = here - there, there - here
+        # A worker's first call may tell what it loads, and log records are printed only here.
+        is_colder = any([one.is_first for one in self._samples]) and not reply.is_first
+        if not there and (is_colder or any([not number for number, _ in output])):
+            return {}
+        if (
+            not here
+            and reply.is_first
+            and not any([one.is_first for one in self._samples])
+            and reply.is_changed
+        ):
+            return {}
+        local, remote = list(here.elements()), list(there.elements())
+        if len(local) > len(remote) > 0:  # so that a varying line meets its like
+            remote = remote[:5]
+            local = [difflib.get_close_matches(one[:200], local[:_LINES_MAX], 1, 0)[0] for one in remote]
+        return {"the output": ("\n".join(local), "\n".join(remote))}
+
+    def _contents(self, writes: HeldWrites) -> tuple[dict[str, bytes], dict[str, bytes]]:
+        """Return the files that the node has written, as they are here and there."""
+        remote, local = dict[str, bytes](), dict[str, bytes]()
+        for name, (path, is_append) in writes.files().items():
+            remote[name] = _ends_of(path)
+            with contextlib.suppress(OSError):
+                if is_append:
+                    local[name] = _closest_lines(remote[name], _ends_of(self._root / name))
+                else:
+                    local[name] = remote[name] if self._is_rewritten(name) else _ends_of(self._root / name)
+        return local, remote
+
+    def _names(self, writes: HeldWrites, reply: Reply) -> dict[str, tuple[Any, Any]]:
+        """Return the files that only one side has removed, or that only the local calls have written."""
+        local, removed, names = self._local_changes(), writes.removed(), writes.names()
+        pairs = {
+            name: ("kept", "removed")
+            for name in removed
+            if (self._root / name).is_file() and not self._is_rewritten(name)
+        }
+        opened, lacked = reply.record.footprint.seen.written, list[str]()
+        for name, change in sorted(local.items()):
+            if change == REMOVED and name in self._version and name not in removed:
+                pairs[name] = "removed", "kept"
+            elif change != REMOVED and name not in names and (change == MADE or name not in opened):
+                lacked.append(name)
+        # A file that is named by chance, or after its worker, has a counterpart that does not exist here.
+        if len(lacked) > len([one for one in writes.files() if not (self._root / one).exists()]):
+            pairs |= dict.fromkeys(lacked, ("written", "unwritten"))
+        return {repr(name): pair for name, pair in pairs.items()}
+
+    def _local_changes(self) -> dict[str, int]:
+        found, root = dict[str, int](), self._root.resolve()
+        for path, change in [
+            (Path(one), change) for sample in self._samples for one, change in sample.files.items()
+        ]:
+            if path.is_relative_to(root) and self._workspace.covers(path):
+                steps = [one for one in (path, *path.parents) if root in one.parents]
+                if not any([is_unlisted(one.parent, one.name) for one in steps]):
+                    found[path.relative_to(root).as_posix()] = change
+        return found
+
+    def _nearby(self) -> set[str]:
+        """A program may derive the names of its files, as `gzip` does. Other calls run meanwhile, though."""
+        stems = {_stem(word) for sample in self._samples for word in sample.words} - {""}
+        if not stems:
+            return set()
+        began, ended = (
+            min([one.began_at for one in self._samples]),
+            max([one.ended_at for one in self._samples]),
+        )
+        present, starts = self._workspace.refresh(), tuple([stem + end for stem in stems for end in "-_"])
+        return {
+            PurePosixPath(name).suffix
+            for name, one in (self._version | present).items()
+            if one.is_file
+            and f"{_stem(name)}-".startswith(starts)
+            and (name not in present or began - TICK_S <= changed_at(self._root / name) <= ended)
+        }
+
+    def _is_rewritten(self, name: str) -> bool:
+        return (self._root / name).stat().st_mtime > max([one.ended_at for one in self._samples])
+
+
+def _decoded(output: bytes) -> str:
+    with contextlib.suppress(UnicodeError):
+        return output.decode()
+    return output.decode(locale.getencoding(), "replace")
+
+
+def _stem(path: str) -> str:
+    return path.rpartition("/")[2].partition(".")[0]
+
+
+def _shell_status(status: int) -> int:
+    return 128 - status if status < 0 else status
 
 
 def _single(values: Any) -> Any:
     return values[0] if len(values) == 1 else values
 
 
-def _end_of(path: Path) -> bytes:
+def _ends_of(path: Path) -> bytes:
+    """Return a large file without its middle. Its start tells its format, and appends are at its end."""
     with reading(path) as file:
-        file.seek(max(file.seek(0, os.SEEK_END) - _FILE_BYTES, 0))
-        return file.read()
+        start = file.read(_FILE_BYTES // 2)
+        file.seek(max(file.seek(0, os.SEEK_END) - _FILE_BYTES // 2, len(start)))
+        return start + file.read()
 
 
 def _closest_lines(appended: bytes, content: bytes) -> bytes:

@@ -7,6 +7,7 @@ import os
 import shlex
 import tempfile
 import time
+from collections.abc import Set
 from pathlib import Path, PurePosixPath
 from typing import Final, final
 
@@ -24,11 +25,15 @@ from swarm.adapter.files import (
     reading,
 )
 from swarm.adapter.reruns import between_checkpoints
+from swarm.adapter.traces import LEFT_ALIVE, MISSING, UNKNOWN_CALL, absent_here, judge
+from swarm.adapter.workers import Observations
 from swarm.pools.calls import Conflict, NeedsClient, UnfitNode
 from swarm.pools.options import options
 from swarm.pools.worker.transaction import Record
 
 _LINE_BYTES_MAX: Final = 4096
+TICK_S: Final = 0.01
+"""By so much the times of files lag behind the clock."""
 
 
 @final
@@ -45,10 +50,17 @@ class Committer:
         """Raise NeedsClient or UnfitNode if a batch cannot count, or Conflict if it has lacked a name."""
         if record.must_not_write and (names := writes.names()):
             raise UnfitNode(f"it writes {min(names)!r}, and the node cannot observe that")
+        trace = record.footprint.trace
+        for doubt in judge(trace, absent_here([one.name for one in trace.missing], self._workspace.root)):
+            if doubt.kind == LEFT_ALIVE:
+                raise NeedsClient(f"it leaves the program {doubt.subject!r} running")
+            if doubt.kind in (MISSING, UNKNOWN_CALL):  # no check can settle these
+                raise UnfitNode(f"{doubt.text} there")
         for finding in record.footprint.outside:
-            if path := finding.difference(str(self._root)):
-                if finding.base == "program":
+            if finding.base == "program":  # a node that cannot trace still sees `shutil.which`
+                if not trace.is_complete and finding.difference(str(self._root)):
                     raise UnfitNode(f"a node lacks the program {finding.name!r}")
+            elif path := finding.difference(str(self._root)):
                 is_setting_of_node = finding.base == "home" and finding.name[0] == "." and finding.state
                 if is_setting_of_node:
                     raise UnfitNode(f"it uses {path!r}, which is outside the workspace")
@@ -56,6 +68,19 @@ class Committer:
         if self._root != self._workspace.root:
             self._screen_beside(record)
         self._screen_unlisted(record.footprint.seen.missed)
+
+    def screen_setup(self, setup: Observations, writes: HeldWrites, started_at: float) -> None:
+        """Raise NeedsClient unless an initializer has acted as it would have when its pool started."""
+        if names := setup.written.intersection([*writes.displaced(self._root), *writes.removed()]):
+            raise NeedsClient(f"its initializer replaces or deletes {min(names)!r}; do that before the pool")
+        for name in sorted({*setup.read, *setup.listed}):
+            if changed_at(self._root / name) > started_at:
+                raise NeedsClient(f"its initializer reads {name!r}, which has changed since the pool started")
+
+    def stale(self, record: Record) -> set[str]:
+        """Return the names at which a batch would now observe something else."""
+        seen = record.footprint.seen
+        return set(seen.conflicts(self._root)) - (record.ensured - seen.listed.keys())
 
     def with_advice(self, reason: str, outside: str) -> str:
         """Add to a node's reason for refusing a batch the option that helps, which only the client knows."""
@@ -97,20 +122,49 @@ class Committer:
                 if is_beside and (self._root / name).stat().st_ctime < self._began:
                     raise Conflict(f"it looks for {str(self._root / name)!r}, which the node did not know")
 
-    def commit(self, record: Record, writes: HeldWrites, is_serial: bool) -> None:
-        """Put the files of a batch in place; `is_serial` if no other call of the pool runs meanwhile.
+    def _screen_displaced(self, record: Record, writes: HeldWrites, given_at: float) -> None:
+        """Refuse to replace or delete a file that has changed since a batch was given out."""
+        root, footprint = self._root, record.footprint
+        # Any other was made on the condition that nothing was there, or was read, and so is a conflict.
+        blind = (footprint.overwritten - footprint.seen.missed - footprint.seen.read) | writes.removed()
+        for name in blind.intersection(writes.displaced(root)):
+            is_as_found = (root / name).is_symlink() or writes.is_as_found(root, name)
+            is_newer = changed_at(root / name) >= given_at
+            # A node is given no version of the files in an ignored folder.
+            if is_as_found or (is_as_found is None and not is_newer) or writes.drop_if_equal(root, name):
+                continue
+            kind = NeedsClient if is_newer else Conflict
+            raise kind(f"it replaces or deletes {name!r}, which has changed meanwhile")
+
+    def commit(
+        self,
+        record: Record,
+        writes: HeldWrites,
+        is_serial: bool,
+        given_at: float | None = None,
+        created: Set[str] = frozenset(),
+    ) -> None:
+        """Put the files of a batch in place.
+
+        Args:
+            record, writes: of the batch.
+            is_serial: no other call of the pool runs meanwhile.
+            given_at: the `time.time` at which it left; None if it is replayed, and so takes effect as of now.
+            created: names that it may create or append to, but not replace.
 
         Raises:
             Conflict, UnfitNode, NeedsClient: it does not count, and nothing has changed.
             OSError: only some of its files may be saved.
         """
         self.screen(record, writes)
+        if given_at is not None:
+            self._screen_displaced(record, writes, given_at - TICK_S * (not is_serial))
         footprint, root, names = record.footprint, self._root, writes.names()
         if mapped := mapped_among(root, footprint.seen.read):
             raise NeedsClient(
                 f"it reads {min(mapped)!r}, which the program maps for writing; open it read-only"
             )
-        stale = set(footprint.seen.conflicts(root)) - (record.ensured - footprint.seen.listed.keys())
+        stale = self.stale(record)
         stale |= {
             name for name in footprint.transient - record.ensured if os.path.lexists(root / name)
         } - names
@@ -131,7 +185,7 @@ class Committer:
             for name, (part, is_append) in writes.files().items()
             if is_append and not (name in footprint.begun and _begin_alike(part, root / name))
         }
-        blind = (footprint.overwritten | appended) - footprint.seen.missed
+        blind = ((footprint.overwritten - created) | appended) - footprint.seen.missed
         try:
             with between_checkpoints() if names else contextlib.nullcontext():
                 writes.commit(self._workspace, blind | given | record.ensured)
@@ -182,6 +236,16 @@ def _is_temporary(path: Path, root: Path) -> bool:
     return str(path).startswith(made) and not any(
         [str(one).startswith(made) and path.is_relative_to(one) for one in root.parents]
     )
+
+
+def changed_at(path: Path) -> float:
+    """Return when a file was last written or renamed, 0 if it is gone."""
+    try:
+        status = path.stat()
+    except OSError:
+        return 0.0
+    # Windows has the time of creation there, and in a task's folder fetching a file changes it.
+    return status.st_mtime if os.name == "nt" or "SWARM_JOB" in os.environ else status.st_ctime
 
 
 def _begin_alike(part: Path, target: Path) -> bool:

@@ -21,7 +21,9 @@ from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.pools import summary
-from swarm.pools.calls import is_lack
+from swarm.pools.acceptance.shared_globals import SharedGlobals
+from swarm.pools.acceptance.timeouts import wait_awake
+from swarm.pools.calls import COMPARES_GLOBALS, IS_CHECK, is_lack
 from swarm.pools.core.account import CONNECT_CPU_S
 from swarm.pools.core.policy import BUDGET_S
 from swarm.pools.core.scheduler import CONNECT, DELIVER, RUN, Scheduler
@@ -43,6 +45,8 @@ _POLL_S: Final = 0.01
 _IMPORT_S: Final = 5.0
 _PROGRESS_AFTER_S: Final = 3.0
 _PROGRESS_S: Final = 0.5
+_of_joblib: Final = SharedGlobals(keeps_script=False)
+"""Its workers serve one `Parallel` after the other."""
 
 
 @final
@@ -76,6 +80,8 @@ class Dispatcher:
             for number, now, first in streams
             if standby and standby.is_forked and now is not first
         }
+        self.handlers, self.started_at, self.has_initialized = _log_handlers(), time.time(), False
+        self.shared_globals = SharedGlobals(standby.initializer) if standby else _of_joblib
         self.on_tick: Callable[[], object] = tuple
         self.on_taken: Callable[[Work], object] = id
         self.cancellation: BaseException | None = None
@@ -101,11 +107,16 @@ class Dispatcher:
 
     def add(self, name: str, works: list[Work]) -> None:
         """Run chunks of a function."""
+        if works and name not in self.shared_globals.roots:
+            if reason := self.shared_globals.add(name, (works[0].function, works[0].items[0])):
+                self._refuse(works, reason)
+                return
         chunks = []
         for work in works:
             is_splittable = len(work.items) > 1 and not (self.tasks_max or work.may_hold_handles())
             is_independent = is_splittable and not work.is_mutable()
             chunks.append(Chunk(work, len(work.items), is_independent, is_splittable))
+            chunks[-1].owner = work.owner
         if self.is_replayed:
             number_calls(name, chunks)
         self.apply(self.scheduler.add, name, chunks)
@@ -156,12 +167,16 @@ class Dispatcher:
 
     def wait_for_start(self, timeout_s: float | None) -> None:
         """Come before a wait with a timeout, if no local worker is to take the calls meanwhile."""
-        if timeout_s and timeout_s > 0 and threading.current_thread() is not self._thread:
+        if timeout_s and timeout_s > 0 and self.placement.is_remote and not self.is_own_thread():
             deadline, scheduler = time.monotonic() + _START_S, self.scheduler
             while not self.has_started.wait(_POLL_S) and time.monotonic() < deadline:
                 if self.is_replayed and not (scheduler.open_count or scheduler.has_sources()):
                     return  # records have needed no worker, but later calls may
             self.has_started.set()
+
+    def is_own_thread(self) -> bool:
+        """Return whether this is the thread that commits, as in a callback, and so must not wait for that."""
+        return threading.current_thread() is self._thread
 
     def close(self, then: Callable[[], object] = tuple) -> None:
         """End after all work, and then call a function. The garbage collector may call this."""
@@ -190,8 +205,16 @@ class Dispatcher:
 
     def join(self) -> None:
         """Wait until the work is done or dropped, except in a callback."""
-        if threading.current_thread() is not self._thread and self._thread.is_alive():
-            self._has_ended.wait()
+        if not self.is_own_thread() and self._thread.is_alive():
+            wait_awake(self._has_ended.wait)
+
+    def _refuse(self, works: list[Work], reason: str) -> None:
+        from swarm.errors import SwarmError  # short programs do without
+
+        summary.say(reason)
+        for work in works:
+            self.on_taken(work)
+            self.post(work.deliver, SwarmError(reason))
 
     def _run(self) -> None:
         scheduler = self.scheduler
@@ -272,24 +295,33 @@ class Dispatcher:
         end = piece.start + piece.count if chunk.is_independent else chunk.size
         has_budget = chunk.is_splittable and self.scheduler.policy.has_budget(piece)
         calls = work.for_worker(piece.start, end)
+        # On demand, a worker may get no further call with which to report what the first function has left.
+        may_matter = len(self.shared_globals.roots) > 1 or self.placement.is_remote
+        flags = COMPARES_GLOBALS * (may_matter and self.scheduler.is_offloading) + IS_CHECK * bool(
+            piece.check
+        )
         try:
             if self.cancellation is not None:
                 raise self.cancellation
             work.run_locally(
-                (work.style, calls, piece.count, BUDGET_S * has_budget), partial(self._on_local, piece)
+                (work.style, calls, piece.count, BUDGET_S * has_budget, piece.function.name, flags),
+                partial(self._on_local, piece),
             )
         except Exception as error:
             self.post(self._on_local, piece, error)
 
     def _on_local(self, piece: Piece, result: Any) -> None:
+        self.has_initialized |= not isinstance(result, InterruptedError)
         if isinstance(result, BaseException):
             self.apply(self.scheduler.on_local_error, piece, result, is_lack(result))
             return
-        values, count, run_s, cpu_s, piece.chunk.piece_min_s, usage = result
+        values, count, run_s, cpu_s, piece.chunk.piece_min_s, usage, sample, changes = result
+        if changes is not None:
+            self.shared_globals.note_local(*changes)
         if usage is not None:
             recorder.on_usage(usage, count, run_s)
         if piece.check is not None and (offload := self._offload) is not None:
-            offload.keep_local_result(piece.check, values[: piece.count])
+            offload.keep_local_result(piece.check, piece.order(), values[: piece.count], sample)
         count = count if len(values) == count else piece.chunk.size - piece.start
         self.apply(self.scheduler.on_local_result, piece, count, run_s, cpu_s, values)
 
@@ -309,6 +341,14 @@ class Dispatcher:
                 )
             else:
                 hide_progress()
+
+
+def _log_handlers() -> dict[str, list[Any]]:
+    if "logging" not in sys.modules:
+        return {}
+    from swarm.pools.snapshot.loggers import all_loggers  # it loads `logging`
+
+    return {name: one.handlers[:] for name, one in all_loggers().items() if one.handlers}
 
 
 def _has_connected() -> bool:

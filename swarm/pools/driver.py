@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 if TYPE_CHECKING:
+    from swarm.pools.acceptance.shared_globals import SharedGlobals
     from swarm.pools.core.scheduler import Scheduler
     from swarm.pools.options import Placement
     from swarm.pools.snapshot.standby import Standby
@@ -22,6 +23,8 @@ class Driver(Protocol):
         tasks_max: after so many chunks a worker is replaced; 0 for never.
         folder, environ: those with which the real workers started.
         redirected: the streams that workers have in place of the standard ones, by descriptor.
+        handlers: those of the loggers by name, and `started_at` the `time.time`, when the pool was made.
+        has_initialized: whether a real worker is known to be past its initializer.
         on_taken: is called with the work that leaves the queue.
         cancellation: what all further calls raise.
         is_replayed: whether the program is a submitted script, whose calls are recorded for its next attempt.
@@ -36,6 +39,10 @@ class Driver(Protocol):
     folder: str
     environ: dict[str, str]
     redirected: dict[int, Any]
+    handlers: dict[str, list[Any]]
+    started_at: float
+    has_initialized: bool
+    shared_globals: SharedGlobals
     on_taken: Callable[[Work], object]
     cancellation: BaseException | None
     is_stopped: bool
@@ -48,6 +55,10 @@ class Driver(Protocol):
     def post(self, function: Callable[..., object], *args: Any) -> None: ...
 
     def stop(self) -> None: ...
+
+    def wait_for_start(self, timeout_s: float | None) -> None: ...
+
+    def is_own_thread(self) -> bool: ...
 
 
 drivers: Final[set[Driver]] = set()

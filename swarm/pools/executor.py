@@ -12,6 +12,7 @@ from functools import partial
 from importlib import import_module
 from typing import Any, Final
 
+from swarm.pools.acceptance import futures
 from swarm.pools.calls import ARGUMENTS, KEYWORDS, run_piece
 from swarm.pools.dispatcher import Dispatcher
 from swarm.pools.feeder import Feeder
@@ -44,7 +45,7 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
             threading.Lock(),
             threading.RLock(),
         )
-        self.__is_shut_down = False
+        self.__is_shut_down, self.__ordered = False, set[str]()
 
     def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
         with self.__lock:
@@ -54,10 +55,13 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
                 self.__start()
         if (dispatcher := self.__dispatcher) is None or dispatcher.is_stopped or self._broken:
             return super().submit(fn, *args, **kwargs)
-        future: Future[Any] = _RemoteFuture(dispatcher) if dispatcher.placement.is_remote else Future()
+        future = futures.Future(dispatcher)
         items: Any = [(args, kwargs) if kwargs else args]
         if is_chunk := isinstance(fn, partial) and fn.func is standard._process_chunk:  # from `map`
             fn, items = fn.args[0], args[0]
+            if (name := name_of(fn)) not in self.__ordered:
+                self.__ordered.add(name)
+                dispatcher.apply(dispatcher.scheduler.on_ordered, name)
         work = Work(
             KEYWORDS if kwargs else ARGUMENTS,
             fn,
@@ -65,6 +69,7 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
             partial(self.__deliver, future, is_chunk),
             self.__run_locally,
         )
+        work.owner = id(future)
         work.claim, self.__futures[future] = partial(self.__claim, future), None
         if is_first:  # as in the standard executor, whose worker is free
             work.claim()
@@ -153,17 +158,6 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
         if self._broken and not future.cancelled() and (error := future.exception()) is not None:
             self.__abort(error)
         pass_on(done, future)
-
-
-class _RemoteFuture(Future[Any]):
-    def __init__(self, dispatcher: Dispatcher) -> None:
-        super().__init__()
-        self._dispatcher = dispatcher
-
-    def result(self, timeout: float | None = None) -> Any:
-        if not self.done():
-            self._dispatcher.wait_for_start(timeout)
-        return super().result(timeout)
 
 
 def _start_sibling(reference: Callable[[], Any], dispatcher: Dispatcher) -> None:

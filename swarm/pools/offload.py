@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import contextlib
 import math
+import os
 import pickle
 import threading
 import time
+from collections import defaultdict
 from collections.abc import Callable
 from concurrent.futures import CancelledError
 from functools import partial
@@ -19,17 +21,19 @@ from swarm.adapter.files import HeldWrites, holding_writes
 from swarm.adapter.nodes import package_pacer
 from swarm.errors import ConnectFailed, ConnectionLost, LocalProtocolError, Refused
 from swarm.pools import summary
-from swarm.pools.calls import NeedsClient, UnfitNode
+from swarm.pools.acceptance.evidence import Evidence
+from swarm.pools.acceptance.sample import Sample
+from swarm.pools.calls import Conflict, NeedsClient, UnfitNode
 from swarm.pools.checks import Check
 from swarm.pools.commit import Committer, why_failed
 from swarm.pools.core import scheduler as core
-from swarm.pools.core.state import ENDED, Batch
+from swarm.pools.core.state import ENDED, Batch, Function
 from swarm.pools.driver import Driver
 from swarm.pools.options import ON_MESH
 from swarm.pools.package_budget import wait_until_affordable
 from swarm.pools.remote import Payload, Remote
 from swarm.pools.session import NODES_AGE_S, Session, current_session
-from swarm.pools.worker.output import show
+from swarm.pools.worker.output import has_handlers, show
 from swarm.pools.worker.task import Reply, cause_of
 
 if TYPE_CHECKING:
@@ -52,7 +56,8 @@ class _Attempt:
         self.check: Check | None = None
         self.values: list[list[Any]] = []
         self.reply = Reply()
-        self.cpu_s = 0.0
+        self.cpu_s = self.given_at = 0.0
+        self.traits: set[tuple[str, ...]] = set()
         self.future: Any = None
         self.writes: Any = None
         self.version: Any = None
@@ -76,6 +81,7 @@ class Offload:
     def __init__(self, pool: Driver) -> None:
         self._pool, self._scheduler = pool, pool.scheduler
         self._attempts: dict[Batch, _Attempt] = {}
+        self._evidence: defaultdict[Function, Evidence] = defaultdict(Evidence)
         self._sends: SimpleQueue[Callable[[], object] | None] = SimpleQueue()
         self._is_closed = threading.Event()
         self._version: Any = None
@@ -122,19 +128,21 @@ class Offload:
         attempt = self._attempts.setdefault(batch, _Attempt())
         if effect == core.SEND:
             if batch.is_check() and attempt.check is None:
-                attempt.check = Check(self._remote.workspace.top)
                 with contextlib.suppress(swarm.SwarmError):  # before the local call can write
                     attempt.version = self._remote.workspace.refresh()
+                attempt.check = Check(self._remote.workspace, attempt.version)
             self._sends.put(partial(self._send, batch, attempt))
         elif effect == core.DISCARD:
             self._attempts.pop(batch).discard()
         else:
             self._pool.post(self._compare if effect == core.COMPARE else self._commit, batch, attempt)
 
-    def keep_local_result(self, batch: Batch, values: list[Any]) -> None:
+    def keep_local_result(
+        self, batch: Batch, order: tuple[int, int], values: list[Any], sample: Sample
+    ) -> None:
         """Keep the local side of a check."""
         if (attempt := self._attempts.get(batch)) is not None and attempt.check is not None:
-            attempt.check.keep_local(values)
+            attempt.check.keep_local(order, values, sample)
 
     def close(self) -> None:
         """End the threads and the job, without waiting."""
@@ -231,7 +239,8 @@ class Offload:
             attempt.payload = attempt.payload or self._remote.payload(batch)
             attempt.ticket = self._recorder.ticket(batch, attempt.payload.names) if self._recorder else None
             is_fresh = attempt.check is not None and attempt.check.needs_new_process()
-            version = attempt.version or self._current_version()
+            attempt.given_at = time.time()
+            version = attempt.version = attempt.version or self._current_version()
             with holding_writes() as attempt.writes:
                 attempt.future = self._remote.submit(self._session, batch, attempt.payload, version, is_fresh)
         except BaseException as error:
@@ -270,13 +279,14 @@ class Offload:
                 self._sends.put(partial(self._add_packages, batch, reply.lacked))
                 return
             if reply.record is not None:
-                self._committer.screen(reply.record, attempt.writes)
+                self._screen(batch, attempt)
             if reply.cause is not None:
                 self._fail(batch, reply.cause, self._committer.with_advice(reply.reason, reply.outside))
                 return
             attempt.values = [_loaded(*one) for one in reply.results]
             if self._recorder is not None:
-                self._recorder.record(batch, attempt.ticket, reply, attempt.values, attempt.writes)
+                ticket = None if self._doubts(batch, reply) else attempt.ticket
+                self._recorder.record(batch, ticket, reply, attempt.values, attempt.writes)
         except BaseException as error:
             self._on_error(batch, error, job)
             return
@@ -295,8 +305,41 @@ class Offload:
                 else "no node would have returned its calls in time; nodes need more or longer calls"
             )
         pool.post(pool.apply, self._scheduler.on_cost, batch, cpu_s, size_bytes)
+        if reply.output or reply.record.has_writes:
+            pool.post(pool.apply, self._scheduler.on_effects, batch)
         counts = list(map(len, attempt.values))
         pool.post(pool.apply, self._scheduler.on_reply, batch, counts, reply.seconds, reply.previous)
+
+    def _screen(self, batch: Batch, attempt: _Attempt) -> None:
+        """Raise NeedsClient if a reply shows an obstacle; also that of a trial, whose worker may stay."""
+        pool, reply = self._pool, attempt.reply
+        pool.shared_globals.note([batch.function.name], reply.changes)
+        self._committer.screen(reply.record, attempt.writes)
+        if reply.setup is not None:
+            self._committer.screen_setup(reply.setup, attempt.writes, pool.started_at)
+        if not has_handlers(reply.output, pool.handlers):
+            raise NeedsClient("it logs to a handler that only the workers have; add that in the initializer")
+        if reason := pool.shared_globals.obstacle(batch.function.name):
+            raise NeedsClient(reason)
+
+    def _is_home(self, batch: Batch) -> bool:
+        """Return whether a batch has run on the node of a submitted script."""
+        return self._pool.is_replayed and batch.node.name == os.environ.get("SWARM_NODE")
+
+    def _doubts(self, batch: Batch, reply: Reply) -> list[Any]:
+        return (
+            []
+            if self._is_home(batch)
+            else self._evidence[batch.function].doubts(reply.record.footprint.trace)
+        )
+
+    def _unchecked(self, batch: Batch, reply: Reply) -> set[tuple[str, ...]]:
+        evidence, node, trace = self._evidence[batch.function], batch.node, reply.record.footprint.trace
+        return (
+            evidence.unchecked(node.name, node.kind, reply.locale, trace)
+            if batch.function.is_checked
+            else set()
+        )
 
     def _add_packages(self, batch: Batch, packages: list[str]) -> None:
         try:
@@ -310,22 +353,81 @@ class Offload:
         if (check := attempt.check) is None or not batch.is_check():
             return
         try:
-            is_settled = check.add_run(attempt.values[0], attempt.writes.files())
+            is_settled = check.add_run(attempt.values, attempt.writes, attempt.reply)
         except Exception as error:
             self._fail(batch, core.NEEDS_CLIENT, f"its results cannot be compared: {error}")
             return
         attempt.discard()
-        if not is_settled:
+        if not is_settled and batch.function.is_checked:
             # A time in whole seconds must not look repeatable.
             repeat = self._pool.apply, self._scheduler.repeat, batch
             timer = threading.Timer(float(check.needs_new_process()), self._pool.post, repeat)
             timer.start()
-        elif found := [one for one in check.found if not one.is_binary]:
-            self._fail(batch, core.UNFIT_KIND, f"{found[0]}; --unchecked accepts that")
         else:
-            for one in check.found[:1]:
-                summary.say(f"{_name_of(batch)} encodes a file differently on {batch.node.kind}: {one}")
+            self._conclude(batch, check)
+
+    def _conclude(self, batch: Batch, check: Check) -> None:
+        """Act on a settled check. If unchecked, it only tells whether home has had the same failures."""
+        evidence, node, is_checked = self._evidence[batch.function], batch.node, batch.function.is_checked
+        evidence.on_statuses(*check.judge_failures())
+        found = [str(one) for one in check.found if is_checked and not one.is_binary]
+        suffixes, is_certain = evidence.unexplained(
+            node.name, check.suffixes, check.nearby if is_checked else set()
+        )
+        found += [
+            f"its programs change files like '*{one}' only here" for one in sorted(suffixes) if is_certain
+        ]
+        doubts = self._doubts(batch, check.first)
+        if found:
+            is_of_kind = evidence.on_differed(node.name, node.kind, check.first.record.footprint.trace)
+            reason = (
+                f"{doubts[0].text} there, and {found[0]}"
+                if doubts
+                else f"{found[0]}; --unchecked accepts that"
+            )
+            self._fail(batch, core.UNFIT_KIND if is_of_kind else core.UNFIT_NODE, reason)
+        elif doubts and evidence.on_doubtful(node.name):
+            self._fail(batch, core.UNFIT_NODE, f"{doubts[0].text} there, so its calls had to run here again")
+        else:
+            for one in check.found[:is_checked]:
+                summary.say(f"{_name_of(batch)} encodes a file differently on {node.kind}: {one}")
+            if not suffixes:  # else the node's next batch is checked too
+                evidence.on_agreed(node.name, self._unchecked(batch, check.first))
             self._pool.apply(self._scheduler.on_agreed, batch)
+
+    def _admit(self, batch: Batch, attempt: _Attempt) -> bool:
+        """Return whether a batch may be committed, or else tell the scheduler; raises NeedsClient."""
+        pool, reply, evidence = self._pool, attempt.reply, self._evidence[batch.function]
+        attempt.traits, doubts = self._unchecked(batch, reply), self._doubts(batch, reply)
+        if reply.setup is not None:
+            self._committer.screen_setup(reply.setup, attempt.writes, pool.started_at)
+        # A real worker that starts later would empty the file that the initializer has made.
+        made = {name for name, (_, is_append) in attempt.writes.files().items() if not is_append}
+        is_early = reply.setup is not None and made & reply.setup.written and not pool.has_initialized
+        if is_early or (doubts and any([one.error is not None for one in batch.pieces])):
+            self._fail(batch, core.RAISED)
+            return False
+        is_due = not (doubts or self._is_home(batch)) and evidence.take_sample(reply.record.footprint.trace)
+        if doubts or attempt.traits or is_due:
+            self._doubt(batch, attempt, may_wait=not (doubts or is_due))
+            return False
+        if reason := pool.shared_globals.obstacle(batch.function.name, reply.changes):
+            raise NeedsClient(reason)
+        evidence.on_committed(batch.node.name)
+        return True
+
+    def _doubt(self, batch: Batch, attempt: _Attempt, may_wait: bool) -> None:
+        """Make a batch a check, unless it `may_wait` for one with the same traits; raises Conflict."""
+        if stale := self._committer.stale(attempt.reply.record):  # the check would blame the node
+            raise Conflict(f"it uses {min(stale)!r}, which changes while it runs")
+        checks = [
+            other
+            for other, one in self._attempts.copy().items()
+            if may_wait and one.check and other.function is batch.function and one.traits & attempt.traits
+        ]
+        if not checks:
+            attempt.check = Check(self._remote.workspace, attempt.version)
+        self._pool.post(self._pool.apply, self._scheduler.on_doubted, batch, next(iter(checks), None))
 
     def _commit(self, batch: Batch, attempt: _Attempt) -> None:
         pool, results = self._pool, list[Any](attempt.values)
@@ -339,8 +441,12 @@ class Offload:
                 if batch.record is not None:
                     self._restore(batch, attempt)
                     results, self._version_for = list(attempt.values), None
+                elif not self._admit(batch, attempt):
+                    return
+                reply, is_serial = attempt.reply, self._scheduler.backlog.limit == 1
+                created = reply.setup.written if reply.setup else frozenset()
                 self._committer.commit(
-                    attempt.reply.record, attempt.writes, self._scheduler.backlog.limit == 1
+                    reply.record, attempt.writes, is_serial, attempt.given_at or None, created
                 )
                 self._on_replayed(batch, None)
             except NeedsClient as reason:
@@ -351,7 +457,7 @@ class Offload:
                 results = [error] * len(results)
         self._attempts.pop(batch, attempt).discard()
         try:
-            show(attempt.reply.output, pool.redirected)
+            show(attempt.reply.output, pool.redirected, pool.handlers)
         finally:
             pool.apply(self._scheduler.on_committed, batch, results)
 
@@ -385,6 +491,13 @@ class Offload:
 
         def fail(now: float) -> None:
             is_news = batch.state != ENDED and not batch.function.is_local and not self._pool.is_stopped
+            if (
+                cause == core.CONFLICT
+                and batch.check_key == batch.node.kind
+                and not self._scheduler.is_serial
+            ):
+                # The local call may have removed its input. `_admit` checks the next batch after it has run.
+                self._scheduler.on_agreed(batch, now)
             self._scheduler.on_failed(batch, cause, now)
             nodes = {core.UNFIT_NODE: batch.node.name, core.UNFIT_KIND: batch.node.kind}.get(cause, "")
             if is_news and (nodes or batch.function.is_local):

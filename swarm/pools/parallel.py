@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import multiprocessing
 import operator
 import time
 from collections.abc import Callable
@@ -15,6 +16,7 @@ from typing import Any, Final
 from joblib.parallel import FallbackToBackend
 
 from swarm.pools import summary
+from swarm.pools.acceptance import futures
 from swarm.pools.calls import ARGUMENTS, run_piece
 from swarm.pools.core.policy import TICK_S
 from swarm.pools.dispatcher import Dispatcher
@@ -49,6 +51,9 @@ class PoolBackend(_Loky):  # type: ignore[misc]  # joblib has no stubs
         if (self._settings | settings).get("initializer"):
             summary.reasons[summary.OBSTACLE] = "joblib's `initializer` is not spread"
             raise FallbackToBackend(_Loky(**own))
+        if getattr(parallel, "timeout", None) is not None and parallel.return_generator:
+            summary.reasons[summary.OBSTACLE] = "joblib's `timeout` is not spread together with `return_as`"
+            raise FallbackToBackend(_Loky(**own))
         is_inline = self.effective_n_jobs(n_jobs) == 1 and not getattr(parallel, "return_generator", False)
         raise FallbackToBackend((InlineBackend if is_inline else ProcessBackend)(**own))
 
@@ -56,6 +61,7 @@ class PoolBackend(_Loky):  # type: ignore[misc]  # joblib has no stubs
 class ProcessBackend(_Loky):  # type: ignore[misc]  # as above
     """Runs the batches of one `Parallel` in loky's workers and on nodes."""
 
+    supports_timeout = True
     _dispatcher: Dispatcher | None = None
     _count = _limit = _ahead_count = _batch_bytes = 0
     _last: Any = None
@@ -69,6 +75,8 @@ class ProcessBackend(_Loky):  # type: ignore[misc]  # as above
     def configure(self, n_jobs: int = 1, parallel: Any = None, **settings: Any) -> int:
         """Prepare for the calls of a `Parallel`, and return how many batches it prepares at once."""
         self._count, self._limit = super().effective_n_jobs(n_jobs), limit_for(n_jobs if n_jobs > 0 else None)
+        # Otherwise joblib watches the clock itself, and counts the time that was lost on a node.
+        self.supports_retrieve_callback = getattr(parallel, "timeout", None) is None
         return int(super().configure(n_jobs, parallel, **settings))
 
     def start_call(self) -> None:
@@ -80,16 +88,27 @@ class ProcessBackend(_Loky):  # type: ignore[misc]  # as above
         if (dispatcher := self._dispatcher) is None:
             dispatcher = self._dispatcher = Dispatcher(None, options.placement(), self._count, self._limit, 0)
             dispatcher.on_tick = partial(self._on_tick, dispatcher)
-        future, self._last = Future[Any](), func
+        if self.parallel.return_generator and getattr(self.parallel, "return_ordered", True):
+            dispatcher.apply(dispatcher.scheduler.on_ordered, name_of(func.items[0][0]))
+        future, self._last = futures.Future(dispatcher), func
         future.add_done_callback(callback)
         # joblib sizes its batches by the clock, so a script's next attempt must find each call by itself.
         is_cut = dispatcher.is_replayed and self.parallel.batch_size == "auto"
         items = [(_with_one_call(func, one),) for one in func.items] if is_cut else [(func,)]
         work = Work(ARGUMENTS, operator.call, items, partial(self._deliver, future), self._run_locally)
+        work.owner = id(future)
         dispatcher.add(name_of(func.items[0][0]), [work])
         return future
 
     apply_async = submit  # its name before joblib 1.5
+
+    def retrieve_result(self, out: Future[Any], timeout: float | None = None) -> Any:
+        """Return the results of a batch; `multiprocessing.TimeoutError` after so many seconds."""
+        try:
+            out.exception(timeout)
+        except TimeoutError:
+            raise multiprocessing.TimeoutError from None
+        return self.retrieve_result_callback(out)
 
     def batch_completed(self, batch_size: int, duration: float) -> None:
         """Size the next batches as if none had waited behind those that were read ahead."""
@@ -163,7 +182,7 @@ def _with_one_call(batch: Any, call: object) -> Any:
 class InlineBackend(ProcessBackend):
     """On one core joblib runs the calls in the program's own thread, and so do the local ones here."""
 
-    supports_retrieve_callback = False
+    supports_retrieve_callback = supports_timeout = False
     _workers = None
 
     def configure(self, n_jobs: int = 1, parallel: Any = None, **_settings: Any) -> int:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import math
 import multiprocessing
+import sys
 import threading
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Sized
@@ -12,7 +13,9 @@ from functools import partial
 from importlib import import_module
 from typing import Any, final
 
+from swarm.pools.acceptance.timeouts import wait_awake, wait_longer
 from swarm.pools.calls import ARGUMENTS, KEYWORDS, MAP, STARMAP, run_piece
+from swarm.pools.core.state import Wait
 from swarm.pools.dispatcher import Dispatcher
 from swarm.pools.feeder import CHUNK_BYTES_MIN, PIPE_BYTES, Feeder
 from swarm.pools.options import ON_MESH, limit_for, may_spread
@@ -76,9 +79,7 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
         if (dispatcher := self._dispatcher) is None:
             return super().apply_async(func, args, kwds or {}, callback, error_callback)
         self._check_running()
-        result = (_ApplyResult if dispatcher.placement.is_remote else standard.ApplyResult)(
-            self, callback, error_callback
-        )
+        result = _ApplyResult(self, callback, error_callback)
         work = self.__work(KEYWORDS if kwds else ARGUMENTS, func, [(args, kwds) if kwds else args], result, 0)
         if dispatcher.placement.is_remote or dispatcher.scheduler.open_count >= self._processes:
             self.__feeder.freeze(work)
@@ -88,12 +89,13 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
     def imap(self, func: Any, iterable: Any, chunksize: int = 1, **more: Any) -> Any:
         if more or chunksize < 1 or self._dispatcher is None:
             return self.__standard().imap(func, iterable, chunksize, **more)
-        return self.__stream(standard.IMapIterator, func, iterable, chunksize)
+        self._dispatcher.apply(self._dispatcher.scheduler.on_ordered, name_of(func))
+        return self.__stream(_IMapIterator, func, iterable, chunksize)
 
     def imap_unordered(self, func: Any, iterable: Any, chunksize: int = 1, **more: Any) -> Any:
         if more or chunksize < 1 or self._dispatcher is None:
             return self.__standard().imap_unordered(func, iterable, chunksize, **more)
-        return self.__stream(standard.IMapUnorderedIterator, func, iterable, chunksize)
+        return self.__stream(_IMapUnorderedIterator, func, iterable, chunksize)
 
     def close(self) -> None:
         super().close()
@@ -182,7 +184,9 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
             result._set_length(count)
 
     def __work(self, style: int, func: Any, items: Any, result: Any, at: int) -> Work:
-        return Work(style, func, items, partial(self.__deliver, result, at, style), self.__run_locally)
+        work = Work(style, func, items, partial(self.__deliver, result, at, style), self.__run_locally)
+        work.owner = id(result)
+        return work
 
     def __deliver(self, result: Any, at: int, style: int, values: Any) -> None:
         with self.__delivering:  # the standard pool has one thread for results and callbacks
@@ -235,9 +239,34 @@ class _PieceResult:
 
 class _ApplyResult(standard.ApplyResult):  # type: ignore[misc]  # as for `Pool`
     def wait(self, timeout: float | None = None) -> None:
-        if (pool := self._pool) is not None and pool._dispatcher.placement.is_remote and not self.ready():
-            pool._dispatcher.wait_for_start(timeout)
-        super().wait(timeout)
+        if (dispatcher := getattr(self._pool, "_dispatcher", None)) is not None and not self.ready():
+            dispatcher.wait_for_start(timeout)
+            if not wait_awake(self._event.wait, timeout):
+                wait_longer(dispatcher, self._event.wait, Wait({id(self)}, sys.maxsize, timeout or 0.0))
+
+
+class _IMapIterator(standard.IMapIterator):  # type: ignore[misc]  # likewise
+    def next(self, timeout: float | None = None) -> Any:
+        has_next = partial(self._take_into, values := list[Any]())
+        if not wait_awake(has_next, timeout):
+            wait = Wait({id(self)}, 1, timeout or 0.0, isinstance(self, _IMapUnorderedIterator))
+            if (pool := self._pool) is None or not wait_longer(pool._dispatcher, has_next, wait):
+                return super().next(0)
+        return values.pop()
+
+    __next__ = next  # noqa: A003 - as in the standard class
+
+    def _take_into(self, values: list[Any], seconds: float) -> bool:
+        try:
+            values.append(super().next(seconds))
+        except multiprocessing.TimeoutError as error:
+            if error.__cause__ is not None:  # a call has raised it
+                raise
+        return bool(values)
+
+
+class _IMapUnorderedIterator(_IMapIterator, standard.IMapUnorderedIterator):  # type: ignore[misc]  # likewise
+    pass
 
 
 class _MapResult(_ApplyResult, standard.MapResult):  # type: ignore[misc]  # likewise

@@ -28,12 +28,14 @@ from swarm.pools.sharing import is_immutable, shared_objects
 from swarm.pools.snapshot.inspection import Inspector, Mentions
 from swarm.pools.snapshot.layers import packages_in
 from swarm.pools.snapshot.process_state import current_state
-from swarm.pools.worker.task import Order, run_batch
+from swarm.pools.worker.task import Order, run_order
 
 _READ_EACH_TIME_BYTES: Final = 256 * 1024
 """A larger layer is passed as a file, which only a new worker reads."""
 _INLINE_BYTES: Final = 1024
 _pool_numbers: Final = itertools.count(1)
+_worker_numbers: Final = itertools.count(1_000_001)
+"""More than a program starts processes, and still a valid seed when it is multiplied a little."""
 
 
 class Payload(NamedTuple):
@@ -152,6 +154,8 @@ class Remote:
             unchecked=" ".join(self._unchecked),
             bits=sys.maxsize.bit_length() + 1,
             layer_count=len(self._layers),
+            function=name,
+            worker_number=next(_worker_numbers),
             recorded=name if pool.is_replayed else "",
         )
         chosen: dict[str, Any] = {
@@ -164,7 +168,7 @@ class Remote:
         chosen["retries"] = 0
         arguments = (tuple(order), payload.pieces, *self._stored, *payload.parts)
         with with_version(self.workspace, version):
-            return job.submit(task_of(run_batch, arguments, {}, chosen))
+            return job.submit(task_of(run_order, arguments, {}, chosen))
 
     def report(self) -> None:
         """Tell the mesh how many of the pool's calls are done; any thread may call it."""

@@ -50,10 +50,21 @@ class Work:
         deliver: takes the list of values, or the exception.
         claim: returns False if the calls were cancelled; afterwards they cannot be.
         frozen: the pickle of the function and the items as they were submitted.
+        owner: as that of `Chunk`.
         size_bytes: what it counts towards reading ahead, until it starts.
     """
 
-    __slots__ = ("claim", "deliver", "frozen", "function", "items", "run_locally", "size_bytes", "style")
+    __slots__ = (
+        "claim",
+        "deliver",
+        "frozen",
+        "function",
+        "items",
+        "owner",
+        "run_locally",
+        "size_bytes",
+        "style",
+    )
 
     def __init__(
         self, style: int, function: Any, items: Sequence[Any], deliver: Done, run_locally: RunLocally
@@ -62,7 +73,7 @@ class Work:
         self.deliver, self.run_locally = deliver, run_locally
         self.claim: Callable[[], bool] | None = None
         self.frozen: bytes | None = None
-        self.size_bytes = 0
+        self.size_bytes = self.owner = 0
 
     def freeze(self) -> None:
         """Pickle the calls now, as the standard pool would, since the program may change their arguments."""

@@ -8,9 +8,10 @@ from dataclasses import replace
 import pytest
 
 from sims.pools import Faults, House, Machine, PoolSimulation, Workload, chunks_of, time_alone
+from swarm.pools.core import scheduler as core
 from swarm.pools.core.account import Account
 from swarm.pools.core.scheduler import Scheduler
-from swarm.pools.core.state import Chunk
+from swarm.pools.core.state import Chunk, Wait
 
 SEEDS = range(int(os.environ.get("SWARM_POOL_SEEDS", "1000")))
 
@@ -129,3 +130,69 @@ def test_only_a_long_run_pays_for_large_packages():
         scheduler.add("f", [Chunk(None, count, True, True)], 0.0)
         assert scheduler.policy.can_afford_packages(0.1, 0.0)
         assert scheduler.policy.can_afford_packages(5.0, 0.0) == is_granted
+
+
+class Shared:
+    """One local worker with calls of 0.3 s, and a node that has a `batch` and does not answer."""
+
+    def __init__(self):
+        self.account, self.now = Account(1), 0.0
+        self.core = Scheduler(self.account, 1, 0, False, False)
+        self.chunks = [Chunk(None, 1, True, False) for _ in range(200)]
+        for chunk in self.chunks:
+            chunk.owner = id(chunk)
+        self.core.add("f", self.chunks, 0.0)
+        self.core.on_nodes([("n", "a", 1)], 0.0)
+        self.core.function("f").warm.add("n")
+        self.finish_local(1)
+        self.core.plan(self.now)
+        (self.batch,) = self.core.backlog.batches.values()
+        self.away = self.batch.pieces[0].chunk
+
+    def finish_local(self, count):
+        for _ in range(count):
+            self.now += 0.3
+            self.core.on_local_result(next(iter(self.core.backlog.local)), 1, 0.3, 0.3, [], self.now)
+
+    def overtime_s(self, chunk, timeout_s):
+        self.core.on_timeout(wait := Wait({chunk.owner}, 1, timeout_s), self.now)
+        return max(wait.until - self.now, 0)
+
+
+def test_a_timeout_takes_its_call_back_and_starts_again():
+    pool = Shared()
+    assert pool.overtime_s(pool.chunks[50], 2) == 0
+    assert pool.overtime_s(pool.away, 2) > 0
+    pool.finish_local(1)
+    assert pool.overtime_s(pool.away, 2) == pytest.approx(2.3)
+    pool.finish_local(2)
+    assert pool.away.frontier == 1
+
+
+def test_polling_leaves_a_call_on_its_node():
+    pool = Shared()
+    assert pool.overtime_s(pool.away, 0.1) == 0
+    pool.finish_local(3)
+    assert pool.batch.pieces
+
+
+@pytest.mark.parametrize("has_effects", [False, True])
+def test_an_ordered_iterator_takes_its_next_call_back(has_effects):
+    pool = Shared()
+    pool.core.on_ordered("f", pool.now)
+    if has_effects:
+        pool.core.on_effects(pool.batch, pool.now)
+    pool.finish_local(16)
+    assert pool.away.frontier == has_effects
+
+
+def test_a_doubted_batch_runs_here_is_compared_and_gets_no_credit():
+    pool = Shared()
+    pool.core.on_reply(pool.batch, [1], 0.3, 0, pool.now)
+    pool.core.plan(pool.now)
+    pool.core.on_doubted(pool.batch, None, pool.now)
+    assert (core.COMPARE, pool.batch) not in pool.core.effects
+    pool.finish_local(4)
+    assert (core.COMPARE, pool.batch) in pool.core.effects
+    pool.core.stop(pool.now)
+    assert (pool.away.frontier, pool.account.remote_s, pool.account.nodes) == (1, 0, set())

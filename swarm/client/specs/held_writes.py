@@ -16,10 +16,11 @@ from contextvars import ContextVar
 from pathlib import Path
 from typing import IO, Final, final
 
+from swarm.exec.isolation.open_in_children import open_in_children
 from swarm.formats.file_names import IS_WINDOWS, allowed_name
 from swarm.trees.attributes import inherit_attributes
-from swarm.trees.descriptors import inode_of, open_inodes
-from swarm.trees.originals import APPENDED, CLAIMED, DELETED, Original
+from swarm.trees.descriptors import inode_of, open_inodes, reading
+from swarm.trees.originals import APPENDED, CLAIMED, DELETED, Original, digest_and_size
 from swarm.trees.staging import Staged, naming
 from swarm.trees.walk import Entry
 from swarm.trees.writer import TreeWriter, append_once
@@ -78,6 +79,35 @@ class HeldWrites:
         """Return all that the task has made, changed or deleted."""
         return {*self._entries, *self._originals}
 
+    def removed(self) -> set[str]:
+        """Return what the task has deleted without a replacement."""
+        with self._lock:
+            return self._originals.keys() - self._entries.keys()
+
+    def displaced(self, root: Path) -> list[str]:
+        """Return the files below a folder that a commit would now replace or delete."""
+        with self._lock:
+            return sorted(
+                [one for one in self.names() if not self._is(one, APPENDED) and (root / one).is_file()]
+            )
+
+    def is_as_found(self, root: Path, name: str) -> bool | None:
+        """Return whether a file below a folder is the version that the task had, None if it had none."""
+        original = self._originals.get(name)
+        return None if original is None else original.is_at(root / name)
+
+    def drop_if_equal(self, root: Path, name: str) -> bool:
+        """Leave out a file if the one below a folder has its content already; return whether it has."""
+        with self._lock, contextlib.suppress(OSError):
+            entry = self._entries.get(name)
+            if entry and entry.is_file and entry.status.st_size == (root / name).stat().st_size:
+                with entry.path.open("rb") as staged, reading(root / name) as present:
+                    if digest_and_size(staged) == digest_and_size(present):
+                        del self._entries[name]
+                        self._originals.pop(name, None)
+                        return True
+        return False
+
     def dump(self, file: IO[bytes]) -> None:
         """Write a copy for :meth:`load`; Outdated if they were discarded."""
         with self._lock:
@@ -115,7 +145,7 @@ class HeldWrites:
 
         Raises:
             Outdated: one is not. Nothing has changed.
-            Refused: the disk lacks the space or forbids a change. Nothing has changed.
+            Refused: the disk lacks the space or forbids a change, or a file is open. Nothing has changed.
             OSError: only some files may be saved.
         """
         with self._lock:
@@ -169,12 +199,12 @@ class HeldWrites:
             raise Refused(f"it writes {name!r}, which is a hard link")
 
     def _check_closed(self, root: Path) -> None:
-        """A file is replaced by renaming, so this program would keep the old one if it has it open."""
-        names = [one for one in self._entries if not self._is(one, APPENDED) and (root / one).is_file()]
-        held = open_inodes() if names else set()
-        for name in names:
-            if inode_of((root / name).stat()) in held:
-                raise Outdated(f"it replaces {name!r}, which the program has open")
+        """A file is replaced by renaming, so whoever has it open would keep the old one."""
+        if names := self.displaced(root):
+            held = open_inodes() | open_in_children([root / name for name in names])
+            for name in names:
+                if inode_of((root / name).stat()) in held:
+                    raise Refused(f"it replaces or deletes {name!r}, which the program has open")
 
     def _check_space(self, root: Path) -> None:
         """Staging has taken the space for all but appends, which are copied."""

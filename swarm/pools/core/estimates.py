@@ -74,13 +74,13 @@ class Costs:
         local: seconds of a call on this computer.
         client: CPU seconds that this computer spends on a remote batch.
         size_bytes: what a remote call transfers.
-        longest_s: the longest local call.
+        longest_s, shortest_s: the longest local call, and the shortest on either side.
     """
 
     def __init__(self) -> None:
         self.local, self.client, self.size_bytes = Mean(0.8), Overhead(), Mean(0.6)
         self.nodes: defaultdict[str, NodeCosts] = defaultdict(NodeCosts)
-        self.longest_s = 0.0
+        self.longest_s, self.shortest_s = 0.0, math.inf
 
     def call_s(self, node: str) -> float:
         """Return the seconds that one more call adds to a batch on a node, 0 if that is unknown."""

@@ -39,6 +39,10 @@ _LINGER_S: Final = 120.0
 """For so long a pool that has ended goes on warming a worker for later ones."""
 _OVERDUE: Final = 4
 _OVERDUE_MIN_S: Final = 5.0
+_TIMEOUT_SHARE: Final = 0.25
+"""A batch may wait behind another one, and both may be late."""
+_AHEAD_MAX: Final = 16
+"""So many calls of each local worker may overtake an ordered iterator's next: twice a slow board's lag."""
 
 
 @final
@@ -137,6 +141,8 @@ class Policy:
     def has_budget(self, piece: Piece) -> bool:
         """Return whether a local worker may run fewer independent calls, or more others, than a piece has."""
         backlog, is_part = self._backlog, piece.count < piece.chunk.size
+        if piece.check is not None:
+            return False
         if piece.chunk.is_independent:  # a lone worker may have its next chunk already, and keeps the order
             return is_part or backlog.workers > 1 or bool(backlog.nodes)
         return is_part and not (piece.start or piece.function.costs.local.count or backlog.nodes)
@@ -161,6 +167,12 @@ class Policy:
         most = max(min(_GROWTH * own.run.count, int(_BATCH_BYTES / max(costs.size_bytes.value, 1))), 1)
         finish_s = self.finish_s(now) + self._unseen_s(now)
         target_s = min(max(finish_s / 4, 2 * PIECE_S), _BATCH_MAX_S)
+        if _keeps_order(function):
+            target_s = PIECE_S
+            is_slow = call_s > _lead_max_s(local_s) and own.is_measured()
+            if not function.is_remote and (is_slow or (not is_idle and call_s > _SHORT_S)):
+                return 0
+        most = max(int(min(float(most), _TIMEOUT_SHARE * function.timeout_s / call_s)), 1)
         if function.is_remote:
             share = function.queue.count / (2 * sum([one.slots for one in self._backlog.nodes.values()]))
             return min(most, math.ceil(share), math.ceil(target_s / call_s)) if is_idle or share >= 1 else 0
@@ -200,9 +212,9 @@ class Policy:
             return math.inf
         function, local_s = batch.function, self.local_s(batch.function, now)
         rerun_s = math.ceil(batch.count / idle_count) * local_s
-        check = function.checks.get(batch.node.kind)
+        check = batch.awaited_check or function.checks.get(batch.node.kind)
         spans = [(one.started_at, one.due_at) for one in (batch, check) if one and one.state == RUNNING]
-        if check is not None and check.sample is not None and not check.has_local_result:
+        if check is not None and check.sample is not None and check.pending_count:
             began = check.sample.started_at
             spans.append((began, began + check.count * local_s))
         ends = [due + _LATE_SHARE * min(due - began, rerun_s) for began, due in spans]
@@ -211,6 +223,28 @@ class Policy:
         if 0 < self._backlog.limit <= self._backlog.workers and batch.state == RUNNING:
             worth_s = math.inf  # its node has taken the place of a slower local worker
         return now if max(ends, default=now) - now > worth_s else min(ends, default=math.inf)
+
+    def is_overtaken(self, batch: Batch, now: float) -> bool:
+        """Return whether local workers are running far ahead of a batch that an ordered iterator needs."""
+        function = batch.function
+        if not _keeps_order(function) or function.is_remote or self.interleaves:
+            return False
+        local_s = max(self.local_s(function, now), function.costs.longest_s)
+        expected_s = max(batch.due_at - batch.started_at or _OVERDUE * local_s, local_s)
+        is_late = now - batch.started_at > min(2 * expected_s + PIECE_S, _lead_max_s(local_s))
+        return is_late and any(
+            [one.chunk.number > batch.pieces[0].chunk.number for one in self._backlog.local]
+        )
+
+    def could_end_within(self, pieces: list[Piece], timeout_s: float) -> bool:
+        """Return whether local workers might do some pieces in time. Otherwise the program only polls."""
+        if not pieces:
+            return False
+        costs = pieces[0].function.costs
+        others_s = (sum([one.count for one in pieces]) - 1) * (
+            costs.local.value or min(costs.shortest_s, timeout_s)
+        )
+        return costs.shortest_s + others_s / self._backlog.workers <= timeout_s
 
     def has_faster_node(self, batch: Batch, now: float) -> bool:
         """Return whether a node that has nothing left to do would finish a running batch much sooner."""
@@ -276,6 +310,15 @@ class Policy:
         """Return how long the past and the known calls take this computer."""
         round_s = now - self._backlog.round_at if self._backlog.local else 0.0
         return self._account.rounds_s + round_s + self.waiting_s(now)
+
+
+def _keeps_order(function: Function) -> bool:
+    """Return whether a program that leaves its iterator early would notice how far other calls have got."""
+    return function.is_ordered and function.has_effects and (function.is_checked or not function.is_remote)
+
+
+def _lead_max_s(local_s: float) -> float:
+    return max(_AHEAD_MAX * local_s, _BATCH_MAX_S)
 
 
 def _doubt(function: Function, node: Node) -> float:

@@ -11,7 +11,8 @@ order. A local worker runs a piece directly. A node runs a *batch* of pieces as 
          RUNNING ---- on_reply ----> HELD -----------------------> COMMITTING
 
 A *trial* is a batch that owns no piece and never counts: it warms a worker, or is the *check* of a kind of
-node, whose call a local worker also runs.
+node, whose call a local worker also runs. A batch that the driver doubts instead of committing it becomes a
+check too, and local workers run its pieces.
 
 In a script that may have run before, chunks are first `unmatched`. The driver answers MATCH with the calls
 that have records. Those form batches that go straight to COMMITTING, and all others wait as usual.
@@ -52,6 +53,7 @@ from swarm.pools.core.state import (
     Node,
     Piece,
     Queue,
+    Wait,
 )
 
 RUN, DELIVER, CONNECT, SEND, COMPARE, COMMIT, DISCARD, MATCH = range(8)
@@ -65,6 +67,8 @@ _HELD_MAX: Final = 128
 _REPLAYS_MAX: Final = 64
 _RETRY_MAX_S: Final = 30.0
 _SLEEP_S: Final = 10.0
+_OVERTIME_MAX_S: Final = 60.0
+"""So long a timeout waits for a local worker, since all of them may hang."""
 
 
 @final
@@ -145,6 +149,36 @@ class Scheduler:
         self._source_count += sign
         self._fill_local(now)
 
+    def on_ordered(self, name: str, _now: float) -> None:
+        """Handle that an iterator gives the results of a function in order."""
+        self.function(name).is_ordered = True
+
+    def on_timeout(self, wait: Wait, now: float) -> None:
+        """Set when a wait really ends, and let the next free local worker take its calls back."""
+        backlog, pieces = self.backlog, self.backlog.pieces_for(wait)
+        wait.until, wait.expired_at = 0.0, min(wait.expired_at, now)
+        holders = {piece: batch for batch in backlog.batches.values() for piece in batch.pieces}
+        for piece in pieces if self.policy.could_end_within(pieces, wait.timeout_s) else []:
+            function, batch, until = piece.function, holders.get(piece), wait.expired_at + _OVERTIME_MAX_S
+            if piece in backlog.local:
+                until = piece.started_at + wait.timeout_s + piece.count * function.costs.local.value
+            elif function.is_remote and not function.is_checked:  # its calls are meant for the nodes
+                until = 0.0 if batch is None else batch.due_at + wait.timeout_s
+            elif batch is not None:
+                batch.is_overdue = True
+            elif piece.chunk.has_left or (function.is_remote and self._idle_count() > 0):
+                piece.chunk.has_left = True
+                if piece in function.queue.pieces:
+                    backlog.home.insert(function.queue.take(piece, piece.count))
+            if piece.chunk.has_left:
+                wait.until, function.timeout_s = (
+                    max(wait.until, until),
+                    min(function.timeout_s, wait.timeout_s),
+                )
+        if len(backlog.local) < backlog.workers + self._dead_count:
+            self._take_back_awaited(now)
+            self._fill_local(now)
+
     def has_sources(self) -> bool:
         """Return whether an iterable is still being read."""
         return self._source_count > 0
@@ -165,12 +199,13 @@ class Scheduler:
             run_s = count * function.costs.local.value or cpu_s
         function.costs.local.add(count, run_s)
         function.costs.longest_s = max(function.costs.longest_s, run_s / count)
+        function.costs.shortest_s = min(function.costs.shortest_s, run_s / count)
         tally.local_s += run_s
         tally.cpu_s += cpu_s
         self.backlog.run_s += run_s
         self.backlog.cpu_s += cpu_s
         if (check := piece.check) is not None and check.is_check():
-            check.has_local_result = True
+            check.pending_count -= 1
             self._compare(check)
         if count < piece.count:
             self._requeue(Piece(function, piece.chunk, piece.start + count, piece.count - count))
@@ -267,6 +302,10 @@ class Scheduler:
         if batch.count:
             batch.function.costs.size_bytes.add(batch.count, size_bytes)
 
+    def on_effects(self, batch: Batch, _now: float) -> None:
+        """Handle that the calls of a batch have written or printed something."""
+        batch.function.has_effects = True
+
     def on_failed(self, batch: Batch, cause: int, now: float) -> None:
         """Handle a batch that has had no effect, and will have none."""
         if batch.state == ENDED:
@@ -306,8 +345,25 @@ class Scheduler:
     def on_agreed(self, batch: Batch, now: float) -> None:
         """Handle a check that has passed."""
         if batch.is_check():
+            batch.has_agreed = True
             batch.function.trusted.add(batch.node.kind)
             self._drop(batch, now)
+
+    def on_doubted(self, batch: Batch, check: Batch | None, now: float) -> None:
+        """Handle, in place of its commit, a batch that waits for a check or else becomes one."""
+        if batch.state != COMMITTING:
+            return
+        batch.state, batch.awaited_check = HELD, check
+        if not (batch.pieces and batch.function.suits(batch.node, math.inf)):
+            self._drop(batch, now)
+        elif check is None:
+            batch.calls = [(one.chunk, one.start, one.count) for one in batch.pieces]
+            batch.count, batch.pending_count = sum([one.count for one in batch.pieces]), len(batch.pieces)
+            batch.is_trial, batch.check_key, batch.sample = True, str(batch.number), batch.pieces[-1]
+            batch.function.checks[batch.check_key] = batch
+            for piece in batch.pieces:
+                piece.check, piece.failure_count = batch, _FAILURES_MAX
+            self._disown(batch)
 
     def repeat(self, batch: Batch, now: float) -> None:
         """Have the node run a check again."""
@@ -318,13 +374,13 @@ class Scheduler:
         """Handle a batch that has taken effect, given a result or an error for each piece."""
         pieces, batch.pieces, batch.state = batch.pieces, [], ENDED
         self.backlog.batches.pop(batch.number, None)
-        tally = self._tallies[batch.function.name]
-        count = sum([piece.count for piece in pieces])
-        tally.remote_count += count
-        tally.remote_s += count * batch.function.costs.local.value or batch.run_s
+        if batch.record is None and not any([isinstance(one, Exception) for one in results]):
+            tally, count = self._tallies[batch.function.name], sum([piece.count for piece in pieces])
+            tally.remote_count += count
+            tally.remote_s += count * batch.function.costs.local.value or batch.run_s
+            self._account.nodes.add(batch.node.name)
         batch.function.commit_count += 1
         self._stale_count *= batch.record is None
-        self._account.nodes.update([batch.node.name] if batch.record is None else [])
         for piece, result in zip(pieces, results, strict=False):
             count = piece.chunk.size - piece.start if isinstance(result, Exception) else piece.count
             self._finish(piece, count, result, now)
@@ -515,12 +571,22 @@ class Scheduler:
         self.backlog.progress_at = now
 
     def _after_local(self, now: float) -> None:
+        if self.backlog.batches:
+            self._take_back_awaited(now)
         if self.backlog.nodes and self.backlog.limit:  # a faster node may want the place
             self._fill_nodes(now)
         if len(self.backlog.local) <= self._refill_count:
             self._fill_local(now)
         if self.backlog.batches and (self._split_count or self._idle_count() > 0):
             self.wake_at = now
+
+    def _take_back_awaited(self, now: float) -> None:
+        for batch in list(self.backlog.batches.values()):
+            if batch.pieces and batch.state != COMMITTING:
+                if batch.is_overdue or self.policy.is_overtaken(batch, now):
+                    for piece in batch.pieces:
+                        piece.failure_count = _FAILURES_MAX
+                    self._release(batch, now)
 
     def _take_back(self, now: float, before: Piece | None = None) -> bool:
         """Take one batch back for an idle local worker, if any is not worth waiting for."""
@@ -572,7 +638,8 @@ class Scheduler:
             if is_busy or any([one.function is function for one in node.running]):
                 return False
             return self._try(function, node, first, 0, now) is not None
-        if not self._is_in_turn(first):
+        doubted = [one for one in function.checks.values() if one.node is node and one.check_key != node.kind]
+        if not self._is_in_turn(first) or len(doubted) >= node.slots:
             return False
         if not function.trusts(node) and node.kind not in function.checks:
             if not is_busy:
@@ -626,6 +693,7 @@ class Scheduler:
             if from_end and not pieces:  # so that the chunks in progress end together
                 piece = max(itertools.islice(queue.pieces, self.backlog.workers), key=lambda one: one.count)
             pieces.append(piece := queue.take(piece, count, from_end))
+            piece.chunk.has_left = True
             count = count - piece.count if piece.start + piece.count == piece.chunk.size else 0
         return pieces
 
@@ -667,6 +735,7 @@ class Scheduler:
             return
         own = costs.nodes[batch.node.name]
         own.run.add(count, run_s)
+        costs.shortest_s = min(costs.shortest_s, run_s / count)
         if costs.local.count:
             own.reference.add(count, count * costs.local.value)
         own.overhead.add(count, seconds - run_s, batch.is_overlapped)
@@ -680,7 +749,7 @@ class Scheduler:
             self._woke_at = self.wake_at = self.backlog.progress_at = now
 
     def _compare(self, check: Batch) -> None:
-        if check.state == HELD and check.has_local_result:
+        if check.state == HELD and not check.pending_count:
             self.effects.append((COMPARE, check))
 
     def _abandon_check(self, piece: Piece, now: float) -> None:
@@ -693,7 +762,8 @@ class Scheduler:
         if batch.previous in batch.node.discarded:
             self._drop(batch, now)
         elif batch.function.trusts(batch.node) and first.start == first.chunk.frontier:
-            if before is None or before.state == HELD:
+            is_waiting = batch.awaited_check is not None and batch.awaited_check.state != ENDED
+            if (before is None or before.state == HELD) and not is_waiting:
                 batch.state = COMMITTING
                 self.effects.append((COMMIT, batch))
 
@@ -713,8 +783,8 @@ class Scheduler:
         self._disown(batch)
         self.effects.append((DISCARD, batch))
         if batch.is_check():
-            del function.checks[batch.node.kind]
-            self._must_recall |= self.is_serial and not function.trusts(batch.node)
+            del function.checks[batch.check_key]
+            self._must_recall |= self.is_serial and not batch.has_agreed
             for other in [] if function.trusts(batch.node) else list(self.backlog.batches.values()):
                 if other.function is function and other.node.kind == batch.node.kind and other.pieces:
                     self._drop(other, now)  # there may be no other call left to check with

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import math
 from collections import deque
 from typing import Any, Final, final
 
@@ -10,6 +11,8 @@ from swarm.pools.core.estimates import Costs
 
 RUNNING, HELD, COMMITTING, ENDED = range(4)
 """The states of a batch."""
+_SEARCHED_MAX: Final = 1024
+"""A call that is further back in its queue would have to wait in the standard pool too."""
 
 
 @final
@@ -23,13 +26,15 @@ class Chunk:
         results: the driver's results up to there.
         ahead: the ends and results of finished pieces beyond it, by their starts.
         piece_min_s: a shorter local piece is not worth pickling the chunk again.
+        owner: tells apart the results for which the program can wait.
+        has_left: whether it may have lost time on a node.
         series, ordinal: in a script that may start again, its function and checkpoint, and how many calls of
             that series the script has made before.
     """
 
     __slots__ = (
         *("ahead", "calls", "end", "frontier", "is_independent", "is_splittable", "number"),
-        *("ordinal", "piece_min_s", "results", "series", "size"),
+        *("has_left", "ordinal", "owner", "piece_min_s", "results", "series", "size"),
     )
 
     def __init__(self, calls: Any, size: int, is_independent: bool, is_splittable: bool) -> None:
@@ -37,6 +42,7 @@ class Chunk:
         self.size = self.end = size
         self.number, self.frontier, self.piece_min_s = 0, 0, 0.0
         self.series, self.ordinal = "", 0
+        self.owner, self.has_left = 0, False
         self.results: list[Any] = []
         self.ahead: dict[int, tuple[int, Any]] = {}
 
@@ -121,14 +127,17 @@ class Function:
         is_local: no node may run it; `unfit` has the single nodes and kinds that may not.
         changes_shared: its calls change objects that they share.
         warm: the nodes that have loaded it.
-        checks: those in progress, by kind.
+        checks: those in progress, by `Batch.check_key`.
+        is_ordered, has_effects: an iterator gives its results in order; its calls write or print.
+        timeout_s: the shortest timeout that one of its batches has outlasted.
         unseen_count: calls that an iterable is known to have left.
     """
 
     def __init__(self, name: str, costs: Costs, is_remote: bool, is_checked: bool) -> None:
         self.name, self.costs, self.is_remote, self.is_checked = name, costs, is_remote, is_checked
         self.queue: Final = Queue()
-        self.is_local = self.changes_shared = False
+        self.is_local = self.changes_shared = self.is_ordered = self.has_effects = False
+        self.timeout_s = math.inf
         self.unfit: Final[set[str]] = set()
         self.warm: Final[set[str]] = set()
         self.trusted: Final[set[str]] = set()
@@ -171,7 +180,10 @@ class Batch:
     Attributes:
         calls: the chunk, start and count of each run of calls. A count of 0 only loads the function.
         pieces: those that it owns. A check has none, nor has a batch that was taken back.
-        sample: the piece that a local worker runs for this check.
+        sample: the last piece that a local worker runs for this check; `pending_count` have not ended.
+        check_key: its node's kind, or its number if it has become a check after it ran.
+        awaited_check: without whose outcome it cannot count.
+        is_overdue: the program's wait for it has timed out.
         previous: the number of the batch whose state its worker had.
         record: the driver's, if an earlier attempt of the script has run it. Its node then has no name.
     """
@@ -185,12 +197,32 @@ class Batch:
         self.sample: Piece | None = None
         self.record: Any = None
         self.state, self.previous = RUNNING, 0
-        self.is_trial = self.is_overlapped = self.has_local_result = False
+        self.is_trial = self.is_overlapped = self.is_overdue = self.has_agreed = False
+        self.check_key, self.pending_count = node.kind, 1
+        self.awaited_check: Batch | None = None
         self.started_at = self.due_at = self.run_s = 0.0
 
     def is_check(self) -> bool:
-        """Return whether a kind of node waits for it."""
-        return self.function.checks.get(self.node.kind) is self
+        """Return whether it is to be compared with a local run."""
+        return self.function.checks.get(self.check_key) is self
+
+
+@final
+class Wait:
+    """A wait of the program that has timed out.
+
+    Args:
+        owners, count: it needs so many of the oldest unfinished chunks of these owners.
+        is_any: any of their chunks will do instead.
+
+    Attributes:
+        until: the scheduler's answer, when it really ends; 0 if no unfinished call has lost time.
+        expired_at: when the scheduler first heard of it.
+    """
+
+    def __init__(self, owners: set[int], count: int, timeout_s: float, is_any: bool = False) -> None:
+        self.owners, self.count, self.timeout_s, self.is_any = owners, count, float(timeout_s), is_any
+        self.until, self.expired_at = 0.0, math.inf
 
 
 @final
@@ -230,6 +262,16 @@ class Backlog:
             starts = itertools.accumulate([node.slots for node in nodes], initial=0)
             return [node for node, start in zip(nodes, starts, strict=False) if start < self.limit]
         return nodes
+
+    def pieces_for(self, wait: Wait) -> list[Piece]:
+        """Return the unfinished pieces that a wait needs."""
+        pieces = [*self.local, *[piece for batch in self.batches.values() for piece in batch.pieces]]
+        for queue in [self.home, *[one.queue for one in self.functions.values()]]:
+            pieces.extend(itertools.islice(queue.pieces, _SEARCHED_MAX))
+        pieces = [one for one in pieces if one.chunk.owner in wait.owners]
+        numbers = {one.chunk.number for one in pieces if one.chunk.has_left or not wait.is_any}
+        wanted = set(sorted(numbers)[: wait.count])
+        return [one for one in pieces if one.chunk.number in wanted]
 
     def remote_count(self) -> int:
         """Return how many batches count towards the limit."""

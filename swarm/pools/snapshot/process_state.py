@@ -11,13 +11,17 @@ import warnings
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from swarm.adapter.workers import use_windows_text, windows_encoding
+from swarm.pools.snapshot.loggers import LoggerState, logger_states
+
 
 class ProcessState(NamedTuple):
     """Settings of the interpreter.
 
     Attributes:
         folder: the current directory.
-        levels: of the loggers, by name; empty unless the program has set up logging.
+        loggers: by name.
+        log_threshold: the argument of `logging.disable`.
         filters: the arguments of `warnings.filterwarnings`, with the category as module and name.
     """
 
@@ -26,24 +30,22 @@ class ProcessState(NamedTuple):
     path: list[str]
     recursion_limit: int
     digits_max: int
-    levels: dict[str, int]
+    loggers: dict[str, LoggerState]
     filters: list[tuple[Any, str, tuple[str, str], str]]
     umask: int | None = None
     minor: int = sys.version_info.minor
+    log_threshold: int = 0
+    windows_encoding: str = ""
 
 
 def current_state(is_inherited: bool) -> ProcessState:
     """Return the state of this process; unless it `is_inherited`, only what a new interpreter is told."""
     path = [str(Path(one).absolute()) for one in sys.path if "-packages" not in one]
     state = ProcessState(str(Path.cwd()), sys.argv, path, 1000, sys.get_int_max_str_digits(), {}, [])
+    state = state._replace(windows_encoding=windows_encoding())
     if not is_inherited:
         return state
-    named = {"": logging.root, **logging.root.manager.loggerDict}
-    loggers = {name: one for name, one in named.items() if isinstance(one, logging.Logger)}
-    if any(
-        [type(handler) is not logging.NullHandler for one in loggers.values() for handler in one.handlers]
-    ):
-        state.levels.update({name: one.level for name, one in loggers.items() if one.level or not name})
+    state = state._replace(loggers=logger_states(), log_threshold=logging.root.manager.disable)
     filters: Any = warnings.filters
     for action, text, kind, module, _ in filters:
         state.filters.insert(0, (action, _pattern(text), (kind.__module__, kind.__name__), _pattern(module)))
@@ -63,8 +65,8 @@ def enter_state(state: ProcessState, root: str) -> None:
     sys.path[:] = dict.fromkeys([*own, *sys.path])
     sys.setrecursionlimit(state.recursion_limit + 50)  # an executor's own stack is deeper than a worker's
     sys.set_int_max_str_digits(state.digits_max)
-    for name, level in state.levels.items():
-        logging.getLogger(name).setLevel(level)
+    logging.disable(state.log_threshold)
+    use_windows_text(state.windows_encoding)
 
 
 def apply_filters(state: ProcessState) -> None:

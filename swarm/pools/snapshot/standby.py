@@ -44,6 +44,7 @@ class Standby:
         self._lines, lines = zip(context.Pipe(), context.Pipe(), strict=True)
         (start, self._start), (self._ended, self._end) = context.Pipe(False), context.Pipe(False)
         self.is_forked: Final = context.get_start_method() == "fork"
+        self.initializer: Final = initializer
         self.has_initializer: Final = _is_for_nodes(initializer)
         self.processes: list[Any] = []
         self.has_sibling = self.is_serial = self._is_closed = self._is_refused = False

@@ -11,12 +11,15 @@ import sys
 import tempfile
 import threading
 from collections.abc import Iterator
-from typing import Any, TypeAlias, final
+from typing import Any, Final, TypeAlias, final
 
 from swarm.adapter.workers import paths_for_client
+from swarm.pools.snapshot.loggers import Proxies
 
 Output: TypeAlias = list[tuple[int, Any]]
 """Bytes for the descriptor 1 or 2, or 0 and the fields of a log record."""
+_HANDLER: Final = "swarm_handler"
+"""The field with the logger and the position of the handler that a record has reached."""
 
 
 @final
@@ -31,6 +34,7 @@ class Capture(logging.Handler):
         self._offsets = {1: 0, 2: 0}
         self._output: Output = []
         self._collecting = threading.RLock()
+        self.proxies: Final = Proxies(self._forward)
 
     @contextlib.contextmanager
     def capturing(self) -> Iterator[Output]:
@@ -57,8 +61,14 @@ class Capture(logging.Handler):
             with self._collecting:
                 self._collect()
 
-    def emit(self, record: logging.LogRecord) -> None:
-        """Keep a record for the program's own handlers."""
+    def position(self) -> int:
+        """Return how many entries the block's output has so far."""
+        with self._collecting:
+            self._collect()
+            return len(self._output)
+
+    def _forward(self, record: logging.LogRecord, handler: tuple[str, int]) -> None:
+        """Keep a record for one of the program's own handlers."""
         try:
             self.format(record)
         except Exception:
@@ -69,7 +79,11 @@ class Capture(logging.Handler):
         with self._collecting:
             self._collect()
             self._output.append(
-                (0, {key: one if type(one) in plain else str(one) for key, one in fields.items()})
+                (
+                    0,
+                    {key: one if type(one) in plain else str(one) for key, one in fields.items()}
+                    | {_HANDLER: handler},
+                )
             )
 
     def _collect(self) -> None:
@@ -80,7 +94,13 @@ class Capture(logging.Handler):
                 self._output.append((number, paths_for_client(data, is_pickle=False)))
 
 
-def show(output: Output, redirected: dict[int, Any]) -> None:
+def has_handlers(output: Output, handlers: dict[str, list[logging.Handler]]) -> bool:
+    """Return whether all records are for some handlers. A spawned worker may have others than the program."""
+    places = [content[_HANDLER] for number, content in output if not number]
+    return all([at < len(handlers.get(name, ())) for name, at in places])
+
+
+def show(output: Output, redirected: dict[int, Any], handlers: dict[str, list[logging.Handler]]) -> None:
     """Write output as a worker of this process would.
 
     `redirected` has the streams that a forked worker would have in place of the standard ones.
@@ -93,5 +113,10 @@ def show(output: Output, redirected: dict[int, Any]) -> None:
         elif number:
             with contextlib.suppress(OSError), open(number, "wb", closefd=False) as stream:
                 stream.write(content)
-        else:
+        elif _HANDLER in content:
+            name, at = vars(record := logging.makeLogRecord(content)).pop(_HANDLER)
+            for handler in handlers.get(name, [])[at : at + 1]:
+                if logging.getLogger(record.name).filter(record):
+                    handler.handle(record)
+        else:  # as 0.6.0 has recorded it
             logging.getLogger(content["name"]).handle(logging.makeLogRecord(content))

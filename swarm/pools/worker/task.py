@@ -6,7 +6,8 @@ It ends when a batch that has changed its state does not count. Otherwise it sta
 from __future__ import annotations
 
 import functools
-import logging
+import locale
+import math
 import multiprocessing
 import os
 import pickle
@@ -17,7 +18,10 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple, final
 
-from swarm.adapter import workers
+import swarm
+from swarm.adapter import confinement, workers
+from swarm.adapter.traces import MISSING, judge
+from swarm.pools.acceptance.global_watch import Changes, GlobalWatch
 from swarm.pools.calls import Conflict, NeedsClient, NeedsRerun, UnfitNode, run_calls, run_until
 from swarm.pools.core.scheduler import AGAIN, CHANGED, CONFLICT, NEEDS_CLIENT, RAISED, UNFIT_NODE
 from swarm.pools.sharing import digest_of
@@ -26,6 +30,7 @@ from swarm.pools.snapshot.libraries.settings import Settings
 from swarm.pools.snapshot.process_state import apply_filters, enter_state
 from swarm.pools.snapshot.worker_values import Unseeded
 from swarm.pools.worker.history import History
+from swarm.pools.worker.leftovers import Leftovers
 from swarm.pools.worker.output import Capture, Output
 from swarm.pools.worker.state import PackageWatch, globals_digest
 from swarm.pools.worker.summation import match_sum
@@ -48,6 +53,8 @@ class Order(NamedTuple):
         unchecked: the packages that the program has loaded and whose settings are not sent yet, with spaces.
         bits: the client's word size.
         layer_count: how many of the task's parts are layers.
+        function: its name in the scheduler.
+        worker_number: for its worker if that is new; no other worker of the program has it.
         recorded: the name of its function if a later attempt of the script may replay it, else "".
     """
 
@@ -63,6 +70,8 @@ class Order(NamedTuple):
     unchecked: str
     bits: int
     layer_count: int
+    function: str
+    worker_number: int
     recorded: str = ""
 
 
@@ -77,6 +86,11 @@ class Reply(NamedTuple):
         lacked: the argument of `NeedsRerun`.
         provenance: if the batch is `recorded`.
         outside: as that of `NeedsClient`.
+        setup: the `Observations` of the initializer, if the batch has run it.
+        setup_output: how many entries of `output` precede the calls.
+        changes: of the program's globals.
+        is_first, is_changed: whether it was its worker's first of the function, and may have changed it.
+        locale: of its worker and the programs that it starts.
     """
 
     results: Sequence[tuple[bytes, ...]] = ()
@@ -89,6 +103,12 @@ class Reply(NamedTuple):
     lacked: list[str] | None = None
     provenance: Any = None
     outside: str = ""
+    setup: workers.Observations | None = None
+    setup_output: int = 0
+    changes: Changes = {}  # noqa: RUF012 - likewise
+    is_first: bool = False
+    is_changed: bool = False
+    locale: str = ""
 
 
 class _Raised(NeedsClient):
@@ -113,6 +133,7 @@ class _Worker:
         changed_by: the latest batches that have changed it.
         is_changed: whether the last one has, or may have.
         has_initialized: whether the last one has run the initializer.
+        setup: what that has observed.
     """
 
     def __init__(self, state: bytes, number: int) -> None:
@@ -125,6 +146,8 @@ class _Worker:
         self._variables: dict[str, str] = {}
         self._initializers: list[Any] = []
         self._own_modules: tuple[int, list[Any]] = (0, [])
+        self._globals, self._watched, self._functions = GlobalWatch(), (0, 0), set[str]()
+        self.setup: workers.Observations | None = None
         self.changed_by: deque[int] = deque(maxlen=256)
         self.task_count, self.is_changed, self.has_initialized = 0, False, False
         process: Any = multiprocessing.current_process()
@@ -139,8 +162,7 @@ class _Worker:
         self._variables = order.variables
         if self._state.umask is not None:
             os.umask(self._state.umask)
-        if self._state.levels and not image.layer_count:
-            logging.root.addHandler(capture)
+        capture.proxies.enter(self._state.loggers)
         sys.modules.update(image.modules)
         workers.enter_image(image)
         values = [
@@ -165,18 +187,41 @@ class _Worker:
         apply_filters(self._state)
         if not order.budget_s:
             return Reply()
+        capture, _, _, leftovers = _tools()
+        position, is_first = capture.position(), order.function not in self._functions
+        self._functions.add(order.function)
+        if (watched := (order.layer_count, len(self._modules()))) != self._watched:
+            self._watched = watched
+            self._globals.take_changes(self._modules()[1:])
+        reply = self._run_calls(order, pieces, parts, first)
+        leftovers.check_process(self._modules())
+        capture.proxies.check()
+        changes = self._globals.take_changes(self._modules()[1:]) if self.is_changed else {}
+        return reply._replace(
+            setup=self.setup if self.has_initialized else None,
+            setup_output=position,
+            changes=changes,
+            is_first=is_first,
+            is_changed=self.is_changed,
+            locale=_locale(),
+        )
+
+    def _run_calls(
+        self, order: Order, pieces: list[tuple[Any, ...]], parts: Sequence[bytes], first: Any
+    ) -> Reply:
         if history := _history() if order.recorded else None:
             history.before_calls(self._modules(), order.pool, order.layer_count, order.recorded)
         results, before, began_s = list[tuple[bytes, ...]](), self._digest(order), time.perf_counter()
+        deadline = math.inf if order.is_trial else began_s + order.budget_s
         try:
             for piece in pieces:
                 function, items, shared = self._load(piece, parts) if results else first
                 given = digest_of((function, items)) if history and not piece[1] else 0
-                values = _run_piece(order, piece, function, items, shared, began_s + order.budget_s)
+                values = _run_piece(order, piece, function, items, shared, deadline)
                 if history and not piece[1]:
                     history.changes_arguments |= given is None or given != digest_of((function, items))
                 results.append(_dumped(values, not order.layer_count))
-                if time.perf_counter() > began_s + order.budget_s:
+                if time.perf_counter() > deadline:
                     break
             seconds = time.perf_counter() - began_s
         except _Raised:  # its record may still tell why, such as a file that only the client has
@@ -201,9 +246,8 @@ class _Worker:
         self.has_initialized = True
         initializer, initargs = self._initializers.pop()
         initializer(*initargs)
-        registry = getattr(sys.modules.get("multiprocessing.util"), "_finalizer_registry", ())
-        if any([priority is not None for priority, _ in registry]):
-            raise NeedsClient("its initializer leaves work for the end of the worker")
+        self.setup = confinement.end_setup()
+        _tools()[3].after_setup(self.setup.written)
 
     def _load(self, piece: tuple[Any, ...], parts: Sequence[bytes]) -> tuple[Any, Sequence[Any], Any]:
         image = self._image
@@ -262,24 +306,45 @@ _history: Final = functools.cache(History)
 
 
 @functools.cache
-def _tools() -> tuple[Capture, Transaction, PackageWatch]:
-    return Capture(), Transaction(os.getcwd()), PackageWatch()
+def _tools() -> tuple[Capture, Transaction, PackageWatch, Leftovers]:
+    transaction = Transaction(os.getcwd())
+    return Capture(), transaction, PackageWatch(), Leftovers(transaction.root)
+
+
+def _locale() -> str:
+    """Return the locale that is asked for, and the one in effect, which differs if the node lacks that."""
+    asked = sorted([one for one in os.environ.items() if one[0].startswith(("LANG", "LC_"))])
+    return f"{asked} {locale.setlocale(locale.LC_CTYPE)}"
 
 
 def _content(part: bytes | str | Path) -> bytes:
     return part if isinstance(part, bytes) else Path(part).read_bytes()
 
 
-def run_batch(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: bytes, *parts: Any) -> Reply:
+@final
+class _Refusal:
+    """Unpickles as a `Reply` with no more fields than 0.6.0 knows."""
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        reason = f"the nodes have swarm {swarm.__version__}; install that release on this computer too"
+        return Reply, ((), 0.0, [], None, 0, NEEDS_CLIENT, reason)
+
+
+def run_batch(*_arguments: Any) -> object:
+    """Refuse a client of 0.6.0, which cannot judge a batch. It then runs the pool on its own computer."""
+    return _Refusal()
+
+
+def run_order(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: bytes, *parts: Any) -> Reply:
     """Be the task of a batch, given its `Order`, its pieces, the `ProcessState`, and layers and pickles.
 
     A piece has its style, whether its calls are independent, the pickle of its function if that is apart, and
     that of (function, items, shared objects). A pickle is its segments and its buffers; each of those is
     bytes, or a position behind the layers.
     """
-    order, (capture, transaction, packages), worker = Order(*fields), _tools(), None
+    order, (capture, transaction, packages, leftovers), worker = Order(*fields), _tools(), None
     try:
-        worker = _workers.pop(order.pool) if order.pool in _workers else _Worker(state, order.number)
+        worker = _workers.pop(order.pool) if order.pool in _workers else _Worker(state, order.worker_number)
         _workers[order.pool] = worker
         if len(_workers) > _POOLS_MAX:
             del _workers[next(iter(_workers))]
@@ -296,6 +361,8 @@ def run_batch(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: byt
             ):
                 reply = worker.run(order, pieces, parts[order.layer_count :])
         record = transaction.record(b"".join([one[0] for one in reply.results]))
+        if record.holds_files:
+            leftovers.check_files(record.footprint.seen.written, record.footprint.seen.versions)
     except BaseException as error:
         workers.discard_writes()
         if worker is None or worker.is_changed or worker.has_initialized or not isinstance(error, NeedsRerun):
@@ -308,6 +375,8 @@ def run_batch(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: byt
     is_changed = (
         worker.is_changed or record.holds_files or (worker.has_initialized and (output or record.has_writes))
     )
+    # A library may remember what a failed program has told it.
+    is_changed = is_changed or any([one.kind != MISSING for one in judge(record.footprint.trace)])
     if reply.cause:
         workers.discard_writes()
     if is_changed:

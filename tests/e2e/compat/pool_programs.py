@@ -28,6 +28,7 @@ SPREAD = {
             seen = [first]
             random.seed(first)
         def note(point):
+            if point is None: return look()
             seen.append(point.x)
             TABLE.append(0)
             return pickle.loads(pickle.dumps(Point(len(seen)))), Colour.RED, random.random()
@@ -42,7 +43,7 @@ SPREAD = {
         with fork.Pool(1, lambda: setup(5)) as pool:
             TABLE.append("after the fork")
             rows = pool.map(note, map(Point, range(5)))
-            print(rows, rows[0][0] == Point(2), rows[0][1] is Colour.RED, pool.apply(look))
+            print(rows, rows[0][0] == Point(2), rows[0][1] is Colour.RED, pool.apply(note, [None]))
             try: pool.map(fail, [7])
             except Odd as error: print(repr(error), "in fail" in str(error.__cause__))
         sys.exit(3)

@@ -16,6 +16,7 @@ import sqlite3
 import struct
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -50,6 +51,7 @@ class Batches:
     def __init__(self, mesh):
         self.mesh, self.workspace = mesh, Workspace(in_place=True, live=True)
         self.version, self.committer = self.workspace.refresh(), Committer(self.workspace)
+        self.given_at = time.time()
 
     def run(self, code, is_checked=True, bits=BITS, watches="1"):
         def batch():
@@ -72,7 +74,7 @@ class Batches:
         return record, writes
 
     def commit(self, code, **options):
-        self.committer.commit(*self.run(code, **options), False)
+        self.committer.commit(*self.run(code, **options), False, self.given_at)
 
     def refusal(self, code, **options):
         before = state(Path())
@@ -126,7 +128,6 @@ def test_a_batch_shows_nothing_until_its_commit_and_then_equals_a_local_run(batc
         ("Path('large').read_text()", "large"),
         ("os.path.exists('stop')", "stop"),
         ("import module; os.listdir(os.getcwd())", "new"),
-        ("os.remove('a')", "a"),
         ("sh('echo *; exec ' + sys.executable + ' -c pass')", "new"),
         ("sh('ls')", "new"),
         ("shutil.rmtree('d')", "d/new"),
@@ -142,12 +143,30 @@ def test_an_outdated_observation_is_a_conflict(batches, code, changed):
     assert type(batches.refusal(f"add('log', 'x')\n{code}")) is Conflict
 
 
+@pytest.mark.parametrize("name", ["a", "new", "data/2"])
+def test_a_file_that_has_changed_meanwhile_is_neither_replaced_nor_deleted(batches, name):
+    write({name: "final"})
+    for code in [f"Path({name!r}).write_text('draft')", *["os.remove('a')"] * (name == "a")]:
+        verdict = batches.refusal(code)
+        assert (type(verdict), repr(name) in str(verdict)) == (NeedsClient, True), verdict
+
+
+def test_a_file_that_a_local_worker_has_open_is_neither_replaced_nor_deleted(batches):
+    with Path("a").open("a") as file:
+        worker = subprocess.Popen(["cat"], stdin=subprocess.PIPE, stdout=file)
+    with worker:
+        for code in ("Path('a').write_text('2')", "os.remove('a')"):
+            assert type(batches.refusal(code)) is NeedsClient
+        batches.commit("add('a', '3')")
+    assert Path("a").read_text() == "13"
+
+
 def test_appends_ensured_folders_and_imports_are_no_conflicts(batches):
     code = """
 import module
 assert not sh(sys.executable + ' -c "import module"')
 os.makedirs('out/deep', exist_ok=True); Path('p/q').mkdir(parents=True, exist_ok=True)
-Path('out/deep/last').write_text('N'); add('log', 'N'); add('out/rows', 'N')
+Path('out/deep/last').write_text('3'); add('log', 'N'); add('out/rows', 'N')
 """
     for number in "123":
         batches.commit(code.replace("N", number))

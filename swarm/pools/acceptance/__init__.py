@@ -1,0 +1,1 @@
+"""What decides, besides the comparison and the commit, whether the work of a node counts."""
