@@ -10,6 +10,7 @@ RUNS ?= 30
 CHAOS_SECONDS ?= 600
 CHAOS_SEED ?=
 FUZZ_SECONDS ?= 600
+DIFFERENTIAL_SECONDS ?= 600
 
 # Real meshes mostly wait and simulations only compute, so they share two cores well. The longest lanes come first.
 test-slow: $(VENV)/.dev $(VENV)/.swarm $(PURE)/.dev $(PURE)/.docs $(PURE)/.swarm  ## the household, and the tests of the compiled build (as root)
@@ -69,6 +70,12 @@ household: $(PURE)/.dev $(PURE)/.swarm  ## a laptop drives boards with other Pyt
 	env -u PYTHONPATH $(PURE_BIN)/python -P tests/netns/household_cache.py
 	$(call run_tests,0,$(PURE_BIN),tests/netns -m "household and not (bench or soak)" --junitxml report.xml)
 	@if grep -q '<skipped' $(RUN)/report.xml; then echo "tests of the household were skipped" >&2; exit 1; fi
+
+differential: $(PURE)/.dev $(PURE)/.swarm  ## DIFFERENTIAL_SECONDS of generated programs beside their local runs (as root; ARGS=--help)
+	env -u PYTHONPATH $(PURE_BIN)/python -P tests/netns/household_cache.py
+	@rm -rf $(RUN) && mkdir -p $(RUN) && cp -R tests examples $(RUN)
+	env PYTHONPATH=$(abspath $(RUN)) SWARM_REPOSITORY=$(ROOT) $(PURE_BIN)/python -P -m tests.differential \
+		--seconds $(DIFFERENTIAL_SECONDS) $(ARGS)
 
 windows: $(PURE)/.dev $(PURE)/.swarm  ## the household's programs from Python for Windows (as root; installs Wine if it is missing)
 	env -u PYTHONPATH $(PURE_BIN)/python -m tests.netns.wine

@@ -36,12 +36,6 @@ def compare(house, words, folder="out", left_out=0):
     assert errors.count("does not run on") <= left_out
 
 
-def test_a_pool_with_an_initializer_runs_on_other_pythons(house):
-    house.write("job.py", PROGRAMS["monte_carlo"])
-    with house.boards_work():
-        compare(house, "job.py 1000")
-
-
 class TestEverydayPrograms:
     @pytest.fixture(scope="class")
     @classmethod

@@ -1,0 +1,47 @@
+"""Generated programs give their local output and files on an unlike household."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.differential import oracle
+from tests.differential.programs import draw, parse
+from tests.differential.trials import run_all
+from tests.netns.household import needs_household
+from tests.netns.unlike_household import UnlikeHousehold
+
+pytestmark = needs_household()
+
+SEEDS = range(100, 112)
+SHRUNK = (
+    "python/map convert:project:rare",
+    "python/imap older-prints log-on-demand",
+    "python/sized initializer-clears",
+    "python/executor/forkserver worker-name move:ignored",
+    "python/starmap finalizer",
+    "python/map remove-old:cache",
+    "map/each missing older convert:project:rare",
+    "map/each activated sort",
+    "map-boards/each hard-link:beside cp:beside",
+    "submit/loop same-time keep-time clear-first",
+    "detached/loop print-table write:ignored +offline",
+)
+"""Programs that an earlier release got wrong."""
+
+
+@pytest.fixture(scope="module")
+def unlike():
+    with UnlikeHousehold() as house:
+        house.start(laptop_node=True)
+        yield house
+
+
+@pytest.mark.parametrize(
+    "programs", [list(map(draw, SEEDS)), list(map(parse, SHRUNK))], ids=["seeded", "shrunk"]
+)
+def test_no_program_is_wrong(unlike, programs):
+    # A program's own timeouts would measure the other lanes of tests.
+    trials = list(run_all(unlike, [one for one in programs if one.runner != "timed"]))
+    wrong = [trial.report() for trial in trials if trial.outcome == oracle.WRONG]
+    assert not wrong, "\n\n".join(wrong)
+    assert 3 * sum(trial.outcome == oracle.WITH_NODES for trial in trials) >= len(trials)
