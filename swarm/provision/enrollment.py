@@ -14,9 +14,11 @@ The install script runs this module with the release's Python, and gives it an o
 from __future__ import annotations
 
 import argparse
+import compileall
 import getpass
 import json
 import os
+import re
 import secrets
 import shlex
 import shutil
@@ -29,7 +31,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from swarm.core.errors import ConfigError, SwarmError
-from swarm.home.directory import Home, default_home, running_pid, write_private
+from swarm.home.directory import Home, default_home, read_json_file, running_pid, write_private
 from swarm.home.launch import ready_of
 from swarm.net.fsync import full_fsync
 from swarm.provision.boot_units import add_step, start_step
@@ -77,20 +79,28 @@ def enroll_user(release: Path, invitation: str, words: Sequence[str], answers: i
     preset = ["--preset", "phone"] if is_phone else []
     join = [swarm, "join", invitation, *place, *preset, *options]
     if "--lend" in options:  # it installs its own service, and has the last word
+        join += ["--no-service"] if own.no_service else []
         try:
-            return subprocess.run(
-                join + ["--no-service"] * own.no_service, stdin=answers, check=False
-            ).returncode
+            code = subprocess.run(join, stdin=answers, check=False).returncode
         finally:
             if is_first and not home.mesh.exists():
                 remove_program(prefix)
                 print("swarm: the program was removed again", file=sys.stderr)
+        if not code and (read_json_file(home.options) or {}).get("sandbox") == "isolated":
+            _add_bytecode(release)
+        return code
     code = subprocess.run(join, check=False).returncode
     if not code and not own.no_service:
         _start_at_boot(swarm, place, is_phone)
     if not code and (ready := ready_of(home)):
         print(_build_text(str(ready["name"])), file=sys.stderr)
     return code
+
+
+def _add_bytecode(release: Path) -> None:
+    """Compile what tasks import. Isolated ones cannot save bytecode, so each would spend seconds on that."""
+    unused = re.compile(r"site-packages/(sims|pip|networkx|rich|pygments|markdown_it|swarm/cli|.*/_tests)/")
+    compileall.compile_dir(release / "lib", rx=unused, quiet=2)
 
 
 def _build_text(name: str) -> str:

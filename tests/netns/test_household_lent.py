@@ -111,6 +111,10 @@ def test_the_three_commands_work_with_a_package_and_an_added_folder(house, numbe
     assert is_untouched(board)
 
 
+def test_tasks_need_not_compile_swarm(house):
+    assert any(house[0].host.folder.glob(".local/share/swarm/current/lib/*/*/swarm/pools/__pycache__/pool.*"))
+
+
 def test_one_command_removes_a_busy_node_and_nothing_else(house):
     board, pid = house[0], house[0].node.pid
     house.sh(f"swarm submit --detach --tag node={board.name} --command -- sleep 3600")
