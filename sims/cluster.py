@@ -256,6 +256,13 @@ class Cluster(Loop):
                     node.on_object_damaged(name, digest, size, host.now(self.engine.now))
                     self._pump(host)
 
+    def send_from_executor(self, index: int, executor: int, frames: list[list[object]]) -> None:
+        """Give a running node frames of one of its executors."""
+        host = self.hosts[index]
+        assert host.node is not None, f"host {index} is down"
+        host.node.receive_executor_frames(executor, frames, host.now(self.engine.now))
+        self._pump(host)
+
     def print_line(self, index: int, line: bytes) -> int:
         """Let the tasks that run on a host print a line; return how many they are."""
         host, count = self.hosts[index], 0

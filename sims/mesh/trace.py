@@ -110,6 +110,7 @@ _FRAMES: Final = [
     (messages.RECORD_COMPARE, "record_compare"),
     (messages.TASK_INTENTS, "task_intents"),
     (messages.TASKS_BESIDE, "tasks_beside"),
+    (messages.SNAPSHOT_TAKEN, "snapshot_taken"),
     (messages.CLIENT_SUBMIT, "client_submit"),
     (messages.CLIENT_ACCEPTED, "client_accepted"),
     (messages.CLIENT_REFUSED, "client_refused"),

@@ -31,6 +31,8 @@ WARNING: Final = "swarm: warning: "
 """Begins a note that the submitter is shown; once for all that are equal up to their first semicolon."""
 MISSED: Final = "swarm: warning: a task found no files at "
 """Begins a note of `swarm.exec.ipc.missed_files`. It is stored with the log, for a later client."""
+STDOUT_CUT: Final = b"swarm: the log leaves out some standard output here; `swarm results` has all of it\n"
+"""A row of standard error, from a task whose standard output is in its snapshots."""
 
 PIECE_SIZE_MAX: Final = 60_000
 ITEM_SIZE_MAX: Final = 8 * 1024 * 1024

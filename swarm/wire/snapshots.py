@@ -2,7 +2,8 @@
 
 Its bytes are in *segments*: objects of the job that are named by their digests, and that later snapshots
 share. Its *head* lists them: `MAGIC`, then ``[segments, index, files_bytes, stdout_bytes]``. Segments have
-the layout of outputs, so a small one is in the head itself. `swarm.trees.snapshots` reads the index.
+the layout of outputs, so a small one is in the head itself.
+`swarm.serialization.folders.snapshots` reads the rest.
 """
 
 from __future__ import annotations
@@ -18,7 +19,6 @@ from swarm.wire.orders import InputRef
 MAGIC: Final = b"\xffsnapshot1"
 PAYLOAD_KEY: Final = "snapshot"
 """True in the payload of a script or command whose one output is to be a head."""
-STDOUT_CUT: Final = b"swarm: the log leaves out some standard output here; `swarm results` has all of it\n"
 _FIRST_TASK: Final = 2 * BORROWED_STEP
 
 

@@ -71,6 +71,15 @@ class Relocation:
         """Return output with the paths replaced, unless it is binary."""
         return os.fsencode(self.text(os.fsdecode(data))) if self.is_in(data) and b"\0" not in data else data
 
+    def unfinished_at(self, data: bytes) -> int:
+        """Return where such a path may begin that goes on in the next piece of output; else the length."""
+        at = max(len(data) - max(map(len, self._marks), default=0), 0)
+        while (at := data.find(b"/", at)) >= 0:
+            if any([mark.startswith(data[at:]) for mark in self._marks]):
+                return at
+            at += 1
+        return len(data)
+
     def pickled(self, data: bytes) -> bytes:
         """Return a pickle with the paths in its strings replaced, and what follows it as it is."""
         if not self.is_in(data) or not data.startswith(_PICKLE_START):

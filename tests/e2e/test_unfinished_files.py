@@ -137,7 +137,7 @@ with swarm.connect() as mesh:
     assert steps.run("attach", job)[0].split()[-1] == first
 
 
-def test_partial_results_follow_the_script_and_spare_edits(steps, tmp_path):
+def test_partial_results_follow_the_script_and_spare_edits(steps):
     write({"rows.csv": "head\n"})
     source = r"""
 Path("out").mkdir()
@@ -163,10 +163,6 @@ os.remove("\udcff odd")
     (root / "job.py/edited").write_text("by the user")
     step.unlink()
     step = steps.reach("two")
-    with swarm.connect() as mesh:
-        cursor = json.loads((root / ".swarm-partial").read_text())[0]
-        task = mesh.call("job", {"job": job})["tasks_detail"][0]["task"]
-        assert mesh.caches.fetch_snapshot(job, task, cursor, tmp_path, len).stat().st_size < 5000
     second = {"final/moved": "one", "edited": "by the user", "edited.node": "two", "rows.csv": "1\n2\n"}
     for _ in range(2):
         assert "partial" in steps.run("results", job)[1]
@@ -217,7 +213,7 @@ def test_a_spread_script_is_one_job_and_resumes_with_every_row_once(steps):
         wait_for(lambda: all(row["state"] != "running" for row in listed()), 60.0, "the end of the pool")
         steps.run("results", job)
         assert tree(f"swarm-{job}-failed/job.py").keys() > {"interrupted", "0.out", "19.out"}
-        assert steps.run("retry", job, "--save", ".", "--tree")[0] == "from 1\n"
+        assert steps.run("retry", job, "--save", ".", "--tree")[0] == "from 0\nfrom 1\n"
         assert shown() == [("cancelled", 20, 22), ("done", 20, 20)]
     assert sorted(map(int, Path("rows.csv").read_text().split())) == list(range(-1, 30))
     assert len(list(Path().glob("*.out"))) == 30
@@ -283,17 +279,36 @@ os.kill(os.getpid(), signal.SIGKILL)
     assert steps.run("attach", steps.detach(source, "--checkpoint", "state", "--retries", "1"))[0] == "ok\n"
 
 
-def test_a_state_is_not_restored_without_the_files_before_it(steps):
+def test_a_large_state_serves_the_next_attempt_and_a_retry(steps):
     source = """
-print(Path("state").exists())
-Path("frames").write_bytes(os.urandom(9 << 20))
-Path("state").write_text("drawn")
-sys.exit(3)
+import random
+step = len(list(Path().glob("*.frame")))
+print(step, not step or Path("state").read_bytes() == random.Random(step).randbytes(9 << 20))
+Path(f"{step}.frame").write_text(str(step) * 200_000)
+Path("state").write_bytes(random.Random(step + 1).randbytes(9 << 20))
+sys.exit(step < 2)
 """
-    write({"job.py": PRELUDE + source})
-    out, err = steps.run(*steps.submit, "--checkpoint", "state", "--retries", "1", "job.py", code=1)
-    assert out == "False\nFalse\n"
-    assert "'frames'" in err
+    job = steps.detach(source, "--checkpoint", "state", "--retries", "1")
+    assert steps.run("attach", job, code=1)[0] == "0 True\n1 True\n"
+    assert steps.run("retry", job, "--save", "out", "--tree")[0] == "0 True\n1 True\n2 True\n"
+    assert all(Path(f"out/{step}.frame").read_text() == str(step) * 200_000 for step in range(3))
+
+
+def test_a_state_that_changes_only_through_a_memory_map_is_saved(steps):
+    source = """
+import mmap
+from swarm.adapter.reruns import between_checkpoints
+if Path("state").exists():
+    sys.exit(print(Path("state").read_text()))
+Path("state").write_text("...")
+view = mmap.mmap(os.open("state", os.O_RDWR), 0)
+view[:] = b"old"
+with between_checkpoints():
+    pass
+view[:] = b"new"
+os._exit(3)
+"""
+    assert steps.run("attach", steps.detach(source, "--checkpoint", "state", "--retries", "1"))[0] == "new\n"
 
 
 @pytest.mark.parametrize("path", [".", "../state", "/state"])

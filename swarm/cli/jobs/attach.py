@@ -9,12 +9,14 @@ import click
 
 from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.detached.destinations import restore_destination
+from swarm.cli.jobs.ended_tasks import ENDED
 from swarm.cli.jobs.ending import show_end
 from swarm.cli.jobs.follow import follow_job
 from swarm.cli.jobs.restarts import Restarts
 from swarm.cli.jobs.save_options import keep_newer_option, out_dir_option, save_options
 from swarm.cli.jobs.task_names import TaskNames
 from swarm.cli.jobs.terminal import Terminal
+from swarm.cli.jobs.unfinished.stdout import ScriptOutput, keeps_stdout
 from swarm.cli.shared import connect, json_option, mesh_options
 from swarm.client.management.queries import asker, job_details
 
@@ -62,7 +64,13 @@ def attach_command(
         delivery.default = default_folder(job_id)
         restarts = Restarts(asker(opened), terminal.write)
         restarts.show(details)
-        # A script that has started over prints everything again. `swarm logs` has all attempts.
+        has_ended, stdout = details["state"] in ENDED, None
+        is_logged = has_ended and "script" in details and not details.get("resumes")
+        if details["tasks"]["total"] <= 1 and (is_logged or keeps_stdout(opened, job_id)):
+            stdout = ScriptOutput(opened, job_id, terminal, is_new=False)
+            if has_ended:  # before its standard error, which may end with a traceback
+                stdout.finish(delivery.save)
+        # A script of an earlier release has only its log, which has all attempts.
         starts = [] if details.get("resumes") else details.get("restarts", [])
         latest = max([one["attempt"] for one in starts], default=0)
 
@@ -77,7 +85,8 @@ def attach_command(
             delivery.keep_up(opened, job)
 
         try:
-            job = follow_job(opened, details["job"], take, step)
+            job = follow_job(opened, details["job"], take, step, stdout)
         finally:
             terminal.finish()
+        delivery.lost += stdout is not None and not stdout.finish(delivery.save)
         return show_end(opened, job, delivery)

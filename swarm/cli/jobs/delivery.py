@@ -100,8 +100,9 @@ class Delivery:
             for listed in (
                 self._fetched_ahead(opened, tasks) if self.save or self.output or self.folders else ()
             ):
-                if self._is_to_save(listed):
-                    self._save([one.fetched(opened) for one in listed])
+                # Until its job ends, a snapshot may give way to that of another attempt.
+                if self._is_to_save(listed) and (is_last or not listed[0].pieces):
+                    self._save([one.fetched(opened, is_lazy=True) for one in listed])
         self._look_at = time.monotonic() + pause_s
 
     def expect(self, tasks: Iterable[list[Result]]) -> None:
@@ -118,38 +119,43 @@ class Delivery:
         from swarm.client.errors import Refused
 
         for listed in self._fetched_ahead(opened, tasks):
-            is_saved = self.save is not None or self.output is not None
-            is_printed = not (self.as_json or self.is_quiet or listed[0].order in self.printed)
-            is_to_save = self._is_to_save(listed)
             try:
-                results = [
-                    one.fetched(opened)
-                    if is_to_save or self.as_json or (is_printed and one.role in (STDOUT, VALUE))
-                    else one
-                    for one in listed
-                ]
+                self._deliver_task(opened, listed)
             except Refused as error:
                 self.lost += 1
                 complain(f"cannot fetch the results of task {listed[0].name!r}: {error}")
-                continue
-            if is_to_save:
-                self._save(results)
-            if self.as_json:
-                self.values.append([(result, result.value()) for result in results])
-            if is_printed:
-                try:
-                    write_stream(1, shown(results, len(self.submitted) == 1, not is_saved))
-                except BrokenPipeError:
-                    if not is_saved:
-                        raise
-                    self.is_quiet = True  # `| head` has seen enough, but the files are still wanted
+
+    def _deliver_task(self, opened: Mesh, listed: list[Result]) -> None:
+        is_saved = self.save is not None or self.output is not None
+        is_printed = not (self.as_json or self.is_quiet or listed[0].order in self.printed)
+        is_to_save = self._is_to_save(listed)
+        results = [
+            one.fetched(opened, is_lazy=not self.as_json)
+            if is_to_save or self.as_json or (is_printed and one.role in (STDOUT, VALUE))
+            else one
+            for one in listed
+        ]
+        if is_to_save:
+            self._save(results)
+        if self.as_json:
+            self.values.append([(result, result.value()) for result in results])
+        try:
+            if is_printed and results[-1].is_printed:
+                for piece in results[-1].content():
+                    write_stream(1, piece)
+            elif is_printed:
+                write_stream(1, shown(results, len(self.submitted) == 1, not is_saved))
+        except BrokenPipeError:
+            if not is_saved:
+                raise
+            self.is_quiet = True  # `| head` has seen enough, but the files are still wanted
 
     def _fetched_ahead(self, opened: Mesh, tasks: Iterable[list[Result]]) -> Iterator[list[Result]]:
         """Yield the tasks, fetching the next ones that are to be saved: a busy board is slow to answer."""
         from concurrent.futures import Future, ThreadPoolExecutor
 
         def fetch(listed: list[Result]) -> list[Result]:
-            return [one.fetched(opened) for one in listed]
+            return [one.fetched(opened, is_lazy=True) for one in listed]
 
         def take() -> list[Result]:
             listed, future = window.popleft()
@@ -161,7 +167,7 @@ class Delivery:
         threads = ThreadPoolExecutor(AHEAD_COUNT)
         try:
             for listed in tasks:
-                size = sum([one.size for one in listed if one.data is None])
+                size = sum([one.size for one in listed if one.data is None and not one.pieces])
                 is_wanted = 0 < size <= AHEAD_BYTES_MAX and self._is_to_save(listed)
                 window.append((listed, threads.submit(fetch, listed) if is_wanted else None))
                 while window and (len(window) > AHEAD_COUNT or window[0][1] is None):
@@ -255,14 +261,14 @@ class Delivery:
         found: dict[str, object] = {}
         for pairs in self.values:
             first = pairs[0][0]
-            key, names = self.submitted.get(first.task, (first.name, ()))
+            key, names = self.submitted.get(first.order, (first.name, ()))
             named = {names[one.output] if names else one.key(): value for one, value in pairs}
             is_named = len(pairs) > 1 and (bool(names) or pairs[-1][0].role == CREATED)
             found[key] = named if is_named else pairs[-1][1]
         return found
 
     def _flat_name(self, result: Result) -> str:
-        key, names = self.submitted.get(result.task, (result.name, ()))
+        key, names = self.submitted.get(result.order, (result.name, ()))
         return f"{key}-{names[result.output]}" if len(names) > 1 else key
 
 

@@ -28,7 +28,7 @@ NAMES_SHOWN_MAX: Final = 10
 
 def show_detached(opened: Mesh, job: ClientJob, delivery: Delivery) -> None:
     """Name an accepted job, and say whether it needs this computer and how to return to it."""
-    from swarm.cli.jobs.detached.independence import why_needed
+    from swarm.cli.jobs.detached.independence import why_needed, why_one_copy
     from swarm.core.ids import short
 
     is_remembered = remember_destination(job.job, delivery)
@@ -54,6 +54,8 @@ def show_detached(opened: Mesh, job: ClientJob, delivery: Delivery) -> None:
         complain(f"without waiting, `swarm results {name}{options}` saves the files so far")
     elif delivery.has_destination() and not is_remembered:
         complain(f"nothing is saved with --detach; give the directory to `swarm attach {name}`")
+    if crowded := why_one_copy(opened):
+        complain(f"warning: {crowded}")
     if why:
         complain(f"warning: {why}" + "; keep this computer on" * bool(opened.engine.local_nodes()))
     elif not is_copied:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterator
+from functools import partial
 from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING, Final, TypeAlias, final
 
@@ -11,6 +12,7 @@ from swarm.cli.shared import complain
 from swarm.client.management.queries import ASK_TIMEOUT_S
 
 if TYPE_CHECKING:
+    from swarm.cli.jobs.unfinished.stdout import ScriptOutput
     from swarm.client.jobs.job import ClientJob
     from swarm.client.mesh import Mesh
 
@@ -32,17 +34,30 @@ class Follower:
         job: which.
         on_output: takes what its tasks print.
         on_step: called after each change of the job, and several times a second.
+        stdout: takes standard output in place of `on_output`.
     """
 
     def __init__(
-        self, job: ClientJob, on_output: OutputTaker, on_step: Callable[[ClientJob], None] | None = None
+        self,
+        job: ClientJob,
+        on_output: OutputTaker,
+        on_step: Callable[[ClientJob], None] | None = None,
+        stdout: ScriptOutput | None = None,
     ) -> None:
         self._job = job
         self._on_output = on_output
         self._on_step = on_step
-        self._events: SimpleQueue[tuple[int, int, int, bytes] | None] = SimpleQueue()
-        job.on_output.append(lambda task, run, stream, data: self._events.put((task, run, stream, data)))
+        self._stdout = stdout
+        self._events: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
+        job.on_output.append(lambda *row: self._events.put(partial(self._take, *row)))
+        if stdout is not None:
+            job.on_stdout = lambda *row: self._events.put(partial(stdout.take, *row))
         job.on_change.append(lambda _job: self._events.put(None))
+
+    def _take(self, task: int, attempt: int, stream: int, data: bytes) -> None:
+        if self._stdout is not None and self._stdout.take_notice(data):
+            return
+        self._on_output(task, attempt, stream, data)
 
     def drain(self, timeout_s: float = 0.0) -> None:
         """Hand on the output that has arrived, after waiting this long for any news."""
@@ -50,7 +65,7 @@ class Follower:
             while True:
                 event = self._events.get(timeout=timeout_s)
                 if event is not None:
-                    self._on_output(*event)
+                    event()
                 if self._events.empty():
                     break
 
@@ -68,6 +83,8 @@ class Follower:
                 self.drain(0.0 if is_finished else STEP_S)
                 if self._on_step is not None:
                     self._on_step(self._job)
+                if self._stdout is not None and not self._job.is_finished():
+                    self._stdout.catch_up()
             if self._job.error is not None:
                 raise self._job.error
 
@@ -89,23 +106,30 @@ class Follower:
 
 
 def follow_job(
-    opened: Mesh, identity: str, on_output: OutputTaker, on_step: Callable[[ClientJob], None] | None = None
+    opened: Mesh,
+    identity: str,
+    on_output: OutputTaker,
+    on_step: Callable[[ClientJob], None] | None = None,
+    stdout: ScriptOutput | None = None,
 ) -> ClientJob:
     """Follow a job that another command submitted, from its first output, and return it as it ended.
 
     Args:
         opened: the mesh.
         identity: the whole id of the job.
-        on_output, on_step: see :class:`Follower`.
+        on_output, on_step, stdout: see :class:`Follower`.
 
     Raises:
         SwarmError: nobody answers any more.
     """
-    return follow_jobs(opened, {identity: on_output}, on_step)[0]
+    return follow_jobs(opened, {identity: on_output}, on_step, stdout)[0]
 
 
 def follow_jobs(
-    opened: Mesh, takers: dict[str, OutputTaker], on_step: Callable[[ClientJob], None] | None = None
+    opened: Mesh,
+    takers: dict[str, OutputTaker],
+    on_step: Callable[[ClientJob], None] | None = None,
+    stdout: ScriptOutput | None = None,
 ) -> list[ClientJob]:
     """Do as :func:`follow_job` does for several jobs at once, given by id with what takes their output."""
     from swarm.client.jobs.job import ClientJob
@@ -123,7 +147,7 @@ def follow_jobs(
         printed = opened.call("logs", {"job": identity}, ASK_TIMEOUT_S)
         job.on_output_rows([[row.get(key) for key in OUTPUT_KEYS] for row in printed])
 
-    followers = [Follower(job, taker, step) for job, taker in zip(jobs, takers.values(), strict=True)]
+    followers = [Follower(job, taker, step, stdout) for job, taker in zip(jobs, takers.values(), strict=True)]
     for identity, job in zip(takers, jobs, strict=True):
         read_log(identity, job)  # a leader streams only what it has heard itself, which may be the later part
         opened.follow_job(job)

@@ -34,7 +34,7 @@ def shown(results: list[Result], is_alone: bool, names_files: bool) -> bytes:
         names_files: files are listed; not needed where they are saved.
     """
     is_mapped = [result.role for result in results] == [STDOUT, CREATED]
-    if results[-1].is_from_log:
+    if results[-1].is_printed:
         return results[-1].data or b""
     name = printable(results[0].name)
     lines: list[str] = []

@@ -117,7 +117,7 @@ def results_command(
         print_json({"job": identity, "state": state, "results": rows, **more})
     elif tasks or not unfinished:
         _show_summary(identity, state, task, tasks, delivery)
-    return 1 if delivery.lost or missed else 0
+    return 1 if delivery.lost or missed or listing.why_cut else 0
 
 
 def _save_lasting(opened: Mesh, name: str, with_ended: bool = False) -> int | None:

@@ -19,6 +19,7 @@ from swarm.exec.runtime.workspace.windows_defaults import ENCODING_VARIABLE, win
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
     from swarm.client.specs.parts import Data
+    from swarm.wire.job_part import TaskOptions
     from swarm.workspace.project import Workspace
 
 SCRIPT_ENDINGS: Final = (".py", ".pyw")
@@ -127,8 +128,36 @@ def _command(
         **options,
     )
     name = Path(words[0]).name
-    work = Work(name, lambda job: {name: job.builder.add_task(built)}, words=words)
-    return _with_files(work, workspace)
+
+    def fill(job: ClientJob) -> Kept:
+        built.has_snapshots = is_live and _use_snapshots(job)
+        return {name: job.builder.add_task(built)}
+
+    return _with_files(Work(name, fill, words=words), workspace)
+
+
+def _use_snapshots(job: ClientJob) -> bool:
+    """Let the result of a job be a snapshot, unless a member that may lead it would drop the segments."""
+    from swarm.wire.levels import LEVEL_0_7
+    from swarm.wire.snapshots import PAYLOAD_KEY
+
+    if not 0 < job.builder.mesh_level() < LEVEL_0_7:
+        job.meta[PAYLOAD_KEY] = True
+    return PAYLOAD_KEY in job.meta
+
+
+def with_snapshots(job: ClientJob, payload: dict[str, object], options: TaskOptions) -> TaskOptions:
+    """Have the payload of a script ask for snapshots where that is possible; return its options then."""
+    from swarm.client.specs.options import at_level
+    from swarm.wire.levels import LEVEL_0_7
+    from swarm.wire.snapshots import PAYLOAD_KEY
+
+    if _use_snapshots(job):
+        payload[PAYLOAD_KEY] = True
+        return at_level(options, LEVEL_0_7)
+    if "checkpoint" in payload:
+        complain("warning: no checkpoint is saved while an older release leads; run `swarm upgrade`")
+    return options
 
 
 def _script(
@@ -174,7 +203,9 @@ def _script(
         if not given["is_module"]:
             job.meta["script"] = readable(str(Path(words[0]).absolute()))  # for `swarm retry` to compare
         asked = make_options(**{"cpus": 0, **options})
-        return {name: job.builder.add_script(name, payload, asked, _as_input(piped))}
+        return {
+            name: job.builder.add_script(name, payload, with_snapshots(job, payload, asked), _as_input(piped))
+        }
 
     hint = ""
     if re.search(r"^(from|import) pyspark\b", str(payload["source"]), re.MULTILINE):

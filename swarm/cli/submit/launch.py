@@ -20,6 +20,7 @@ from swarm.cli.jobs.repeated_errors import RepeatedErrors
 from swarm.cli.jobs.restarts import Restarts
 from swarm.cli.jobs.terminal import Terminal
 from swarm.cli.jobs.unfinished.failed import save_failed_files
+from swarm.cli.jobs.unfinished.stdout import ScriptOutput
 from swarm.cli.shared import ask, complain, connect, load_client
 from swarm.cli.submit.options import follow_settings, follow_submitter
 from swarm.cli.text import counted, printable
@@ -215,6 +216,7 @@ def _origins(work: Work, given: dict[str, Any]) -> tuple[str, ...]:
 def _run(opened: Mesh, job: ClientJob, work: Work, delivery: Delivery, shows_output: bool) -> None:
     """Start a job and wait for its end."""
     from swarm.core.ids import short
+    from swarm.wire.snapshots import PAYLOAD_KEY
 
     def step(_job: ClientJob) -> None:
         if work.is_script:
@@ -231,10 +233,13 @@ def _run(opened: Mesh, job: ClientJob, work: Work, delivery: Delivery, shows_out
     restarts = Restarts(asker(opened), terminal.write)
     show = in_order.take if ordered else terminal.take
     errors = RepeatedErrors(show, job.task_name, job.table.bare.has_failed)
-    follower = Follower(job, errors.take if work.is_map and labelled else show, step)
+    is_kept = shows_output and PAYLOAD_KEY in job.meta
+    stdout = ScriptOutput(opened, job.job, terminal, is_new=not job.is_named) if is_kept else None
+    follower = Follower(job, errors.take if work.is_map and labelled else show, step, stdout)
     opened.start_job(job, with_output=shows_output)
     try:
         follower.wait()
+        delivery.lost += stdout is not None and not stdout.finish(delivery.save)
     finally:
         errors.release(math.inf)
         terminal.finish()

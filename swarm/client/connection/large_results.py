@@ -23,6 +23,7 @@ from swarm.core.ids import DIGEST_SIZE, GATHERED, Address, JobId, NodeId, Object
 from swarm.net.transfer.batches import BATCH_BYTES_MAX, BATCH_COUNT_MAX, MEDIUM_BYTES_MAX
 from swarm.wire.facts import Output
 from swarm.wire.messages import ENCODING_SLICE
+from swarm.wire.snapshots import is_segment
 
 PAUSE_S: Final = 1.0
 PATIENCE_S: Final = 10.0
@@ -95,7 +96,7 @@ class LargeResults:
                 return await self._fetch_direct(name, nearby) or await self._fetch_attached(name)
             except Refused as error:
                 is_late = trio.current_time() >= give_up_at and tries >= TRIES_MIN
-                if error.code != CODE_NO_MESH or (is_late and not self._is_coming(job)):
+                if error.code != CODE_NO_MESH or (is_late and (is_segment(task) or not self._is_coming(job))):
                     raise
             await trio.sleep(PAUSE_S)
 

@@ -124,6 +124,7 @@ class ClientJob(FutureSource):
         failures: task index and error of the first failed tasks.
         on_change: called after each update, in the session's thread.
         on_output: called with task, attempt, stream and bytes of new printed output.
+        on_stdout: if set, takes the attempt, offset and bytes of each row of standard output instead.
         unretrieved: errors to be printed. A graph or a job that fails fast has none: it tells its own.
         news: what tasks told besides text.
         standstill: says on stderr why it stands still.
@@ -162,6 +163,7 @@ class ClientJob(FutureSource):
         self.failures: dict[int, SwarmError] = {}
         self.on_change: list[Callable[[ClientJob], object]] = []
         self.on_output: list[Callable[[int, int, int, bytes], object]] = []
+        self.on_stdout: Callable[[int, int, bytes], object] | None = None
         self.unretrieved: Final = UnretrievedErrors()
         self.news: Final = TaskNews()
         self.standstill: Final = self.builder.standstill
@@ -376,6 +378,9 @@ class ClientJob(FutureSource):
             task, attempt, stream, offset = [number if isinstance(number, int) else 0 for number in row[:4]]
             if stream > TEXT_STREAM_MAX:
                 self.news.take(task, attempt, stream, row[4])
+                continue
+            if stream == 1 and self.on_stdout is not None:
+                self.on_stdout(attempt, offset, row[4])
                 continue
             node = row[5] if len(row) > 5 and isinstance(row[5], bytes) else b""  # older leaders tell none
             fresh = self._printed.setdefault((task, attempt, stream, node), Printed()).take(offset, row[4])

@@ -133,7 +133,7 @@ class JobHandle:
         state, tasks = self._listed()
         saved = ResultFolder(Path(folder), self._say, "save()")
         for results in tasks:
-            saved.save([one.fetched(self._session) for one in results])
+            saved.save([one.fetched(self._session, is_lazy=True) for one in results])
         if state in ENDED:
             report_fetched(self._session, tasks)
         return len(tasks)

@@ -12,8 +12,10 @@ from typing import Any, Final, NamedTuple, final
 from swarm.client.inference.nodes import Nodes
 from swarm.core.errors import ConfigError, StorageError
 from swarm.core.ids import NODE_ID_SIZE, parse_short
-from swarm.exec.ipc.node_requests import ERROR, PACKING
+from swarm.exec.ipc.node_requests import ERROR, ONLY_STDOUT, PACKING, WITH_FILES
 from swarm.exec.ipc.wheels import wheel_name
+from swarm.serialization.folders.snapshots import SnapshotReader
+from swarm.wire.snapshots import MAGIC, Head
 
 _NOTICE_S: Final = 3.0
 _ORDER_S: Final = 15.0
@@ -43,6 +45,12 @@ class NodeCaches:
         apart = [row for row in rows if not (row["is_entry"] and is_near)]
         return {name for row in apart or rows for name in row.get("files", ())}
 
+    def room_for_copies(self) -> int | None:
+        """Return how many bytes can surely have a second copy, wherever they are made; None if unknown."""
+        rooms = [row.get("files") for row in self._ask("room")]
+        free = sorted([max(int(one[0]), 0) for one in rooms if one])
+        return sum(free[:-1]) if len(rooms) == len(free) > 1 else None
+
     def remove(self, job: str) -> None:
         """Delete what only this job has used, given its short id."""
         self._ask(f"remove.{job}")
@@ -59,7 +67,7 @@ class NodeCaches:
                 return
 
     def failed(self, job: str) -> dict[int, Cached]:
-        """Return the packed directories that failed and stopped tasks have left, by task."""
+        """Return the heads or packed directories that failed and stopped tasks have left, by task."""
         return self._latest(f"failed.{job}")
 
     def printed(self, job: str) -> dict[int, Cached]:
@@ -69,19 +77,16 @@ class NodeCaches:
     def last_checkpoint(self, job: str) -> bytes:
         """Return the last checkpoint of a script that has failed or was stopped, b"" if no node has one."""
         self.wait_stopped(job, is_all=True)
-        for one in self._latest(f"resumable.{job}.0").values():
-            with tempfile.TemporaryDirectory(prefix="swarm-") as scratch:
-                return self.fetch(one, Path(scratch)).read_bytes()
-        return b""
+        return next(map(self.read, self._latest(f"resumable.{job}.0").values()), b"")
 
     def fetch_snapshot(
-        self, job: str, task: int, cursor: str, folder: Path, say: Callable[[str], object]
-    ) -> Path | None:
-        """Bring what a task has changed since a cursor into a folder; None if it is no running program."""
-        question = f"snapshot.{job}.{task}.{os.urandom(8).hex()}.{cursor}"
+        self, job: str, task: int, say: Callable[[str], object], with_files: bool = True
+    ) -> bytes:
+        """Have a task take a snapshot and return its head; b"" if it is no running script or command."""
+        question = f"snapshot.{job}.{task}.{os.urandom(8).hex()}.{WITH_FILES if with_files else ONLY_STDOUT}"
         for waited_s in _polling(say, f"waiting for the node of job {job} to pack its files"):
             answer, row = max(self._answers(question), key=lambda pair: pair[0], default=(ERROR, {}))
-            if answer == ERROR:
+            if answer == ERROR or (not with_files and not answer and waited_s > _NOTICE_S):
                 break
             if not answer and waited_s > _ORDER_S:
                 say(f"job {job} cannot show its files while it waits or is paused; `swarm jobs` says why")
@@ -92,10 +97,24 @@ class NodeCaches:
             if answer not in ("", PACKING):
                 digest, _, size = answer.partition(".")
                 try:
-                    return self.fetch(Cached(digest, int(size), row), folder)
+                    head = self.read(Cached(digest, int(size), row))
                 finally:
                     self._ask(f"remove.{job}.{digest}")
-        return None
+                if not head.startswith(MAGIC):
+                    raise StorageError(
+                        f"node {row['name']} runs an older release; upgrade it with `swarm upgrade`"
+                    )
+                return head
+        return b""
+
+    def read(self, cached: Cached) -> bytes:
+        """Return the bytes of an object."""
+        with tempfile.TemporaryDirectory(prefix="swarm-") as scratch:
+            return self.fetch(cached, Path(scratch)).read_bytes()
+
+    def open_snapshot(self, head: bytes, node: dict[str, Any]) -> SnapshotReader:
+        """Open a snapshot that is in the cache of a node."""
+        return SnapshotReader(Head(head), lambda one: self.read(Cached(one.digest.hex(), one.size, node)))
 
     def fetch(self, cached: Cached, folder: Path) -> Path:
         """Bring an object into a folder, and return its file."""

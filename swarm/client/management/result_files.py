@@ -80,8 +80,7 @@ class ResultFolder:
         with writing_into(self.root, self._option):
             paths = {result.path for result in results}
             for result in sorted(results, key=lambda one: one.role == STDOUT):
-                data = result.data or b""
-                if result.role in (STDOUT, CREATED) and not data:
+                if result.role in (STDOUT, CREATED) and not result.size:
                     continue
                 if result.role == STDOUT:
                     name = "_stdout" if "stdout" in paths else "stdout"
@@ -91,7 +90,7 @@ class ResultFolder:
                     ending = "" if result.encoding in (ENCODING_RAW, ENCODING_DIRECTORY) else ".pickle"
                     name = f"result{f'-{result.output}' if len(results) > 1 else ''}{ending}"
                 if result.encoding != ENCODING_DIRECTORY:
-                    writer.overwrite(name, [as_plain_pickle(data, result.encoding)])
+                    writer.overwrite(name, _plain_content(result))
                     continue
                 with Staged(writer.folder("")) as staged:
                     stage_result(result, name, staged)
@@ -122,10 +121,11 @@ def stage_result(
 ) -> None:
     """Stage a fetched file or directory under a name; see `stage_directory`."""
     from swarm.serialization.folders.directories import stage_directory
+    from swarm.serialization.folders.snapshots import PiecesFile
     from swarm.wire.messages import ENCODING_DIRECTORY
 
     if result.encoding == ENCODING_DIRECTORY:
-        stage_directory(io.BytesIO(result.data or b""), staged, name, is_wanted, rename)
+        stage_directory(io.BufferedReader(PiecesFile(result.content())), staged, name, is_wanted, rename)
         if result.role != CREATED:  # the comment is a user's
             staged.originals.clear()
     elif name and is_wanted(name, False):
@@ -163,9 +163,13 @@ def save_flat(result: Result, name: str, folder: Path) -> None:
     plain = file_name("".join([sign if sign.isalnum() or sign in "._-" else "_" for sign in name]))
     number = f".{result.output}" if result.output else ""
     ending = {ENCODING_RAW: "", ENCODING_DIRECTORY: ".tar"}.get(result.encoding, ".pickle")
-    data = as_plain_pickle(result.data or b"", result.encoding)
+    pieces = _plain_content(result)
     with writing_into(folder, "-o"):
-        TreeWriter(folder).overwrite(f"{result.order}-{plain}{number}{ending}", [data])
+        TreeWriter(folder).overwrite(f"{result.order}-{plain}{number}{ending}", pieces)
+
+
+def _plain_content(result: Result) -> Iterator[bytes]:
+    return result.content() if result.data is None else iter([as_plain_pickle(result.data, result.encoding)])
 
 
 def as_plain_pickle(data: bytes, encoding: int) -> bytes:

@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import heapq
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from itertools import groupby
 from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.client.management.queries import ASK_TIMEOUT_S, Say, warn
+from swarm.client.management.stdout import logged_stdout
 from swarm.client.shrinking import Shrunk
 from swarm.core.errors import SwarmError
 
 if TYPE_CHECKING:
     from swarm.client.management.session import Session
+    from swarm.serialization.folders.snapshots import SnapshotReader
 
 VALUE: Final = "value"
 STDOUT: Final = "stdout"
@@ -34,8 +37,9 @@ class Result:
         name: of the task.
         role, path: what it is, and the path of a declared file.
         data: None while it has not been fetched.
-        is_from_log: it is what a script printed.
+        is_printed: it is what a script or a single command printed.
         origins: the submitter's folders that the job's files came from.
+        pieces: fetches and yields its bytes, if they are in a snapshot.
     """
 
     job: bytes
@@ -48,17 +52,27 @@ class Result:
     size: int
     encoding: int
     data: bytes | None
-    is_from_log: bool = False
+    is_printed: bool = False
     origins: tuple[str, ...] = ()
+    pieces: Callable[[], Iterator[bytes]] | None = None
 
     def key(self) -> str:
         """Return what it is called among the outputs of its task."""
         return {STDOUT: "stdout", CREATED: "files"}.get(self.role) or self.path or str(self.output)
 
-    def fetched(self, opened: Session) -> Result:
-        """Return it with its bytes; raises Refused when the mesh has lost them."""
-        if self.data is not None:
+    def content(self) -> Iterator[bytes]:
+        """Yield the bytes of a fetched result; raises Refused when the mesh has lost a piece."""
+        return self.pieces() if self.pieces and self.data is None else iter([self.data or b""])
+
+    def fetched(self, opened: Session, is_lazy: bool = False) -> Result:
+        """Return it with its bytes; raises Refused when the mesh has lost them.
+
+        With `is_lazy`, those of a snapshot stay out of memory, and only :meth:`content` has them.
+        """
+        if self.data is not None or (is_lazy and self.pieces):
             return self
+        if self.pieces:
+            return replace(self, data=b"".join(self.pieces()))
         return replace(self, data=opened.fetch_output(self.job, self.task, self.output)[0])
 
     def load(self) -> object:
@@ -92,10 +106,17 @@ class _JobResults:
             rows = page.pop("results")
             self._pages.append((Shrunk(list(map(_described, rows))), [row["data"] for row in rows]))
         self.answer: Final = page
+        self._opened = opened
         self.shift: Final = shift
         self.origins: Final = tuple(map(str, page.get("origins", ()))) if origins is None else origins
 
     def __iter__(self) -> Iterator[list[Result]]:
+        if "keeps_stdout" in self.answer:
+            return ([_in_snapshot(self._opened, results[0], CREATED)] for results in self.stored())
+        return self.stored()
+
+    def stored(self) -> Iterator[list[Result]]:
+        """Yield the outputs as the mesh has them."""
         job, shift = self.answer["job"], self.shift
         for rows, contents in self._pages:  # the outputs of a task are on one page
             results = (
@@ -112,17 +133,18 @@ class Listing:
     Args:
         jobs: the results of the job, and of those before it; the first that has a task counts.
         printed: goes behind the other results of its task.
+        why_cut: why some of that is missing, "" if it is whole.
     """
 
-    def __init__(self, jobs: list[_JobResults], printed: Result | None) -> None:
-        self._jobs, self._printed = jobs, printed
+    def __init__(self, jobs: list[_JobResults], printed: Result | None, why_cut: str = "") -> None:
+        self._jobs, self.printed, self.why_cut = jobs, printed, why_cut
 
     def jobs(self) -> list[tuple[bytes, tuple[str, ...]]]:
         """Return the id and the origins of the job, and of those before it."""
         return [(one.answer["job"], one.origins) for one in self._jobs]
 
     def __iter__(self) -> Iterator[list[Result]]:
-        printed = [] if self._printed is None else [self._printed]
+        printed = [] if self.printed is None else [self.printed]
         merged = heapq.merge(*self._jobs, [printed] if printed else [], key=_order)
         for order, (first, *others) in groupby(merged, _order):
             yield first + printed if others and printed and order == _order(printed) else first
@@ -137,7 +159,7 @@ def list_results(
 ) -> tuple[str, Listing]:
     """Return the state of a job and its results, task by task; for a retry also those of the jobs before it.
 
-    With `with_printed`, the standard output of a script that has ended is one of them.
+    With `with_printed`, the standard output of a script or single command that has ended is one of them.
 
     Raises:
         SwarmError: there is no such job, or nobody to ask.
@@ -146,8 +168,11 @@ def list_results(
 
     last = _JobResults(opened, identity)
     state = str(last.answer["state"])
-    is_printed = with_printed and last.answer.get("is_script") and state != "running"
-    printed = _printed_by_script(opened, last.answer["job"], say) if is_printed else None
+    printed, why_cut = None, ""
+    if with_printed and state != "running" and last.answer.keys() & {"is_script", "keeps_stdout"}:
+        printed, why_cut = _printed_by(opened, last, say)
+    if why_cut:
+        say(why_cut)
     jobs: dict[bytes, _JobResults] = {}
     while last.answer["job"] not in jobs:
         jobs[last.answer["job"]] = last
@@ -157,28 +182,63 @@ def list_results(
                 last = _JobResults(opened, last.answer["retry_of"], shift, last.origins)
             except Refused as error:
                 say(f"the results from before the retry are missing: {error}")
-    return state, Listing(list(jobs.values()), printed)
+    return state, Listing(list(jobs.values()), printed if printed and printed.size else None, why_cut)
 
 
-def _printed_by_script(opened: Session, job: bytes, say: Say) -> Result | None:
-    """Return the standard output of a script's last attempt, which the mesh keeps in the log."""
+def open_snapshot(opened: Session, job: bytes, head: bytes) -> SnapshotReader:
+    """Open a snapshot of a job; it raises Refused if a segment is out of reach, and DecodeError."""
+    from swarm.serialization.folders.snapshots import SnapshotReader
+    from swarm.wire.snapshots import Head, segment_name
+
+    return SnapshotReader(Head(head), lambda one: opened.fetch_output(*segment_name(job, one.digest))[0])
+
+
+def _in_snapshot(opened: Session, output: Result, role: str) -> Result:
+    """Return the files or the standard output in an output that is the head of a snapshot."""
+    from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_RAW, INLINE_SIZE_MAX
+    from swarm.wire.snapshots import Head
+
+    def pieces() -> Iterator[bytes]:
+        if size:
+            snapshot = open_snapshot(opened, output.job, head.data)
+            yield from snapshot.as_tar() if role == CREATED else snapshot.read(snapshot.stdout)
+
+    head = Head(output.fetched(opened).data or b"")
+    size = head.files_bytes if role == CREATED else head.stdout_bytes
+    data = b"".join(pieces()) if not size or (size <= INLINE_SIZE_MAX and not head.stored) else None
+    encoding = ENCODING_DIRECTORY if size and role == CREATED else ENCODING_RAW
+    found = replace(output, size=len(data) if data else size, encoding=encoding, data=data, pieces=pieces)
+    return found if role == CREATED else replace(found, output=1, role=STDOUT, is_printed=True)
+
+
+def _printed_by(opened: Session, listed: _JobResults, say: Say) -> tuple[Result, str]:
+    """Return the standard output of the attempt that counted, and why some of it is missing."""
+    from swarm.core.ids import short
     from swarm.wire.messages import ENCODING_RAW
 
-    rows = [row for row in opened.call("logs", {"job": job}, ASK_TIMEOUT_S) if row["data"]]
-    script = opened.call("job", {"job": job}, ASK_TIMEOUT_S)["tasks_detail"][0]
-    task = script["task"]
-    last = max([script["attempts"], *[row["attempt"] for row in rows if row["task"] == task]])
-    own = [row for row in rows if (row["task"], row["attempt"], row["stream"]) == (task, last, 1)]
-    data = b"".join([row["data"] for row in own])
-    is_cut = own[-1]["offset"] + len(own[-1]["data"]) > len(data) if own else False
-    if is_cut or (not own and any([row["task"] != task for row in rows])):  # a notice of the mesh
-        say(
-            "the start of the script's output is missing, as the mesh keeps the last 1 MiB of a job's log; "
-            "let the script write long output to a file"
-        )
-    if not data:
-        return None
-    return Result(job, task, 1, task, script["name"], STDOUT, "", len(data), ENCODING_RAW, data, True)
+    job, is_kept = listed.answer["job"], "keeps_stdout" in listed.answer
+    if is_kept and (results := next(listed.stored(), None)):
+        return _in_snapshot(opened, results[0], STDOUT), ""
+    row = opened.call("job", {"job": job}, ASK_TIMEOUT_S)["tasks_detail"][0]
+    task, (attempt, data, is_whole) = (
+        row["task"],
+        logged_stdout(opened, job, row, listed.answer.get("ran_on", b"")),
+    )
+    printed = Result(job, task, 1, task, row["name"], STDOUT, "", len(data), ENCODING_RAW, data, True)
+    if is_kept:
+        opened.caches.wait_stopped(short(job), True, say)
+        if left := opened.caches.failed(short(job)).get(task):
+            snapshot = opened.caches.open_snapshot(opened.caches.read(left), left.node)
+            if snapshot.note["attempt"] == attempt:
+                pieces = functools.partial(snapshot.read, snapshot.stdout)
+                return replace(printed, size=snapshot.head.stdout_bytes, data=None, pieces=pieces), ""
+    why = (
+        "it was killed, or its node is out of reach" if is_kept else "it was submitted with an older release"
+    )
+    return (
+        printed,
+        "" if is_whole else f"some of the job's standard output is missing, as {why}; the log has 1 MiB",
+    )
 
 
 def _described(row: dict[str, Any]) -> tuple[int, int, str, str, str, int, int]:

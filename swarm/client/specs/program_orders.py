@@ -15,8 +15,9 @@ from swarm.core.variants import BETWEEN, VARIANTS_TAG
 from swarm.exec.ipc.variables import SLOT_MARK
 from swarm.serialization.serialize import Reference
 from swarm.wire.job_part import TaskOptions
-from swarm.wire.levels import LEVEL_0_3
+from swarm.wire.levels import LEVEL_0_3, LEVEL_0_7
 from swarm.wire.messages import ENCODING_RAW, KIND_FOREIGN, KIND_PROGRAM
+from swarm.wire.snapshots import PAYLOAD_KEY
 
 Position = Callable[[Reference], int]
 """Returns the position of a reference among the task's inputs."""
@@ -72,6 +73,8 @@ def order_of(program: Program, position: Position) -> tuple[int, bytes, tuple[st
         order["created"] = created
         if program.options.validation is not None:
             order["compared"] = True
+    if program.has_snapshots:
+        order[PAYLOAD_KEY] = True
     if program.writable:
         order["write"] = list(program.writable)
     if program.times:
@@ -101,6 +104,8 @@ def options_of(program: Program) -> TaskOptions:
     options, first = program.options, program.argv[0]
     if any([isinstance(word, str) and SLOT_MARK in word for word in program.argv]):
         options = at_level(options, LEVEL_0_3)
+    if program.has_snapshots:
+        options = at_level(options, LEVEL_0_7)
     if program.variants:
         return with_tag(options, VARIANTS_TAG + BETWEEN.join([one.condition for one in program.variants]))
     if program.executor is not None or program.shell or not isinstance(first, str) or "/" not in first:

@@ -123,6 +123,7 @@ class Program(_Work):
         variants: what it is on different nodes, () when it is the same on all.
         chosen: its options as they were written.
         times: modification times of writable inputs by path, in nanoseconds since the epoch.
+        has_snapshots: its files and standard output are one output, a snapshot; only `swarm submit` reads it.
         future: of the submission, None before; it keeps the result wanted while the program is held.
     """
 
@@ -140,6 +141,7 @@ class Program(_Work):
     variants: Sequence[Variant] = ()
     chosen: Mapping[str, Any] = field(default_factory=dict)
     times: Mapping[str, int] = field(default_factory=dict)
+    has_snapshots: bool = False
     future: Future[Any] | None = field(default=None, init=False)
 
     def __call__(self, /, **inputs: Content | Mapping[str, Any]) -> Program:

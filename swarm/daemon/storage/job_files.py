@@ -25,7 +25,7 @@ def answer_about_files(store: Path, question: str, programs: Sequence[Program] =
     * ``held``: the names of the cached objects.
     * ``failed.JOB``, ``resumable.JOB.0``, ``printed.JOB.0``: task, attempt, digest and size of what is left.
     * ``running.JOB.0``: for each of the programs, whether it is being stopped.
-    * ``snapshot.JOB.TASK.TOKEN.CURSOR``: the answer of `request_snapshot`, if that task runs here.
+    * ``snapshot.JOB.TASK.TOKEN.SUBJECT``: the answer of `request_snapshot`, if that task runs here.
     * ``remove.JOB``, ``remove.JOB.DIGEST``: nothing.
 
     A node of 0.5.0 takes any verb for ``failed``, so the newer questions have more than a job behind theirs.
@@ -34,9 +34,9 @@ def answer_about_files(store: Path, question: str, programs: Sequence[Program] =
     if verb == "running":
         return [is_stopping for _, _, is_stopping in programs]
     if verb == "snapshot" and re.fullmatch(r"\d+\.\w{1,40}\.[\w-]{1,60}", subject):
-        task, token, cursor = subject.split(".")
+        task, token, wanted = subject.split(".")
         homes = [home for number, home, is_stopping in programs if str(number) == task and not is_stopping]
-        return [request_snapshot(home, token, cursor) for home in homes]
+        return [request_snapshot(home, token, wanted) for home in homes]
     found: list[object] = []
     gone: list[str] = []
     for mark in marks_in(store):

@@ -16,6 +16,7 @@ from swarm.core.errors import ProtocolError, TransportError
 from swarm.core.ids import NodeId, short
 from swarm.core.machines import trusted_ids
 from swarm.daemon.storage.job_files import Program, answer_about_files
+from swarm.exec.ipc.store_quota import store_size
 from swarm.exec.ipc.wheels import WHEEL_FILES, wheel_file, wheel_name
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime.packages.env_cache import PACKAGES, remove_unused
@@ -66,9 +67,12 @@ class WheelStore:
         """Answer ``GET /packages/own``, or ``/packages/all`` for every member that runs tasks.
 
         With ``.NAME`` behind either, a node also tells the versions of that package which its pip can get.
-        With ``.files.QUESTION``, it answers for `swarm.daemon.storage.job_files` instead.
+        With ``.files.QUESTION``, it answers for `swarm.daemon.storage.job_files` instead; with
+        ``.files.room``, how many more bytes its store takes.
         """
         subject, _, name = subject.partition(".")
+        if subject != "all" and name == "files.room":
+            return {"files": [await trio.to_thread.run_sync(lambda: self._bound() - store_size(self._store))]}
         if subject != "all" and name.startswith("files."):
             programs = self._programs_of(f"{name}.".split(".")[2])
             return {

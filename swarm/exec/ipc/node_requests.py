@@ -15,6 +15,9 @@ SCRATCH_VARIABLE: Final = "SWARM_SCRIPT_SCRATCH"
 """Tells a script the scratch folder of its executor."""
 _STOP: Final = ".swarm-stop"
 _SNAPSHOT: Final = ".swarm-snapshot"
+WITH_FILES: Final = "files"
+ONLY_STDOUT: Final = "stdout"
+"""The subjects of a request for a snapshot."""
 PACKING: Final = "~"
 """The answer while the executor works on a request."""
 ERROR: Final = "!"
@@ -33,21 +36,21 @@ def is_stop_announced(home: Path) -> bool:
     return bool(_read(home / _STOP))
 
 
-def request_snapshot(home: Path, token: str, cursor: str) -> str:
-    """On the node: ask for the changes since a cursor; the answer is "" until the executor has seen that."""
+def request_snapshot(home: Path, token: str, subject: str) -> str:
+    """On the node: ask for a snapshot; the answer is "" until the executor has seen that."""
     if not (answer := _read(home / f"{_SNAPSHOT}-{token}")):
         with contextlib.suppress(OSError):  # one request at a time
-            (home / _SNAPSHOT).symlink_to(f"{token}.{cursor}")
+            (home / _SNAPSHOT).symlink_to(f"{token}.{subject}")
     return answer
 
 
 def take_snapshot_request(home: Path) -> tuple[str, str] | None:
-    """In the executor: return the token and the cursor of a request that has no answer yet."""
-    token, _, cursor = _read(home / _SNAPSHOT).partition(".")
+    """In the executor: return the token and the subject of a request that has no answer yet."""
+    token, _, subject = _read(home / _SNAPSHOT).partition(".")
     if not token:
         return None
     (home / _SNAPSHOT).unlink(missing_ok=True)
-    return None if _read(home / f"{_SNAPSHOT}-{token}") else (token, cursor)
+    return None if _read(home / f"{_SNAPSHOT}-{token}") else (token, subject)
 
 
 def answer_snapshot_request(home: Path, token: str, answer: str) -> None:

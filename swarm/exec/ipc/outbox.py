@@ -33,7 +33,8 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from swarm.exec.isolation.freezing import signal_main_thread
 from swarm.exec.worker.output_quota import TextRoom
-from swarm.wire.executor_frames import OUTPUT, PRINTED_SIZE_MAX, pack_executor_frame
+from swarm.wire.executor_frames import OUTPUT, PRINTED_SIZE_MAX, SEEK, pack_executor_frame
+from swarm.wire.live import STDOUT_CUT
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer
@@ -201,6 +202,7 @@ class Outbox:
         self._queue: deque[bytes] = deque()
         self._sent = 0
         self._room: TextRoom | None = None
+        self._stdout_room: tuple[int, TextRoom] | None = None  # and the handle of its run
         self._sending = threading.RLock()
         self._gathering = threading.RLock()
         self._is_sending = False
@@ -230,15 +232,32 @@ class Outbox:
 
         The node has half of this room, so it hears of every flood and says that something was left out.
         """
-        now, room = time.monotonic(), self._room
-        if self._gauge.is_over(self.handle, len(data), now):
-            self._header[_FLOODED] = self.handle
-            self._end()
+        now, room = self._count(data), self._room
         if room is None:
             room = self._room = TextRoom(2 * PRINTED_SIZE_MAX, now)
         if room.take(len(data), now) == len(data):
             self.printed_bytes += len(data)
             self.put(pack_executor_frame([OUTPUT, self.handle, stream, data]))
+
+    def say_at(self, offset: int, data: bytes) -> None:
+        """Add standard output that is also kept as a result; it leaves half the node's room to errors."""
+        now = self._count(data)
+        if self._stdout_room is None or self._stdout_room[0] != self.handle:
+            self._stdout_room = (self.handle, TextRoom(PRINTED_SIZE_MAX // 2, now))
+        room = self._stdout_room[1]
+        was_cut, room.is_cut = room.is_cut, room.take(len(data), now) < len(data)
+        if not room.is_cut:
+            self.put(pack_executor_frame([SEEK, self.handle, offset]))
+            self.put(pack_executor_frame([OUTPUT, self.handle, 1, data]))
+        elif not was_cut:
+            self.put(pack_executor_frame([OUTPUT, self.handle, 2, STDOUT_CUT]))
+
+    def _count(self, data: bytes) -> float:
+        """End the executor if its run has printed more than the node's owner allows; return the time."""
+        if self._gauge.is_over(self.handle, len(data), now := time.monotonic()):
+            self._header[_FLOODED] = self.handle
+            self._end()
+        return now
 
     def is_empty(self) -> bool:
         """Return whether nothing is waiting to be written."""

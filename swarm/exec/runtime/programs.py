@@ -10,13 +10,14 @@ A program's payload is a msgpack map; all keys but argv may be left out:
 * ``times``: modification times of such inputs by path, in nanoseconds;
 * ``stdout``: the output that takes its standard output: 0 unless a file is output 0; None streams it;
 * ``created``: the output that takes all files which it created or changed, as a directory;
+* ``snapshot``: that output is a snapshot (`swarm.wire.snapshots`), which also has its standard output;
 * ``compared``: that output is compared with those of other runs, so it has no times;
 * ``env``: variables besides the node's; ``shell``: argv[0] is a command line for the shell;
   ``python``: argv[0] is replaced by the Python of this node;
 * ``variants``: maps with a ``condition`` (`swarm.core.variants`), and keys that replace those above.
 
 A script's payload is a map with ``name``, ``source``, ``args``, ``env``, ``files`` (path to bytes),
-``stdin``, ``created``, ``checkpoint`` (a path) and ``resume`` (the checkpoint of the job that it retries).
+``stdin``, ``created``, ``snapshot``, ``checkpoint`` (a path) and ``resume`` (that of a retried job).
 
 What a program prints and nobody takes as an output is streamed; a program that ends badly fails the
 attempt with the last it said. What it left running is killed.
@@ -35,7 +36,7 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import ExitStack, closing, suppress
+from contextlib import AbstractContextManager, ExitStack, closing, nullcontext, suppress
 from functools import cache, partial
 from pathlib import Path, PurePosixPath
 from typing import IO, TYPE_CHECKING, Any, Final
@@ -83,6 +84,7 @@ from swarm.trees.changes import SELECTION_VARIABLE
 from swarm.wire.codec import unpack_untrusted
 from swarm.wire.facts import Failure, Output
 from swarm.wire.messages import ENCODING_RAW, ERROR_TASK
+from swarm.wire.snapshots import PAYLOAD_KEY
 from swarm.workspace.paths import is_filled
 from swarm.workspace.tracing.builds import interpreter_of
 from swarm.workspace.tracing.judge import unstarted
@@ -167,18 +169,18 @@ def run_program(
         files.as_sent,
         order.is_compared,
     )
-    saved = _restored_file(order, folder)
     with ExitStack() as ending:
         ending.callback(files.close)
         if stdout is not None:
             ending.callback(stdout.unlink, missing_ok=True)
         if created is not None:
+            stream = ending.enter_context(created.stdout.kept(stream)) if order.has_snapshots else stream
             ending.enter_context(created.kept_if_stopped(or_failed=bool(_tree or _beside)))
         with ExitStack() as stack:
             if any([SLOT_MARK in word for word in argv]):
                 slot = stack.enter_context(held_slot(writer.store.parent / ENVIRONMENTS))
                 argv = [word.replace(SLOT_MARK, str(slot)) for word in argv]
-            stack.enter_context(watching(saved))
+            stack.enter_context(_checkpointing(order, folder, created))
             tracer = _tracer_for(order.environment, writer.store.parent, created is not None)
             guarded = _guard_output(scratch.parent, tracer is not None, stream)
             run = _Run(label, argv, folder, environment, order.is_shell, stdin, stdout, guarded, tracer)
@@ -238,14 +240,21 @@ def helper_pids() -> list[int]:
     return [*[tree.watcher for tree in _tree], *[one.watcher for one in _plain]]
 
 
-def _restored_file(order: _ProgramOrder, folder: Path) -> Path | None:
-    """Return where the program's checkpoint file is, with the last state in it; None if it names none."""
+def _checkpointing(
+    order: _ProgramOrder, folder: Path, files: TaskFiles | None
+) -> AbstractContextManager[None]:
+    """Restore the program's last checkpoint, and return the block in which its next ones are saved."""
     path = order.environment.get(CHECKPOINT_VARIABLE)
     if not path:
-        return None
+        return nullcontext()
     with making(path):
-        restore_file(inside(folder, path))
-    return folder / path
+        if files is None or not order.has_snapshots:
+            restore_file(inside(folder, path))
+            return watching(folder / path)
+        inside(folder, path).parent.mkdir(parents=True, exist_ok=True)
+    from swarm.exec.runtime.unfinished.script_checkpoints import ScriptCheckpoints  # few have any
+
+    return ScriptCheckpoints(folder, folder / path, files, b"", is_command=True).watching()
 
 
 def keep_node_home() -> None:
@@ -366,6 +375,7 @@ def run_script(
             stdin = InputFiles(list(inputs), apart).place(_index(order["stdin"], "stdin"))
         inherited: list[int] = []
         if created is not None:
+            stream = stack.enter_context(created.stdout.kept(stream)) if PAYLOAD_KEY in order else stream
             stack.enter_context(created.kept_if_stopped(or_failed=True))
         with ExitStack() as running:
             if created is not None and (path := _text(order, "checkpoint", "")):
@@ -421,6 +431,7 @@ class _ProgramOrder:
             key: relocated.given_text(str(value)) for key, value in _text_map(order, "env").items()
         }
         self.is_compared = bool(order.get("compared"))
+        self.has_snapshots = PAYLOAD_KEY in order
         self.is_shell = bool(order.get("shell"))
         self.is_python = bool(order.get("python"))
         first = self.argv[0]
@@ -613,6 +624,8 @@ class _Run:
     def finish(self, settle: Settle | None = None, logged_max: int = _PIECE_SIZE) -> None:
         """Wait for the end; after a bad one, log so many bytes of standard output and raise AttemptFailed."""
         process, serve_at = self._process, self._serve_at
+        if self.files is not None:
+            self.files.stdout.pipe = process.stdout
         with selectors.DefaultSelector() as selector:
             for number, pipe in ((1, process.stdout), (2, process.stderr)):
                 if pipe is not None:
@@ -694,18 +707,23 @@ class _Run:
             events = selector.select(0 if is_over else wait_s) if selector.get_map() else []
             wait_s = min(2 * wait_s, _POLL_S)
             for key, _ in events:
-                data = os.read(key.fd, _PIECE_SIZE)
-                if data:
-                    self._tail[key.data] = (self._tail[key.data] + data)[-TAIL_SIZE_MAX:]
-                    self._stream(key.data, data := _tree[0].printed(data) if _tree else data)
-                    if stopping.is_requested[0] and key.data == 1 and self.files is not None:
-                        self.files.printed = (self.files.printed + data)[-_PIECE_SIZE:]
-                else:
+                if not self._pass_piece(key.fd, key.data):
                     selector.unregister(key.fileobj)
                     wait_s = _EXIT_S
             left -= is_over
             if is_over and (not events or left == 0):
                 return
+
+    def _pass_piece(self, pipe: int, number: int) -> bool:
+        """Stream what a pipe has; return False at its end."""
+        with self.files.stdout.reading if self.files else nullcontext():
+            if not (data := os.read(pipe, _PIECE_SIZE)):
+                return False
+            self._tail[number] = (self._tail[number] + data)[-TAIL_SIZE_MAX:]
+            self._stream(number, data := _tree[0].printed(data) if _tree else data)
+        if stopping.is_requested[0] and number == 1 and self.files is not None:
+            self.files.printed = (self.files.printed + data)[-_PIECE_SIZE:]
+        return True
 
     def _serve(self, home: Path) -> None:
         """Take the node's request for the files so far, if there is one."""

@@ -12,7 +12,15 @@ import time
 from typing import Final
 
 from swarm.exec.ipc.outbox import OUTPUT_DELAY_S, Outbox
-from swarm.wire.executor_frames import BESIDE, CHECKPOINT, GRACE, HIBERNATE, OUTPUT, pack_executor_frame
+from swarm.wire.executor_frames import (
+    BESIDE,
+    CHECKPOINT,
+    GRACE,
+    HIBERNATE,
+    OUTPUT,
+    SNAPSHOT,
+    pack_executor_frame,
+)
 from swarm.wire.live import (
     NOTES_SIZE_MAX,
     PIECE_SIZE_MAX,
@@ -77,7 +85,25 @@ def is_executor() -> bool:
 def tell_checkpoint(data: bytes, kind: int) -> None:
     """Send a checkpoint of the present task to the node; see `swarm.exec.runtime.checkpointing`."""
     if _teller:
-        _teller[0].tell_checkpoint(data, kind)
+        _teller[0].tell_frame(CHECKPOINT, [data, kind])
+
+
+def tell_snapshot(fields: list[object]) -> None:
+    """Send the frame SNAPSHOT with these fields, at once."""
+    if _teller:
+        _teller[0].tell_frame(SNAPSHOT, fields)
+
+
+def tell_stdout(offset: int, data: bytes) -> None:
+    """Send a piece of the standard output that the present task keeps as a result, at once."""
+    if _teller:
+        _teller[0].tell_stdout(offset, data)
+
+
+def tell_stderr(line: str) -> None:
+    """Add a line to the standard error of the present task; unlike a note, it reaches later clients."""
+    if _teller:
+        _teller[0].tell_frame(OUTPUT, [2, f"{line}\n".encode(errors="replace")])
 
 
 def tell_grace(is_wanted: bool) -> None:
@@ -165,9 +191,14 @@ class Teller:
         """Return whether this is the process in which it was made."""
         return os.getpid() == self._pid
 
-    def tell_checkpoint(self, data: bytes, kind: int) -> None:
-        """Send a checkpoint of the task in progress, at once."""
-        self._outbox.put(pack_executor_frame([CHECKPOINT, self._outbox.handle, data, kind]))
+    def tell_frame(self, kind: int, fields: list[object]) -> None:
+        """Send a frame about the task in progress, at once."""
+        self._outbox.put(pack_executor_frame([kind, self._outbox.handle, *fields]))
+        self._outbox.flush()
+
+    def tell_stdout(self, offset: int, data: bytes) -> None:
+        """Do what :func:`tell_stdout` says."""
+        self._outbox.say_at(offset, data)
         self._outbox.flush()
 
     def tell_grace(self, is_wanted: bool) -> None:

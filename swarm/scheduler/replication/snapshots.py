@@ -19,7 +19,7 @@ import math
 from typing import Final, final
 
 from swarm.core.errors import DecodeError
-from swarm.core.ids import JOB_ID_SIZE, JobId, NodeId, ObjectName, short
+from swarm.core.ids import JOB_ID_SIZE, JobId, NodeId, ObjectName, ids_beginning, short
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.recovery.inventory import Found
@@ -301,8 +301,9 @@ class Snapshots(Owner):
 
     def locate(self, job: object, task: object, output: object) -> dict[str, object] | str:
         """Return the answer to "locate" for a segment, also of an archived job, or why there is none."""
+        job = ids_beginning(job, JOB_ID_SIZE)[0] if isinstance(job, str) else job
         if not (isinstance(job, bytes) and isinstance(task, int) and isinstance(output, int)):
-            return "a segment is named by the id of its job and two numbers"
+            return "a segment is named by the whole id of its job and two numbers"
         entry = self._replicator.find((job, task, output))
         holders = self._replicator.holders(entry) if entry is not None and entry.refs else []
         if entry is None or not holders:

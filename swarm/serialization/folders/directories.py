@@ -48,7 +48,7 @@ def pack_directory(
             top = tarfile.TarInfo(".")
             top.type, top.mode = tarfile.DIRTYPE, 0o755
             archive.addfile(top)
-        entries = list(walk(folder, skip=lambda entry: entry.name in without or _check_packable(entry)))
+        entries = list(walk(folder, skip=lambda entry: entry.name in without or check_packable(entry)))
         if since is not None:
             entries.sort(key=lambda entry: entry.status.st_mtime_ns * entry.is_file)
         for name, path, status in entries:
@@ -80,7 +80,8 @@ def _damage_as_value_error() -> Iterator[None]:
 
 
 @_damage_as_value_error()
-def _check_packable(entry: Entry) -> None:
+def check_packable(entry: Entry) -> None:
+    """Raise ValueError unless something in a folder can travel."""
     if not (entry.is_link or entry.is_file or entry.is_folder):
         raise ValueError(f"{entry.name!r} is no file, folder or link")
     if not (entry.is_link or entry.is_readable):

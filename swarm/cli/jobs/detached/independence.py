@@ -7,6 +7,7 @@ import time
 from collections import Counter
 from typing import TYPE_CHECKING, Final
 
+from swarm.cli.shared import size_text
 from swarm.cli.text import printable
 from swarm.client.errors import Refused
 from swarm.core.errors import SwarmError
@@ -17,6 +18,8 @@ if TYPE_CHECKING:
 
 LEADER_WAIT_S: Final = 10.0
 POLL_S: Final = 0.05
+ROOM_MIN_BYTES: Final = 10**9
+"""The size of results is not known ahead. Less room than a night's render takes is worth a warning."""
 _UNKNOWN: Final = "it is not known whether another machine can run this job"
 
 
@@ -31,6 +34,14 @@ def why_needed(opened: Mesh, job: ClientJob) -> str:
         return _why_no_majority(opened, local) or _why_not_run(opened, job, local)
     except (SwarmError, TimeoutError):  # the job is submitted all the same
         return f"{_UNKNOWN}, as no leader has answered"
+
+
+def why_one_copy(opened: Mesh) -> str:
+    """Return why the results of a job may get no second copy, "" if there is room for that."""
+    with contextlib.suppress(SwarmError, TimeoutError):  # the job is submitted all the same
+        if (room := opened.caches.room_for_copies()) is not None and room < ROOM_MIN_BYTES:
+            return f"results over {size_text(room)} may find no room for a second copy; see `swarm rm`"
+    return ""
 
 
 def _why_no_majority(opened: Mesh, local: list[bytes]) -> str:

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import io
 import tempfile
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import IO, TYPE_CHECKING
 
 from swarm.cli.jobs.terminal import write_stream
 from swarm.cli.shared import complain
@@ -36,6 +37,8 @@ def fetch_failed_files(
     from swarm.client.management.queries import asker, job_details, job_row
     from swarm.client.management.result_files import ResultFolder, writing_into
     from swarm.serialization.folders.directories import unpack_directory
+    from swarm.serialization.folders.snapshots import PiecesFile
+    from swarm.wire.snapshots import MAGIC
 
     row = job_row(asker(opened), identity)
     job = row["job"]
@@ -46,13 +49,20 @@ def fetch_failed_files(
     rows = job_details(asker(opened), job, task)["tasks_detail"] if left else []
     rows = [one for one in rows if one["task"] in left and one["state"] not in ("done", "running")]
     target = ResultFolder(Path(folder or "", f"swarm-{job}-failed"), complain)
-    for one in rows:
+    for one in list(rows):
         with (
-            writing_into(target.root, "--save"),
             tempfile.TemporaryDirectory(prefix="swarm-") as scratch,
             opened.caches.fetch(left[one["task"]], Path(scratch)).open("rb") as file,
         ):
-            unpack_directory(file, target.folder_of(one["task"], one["name"]))
+            source: IO[bytes] = file
+            if file.peek(len(MAGIC)).startswith(MAGIC):
+                snapshot = opened.caches.open_snapshot(file.read(), left[one["task"]].node)
+                if not snapshot.head.files_bytes:
+                    rows.remove(one)
+                    continue
+                source = io.BufferedReader(PiecesFile(snapshot.as_tar()))
+            with writing_into(target.root, "--save"):
+                unpack_directory(source, target.folder_of(one["task"], one["name"]))
     if rows:
         end = "failure" if row["state"] == "failed" else "stop"
         complain(f"the files that were written before the {end} are in {target.root}")
@@ -61,7 +71,6 @@ def fetch_failed_files(
 
 def _show_last_output(opened: Mesh, job: str) -> None:
     for one in opened.caches.printed(job).values():
-        with tempfile.TemporaryDirectory(prefix="swarm-") as scratch:
-            printed = opened.caches.fetch(one, Path(scratch)).read_bytes()
+        printed = opened.caches.read(one)
         complain(f"while it was being stopped, job {job} printed:")
         write_stream(2, printed.removesuffix(b"\n") + b"\n")

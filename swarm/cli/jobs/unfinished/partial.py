@@ -9,7 +9,6 @@ import contextlib
 import json
 import os
 import stat
-import tempfile
 from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, final
@@ -17,6 +16,8 @@ from typing import TYPE_CHECKING, Any, Final, final
 from swarm.cli.shared import complain
 from swarm.cli.text import counted
 from swarm.client.management.result_files import file_name, writing_into
+from swarm.client.management.results import open_snapshot
+from swarm.core.ids import JOB_ID_SIZE, parse_short
 from swarm.trees.changes import version_of
 from swarm.trees.staging import Staged
 from swarm.trees.walk import listed
@@ -24,7 +25,7 @@ from swarm.trees.writer import TreeWriter, is_equal
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
-    from swarm.trees.snapshots import SnapshotReader
+    from swarm.serialization.folders.snapshots import SnapshotReader
 
 _STATE: Final = ".swarm-partial"
 
@@ -42,25 +43,20 @@ def save_partial_files(opened: Mesh, job: str, task: dict[str, Any], folder: Pat
     Raises:
         SwarmError: its node cannot pack the files, or they cannot be fetched or saved.
     """
-    from swarm.trees.snapshots import SnapshotReader
-
-    copy = _Copy(job, folder)
-    with tempfile.TemporaryDirectory(prefix="swarm-") as scratch:
-        packed = opened.caches.fetch_snapshot(job, task["task"], copy.cursor(), Path(scratch), complain)
-        if packed is None:
-            return None
-        with packed.open("rb") as file:
-            snapshot = SnapshotReader(file)
-            if not snapshot.header["names"] and not copy.root.exists():
-                return None
-            with writing_into(copy.root, "--save"):
-                count = copy.update(snapshot, file_name(task["name"]))
+    copy, head = _Copy(job, folder), opened.caches.fetch_snapshot(job, task["task"], complain)
+    if not head:
+        return None
+    snapshot = open_snapshot(opened, parse_short(job, JOB_ID_SIZE), head)
+    if not (any([one.mode for one in snapshot.files]) or snapshot.note["skipped"] or copy.root.exists()):
+        return None
+    with writing_into(copy.root, "--save"):
+        count = copy.update(snapshot, file_name(task["name"]))
     complain(
         f"job {job} is still running, so its files in {copy.root} are partial "
         f"({counted(count, 'file')} new or changed); `swarm attach {job}` waits for it to end"
     )
-    if snapshot.header["open"]:
-        complain(f"it is still writing {listed(snapshot.header['open'])}")
+    if snapshot.note["open"]:
+        complain(f"it is still writing {listed(snapshot.note['open'])}")
     return copy.root
 
 
@@ -84,31 +80,45 @@ class _Copy:
     def __init__(self, job: str, folder: Path | None) -> None:
         self.root: Final = Path(folder or "", f"swarm-{job}-partial")
         self.saved: dict[str, tuple[str, str, str]] = {}
-        self._cursor = "0"
+        self._contents: dict[str, str] = {}  # what the node's version was, by the same names
         with contextlib.suppress(OSError, ValueError, TypeError):
-            cursor, rows = json.loads((self.root / _STATE).read_bytes())
+            contents, rows = json.loads((self.root / _STATE).read_bytes())
             self.saved = {name: (str(place), version, run) for name, place, version, run in rows}
-            self._cursor = str(cursor)
+            self._contents = dict(contents)
 
-    def cursor(self) -> str:
-        """Return what tells the node which files are here; if one is missing, all come again."""
-        present = {name: one for name, one in self.saved.items() if os.path.lexists(self.root / one[0])}
-        is_whole, self.saved = len(present) == len(self.saved), present
-        return self._cursor if is_whole and self._cursor.replace("-", "").isalnum() else "0"
+    def _stage(self, snapshot: SnapshotReader, top: str, staged: Staged) -> dict[str, str]:
+        """Fetch the files that have changed or are missing here; return what stands for each content."""
+        from swarm.client.errors import Refused
+
+        self.saved = {name: one for name, one in self.saved.items() if os.path.lexists(self.root / one[0])}
+        contents: dict[str, str] = {}
+        for file in [one for one in snapshot.files if one.mode]:
+            name = f"{top}/{file.name}"
+            contents[name] = f"{file.mode:o} {file.goal or file.digest}"
+            if name in self.saved and self._contents.get(name) == contents[name]:
+                self.saved[name] = (*self.saved[name][:2], snapshot.note["run"])
+                continue
+            try:
+                staged.add(name, file.mode, snapshot.content(file))
+            except Refused:  # a long download may outlast the snapshot
+                complain(f"{file.name!r} and newer files have changed or are out of reach; run this again")
+                break
+            if file.is_tail:
+                complain(f"{file.name!r} has only what the task has appended to your file")
+        return contents
 
     def update(self, snapshot: SnapshotReader, top: str) -> int:
         """Apply a snapshot below a subfolder, and return how many files have changed."""
-        header, count = snapshot.header, 0
-        run, names = header["cursor"].partition("-")[0], {f"{top}/{name}" for name in header["names"]}
+        note, run, count = snapshot.note, snapshot.note["run"], 0
+        names = {
+            f"{top}/{name}" for name in [one.name for one in snapshot.files if one.mode] + note["skipped"]
+        }
         own = {self.root / place: version for place, version, _ in self.saved.values()}
         writer = TreeWriter(
             self.root, lambda path: "was edited" * (own.get(path) != _version(path)), complain
         )
         with Staged(self.root) as staged:
-            for name, mode, is_tail, pieces in snapshot:
-                staged.add(f"{top}/{name}", mode, pieces)
-                if is_tail:
-                    complain(f"{name!r} has only what the task has appended to your file")
+            contents = self._stage(snapshot, top, staged)
             try:
                 # What an earlier attempt wrote stays: this one may not have come that far.
                 self.remove([name for name, one in self.saved.items() if one[2] == run and name not in names])
@@ -120,15 +130,15 @@ class _Copy:
                         is_own = False
                     if stat.S_ISDIR(status.st_mode):
                         place = writer.folder(name)
-                    elif is_own and name[len(top) + 1 :] in header["open"] and _is_shorter(path, place):
+                    elif is_own and name[len(top) + 1 :] in note["open"] and _is_shorter(path, place):
                         continue  # it is being written anew
                     elif not (is_own and is_equal(path, place)):
                         place, count = writer.put(path, name, "node"), count + 1
                     self.saved[name] = (place.relative_to(self.root).as_posix(), _version(place), run)
-                self._cursor = header["cursor"]
+                    self._contents[name] = contents[name]
             finally:
                 rows = [[name, *one] for name, one in self.saved.items()]
-                writer.overwrite(_STATE, [json.dumps([self._cursor, rows]).encode()])
+                writer.overwrite(_STATE, [json.dumps([self._contents, rows]).encode()])
         return count
 
     def remove(self, names: Iterable[str]) -> None:

@@ -1,4 +1,4 @@
-"""The checkpoints of a script: its state file or folder, with everything else that it has written.
+"""The checkpoints of a script: its state file or folder, with all else that it has written and printed.
 
 A script that resumes skips work, so the files of that work must return with the state. They are copied while
 the script stands still. The files of later calls of its pools must not be among them, since those calls take
@@ -8,7 +8,7 @@ effect again: a state is saved before the next commit of a call, or not at all.
 from __future__ import annotations
 
 import contextlib
-import io
+import math
 import os
 import select
 import shutil
@@ -17,7 +17,8 @@ import socket
 import stat
 import threading
 import time
-from collections.abc import Iterator
+import zlib
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Final, final
 
@@ -26,23 +27,27 @@ from swarm.exec.ipc.script_checkpoints import BEGIN, LINE_VARIABLE, checkpoint_f
 from swarm.exec.isolation.freezing import signal_trees
 from swarm.exec.isolation.usage import children_of, process_tree
 from swarm.exec.runtime import progress_reporting
-from swarm.exec.runtime.checkpointing import POLL_S, current_saving, given_checkpoint
+from swarm.exec.runtime.checkpointing import INTERVAL_MIN_S, POLL_S, given_checkpoint
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.unfinished import stopping
-from swarm.exec.runtime.unfinished.task_files import TaskFiles
+from swarm.exec.runtime.unfinished.snapshot_writer import CHUNK_BYTES, FileChanged
+from swarm.exec.runtime.unfinished.task_files import INTERVAL_S, PAUSE_FACTOR, TaskFiles
+from swarm.exec.runtime.unfinished.task_snapshots import Budget, mapped_in
 from swarm.exec.runtime.workspace.open_files import has_proc, open_in
+from swarm.serialization.folders.snapshots import SavedFile, files_of_zip
 from swarm.trees.changes import Version, version_of
 from swarm.trees.layout import from_result_name
-from swarm.trees.snapshots import SnapshotReader, pack_snapshot
 from swarm.trees.writer import TreeWriter, drafted
 from swarm.wire.live import WARNING
-from swarm.wire.task_checkpoints import CHECKPOINT_SIZE_MAX
+from swarm.wire.messages import ENCODING_RAW, ENCODING_SNAPSHOT
+from swarm.wire.snapshots import MAGIC
 from swarm.workspace.folder_orders import ORDERS
 
-_RAW_BYTES_MAX: Final = 16 * CHECKPOINT_SIZE_MAX
 _SQLITE_HEADER: Final = b"SQLite format 3\0"
-_PAUSE_FACTOR: Final = 20
-"""The script runs at least so many times as long as it stands still."""
+_FROZEN_BURST_S: Final = 10.0
+"""For so long the script may stand still before `PAUSE_FACTOR` applies."""
+_INTERVAL_SHARE: Final = 0.01
+"""Between two checkpoints lies this share of the attempt's age, from `INTERVAL_MIN_S` to `INTERVAL_S`."""
 
 
 @final
@@ -53,23 +58,41 @@ class ScriptCheckpoints:
         folder, path: where the script runs, and where its state is.
         files: what it writes.
         inherited: the last checkpoint of the job that this one retries, b"" for none.
+        is_command: it may be a shell, which opens the state anew for each line that it writes.
 
     Attributes:
         line, variables: the socket and the variables that the script inherits.
     """
 
-    def __init__(self, folder: Path, path: Path, files: TaskFiles, inherited: bytes) -> None:
-        self._path, self._files, self._saving = path, files, current_saving()
+    def __init__(
+        self, folder: Path, path: Path, files: TaskFiles, inherited: bytes, is_command: bool = False
+    ) -> None:
+        self._path, self._files, self._snapshots, self._is_command = path, files, files.snapshots, is_command
         self._data = given_checkpoint() or inherited
         if self._data:
-            _restore(self._data, folder)
+            self._resume(folder)
+        self._mapped: set[int] = set()
         self._own, self.line = socket.socketpair()
         self.variables = {LINE_VARIABLE: f"{self.line.fileno()}:{os.fstat(self.line.fileno()).st_ino}"}
         self._helpers, self._lock = children_of(os.getpid()), threading.Lock()
         self._settled = self._seen = self._version()  # the former is saved, or can be no more
         self._is_committing = self._was_cut = self._has_warned = False
-        self._due_at = 0.0
-        files.around_stop = self._around_stop
+        self._due_at = self._began_at = time.monotonic()
+        self._frozen_time = Budget(_FROZEN_BURST_S, 1 / PAUSE_FACTOR)
+        files.around_stop, files.due_at = self._around_stop, math.inf
+        if self._data and not given_checkpoint():  # only a cache has it so far
+            self._save()
+
+    def _resume(self, folder: Path) -> None:
+        if not self._data.startswith(MAGIC):
+            _restore(files_of_zip(self._data), folder)
+        elif snapshot := self._snapshots.resume(self._data, is_cached=not given_checkpoint()):
+            _restore([(one, snapshot.content(one)) for one in snapshot.files], folder)
+        else:
+            self._data = b""
+            progress_reporting.tell_stderr(
+                f"{WARNING}starting afresh, as no node in reach has all of the checkpoint"
+            )
 
     @contextlib.contextmanager
     def watching(self) -> Iterator[None]:
@@ -86,9 +109,15 @@ class ScriptCheckpoints:
         except AttemptFailed as error:
             status = error.failure.status  # what another signal has interrupted may be half written
             is_whole = status.isdecimal() or (stopping.is_requested[0] and status == "SIGINT")
-            if is_whole and not (self._is_committing or self._was_cut) and self._is_new():
+            if (
+                is_whole
+                and not (self._is_committing or self._was_cut)
+                and self._is_new()
+                and self._files.stdout.drain()
+            ):
                 self._save()
-            self._files.leave_bytes(self._data, RESUMABLE)
+            encoding = ENCODING_SNAPSHOT if self._data.startswith(MAGIC) else ENCODING_RAW
+            self._files.leave_bytes(self._data, RESUMABLE, encoding)
             raise
 
     def _run(self) -> None:
@@ -98,29 +127,50 @@ class ScriptCheckpoints:
             with self._lock:
                 self._is_committing &= word is None
                 if word == BEGIN:
+                    self._note_mappings()  # else a state that is settled here would later seem new
                     if self._is_due():
                         self._save_if_whole(may_wait=True)
                     self._settled, self._is_committing = self._version(), True
                     self._own.send(BEGIN)
                 elif not self._is_committing and time.monotonic() >= look_at:
                     if self._is_due():
-                        self._save_if_whole(may_wait=False)
-                    self._seen, look_at = self._version(), time.monotonic() + POLL_S
+                        self._save_if_whole(may_wait=bool(self._mapped))
+                    began_s = time.thread_time()
+                    self._note_mappings()
+                    self._seen = self._version()
+                    look_at = time.monotonic() + max(POLL_S, PAUSE_FACTOR * (time.thread_time() - began_s))
+
+    def _note_mappings(self) -> None:
+        inodes = {one.st_ino for one in checkpoint_files(self._path).values()}
+        if inodes - self._mapped:
+            self._mapped |= mapped_in(process_tree(os.getpid())[1:])
+        self._mapped &= inodes
 
     def _version(self) -> dict[Path, Version]:
-        return {path: version_of(status) for path, status in checkpoint_files(self._path).items()}
+        """A write through a memory map may leave the time as it is, so a checksum takes its place."""
+        return {
+            path: (one.st_ino, one.st_size, _checksum(path))
+            if one.st_ino in self._mapped
+            else version_of(one)
+            for path, one in checkpoint_files(self._path).items()
+        }
 
     def _is_new(self) -> bool:
         version = self._version()
         return version != self._settled and any([size for _, size, _ in version.values()])
 
     def _is_due(self) -> bool:
-        is_time = self._saving.is_due() and time.monotonic() >= self._due_at
+        is_time = (
+            time.monotonic() >= self._due_at
+            and self._frozen_time.is_left()
+            and self._snapshots.wear.is_left()
+        )
         return is_time and not stopping.is_requested[0] and self._is_new()
 
     def _needs_quiet(self) -> bool:
         """Return whether only a pause in its changes shows that the state is whole."""
-        return not self._is_database() and (self._path.is_dir() or not has_proc() or self._is_open())
+        is_unseen = self._is_command or bool(self._mapped) or self._path.is_dir() or not has_proc()
+        return not self._is_database() and (is_unseen or self._is_open())
 
     def _is_database(self) -> bool:
         """SQLite recovers from a copy at any moment, since its journal is among the written files."""
@@ -138,11 +188,13 @@ class ScriptCheckpoints:
         if may_wait and self._needs_quiet():
             self._seen = self._version()
             time.sleep(POLL_S)
-        began = time.monotonic()
-        with self._frozen():
-            if self._version() == self._seen or not self._needs_quiet():
+        with self._snapshots.lock, self._frozen():
+            began = time.monotonic()
+            if (self._version() == self._seen or not self._needs_quiet()) and self._files.stdout.drain():
                 self._save()
-                self._due_at = began + _PAUSE_FACTOR * (time.monotonic() - began)
+                pause_s = _INTERVAL_SHARE * (began - self._began_at)
+                self._due_at = time.monotonic() + min(max(pause_s, INTERVAL_MIN_S), INTERVAL_S)
+        self._frozen_time.spend(time.monotonic() - began)
 
     @contextlib.contextmanager
     def _around_stop(self) -> Iterator[None]:
@@ -159,50 +211,57 @@ class ScriptCheckpoints:
             signal_trees([], signal.SIGCONT, spared=self._helpers)
 
     def _save(self) -> None:
-        version, packed = self._version(), io.BytesIO()
+        version = self._version()
         try:
             with self._files.written() as files:
-                sizes = {name: one.status.st_size for name, one in files.items() if one is not None}
-                fits = sum(sizes.values()) <= _RAW_BYTES_MAX
-                if fits and (pack_snapshot(packed, files, {}, compresses=True) or version != self._version()):
-                    return
+                if version == self._version():  # a process may stop only after its system call
+                    state = {name for name, one in files.items() if one and one.path in version}
+                    self._data, self._settled = self._snapshots.take(files, None, state), version
+        except FileChanged:
+            pass  # likewise; the next look tries again
         except (AttemptFailed, OSError) as error:
+            self._snapshots.wear.spend(sum([size for _, size, _ in version.values()]))
             self._warn(error.failure.message if isinstance(error, AttemptFailed) else str(error))
-            return
-        self._settled = version
-        if fits and packed.tell() <= CHECKPOINT_SIZE_MAX:
-            self._data = packed.getvalue()
-            self._saving.send(self._data)
-        else:
-            self._warn(
-                f"with the other files that the script wrote it exceeds {CHECKPOINT_SIZE_MAX >> 20} MiB "
-                f"(the largest is {max(sizes, key=sizes.__getitem__)!r}); write temporary files to $TMPDIR"
-            )
 
     def _warn(self, why: str) -> None:
         if not self._has_warned:
             self._has_warned, name = True, self._path.name
             text = f"the checkpoint {name!r} is not saved, so a new attempt would repeat work: {why}"
-            progress_reporting.note(WARNING + text)
+            progress_reporting.tell_stderr(WARNING + text)
 
 
-def _restore(data: bytes, folder: Path) -> None:
+def _checksum(path: Path) -> int:
+    checksum = 0
+    with contextlib.suppress(OSError), path.open("rb") as file:
+        while data := file.read(CHUNK_BYTES):
+            checksum = zlib.crc32(data, checksum)
+    return checksum
+
+
+def _restore(files: Iterable[tuple[SavedFile, Iterator[bytes]]], folder: Path) -> None:
     top = next((one for one in folder.parents if (one.parent / ORDERS).is_dir()), folder)  # of a workspace
     writer = TreeWriter(top)
-    for given, mode, is_tail, pieces in SnapshotReader(io.BytesIO(data)):
+    for (given, mode, is_tail, _, mtime, _, _), pieces in files:
         name = given if top == folder else os.path.relpath(folder / from_result_name(given), top)
         place = writer.place(name)
         is_same = place.exists() and (place.lstat().st_mode, place.lstat().st_nlink) == (mode, 1)
         if is_tail or (is_same and stat.S_ISREG(mode) and mode & stat.S_IWUSR):  # an append stays one
             with place.open("ab" if is_tail else "wb") as file:
                 file.writelines(pieces)
-            continue
-        if place.is_symlink() or place.is_file():
-            place.unlink()
-        elif place.is_dir() and not stat.S_ISDIR(mode):
-            shutil.rmtree(place)
-        if stat.S_ISDIR(mode):
-            writer.folder(name)
-        elif mode:
-            with drafted(place, mode, pieces) as draft:
-                draft.replace(place)
+        else:
+            _replace(writer, name, mode, pieces)
+        if mtime and stat.S_ISREG(mode):
+            os.utime(place, (mtime, mtime))
+
+
+def _replace(writer: TreeWriter, name: str, mode: int, pieces: Iterator[bytes]) -> None:
+    place = writer.place(name)
+    if place.is_symlink() or place.is_file():
+        place.unlink()
+    elif place.is_dir() and not stat.S_ISDIR(mode):
+        shutil.rmtree(place)
+    if stat.S_ISDIR(mode):
+        writer.folder(name)
+    elif mode:
+        with drafted(place, mode, pieces) as draft:
+            draft.replace(place)

@@ -1,31 +1,45 @@
-"""Puts the files of a script or command into the node's cache: on request while it runs, and if it fails."""
+"""Keeps the files of a script or command: in snapshots while it runs, and in the node's cache if it fails."""
 
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import tempfile
 import threading
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import final
+from typing import TYPE_CHECKING, Final, final
 
 from swarm.exec.ipc.cached_files import FAILED, PRINTED, mark_used
-from swarm.exec.ipc.node_requests import ERROR, PACKING, answer_snapshot_request, take_snapshot_request
-from swarm.exec.ipc.store_quota import check_room
+from swarm.exec.ipc.node_requests import (
+    ERROR,
+    ONLY_STDOUT,
+    PACKING,
+    WITH_FILES,
+    answer_snapshot_request,
+    take_snapshot_request,
+)
 from swarm.exec.ipc.wheels import wheel_file
-from swarm.exec.isolation.usage import process_tree
 from swarm.exec.runtime.created_files import CreatedFiles
 from swarm.exec.runtime.data.task_data import OutputWriter
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.this_task import this_task
 from swarm.exec.runtime.unfinished import stopping
-from swarm.exec.runtime.workspace.open_files import open_in
+from swarm.exec.runtime.unfinished.stdout_file import StdoutFile
 from swarm.exec.runtime.workspace.program_files import TreeFiles
-from swarm.trees.changes import Written, version_of
-from swarm.trees.originals import digest_and_size
+from swarm.trees.changes import Version, Written, version_of
 from swarm.wire.facts import Output, digest_of
-from swarm.wire.messages import ENCODING_RAW
+from swarm.wire.messages import ENCODING_RAW, ENCODING_SNAPSHOT
+
+if TYPE_CHECKING:
+    from swarm.exec.runtime.unfinished.task_snapshots import TaskSnapshots
+
+INTERVAL_S: Final = 30.0
+"""Between the snapshots that nobody asks for. They store the files that have not changed for as long."""
+PAUSE_FACTOR: Final = 20
+"""A task runs at least so many times as long as its snapshots take."""
 
 
 @final
@@ -39,6 +53,8 @@ class TaskFiles:
     Attributes:
         around_stop: returns the block in which the task gets its signal.
         printed: the end of its standard output since then, which the node no longer logs.
+        stdout: all of it. If that is kept, the task's result is a snapshot.
+        due_at: the `time.monotonic` of the next snapshot that nobody asks for.
     """
 
     def __init__(self, created: CreatedFiles | TreeFiles, home: Path, store: Path) -> None:
@@ -46,9 +62,16 @@ class TaskFiles:
         self.around_stop: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext
         self._packer: threading.Thread | None = None
         self.printed = b""
-        self._run, self._serial = "", 0
-        self._seen: dict[str, tuple[object, int]] = {}
-        """The version of each file, and the serial number of the first snapshot that had it."""
+        self.stdout: Final = StdoutFile(home, store)
+        self.due_at = time.monotonic() + INTERVAL_S
+        self._settled: dict[str, Version] = {}
+
+    @functools.cached_property
+    def snapshots(self) -> TaskSnapshots:
+        """Takes its snapshots."""
+        from swarm.exec.runtime.unfinished.task_snapshots import TaskSnapshots  # the tasks of maps take none
+
+        return TaskSnapshots(self._store, self.stdout)
 
     @contextlib.contextmanager
     def kept_if_stopped(self, or_failed: bool) -> Iterator[None]:
@@ -61,7 +84,9 @@ class TaskFiles:
                     with contextlib.suppress(AttemptFailed, OSError, ValueError):  # the first failure matters
                         writer = OutputWriter(self._store, f".failed-{os.getpid()}")
                         self.leave(
-                            self._created.keep(0, "", writer, lambda *_: None), writer.path_of(0), FAILED
+                            self._created.keep(0, "", self._writer_for(writer), lambda *_: None),
+                            writer.path_of(0),
+                            FAILED,
                         )
                 self.leave_bytes(self.printed, PRINTED)
                 raise
@@ -70,24 +95,33 @@ class TaskFiles:
         self, index: int, label: str, writer: OutputWriter, stream: Callable[[int, bytes], None]
     ) -> Output:
         """Do `CreatedFiles.keep` for a task that has succeeded, but may be stopped before it can say so."""
-        output = self._created.keep(index, label, writer, stream)
+        output = self._created.keep(index, label, self._writer_for(writer), stream)
         if stopping.is_requested[0]:
             self.leave(output, writer.path_of(index), FAILED)
         return output
+
+    def _writer_for(self, plain: OutputWriter) -> OutputWriter:
+        if not self.stdout.is_kept:
+            return plain
+        from swarm.exec.runtime.unfinished.task_snapshots import SnapshotOutput  # likewise
+
+        return SnapshotOutput(self._store, self.snapshots)
 
     def leave(self, output: Output, path: Path | None, kind: str) -> None:
         """Move an object, inline or at a path, to where the task's client looks for that kind."""
         if output.size:
             path, task = path or self._store / f".failed-{os.getpid()}.0", this_task()
+            if output.encoding == ENCODING_SNAPSHOT:
+                self.snapshots.cache(output.data or b"")
             if output.data is not None:
                 path.write_bytes(output.data)
             mark_used(self._store, task.job, f"{output.digest.hex()}.{task.number}.{task.attempt}", kind)
             path.replace(self._store / wheel_file(output.digest))
 
-    def leave_bytes(self, data: bytes, kind: str) -> None:
+    def leave_bytes(self, data: bytes, kind: str, encoding: int = ENCODING_RAW) -> None:
         """Do :meth:`leave` for some bytes, if the disk takes them."""
         with contextlib.suppress(OSError):
-            self.leave(Output(digest_of(data), len(data), ENCODING_RAW, data), None, kind)
+            self.leave(Output(digest_of(data), len(data), encoding, data), None, kind)
 
     @contextlib.contextmanager
     def written(self) -> Iterator[dict[str, Written | None]]:
@@ -96,10 +130,14 @@ class TaskFiles:
             yield self._created.written(Path(tails))
 
     def serve(self) -> None:
-        """Begin a snapshot if the node asks for one."""
-        if not (self._packer and self._packer.is_alive()) and (request := take_snapshot_request(self._home)):
+        """Begin a snapshot if the node asks for one, or one is due."""
+        if self._packer and self._packer.is_alive():
+            return
+        request = take_snapshot_request(self._home)
+        if request or (self.stdout.is_kept and time.monotonic() >= self.due_at):
+            work = functools.partial(self._answer, *request) if request else self._store_settled
             with contextlib.suppress(RuntimeError):  # the task has used up the threads
-                (packer := threading.Thread(target=self._answer, args=request, daemon=True)).start()
+                (packer := threading.Thread(target=work, daemon=True)).start()
                 self._packer = packer
 
     def finish_serving(self) -> None:
@@ -107,40 +145,32 @@ class TaskFiles:
         if self._packer is not None:
             self._packer.join()
 
-    def _answer(self, token: str, cursor: str) -> None:
+    def _store_settled(self) -> None:
+        """Store files ahead of the result, which reports any error."""
+        began, snapshots = time.monotonic(), self.snapshots
+        with contextlib.suppress(AttemptFailed, OSError), snapshots.lock, self.written() as files:
+            before = time.time() - INTERVAL_S
+            settled = {
+                name: version_of(one.status)
+                for name, one in files.items()
+                if one and one.status.st_ctime < before
+            }
+            if settled != self._settled and snapshots.wear.is_left():
+                self._settled = settled
+                snapshots.take(files, skipped=files.keys() - settled.keys())
+        self.due_at = began + max(INTERVAL_S, PAUSE_FACTOR * (time.monotonic() - began))
+
+    def _answer(self, token: str, subject: str) -> None:
         answer_snapshot_request(self._home, token, PACKING)
-        packed = self._store / f".snapshot-{os.getpid()}.0"
+        answer = f"{ERROR}it runs a later release than this computer; upgrade swarm here"
         try:
-            digest, size = self._pack(cursor, packed)
-            mark_used(self._store, this_task().job, digest.hex())
-            packed.replace(self._store / wheel_file(digest))
-            answer = f"{digest.hex()}.{size}"
+            if subject in (WITH_FILES, ONLY_STDOUT):
+                listing = self.written() if subject == WITH_FILES else contextlib.nullcontext()
+                with self.snapshots.lock, listing as files:
+                    head = self.snapshots.take(files, token=token)
+                mark_used(self._store, this_task().job, (digest := digest_of(head)).hex())
+                (self._store / wheel_file(digest)).write_bytes(head)
+                answer = f"{digest.hex()}.{len(head)}"
         except (AttemptFailed, OSError) as error:
-            packed.unlink(missing_ok=True)
             answer = f"{ERROR}{error.failure.message if isinstance(error, AttemptFailed) else error}"
         answer_snapshot_request(self._home, token, answer)
-
-    def _pack(self, cursor: str, packed: Path) -> tuple[bytes, int]:
-        """Write what has changed since a cursor, ``RUN-SERIAL``; return its digest and size."""
-        from swarm.trees.snapshots import pack_snapshot  # few tasks are asked
-
-        self._run, self._serial = self._run or os.urandom(8).hex(), self._serial + 1
-        run, _, serial = cursor.partition("-")
-        since = int(serial) if run == self._run and serial.isdecimal() else 0
-        with self.written() as found, packed.open("w+b") as target:
-            files = {name: one for name, one in found.items() if one is not None}
-            held = open_in(process_tree(os.getpid())[1:], {})
-            unclosed = {name for name, one in files.items() if (one.status.st_dev, one.status.st_ino) in held}
-            before, self._seen = self._seen, {}
-            for name, one in files.items():
-                status = one.status
-                version = status.st_size if one.is_tail else (version_of(status), status.st_ctime_ns)
-                seen = ((version, name in unclosed), self._serial)
-                self._seen[name] = before[name] if before.get(name, [None])[0] == seen[0] else seen
-            changed = {name: one for name, one in files.items() if self._seen[name][1] > since}
-            check_room(self._store, sum([one.status.st_size for one in changed.values()]))
-            header = {"cursor": f"{self._run}-{self._serial}", "names": [*files], "open": sorted(unclosed)}
-            for name in pack_snapshot(target, changed, header, compresses=False):
-                del self._seen[name]
-            target.seek(0)
-            return digest_and_size(target)

@@ -1,0 +1,78 @@
+"""The standard output of a script or command is a result: every byte of the attempt that counted, once."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+import swarm
+from tests.e2e.test_files import job_in
+from tests.e2e.test_laptop_apart import write
+from tests.e2e.test_unfinished_files import PRELUDE, steps  # noqa: F401 - a fixture
+from tests.e2e.test_workspace import apart, laptop  # noqa: F401 - fixtures
+
+pytestmark = pytest.mark.slow
+
+TWICE = """
+is_first = not (mark := Path(os.environ["STEPS"], "ran")).exists()
+mark.touch()
+"""
+
+
+@pytest.mark.parametrize("code", [0, 1])
+def test_a_long_table_with_paths_arrives_whole(steps, code):  # noqa: F811
+    source = f"""
+here = os.getcwd()
+print("".join(f"{{n:0999}} {{here}}\\n" for n in range(18_000)), end="no newline")
+print("e" * 2_000_000, "the last error", file=sys.stderr)
+sys.exit({code})
+"""
+    write({"job.py": PRELUDE + source})
+    local = subprocess.run([sys.executable, "job.py"], capture_output=True, text=True, check=False).stdout
+    out, err = steps.run(*steps.submit, "job.py", code=code)
+    job = job_in(err[-2000:])
+    steps.run("results", job, "--save", "saved")
+    found = [out, steps.run("attach", job, code=code)[0], Path("saved/job.py/stdout").read_text()]
+    assert [one == local for one in found] == [True] * 3
+    assert "the last error" in err[-2000:]
+
+
+def test_attach_prints_what_a_running_command_has_printed_beyond_the_log(steps):  # noqa: F811
+    line = 'seq 400000; touch "$STEPS/ready"; while [ -e "$STEPS/ready" ]; do sleep 0.1; done; echo end'
+    job = steps.run(*steps.submit, "--detach", "--command", "--", "sh", "-c", line)[0].strip()
+    step, numbers = steps.reach("ready"), "".join(f"{n + 1}\n" for n in range(400_000))
+    with steps.start("attach", job) as process:
+        first = process.stdout.read(len(numbers))
+        step.unlink()
+        assert (first == numbers, process.stdout.read(), process.wait()) == (True, "end\n", 0)
+    with swarm.connect() as mesh:
+        assert len(mesh.get_job(job).results()[0].stdout) == len(numbers) + 4
+
+
+def test_a_restart_repeats_no_line(steps):  # noqa: F811
+    write({"job.py": PRELUDE + TWICE + "print('a'); is_first and sys.exit(3); print('b')"})
+    assert steps.run(*steps.submit, "--retries", "1", "job.py")[0] == "a\nb\n"
+    assert not list(Path().glob("swarm-*"))
+
+
+def test_output_that_differs_after_a_restart_is_saved_and_a_file_is_rewritten(steps, tmp_path):  # noqa: F811
+    write({"job.py": PRELUDE + TWICE + "print('a'); print('is first:', is_first); sys.exit(is_first)"})
+    words, accepted = [*steps.submit, "--no-stdin", "--retries", "1", "job.py"], "a\nis first: False\n"
+    out, err = steps.run(*words)
+    saved = Path(f"swarm-{job_in(err)}-stdout")
+    assert (out, saved.read_text()) == ("a\nis first: True\nis first: False\n", accepted)
+    assert saved.name in err
+    (tmp_path / "ran").unlink()
+    with (tmp_path / "table").open("a") as table:
+        print("earlier", file=table, flush=True)
+        subprocess.run([sys.executable, "-m", "swarm", *words], stdout=table, check=True)
+    assert (tmp_path / "table").read_text() == "earlier\n" + accepted
+
+
+def test_a_command_resumes_with_its_output_and_files(steps):  # noqa: F811
+    line = "if [ -e s/state ]; then cat made; else echo one; echo two > made; echo > s/state; exit 3; fi"
+    words = ("--detach", "--checkpoint", "s/state", "--retries", "1", "--command", "--", "sh", "-c", line)
+    assert steps.run("attach", steps.run("submit", *words)[0].strip())[0] == "one\ntwo\n"
