@@ -89,6 +89,8 @@ class EndedTasks:
         }
         # Listed after the states, so each task that is done has its results; a retry adds the earlier job's.
         for results in list_results(self._opened, self.job, self.state == "done", complain)[1]:
+            if results[0].pieces and not is_over:
+                return {}  # likewise that of a single command
             ended[results[0].order] = ("done", results)
             self.names[results[0].order] = results[0].name
         return ended

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import time
 from pathlib import Path
 from typing import Final
 
@@ -15,6 +16,8 @@ SCRATCH_VARIABLE: Final = "SWARM_SCRIPT_SCRATCH"
 """Tells a script the scratch folder of its executor."""
 _STOP: Final = ".swarm-stop"
 _SNAPSHOT: Final = ".swarm-snapshot"
+_OFFER_S: Final = 0.5
+"""An executor looks for requests about three times a second."""
 WITH_FILES: Final = "files"
 ONLY_STDOUT: Final = "stdout"
 """The subjects of a request for a snapshot."""
@@ -37,11 +40,18 @@ def is_stop_announced(home: Path) -> bool:
 
 
 def request_snapshot(home: Path, token: str, subject: str) -> str:
-    """On the node: ask for a snapshot; the answer is "" until the executor has seen that."""
-    if not (answer := _read(home / f"{_SNAPSHOT}-{token}")):
+    """On the node: ask for a snapshot; the answer is "" until the executor has seen that. It blocks.
+
+    A request that is not taken soon is withdrawn, since its task may just have ended.
+    """
+    request, answer = home / _SNAPSHOT, home / f"{_SNAPSHOT}-{token}"
+    if not _read(answer):
         with contextlib.suppress(OSError):  # one request at a time
-            (home / _SNAPSHOT).symlink_to(f"{token}.{subject}")
-    return answer
+            request.symlink_to(f"{token}.{subject}")
+            give_up_at = time.monotonic() + _OFFER_S
+            while _read(request).startswith(token):
+                request.unlink() if time.monotonic() > give_up_at else time.sleep(_OFFER_S / 20)
+    return _read(answer)
 
 
 def take_snapshot_request(home: Path) -> tuple[str, str] | None:

@@ -48,14 +48,17 @@ class ScriptOutput:
 
     Args:
         opened, job, terminal: the mesh, the job, and where to print.
-        is_new: the job is followed from its start, so the first row is of the right attempt.
+        is_new: the job is followed from its start, so the log has dropped nothing yet.
+        attempts: how many it has had. Of several, the log does not say which one runs.
     """
 
-    def __init__(self, opened: Mesh, job: bytes, terminal: Terminal, is_new: bool = True) -> None:
+    def __init__(
+        self, opened: Mesh, job: bytes, terminal: Terminal, is_new: bool = True, attempts: int = 0
+    ) -> None:
         self._opened, self._job, self._terminal = opened, job, terminal
         self._printed = tempfile.SpooledTemporaryFile(_MEMORY_BYTES)  # noqa: SIM115 - it goes with this
         weakref.finalize(self, self._printed.close)
-        self._attempt, self._is_behind = None if is_new else 0, not is_new
+        self._attempt, self._is_behind = None if attempts <= 1 else 0, not is_new
         self._size = self._void_bytes = 0  # the latter were printed, and then contradicted
         self._ask_at, self._began_at = 0.0, _end_of_stdout()
         self._is_whole: bool | None = None
