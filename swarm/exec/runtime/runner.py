@@ -18,12 +18,14 @@ import time
 from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
 from swarm.core.errors import DecodeError
 from swarm.exec.ipc.outbox import UNCOUNTED, Outbox, RawStreams, TaskStream, TaskText, offer_stack
 from swarm.exec.ipc.permits import Permits
+from swarm.exec.ipc.submitter import submitter
 from swarm.exec.ipc.variables import TRUSTED_KEYS_VARIABLE
 from swarm.exec.ipc.withdrawal import begin_command
 from swarm.exec.isolation import priority
@@ -55,6 +57,7 @@ from swarm.wire.executor_frames import (
     CPU_SHARE,
     DECLINED,
     DONE,
+    EVIDENCE,
     FAILED,
     LEFT,
     READY,
@@ -420,6 +423,11 @@ class Runner:
                 from swarm.exec.runtime.calls.comparisons import run_comparison  # few jobs have any
 
                 outputs = run_comparison(payload, inputs, folder)
+            elif kind == KIND_PROGRAM and submitter().is_reviewed:
+                from swarm.exec.runtime.evidence import run_with_evidence  # only maps need it
+
+                command = partial(run_program, payload, inputs, output_count, folder, writer, settle=settle)
+                outputs = run_with_evidence(command, writer, self._say, self._tell_evidence)
             elif kind == KIND_PROGRAM:
                 outputs = run_program(payload, inputs, output_count, folder, writer, self._say, settle)
             elif kind == KIND_FOREIGN:
@@ -441,6 +449,9 @@ class Runner:
         finally:
             remove_folder(folder)
         return self._outputs_of_other(frame, inputs, settle)
+
+    def _tell_evidence(self, evidence: bytes) -> None:
+        self._outbox.put(pack_executor_frame([EVIDENCE, self._outbox.handle, evidence]))
 
     def _tell_cpu_share(self, share: float, ran_s: float) -> None:
         self._outbox.put(pack_executor_frame([CPU_SHARE, self._outbox.handle, share, ran_s]))

@@ -250,7 +250,7 @@ class Review:
             is_contradicted = count == _CONTRADICTED or doubt in extra or run.status != winner.status
             _put(self._confirmed, doubt, _CONTRADICTED if is_contradicted else count + may_confirm)
         lasting = [one for one in run.evidence.doubts if not (one.build or one.missing)]
-        for name in [one.missing for one in extra if one.missing and not winner.evidence.unstarted]:
+        for name in () if winner.evidence.unstarted or winner.status else run.evidence.unstarted:
             _put(self._found, name.rpartition("/")[2], True)
         if extra or (run.completion.failure is not None and not winner.status):
             what = extra[0].text if extra else run.status

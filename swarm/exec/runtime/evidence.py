@@ -13,6 +13,8 @@ from swarm.core.comparison import sample_step, text_of
 from swarm.core.ids import NODE_ID_SIZE, parse_short
 from swarm.exec.ipc.submitter import is_home, locale_text, submitter
 from swarm.exec.runtime.data.task_data import OutputWriter
+from swarm.exec.runtime.failures import AttemptFailed
+from swarm.exec.runtime.programs import Stream, current_tree, last_trace
 from swarm.exec.runtime.start_errors import own_architecture
 from swarm.exec.runtime.this_task import this_task
 from swarm.trees.originals import DELETED, read_originals
@@ -40,6 +42,30 @@ _FIRST_WORDS: Final = re.compile(rb"(?:[\s,;]{0,16}[^\s,;]{0,40}){0,16}")
 _FLOAT: Final = re.compile(rb"-?\d{1,20}\.\d+(?:[eE][-+]?\d+)?")
 
 _sampled: Final[Counter[object]] = Counter()
+
+
+def run_with_evidence(
+    run: Callable[[Stream], list[Output]], writer: OutputWriter, stream: Stream, tell: Callable[[bytes], None]
+) -> list[Output]:
+    """Run a command, and `tell` its evidence if it was traced. Returns and raises as `run`."""
+    printed, has_workspace = bytearray(), current_tree() is not None
+
+    def noting(number: int, data: bytes) -> None:
+        if number == 1 and len(printed) < READ_BYTES:  # a command that has failed streams its result
+            printed.extend(data)
+        stream(number, data)
+
+    last_trace[0] = Trace()
+    try:
+        outputs = run(noting)
+    except AttemptFailed as error:
+        # A failure with a type is swarm's own, such as a file that cannot arrive.
+        if last_trace[0].is_complete and not error.failure.type_name:
+            tell(evidence_of(last_trace[0], has_workspace, lambda: {"": excerpt(io.BytesIO(printed))}))
+        raise
+    if last_trace[0].is_complete:
+        tell(evidence_of(last_trace[0], has_workspace, lambda: sample_of(outputs, writer)))
+    return outputs
 
 
 def evidence_of(trace: Trace, has_workspace: bool, sample: Callable[[], Sample]) -> bytes:

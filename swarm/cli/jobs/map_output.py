@@ -1,0 +1,59 @@
+"""What the tasks of a map print outside their results, shown once although a task may run several times."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final, final
+
+if TYPE_CHECKING:
+    from swarm.cli.jobs.follow import OutputTaker
+    from swarm.client.jobs.job import ClientJob
+
+ERRORS_BYTES_MAX: Final = 16 * 1024
+TASKS_MAX: Final = 1024
+"""So much standard error is remembered, of so many tasks."""
+
+
+@final
+class MapOutput:
+    """Keeps the standard output of failed attempts, and drops standard error that repeats an earlier attempt.
+
+    Args:
+        show: takes the rest.
+    """
+
+    def __init__(self, show: OutputTaker) -> None:
+        self._show = show
+        self._stdout: dict[int, dict[int, bytearray]] = {}
+        self._errors: dict[int, dict[int, bytearray]] = {}
+
+    def take(self, task: int, attempt: int, stream: int, data: bytes) -> None:
+        """Take new output."""
+        if task >= 0 and stream == 1:
+            self._stdout.setdefault(task, {}).setdefault(attempt, bytearray()).extend(data)
+        elif data := self._new_part(task, attempt, data) if task >= 0 and stream == 2 else data:
+            self._show(task, attempt, stream, data)
+
+    def take_stdout(self, job: ClientJob, task: int) -> bytes:
+        """Forget the standard output of a task that has ended; return it if the task has failed."""
+        return bytes(self._stdout.pop(task, {}).get(job.failed_attempt(task), b""))
+
+    def finish(self, job: ClientJob, write: Callable[[int, bytes], None]) -> None:
+        """Write the standard output of all failed tasks, in their order."""
+        for task in sorted(self._stdout):
+            write(1, self.take_stdout(job, task))
+
+    def _new_part(self, task: int, attempt: int, data: bytes) -> bytes:
+        attempts = self._errors.setdefault(task, {})
+        if len(self._errors) > TASKS_MAX:
+            del self._errors[next(iter(self._errors))]
+        own = attempts.setdefault(attempt, bytearray())
+        if (before := len(own)) >= ERRORS_BYTES_MAX:
+            return data
+        own.extend(data)
+        pairs = [[bytes(own), bytes(other)] for other in attempts.values() if other is not own]
+        same = max([len(os.path.commonprefix(pair)) for pair in pairs], default=0)  # noqa: RUF071 - no paths
+        if same < before:
+            return data
+        return b"" if same == len(own) else bytes(own[own.rfind(b"\n", 0, same) + 1 :])
