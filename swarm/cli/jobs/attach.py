@@ -85,7 +85,7 @@ def attach_command(
             delivery.keep_up(opened, job)
 
         try:
-            job = follow_job(opened, details["job"], take, step, stdout)
+            job = follow_job(opened, details["job"], take, step, stdout, "is_map" in details)
         finally:
             terminal.finish()
         delivery.lost += stdout is not None and not stdout.finish(delivery.save)

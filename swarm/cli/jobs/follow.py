@@ -8,6 +8,7 @@ from functools import partial
 from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING, Final, TypeAlias, final
 
+from swarm.cli.jobs.map_output import MapOutput
 from swarm.cli.shared import complain
 from swarm.client.management.queries import ASK_TIMEOUT_S
 
@@ -35,6 +36,9 @@ class Follower:
         on_output: takes what its tasks print.
         on_step: called after each change of the job, and several times a second.
         stdout: takes standard output in place of `on_output`.
+
+    Attributes:
+        map_output: stands before `on_output` if the job is a map.
     """
 
     def __init__(
@@ -45,7 +49,8 @@ class Follower:
         stdout: ScriptOutput | None = None,
     ) -> None:
         self._job = job
-        self._on_output = on_output
+        self.map_output: Final = MapOutput(job, on_output)
+        self._on_output: OutputTaker = self.map_output.take if job.is_map() else on_output
         self._on_step = on_step
         self._stdout = stdout
         self._events: SimpleQueue[Callable[[], None] | None] = SimpleQueue()
@@ -85,6 +90,7 @@ class Follower:
                     self._on_step(self._job)
                 if self._stdout is not None and not self._job.is_finished():
                     self._stdout.catch_up()
+            self.map_output.finish()
             if self._job.error is not None:
                 raise self._job.error
 
@@ -111,6 +117,7 @@ def follow_job(
     on_output: OutputTaker,
     on_step: Callable[[ClientJob], None] | None = None,
     stdout: ScriptOutput | None = None,
+    is_map: bool = False,
 ) -> ClientJob:
     """Follow a job that another command submitted, from its first output, and return it as it ended.
 
@@ -118,11 +125,12 @@ def follow_job(
         opened: the mesh.
         identity: the whole id of the job.
         on_output, on_step, stdout: see :class:`Follower`.
+        is_map: show only once what several runs of a task have printed.
 
     Raises:
         SwarmError: nobody answers any more.
     """
-    return follow_jobs(opened, {identity: on_output}, on_step, stdout)[0]
+    return follow_jobs(opened, {identity: on_output}, on_step, stdout, is_map)[0]
 
 
 def follow_jobs(
@@ -130,12 +138,15 @@ def follow_jobs(
     takers: dict[str, OutputTaker],
     on_step: Callable[[ClientJob], None] | None = None,
     stdout: ScriptOutput | None = None,
+    is_map: bool = False,
 ) -> list[ClientJob]:
     """Do as :func:`follow_job` does for several jobs at once, given by id with what takes their output."""
     from swarm.client.jobs.job import ClientJob
     from swarm.core.ids import JOB_ID_SIZE, parse_short
 
-    jobs = [ClientJob(parse_short(identity, JOB_ID_SIZE), {}, opened) for identity in takers]
+    jobs = [
+        ClientJob(parse_short(identity, JOB_ID_SIZE), {"in_order": is_map}, opened) for identity in takers
+    ]
 
     def step(job: ClientJob) -> None:
         for other in followers:

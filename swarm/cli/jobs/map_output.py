@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable
 from typing import TYPE_CHECKING, Final, final
 
 if TYPE_CHECKING:
@@ -20,11 +19,12 @@ class MapOutput:
     """Keeps the standard output of failed attempts, and drops standard error that repeats an earlier attempt.
 
     Args:
+        job: the map.
         show: takes the rest.
     """
 
-    def __init__(self, show: OutputTaker) -> None:
-        self._show = show
+    def __init__(self, job: ClientJob, show: OutputTaker) -> None:
+        self._job, self._show = job, show
         self._stdout: dict[int, dict[int, bytearray]] = {}
         self._errors: dict[int, dict[int, bytearray]] = {}
 
@@ -35,14 +35,14 @@ class MapOutput:
         elif data := self._new_part(task, attempt, data) if task >= 0 and stream == 2 else data:
             self._show(task, attempt, stream, data)
 
-    def take_stdout(self, job: ClientJob, task: int) -> bytes:
+    def take_stdout(self, task: int) -> bytes:
         """Forget the standard output of a task that has ended; return it if the task has failed."""
-        return bytes(self._stdout.pop(task, {}).get(job.failed_attempt(task), b""))
+        return bytes(self._stdout.pop(task, {}).get(self._job.failed_attempt(task), b""))
 
-    def finish(self, job: ClientJob, write: Callable[[int, bytes], None]) -> None:
-        """Write the standard output of all failed tasks, in their order."""
+    def finish(self) -> None:
+        """Show the remaining standard output of failed tasks, in their order."""
         for task in sorted(self._stdout):
-            write(1, self.take_stdout(job, task))
+            self._show(task, 0, 1, self.take_stdout(task))
 
     def _new_part(self, task: int, attempt: int, data: bytes) -> bytes:
         attempts = self._errors.setdefault(task, {})

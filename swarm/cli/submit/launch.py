@@ -222,7 +222,7 @@ def _run(opened: Mesh, job: ClientJob, work: Work, delivery: Delivery, shows_out
         if work.is_script:
             restarts.look(job)
         errors.release(time.monotonic())
-        in_order.step(follower.drain)
+        in_order.step(follower)
         terminal.show_progress(job)
         delivery.keep_up(opened, job)
 
@@ -231,7 +231,7 @@ def _run(opened: Mesh, job: ClientJob, work: Work, delivery: Delivery, shows_out
     terminal = Terminal(lambda task: printable(job.task_name(task)), labelled, delivery.as_json)
     delivery.printed = in_order = _InOrder(work, job, ordered, terminal, shows_output)
     restarts = Restarts(asker(opened), terminal.write)
-    show = in_order.take if ordered else terminal.take
+    show = terminal.take
     errors = RepeatedErrors(show, job.task_name, job.table.bare.has_failed)
     is_kept = shows_output and PAYLOAD_KEY in job.meta
     stdout = ScriptOutput(opened, job.job, terminal, is_new=not job.is_named) if is_kept else None
@@ -313,37 +313,27 @@ class _InOrder:
         self._next = next(self._waiting, None)
         self._terminal = terminal
         self._shows_output = shows_output
-        self._of_failed: dict[int, tuple[int, bytearray]] = {}
 
     def __contains__(self, task: object) -> bool:
         if not isinstance(task, int) or (self._next is not None and task >= self._next[1]):
             return False
         return task in self._tasks and not self._job.table.bare.has_failed(task)
 
-    def take(self, task: int, attempt: int, stream: int, data: bytes) -> None:
-        """Take output that is no result: standard error, and the standard output of a failed attempt."""
-        if stream != 1:
-            self._terminal.take(task, attempt, stream, data)
-            return
-        if task not in self._of_failed or self._of_failed[task][0] != attempt:
-            self._of_failed[task] = (attempt, bytearray())
-        self._of_failed[task][1].extend(data)
-
-    def step(self, drain: Callable[[], None]) -> None:
-        """Print what is due; `drain` hands on the output that came just before a task's failure."""
+    def step(self, follower: Follower) -> None:
+        """Print what is due."""
         job = self._job
         while self._next is not None and job.table.bare.has_failed(self._next[1]) is not None:
             (position, task), self._next = self._next, next(self._waiting, None)
             outcome = job.table.bare.take(task)
             if not isinstance(outcome, Exception):
-                self._of_failed.pop(task, None)
+                follower.map_output.take_stdout(task)
                 data = job.fetch_blocking(task, 0, None) if outcome.data is None else outcome.data
                 self._terminal.write(1, data)
                 if self._on_stdout is not None:
                     self._on_stdout(position, data)
                 continue
-            drain()
-            data = bytes(self._of_failed.pop(task, (0, b""))[1])
+            follower.drain()  # the output that came just before the failure
+            data = follower.map_output.take_stdout(task)
             self._terminal.write(1, data)
             told = _PRINTED.search(str(outcome).partition("\n")[0])
             if told and len(data) < int(told[1]) and self._shows_output:

@@ -175,6 +175,7 @@ class ClientJob(FutureSource):
         self._owner = owner
         self._is_ended = False
         self._is_whole_coming = False
+        self._failed_on: dict[int, tuple[int, bytes]] = {}
         self._printed: dict[tuple[int, int, int, bytes], Printed] = {}
         self._is_asking = False
 
@@ -361,6 +362,16 @@ class ClientJob(FutureSource):
             self.end(TaskCancelled("the job is done and this result is not kept any more"))
         self.notify()
 
+    def is_map(self) -> bool:
+        """Return whether it was submitted as by `swarm map`."""
+        return self.meta.get("in_order") is True and self.meta.get("session") is not True
+
+    def failed_attempt(self, task: int) -> int:
+        """Return the attempt whose standard output is that of a map's failed task, 0 for none."""
+        last, node = self._failed_on.get(task, (0, b""))
+        keys = [(task, attempt, 1, one) for attempt in range(last, 0, -1) for one in (node, b"")]
+        return next((key[1] for key in keys if key in self._printed), 0)
+
     def on_left_out(self, rows: list[object]) -> None:
         """Take which nodes cannot run tasks of the job; DecodeError if a row is malformed."""
         self.standstill.python = ""
@@ -461,6 +472,8 @@ class ClientJob(FutureSource):
         task, failure = completion.task, completion.failure
         if failure is None:
             raise DecodeError(f"the outputs of task {task} are no array")
+        if self.is_map():
+            self._failed_on[task] = (completion.attempt, completion.node)
         self._fail_task(task, error_of(failure, self.task_name(task), self._owner.node_name(completion.node)))
 
     def _fail_task(self, task: int, error: SwarmError, *others: Output) -> None:

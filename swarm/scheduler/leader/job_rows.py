@@ -25,7 +25,17 @@ from swarm.wire.messages import AUXILIARY, KIND_PROGRAM, KIND_SCRIPT
 from swarm.wire.processes import META_KEY
 from swarm.wire.snapshots import PAYLOAD_KEY
 
-LASTING: Final = ("wall_s", "submitted_at", "ended_at", "sessions", "restarts", "resumes", "usage", "calls")
+LASTING: Final = (
+    "wall_s",
+    "submitted_at",
+    "ended_at",
+    "sessions",
+    "restarts",
+    "resumes",
+    "usage",
+    "calls",
+    "is_map",
+)
 """The fields that only the leader that ended a job knows. They travel with its end and into its tombstone."""
 UPLOAD_S_MAX: Final = 3600.0
 """A job that seems to have taken longer to reach the leader has met a wrong clock."""
@@ -42,6 +52,8 @@ def row_of(job: Job, records: JobRecords, now: float) -> dict[str, object]:
         row["parent"], row["is_session"] = short(parent), job.is_session
         if job.meta.get(AUXILIARY) is True:
             row["is_auxiliary"] = True
+    if job.is_map():
+        row["is_map"] = True
     if is_script(job):
         row["script"] = path[:1000] if isinstance(path, str) else ""
         restarts = restarts_of(records.facts_of(job.job).of_task(job.task_count - 1))
