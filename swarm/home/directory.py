@@ -64,6 +64,7 @@ class Home:
         handled: for which tasks the commands of `swarm results --exec` have run.
         saved: which results were appended to files, or saved as outputs.
         destinations: where the results of jobs that were submitted from here belong.
+        submissions: the command lines of those jobs.
         requests: how services and schedules were started from here.
         signing: JSON {key}, the file that `swarm key sign-with` has chosen.
         marcopolo_secret: what tokens of MarcoPolo's local port are made with, when that is served.
@@ -93,6 +94,7 @@ class Home:
         self.handled: Final = root / "handled"
         self.saved: Final = root / "saved.db"
         self.destinations: Final = root / "destinations"
+        self.submissions: Final = root / "submissions"
         self.requests: Final = root / "requests"
         self.signing: Final = root / "signing.json"
         self.marcopolo_secret: Final = root / "marcopolo.secret"

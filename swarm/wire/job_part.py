@@ -42,7 +42,7 @@ from swarm.wire.checkpoint import Checkpoint, checkpoint_untrusted
 from swarm.wire.codec import Body, pack, split_rows, unpack_untrusted
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.levels import LEVEL_0_1, LEVEL_0_2, LEVEL_TAG
-from swarm.wire.messages import KIND_DATA, KIND_FOREIGN, KIND_GROUP, KIND_PYTHON
+from swarm.wire.messages import KIND_DATA, KIND_FOREIGN, KIND_GROUP, KIND_PROGRAM, KIND_PYTHON
 from swarm.wire.validation import VALIDATION_TAG, Validation, validation_untrusted
 
 FORMAT: Final = 1
@@ -56,6 +56,10 @@ AVOID: Final = "avoid"
 """In the meta of part 0: the ids of the nodes on the submitter's machine, if others are preferred."""
 HOME: Final = "home"
 """Likewise the ids of those nodes, if the submitter waits for the job."""
+RECORD: Final = "record"
+"""In a program's payload: its last output says what it has used (`swarm.exec.runtime.reuse.task_record`).
+It is the last key, so a leader need not decode the payload."""
+_RECORD_ENDING: Final = pack({RECORD: True})[1:]
 TASKS_MAX: Final = 2_000_000
 """Of a job at a time; a session goes on beyond that as its checkpoints forget tasks."""
 
@@ -421,6 +425,16 @@ def digest_of_task(spec: TaskSpec) -> bytes:
         wishes.append(list(options.validation.fields()))
     what: list[object] = [spec.kind, spec.name, spec.function, spec.payload, spec.inputs, spec.output_count]
     return digest_of(pack([*what, *wishes]))
+
+
+def has_record(spec: TaskSpec) -> bool:
+    """Return whether the last output of a task is its `RECORD`, which differs from node to node."""
+    return spec.kind == KIND_PROGRAM and spec.payload.endswith(_RECORD_ENDING)
+
+
+def without_record(spec: TaskSpec, outputs: list[Output]) -> list[Output]:
+    """Return the results among the outputs of a task."""
+    return outputs[:-1] if has_record(spec) else outputs
 
 
 def data_payload(output: Output) -> bytes:

@@ -68,13 +68,13 @@ def test_map_prints_in_input_order_and_goes_on_past_a_failure(laptop):
     assert err == "a b | note\n$(id); x | note\nü | note\n"
 
 
-def test_an_error_of_every_task_is_printed_once_and_no_retry_is_advised(laptop):
+def test_an_error_of_every_task_is_printed_once_and_only_an_update_is_advised(laptop):
     script = 'echo "broken: $(pwd)/a, line 2: item $0" >&2; exit 3'
     _, err = laptop.run("map", "--range", "1-4", "--", "sh", "-c", script, "{}", code=1)
     assert (err.count("| broken"), err.count("exited with 3")) == (1, 1)
     assert "repeated 3 times" in err
     assert "'2', '3', '4'" in err
-    assert "swarm retry" not in err
+    assert err.count("swarm retry") == err.splitlines()[-1].count("swarm retry --update") == 1
 
 
 def test_a_plain_script_is_submitted_without_loading_what_others_need(laptop):

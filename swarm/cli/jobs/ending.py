@@ -10,6 +10,7 @@ import click
 from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.detached.destinations import remember_destination
 from swarm.cli.jobs.detached.missed_data import report_missed
+from swarm.cli.jobs.retrying.submissions import submission_of
 from swarm.cli.jobs.unfinished.failed import save_failed_files
 from swarm.cli.jobs.unfinished.partial import drop_partial_files
 from swarm.cli.shared import complain, print_json, to_json
@@ -122,6 +123,10 @@ def show_end(
             complain("this work was submitted with the same --id before, and has not run again")
         elif line := job_usage_line(row | ({"wall_s": time.monotonic() - started} if started else {})):
             complain(line)
+        if (failed or missed) and submission_of(name):
+            complain(
+                f"after a fix, `swarm retry --update {name}` goes on, and reuses the work that still counts"
+            )
     return 0 if job.state == "done" and not (failed or delivery.lost or missed) else 1
 
 

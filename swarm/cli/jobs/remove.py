@@ -6,6 +6,7 @@ from pathlib import Path
 
 import click
 
+from swarm.cli.jobs.retrying.submissions import forget_submission
 from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json
 from swarm.client.management.control import remove_jobs
 
@@ -22,6 +23,8 @@ def rm_command(identities: tuple[str, ...], home: Path | None, mesh: str, as_jso
     """
     with connect(home, mesh, "swarm rm") as opened:
         removed = remove_jobs(opened, identities, lambda error: complain(str(error)))
+    for job in removed:
+        forget_submission(job)
     if as_json:
         print_json({"removed": removed})
     else:

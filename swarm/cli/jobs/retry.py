@@ -2,117 +2,199 @@
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
 from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.detached.destinations import remember_destination, restore_destination
+from swarm.cli.jobs.detached.missed_data import allows_missing
 from swarm.cli.jobs.ending import show_detached, show_end
 from swarm.cli.jobs.follow import Follower
+from swarm.cli.jobs.retrying.submissions import remember_submission, submission_of
 from swarm.cli.jobs.save_options import keep_newer_option, out_dir_option, save_options
 from swarm.cli.jobs.terminal import Terminal
-from swarm.cli.shared import complain, connect, json_option, mesh_options, wait_option
+from swarm.cli.shared import Duration, complain, connect, json_option, mesh_options, size_option, wait_option
 from swarm.cli.text import counted, printable
+from swarm.client.errors import Refused
 from swarm.client.management.control import retry_job
+from swarm.client.management.queries import asker, job_row
+from swarm.core.errors import SwarmError
+from swarm.core.ids import JOB_ID_SIZE, parse_short, short
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
+    from swarm.client.mesh import Mesh
+
+_NAMES_MAX: Final = 5
+_LIMITS: Final = {
+    "timeout": ("timeout_s", "timeout_s"),
+    "memory": ("memory", "memory_bytes"),
+    "disk": ("disk", "disk_bytes"),
+    "cpus": ("cpus", "cpus"),
+    "retries": ("retries", "retries"),
+}
+"""For each option, the keyword of `make_options` and the field of `TaskOptions`."""
 
 
 @click.command("retry")
 @click.argument("identity", metavar="ID")
+@click.option("--update", is_flag=True, help="Use the script and the folder as they are now.")
+@click.option(
+    "--with", "shared", multiple=True, metavar="FILE", help="With --update: also send this. Repeatable."
+)
+@click.option(
+    "--env", multiple=True, metavar="KEY[=VALUE]", help="With --update: set a variable. Repeatable."
+)
+@click.option("--timeout", type=Duration(), help="New time limit per task, e.g. 90s or 1h30m.")
+@size_option("--memory", "New memory limit per task, e.g. 500M.")
+@size_option("--disk", "New disk limit per task, e.g. 500M.")
+@click.option("--cpus", type=click.FloatRange(min=0), metavar="N", help="New number of cores per task.")
+@click.option("--retries", type=click.IntRange(0, 1000), metavar="N", help="Retry a task N times.")
 @wait_option
 @save_options
 @out_dir_option
 @keep_newer_option
 @mesh_options
 @json_option
-def retry_command(
-    identity: str,
-    is_attached: bool,
-    save: Path | None,
-    is_tree: bool,
-    out_dir: list[str],
-    submitted_at: float,
-    output: Path | None,
-    home: Path | None,
-    mesh: str,
-    as_json: bool,
-) -> int:
-    """Rerun the tasks of a failed or cancelled job that did not succeed.
+def retry_command(identity: str, update: bool, **given: Any) -> int:
+    """Rerun the tasks of an ended job that did not succeed, or whose results are lost.
 
-    This creates a new job with its own ID, whose results include those of the earlier job. A finished task
-    is rerun only if its result is needed and no longer stored. A script starts over, and its pools reuse
-    their finished calls. Exits with 1 if the new job failed.
+    This creates a new job with its own ID, whose results include those of the earlier job. It uses the files
+    as they were first sent. A script starts over, and its pools reuse their finished calls.
+
+    With --update, the job's command line runs again on the files as they are now. A finished call or task of
+    a map is reused if its code, arguments, variables, packages, programs and files are unchanged.
+
+    Exits with 1 if the new job failed.
     """
-    from swarm.core.ids import short
+    if not update and (given["shared"] or given["env"]):
+        raise click.UsageError("--with and --env change what is sent; add --update")
+    with connect(given["home"], given["mesh"], "swarm retry") as opened:
+        row = job_row(asker(opened), identity)
+        if not update and (retry := _stored_retry(opened, row)):
+            return _run(opened, *retry, row["job"], given)
+        _check_update(opened, row)
+    from swarm.cli.jobs.retrying.update import Update
 
-    delivery = Delivery(save, output, as_json, is_quiet=output is not None, is_tree=is_tree, folders=out_dir)
-    delivery.submitted_at = submitted_at
-    with connect(home, mesh, "swarm retry") as opened:
-        job, total, script = retry_job(opened, identity)
-        restore_destination(cast("bytes", job.meta["retry_of"]), delivery)
-        if not as_json:
-            complain(f"job {short(job.job)} runs {job.builder.run_count} of {counted(total, 'task')} again")
-        if changed := _changed_sources(job, script):
-            complain(
-                f"warning: {changed} on disk; this retry runs the stored version, "
-                "so use `swarm submit` to run your changes"
-            )
-        elif not as_json:
-            complain(
-                "it uses the files as they were first sent; if you have changed one, submit the job anew"
-            )
-        if not is_attached:
-            if script:
-                opened.engine.avoid_this_host(job)
-            opened.start_job(job)
-            opened.wait_accepted(job)
-            show_detached(opened, job, delivery)
-            return 0
-        job.is_awaited = True
-        delivery.prepare()
-        remember_destination(job.job, delivery)
-        terminal = Terminal(lambda task: printable(job.task_name(task)), (2,) if total > 1 else (), as_json)
-        delivery.default = default_folder(job.job)
-
-        def step(_job: ClientJob) -> None:
-            terminal.show_progress(job)
-            delivery.keep_up(opened, job)
-
-        follower = Follower(job, terminal.take, step)
-        opened.start_job(job, with_output=True)
-        try:
-            follower.wait()
-        finally:
-            terminal.finish()
-        return show_end(opened, job, delivery)
+    again = Update(row["job"], given["submitted_at"])
+    values = {name: given[name] for name in ("is_attached", "as_json", "mesh")}
+    values["home"] = given["home"] and given["home"].absolute()
+    return again.run([*_limit_words(given), *_other_words(given, Path(again.earlier.folder))], values)
 
 
-def _changed_sources(job: ClientJob, payload: bytes) -> str:
-    """Return which files of a stored script differ from those here, "" if none does or it is not here."""
-    from swarm.client.specs.scripts import script_payload
-    from swarm.core.errors import ConfigError
-    from swarm.wire.codec import unpack_untrusted
+def _stored_retry(opened: Mesh, row: dict[str, Any]) -> tuple[ClientJob, int, bytes] | None:
+    """Return what `retry_job` does, or None if lost results need this computer's files."""
+    from swarm.client.management.results import list_results
+    from swarm.client.management.task_records import finished_tasks
 
-    if not payload:
-        return ""
-    stored: Any = unpack_untrusted(payload)
-    places = [str(job.meta.get("script", "")), stored["name"]]
-    path = next((Path(one) for one in places if os.path.isfile(one)), None)  # noqa: PTH113 - never raises
-    if path is None:
-        return ""
     try:
-        present: Any = script_payload(path, [])
-    except ConfigError:  # it was valid when it was sent
-        return f"{path} or a module that it imports has changed"
-    changed = [str(path)] if present["source"] != stored["source"] else []
-    changed += [
-        str(path.parent / name)
-        for name, data in present["files"].items()
-        if stored.get("files", {}).get((Path(stored["name"]).parent / name).as_posix()) != data
-    ]
-    return f"{', '.join(changed)} {'has' if len(changed) == 1 else 'have'} changed" if changed else ""
+        return retry_job(opened, row["job"])
+    except Refused:
+        # A job that has succeeded keeps no large inputs, and a retry has no tasks for the earlier results.
+        if row["state"] != "done" or submission_of(row["job"]) is None:
+            raise
+        made = {(own[0].job, own[0].task) for own in list_results(opened, row["job"], say=complain)[1]}
+        lost = [(job, task) for job in dict(made) for task, one in finished_tasks(opened, job) if one.is_lost]
+        if made.isdisjoint(lost):
+            raise
+    complain("results are lost and their inputs are not stored, so they are computed as with --update")
+    return None
+
+
+def _check_update(opened: Mesh, row: dict[str, Any]) -> None:
+    from swarm.wire.levels import LEVEL_0_7
+
+    if row["state"] not in ("done", "failed", "cancelled"):
+        raise SwarmError(f"job {row['job']} has not ended; wait for it, or `swarm cancel {row['job']}`")
+    if opened.engine.session.mesh_level < LEVEL_0_7:
+        raise SwarmError("--update needs swarm 0.7 on all nodes; run `swarm upgrade`")
+
+
+def _limit_words(given: dict[str, Any]) -> list[str]:
+    values = {**given, "timeout": None if given["timeout"] is None else f"{given['timeout']:f}s"}
+    return [f"--{name}={values[name]}" for name in _LIMITS if values[name] is not None]
+
+
+def _other_words(given: dict[str, Any], folder: Path) -> list[str]:
+    """Return the options that the job's own command takes over, as it needs them in its folder."""
+    paths = [("save", given["save"]), ("output", given["output"])]
+    paths += [*[("with", one) for one in given["shared"]], *[("out-dir", one) for one in given["out_dir"]]]
+    start = Path() if Path.cwd() == folder else Path.cwd()
+    words = [f"--{name}={start / path}" for name, path in paths if path]
+    words += [f"--env={one}" for one in given["env"]]
+    return words + ["--tree"] * given["is_tree"] + ["--allow-missing"] * allows_missing()
+
+
+def _set_limits(job: ClientJob, given: dict[str, Any]) -> None:
+    from swarm.client.specs.options import changed, make_options
+
+    if named := {names: given[name] for name, names in _LIMITS.items() if given[name] is not None}:
+        asked = make_options(**{keyword: value for (keyword, _), value in named.items()})
+        fields = {field: getattr(asked, field) for _, field in named}
+        job.builder.change_options(lambda options: changed(options, **fields))
+
+
+def _run(opened: Mesh, job: ClientJob, total: int, script: bytes, earlier: str, given: dict[str, Any]) -> int:
+    """Start the retry of an earlier job, and return the exit code."""
+    from swarm.cli.jobs.retrying.stored_files import StoredFiles
+
+    output, as_json, submission = given["output"], given["as_json"], submission_of(earlier)
+    delivery = Delivery(
+        given["save"],
+        output,
+        as_json,
+        is_quiet=output is not None,
+        is_tree=given["is_tree"],
+        folders=given["out_dir"],
+    )
+    delivery.submitted_at = given["submitted_at"]
+    restore_destination(parse_short(earlier, JOB_ID_SIZE), delivery)
+    _set_limits(job, given)
+    remember_submission(job.job, submission and submission.with_options(_limit_words(given)))
+    if not as_json:
+        complain(f"job {short(job.job)} runs {job.builder.run_count} of {counted(total, 'task')} again")
+    files = StoredFiles(job, submission)
+    if names := files.changed():
+        what = ", ".join(names[:_NAMES_MAX]) + f" and {len(names) - _NAMES_MAX:,} more" * (
+            len(names) > _NAMES_MAX
+        )
+        cure = f"`swarm retry --update {earlier}`" if submission else "a new submission"
+        complain(
+            f"warning: {what} {'has' if len(names) == 1 else 'have'} changed on disk; "
+            f"this retry runs the stored version, and {cure} runs your changes"
+        )
+    elif names is None and not as_json:
+        complain("it uses the files as they were first sent")
+    if not given["is_attached"]:
+        if script:
+            opened.engine.avoid_this_host(job)
+        opened.start_job(job)
+        opened.wait_accepted(job)
+        show_detached(opened, job, delivery)
+        return 0
+    files.serve(opened)
+    delivery.before_change = files.preserve
+    return _follow(opened, job, total, delivery)
+
+
+def _follow(opened: Mesh, job: ClientJob, total: int, delivery: Delivery) -> int:
+    as_json = delivery.as_json
+    job.is_awaited = True
+    delivery.prepare()
+    remember_destination(job.job, delivery)
+    terminal = Terminal(lambda task: printable(job.task_name(task)), (2,) if total > 1 else (), as_json)
+    delivery.default = default_folder(job.job)
+
+    def step(_job: ClientJob) -> None:
+        terminal.show_progress(job)
+        delivery.keep_up(opened, job)
+
+    follower = Follower(job, terminal.take, step)
+    opened.start_job(job, with_output=True)
+    try:
+        follower.wait()
+    finally:
+        terminal.finish()
+    return show_end(opened, job, delivery)

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from swarm.cli.jobs.retrying.submissions import note_input
 from swarm.cli.shared import complain
 from swarm.cli.submit.input_files import absolute, piped_input, shared_inputs, use_workspace, workspace_for
 from swarm.cli.submit.launch import Kept, Work, launch
@@ -227,7 +228,9 @@ def _inherited_input(words: tuple[str, ...], payload: dict[str, Any], is_module:
     except InputNotSent as reason:
         complain(f"standard input {reason}, so the script cannot read it; {cure}")
         payload["lacks_stdin"] = True
+        note_input(None)
         return None
+    note_input(piped or b"")
     if piped is None:
         complain(f"no standard input has arrived, so the script runs without it; {cure}")
     elif piped and not is_expected:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
+from swarm.cli.jobs.retrying.submissions import note_input
 from swarm.cli.shared import complain
 
 if TYPE_CHECKING:
@@ -145,7 +146,8 @@ def piped_input(is_wanted: bool | None) -> bytes | None:
             f"no standard input arrived in {STDIN_PATIENCE_S:g} s, so the command runs without it; "
             "--stdin waits for it and --no-stdin skips the wait"
         )
-    return first + sys.stdin.buffer.read() if first else None
+    note_input(data := first + sys.stdin.buffer.read() if first else b"")
+    return data or None
 
 
 def has_piped_input() -> bool:

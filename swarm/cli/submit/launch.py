@@ -18,6 +18,12 @@ from swarm.cli.jobs.ending import show_detached, show_end
 from swarm.cli.jobs.follow import Follower
 from swarm.cli.jobs.repeated_errors import RepeatedErrors
 from swarm.cli.jobs.restarts import Restarts
+from swarm.cli.jobs.retrying.submissions import (
+    Submission,
+    current_submission,
+    remember_submission,
+    running_update,
+)
 from swarm.cli.jobs.terminal import Terminal
 from swarm.cli.jobs.unfinished.failed import save_failed_files
 from swarm.cli.jobs.unfinished.stdout import ScriptOutput
@@ -105,12 +111,12 @@ def launch(work: Work, given: dict[str, Any]) -> int:
             job.meta["keep_s"] = given["keep"]
         if not given["word"]:  # else its id follows from its content, on any mesh
             opened.allow_groups(job)
-        with opened.engine.bunch():  # else each task wakes the session's thread
-            kept = work.fill(job)
+        kept, submission = _fill(opened, job, work, given)
         job.is_complete = True
         is_reused = bool(given["word"]) and _name(opened, job, work, given["word"], submitter)
         delivery = _delivery(work, given, job, kept)
-        delivery.submitted_at = submitted_at
+        delivery.submitted_at = update.keep_after if (update := running_update()) else submitted_at
+        remember_submission(job.job, submission)
         if not given["is_attached"]:
             if work.is_script and not given["word"]:
                 opened.engine.avoid_this_host(job)
@@ -146,6 +152,18 @@ def launch(work: Work, given: dict[str, Any]) -> int:
         if not code:
             forget_destination(job.job)
         return code
+
+
+def _fill(opened: Mesh, job: ClientJob, work: Work, given: dict[str, Any]) -> tuple[Kept, Submission | None]:
+    """Add the tasks to a job; under `swarm retry --update`, without those that are reused."""
+    if update := running_update():  # else the same code would get other packages
+        opened.following.may_leave |= update.earlier.takes_extras
+    with opened.engine.bunch():  # else each task wakes the session's thread
+        kept = work.fill(job)
+    submission = current_submission(opened, work.workspace, given["shared"])
+    if update:
+        update.reuse(opened, job, submission, given)
+    return kept, submission
 
 
 def _name(opened: Mesh, job: ClientJob, work: Work, word: str, submitter: Submitter) -> bool:
@@ -226,7 +244,7 @@ def _run(opened: Mesh, job: ClientJob, work: Work, delivery: Delivery, shows_out
         terminal.show_progress(job)
         delivery.keep_up(opened, job)
 
-    ordered = () if delivery.as_json else job.table.bare
+    ordered = () if delivery.as_json or job.meta.get("reused") else job.table.bare
     labelled = (2,) if job.builder.run_count > 1 else ()
     terminal = Terminal(lambda task: printable(job.task_name(task)), labelled, delivery.as_json)
     delivery.printed = in_order = _InOrder(work, job, ordered, terminal, shows_output)

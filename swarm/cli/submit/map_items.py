@@ -12,6 +12,7 @@ from typing import Final, NamedTuple, TypeAlias, final
 
 import click
 
+from swarm.cli.jobs.retrying.submissions import running_update
 from swarm.cli.shared import complain
 from swarm.cli.submit.input_files import absolute
 from swarm.cli.submit.map_tables import check_count
@@ -66,7 +67,7 @@ def file_items(names: Sequence[str], keeps_paths: bool = False) -> list[Item]:
     Raises:
         UsageError: one does not exist, or its name is not UTF-8.
     """
-    for name in names:
+    for name in () if running_update() else names:  # finished tasks may have deleted their inputs
         if not os.path.exists(name):  # noqa: PTH110 - a Path may raise
             raise click.UsageError(
                 f"the input {name!r} does not exist; "

@@ -14,6 +14,7 @@ from typing import IO, Final, NamedTuple
 
 import click
 
+from swarm.cli.jobs.retrying.submissions import note_input
 from swarm.cli.shared import complain
 from swarm.cli.text import counted
 from swarm.core.errors import ConfigError
@@ -128,6 +129,8 @@ def _read(file: IO[bytes]) -> str:
             check_count(count - 1)
             count_at = ends + max(ITEMS_MAX + 1 - count, ends // 8)
         chunk = _next_chunk(read, name)
+    if name == "<stdin>":
+        note_input(bytes(data))
     text = decode_text(bytes(data), name, allows_nul=True)
     _check_length(max(map(len, _lines_in(text)), default=0), name)
     return text

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final, final
 
 import click
 
+from swarm.cli.jobs.retrying.submissions import running_update
 from swarm.cli.shared import complain
 from swarm.cli.submit.input_files import absolute, shared_inputs, use_workspace, workspace_for
 from swarm.cli.submit.launch import Kept, Work
@@ -151,6 +152,8 @@ class MapTasks:
         if more:
             self._others[name] = more
         files = {item.place: item.file for item in (*row, *more) if item.origin}
+        if running_update():
+            files = {place: path for place, path in files.items() if path.exists()}
         own = {place: self._read(path) for place, path in files.items()}
         for place in [place for place in own if self._shared.get(place, own[place]).key != own[place].key]:
             raise click.UsageError(f"an input and a --with file are both called {place!r}")

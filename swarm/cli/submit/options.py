@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final
 import click
 
 from swarm.cli.help_sections import SectionedCommand
+from swarm.cli.jobs.retrying.submissions import WORDS
 from swarm.cli.jobs.save_options import save_options
 from swarm.cli.shared import C, Duration, json_option, mesh_options, size_option, wait_option
 
@@ -34,6 +35,15 @@ class JobCommand(SectionedCommand):
         "--deadline --same-platform --tolerance --compare --init-script",
         "General": "--home --mesh --help",
     }
+
+    def make_context(
+        self, info_name: str | None, args: list[str], parent: click.Context | None = None, **extra: Any
+    ) -> click.Context:
+        """Parse the words, and keep them for `swarm retry --update`."""
+        words = list(args)
+        ctx = super().make_context(info_name, args, parent, **extra)
+        ctx.meta[WORDS] = self.name, words
+        return ctx
 
 
 def job_options(command: C) -> C:

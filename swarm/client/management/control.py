@@ -95,7 +95,7 @@ def retry_job(opened: Session, identity: str) -> tuple[ClientJob, int, bytes]:
                 priority=int(told["priority"]),
                 more={"retry_of": told["job"], "shift": told.get("shift", 0)},
             )
-            inherited = ("keep_s", "origins", "allows_missing")
+            inherited = ("keep_s", "origins", "allows_missing", "in_order")
             job.meta.update({key: told[key] for key in inherited if told.get(key) is not None})
         part = job_part_untrusted(bytes(told["part"]))
         sources = told.get("sources") or [(task, 0) for task in told["bring"]]  # a leader of 0.1.0 has none
@@ -106,13 +106,13 @@ def retry_job(opened: Session, identity: str) -> tuple[ClientJob, int, bytes]:
         script = next((task.payload for task in part.tasks if task.kind == KIND_SCRIPT), b"")
         if script and (path := opened.call("job", {"job": told["job"]}, ASK_TIMEOUT_S).get("script")):
             job.meta["script"] = path
-        job.builder.add_specs([_resuming(opened, told["job"], one) for one in part.tasks], brought)
+        job.builder.add_specs([resuming(opened, told["job"], one) for one in part.tasks], brought)
         if job.builder.task_count() >= int(told["tasks"]) or not part.tasks:
             job.is_complete = True
             return job, int(told.get("total", told["tasks"])), script
 
 
-def _resuming(opened: Session, job: bytes, spec: TaskSpec) -> TaskSpec:
+def resuming(opened: Session, job: bytes, spec: TaskSpec) -> TaskSpec:
     """Return a task of an ended job; a script with its last checkpoint, unless that breaks a signature."""
     from swarm.core.ids import short
     from swarm.wire.codec import pack, unpack_untrusted

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, replace
 from itertools import groupby
-from typing import TYPE_CHECKING, Any, Final, final
+from typing import TYPE_CHECKING, Any, Final, TypeAlias, final
 
 from swarm.client.management.queries import ASK_TIMEOUT_S, Say, warn
 from swarm.client.management.stdout import logged_stdout
@@ -19,6 +19,8 @@ from swarm.core.errors import SwarmError
 if TYPE_CHECKING:
     from swarm.client.management.session import Session
     from swarm.serialization.folders.snapshots import SnapshotReader
+
+_Order: TypeAlias = Callable[[int], int | None]
 
 VALUE: Final = "value"
 STDOUT: Final = "stdout"
@@ -92,10 +94,22 @@ class Result:
 
 @final
 class _JobResults:
-    """The results of one job, in order; `shift` and `origins` are those of the retry that was asked for."""
+    """The results of one job, in order.
+
+    Args:
+        order_of: returns the index of a task in the retry that was asked for, None if that has dropped it.
+        origins: those of that retry.
+
+    Attributes:
+        is_updated: whether a `swarm retry --update` has chosen among them.
+    """
 
     def __init__(
-        self, opened: Session, identity: str | bytes, shift: int = 0, origins: tuple[str, ...] | None = None
+        self,
+        opened: Session,
+        identity: str | bytes,
+        order_of: _Order = int,
+        origins: tuple[str, ...] | None = None,
     ) -> None:
         self._pages: list[
             tuple[Shrunk[list[tuple[int, int, str, str, str, int, int]]], list[bytes | None]]
@@ -106,22 +120,35 @@ class _JobResults:
             rows = page.pop("results")
             self._pages.append((Shrunk(list(map(_described, rows))), [row["data"] for row in rows]))
         self.answer: Final = page
-        self._opened = opened
-        self.shift: Final = shift
+        self._opened, self._order_of, self.is_updated = opened, order_of, False
         self.origins: Final = tuple(map(str, page.get("origins", ()))) if origins is None else origins
+
+    def earlier(self) -> _JobResults:
+        """Return those of the job that this one retries; raises Refused."""
+        shift, pairs = self.answer["shift"], self.answer.get("reused")
+        places = None if pairs is None else dict(zip(pairs[1::2], pairs[::2], strict=True))
+
+        def order_of(task: int) -> int | None:
+            place = task + shift if places is None else places.get(task)
+            return None if place is None else self._order_of(place)
+
+        found = _JobResults(self._opened, self.answer["retry_of"], order_of, self.origins)
+        found.is_updated = self.is_updated or places is not None
+        return found
 
     def __iter__(self) -> Iterator[list[Result]]:
         if "keeps_stdout" in self.answer:
             return ([_in_snapshot(self._opened, results[0], CREATED)] for results in self.stored())
-        return self.stored()
+        return iter(sorted(self.stored(), key=_order)) if self.is_updated else self.stored()
 
     def stored(self) -> Iterator[list[Result]]:
         """Yield the outputs as the mesh has them."""
-        job, shift = self.answer["job"], self.shift
+        job = self.answer["job"]
         for rows, contents in self._pages:  # the outputs of a task are on one page
             results = (
-                Result(job, row[0], row[1], row[0] + shift, *row[2:], data, False, self.origins)
+                Result(job, row[0], row[1], order, *row[2:], data, False, self.origins)
                 for row, data in zip(rows.restored(), contents, strict=True)
+                if (order := self._order_of(row[0])) is not None
             )
             yield from (list(own) for _, own in groupby(results, lambda result: result.task))
 
@@ -140,8 +167,8 @@ class Listing:
         self._jobs, self.printed, self.why_cut = jobs, printed, why_cut
 
     def jobs(self) -> list[tuple[bytes, tuple[str, ...]]]:
-        """Return the id and the origins of the job, and of those before it."""
-        return [(one.answer["job"], one.origins) for one in self._jobs]
+        """Return the id and the origins of the job, and of those before it up to the last update."""
+        return [(one.answer["job"], one.origins) for one in self._jobs if not one.is_updated]
 
     def __iter__(self) -> Iterator[list[Result]]:
         printed = [] if self.printed is None else [self.printed]
@@ -176,10 +203,9 @@ def list_results(
     jobs: dict[bytes, _JobResults] = {}
     while last.answer["job"] not in jobs:
         jobs[last.answer["job"]] = last
-        if last.answer.get("retry_of"):
+        if last.answer.get("retry_of") and last.answer.get("reused") != []:
             try:
-                shift = last.shift + last.answer["shift"]
-                last = _JobResults(opened, last.answer["retry_of"], shift, last.origins)
+                last = last.earlier()
             except Refused as error:
                 say(f"the results from before the retry are missing: {error}")
     return state, Listing(list(jobs.values()), printed if printed and printed.size else None, why_cut)

@@ -107,6 +107,11 @@ class SessionFiles:
                 packs[key] = _written_pack(workspace, start, list(wanted))
             return packs[key], cached
 
+    def serve(self, workspace: Workspace) -> None:
+        """Answer for a workspace while it lives, although an earlier session has sent its manifest."""
+        with self._lock:
+            self._packs.setdefault(workspace, {})
+
     def expect(
         self,
         job: str,

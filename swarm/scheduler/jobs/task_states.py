@@ -21,7 +21,7 @@ from typing import Final, final
 from swarm.core.ids import NODE_ID_SIZE, NodeId
 from swarm.scheduler.jobs.tally import Tally
 from swarm.wire.facts import Completion, Failure, Output
-from swarm.wire.job_part import TaskSpec
+from swarm.wire.job_part import TaskSpec, has_record
 from swarm.wire.lent_calls import is_stub
 from swarm.wire.messages import KIND_DATA, KIND_GROUP, KIND_SCRIPT
 
@@ -260,6 +260,8 @@ class Task:
         return self._keep_other(lost) if lost is not None and self.is_replaced else 0
 
     def _keep_other(self, other: tuple[NodeId, int, list[bytes]]) -> int:
+        if has_record(self.spec) and other[2][:-1] == [output.digest for output in self.outputs or []][:-1]:
+            return 0
         if self.others is None:
             self.others = []
         if len(self.others) < OTHERS_MAX:

@@ -9,7 +9,7 @@ from swarm.scheduler.jobs.task_states import DONE
 from swarm.scheduler.leader.explanations import why_unfit_without
 from swarm.scheduler.leader.job_rows import about_stdout, row_of
 from swarm.scheduler.leader.paging import LIST, Cursor
-from swarm.scheduler.leader.resubmit import again
+from swarm.scheduler.leader.resubmit import again, finished_tasks
 from swarm.scheduler.leader.results import arguments_of, calls_of, captured_stdout, outcomes_of, results_of
 from swarm.scheduler.leader.subscriptions import Watches, details_of
 from swarm.scheduler.leader.suspension import SUSPENDING_OPS
@@ -77,6 +77,8 @@ def _tell_results(
     cursor, record = Cursor(args.get("page")), records.record(job.job)
     if record is not None and record.is_oversized:
         return (False, {"code": CODE_FAILED, "message": records.budget.why_oversized(job.job)})
+    if op == "results" and args.get("records") is True:
+        return (True, finished_tasks(job, records, args.get("first")))
     if op == "results":
         results = results_of(job, cursor, args.get("first"))
         return (True, cursor.finish({**results, **about_stdout(job)}, op))

@@ -20,18 +20,21 @@ from typing import Final, final
 from swarm.core.ids import INDEX_MAX, NODE_ID_SIZE, short
 from swarm.scheduler.jobs.job import VERDICT_DONE, Job
 from swarm.scheduler.jobs.task_graph import is_available
+from swarm.scheduler.jobs.task_pages import DATA, KEPT, selector
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.leader.paging import Cursor
 from swarm.scheduler.records.core import JobRecords
+from swarm.wire.codec import pack
 from swarm.wire.facts import Completion, Output, digest_of
-from swarm.wire.job_part import JobPart, TaskSpec, data_payload, options_untrusted
-from swarm.wire.messages import ENCODING_RAW, KIND_DATA
+from swarm.wire.job_part import JobPart, TaskSpec, data_payload, has_record, options_untrusted
+from swarm.wire.messages import ENCODING_MEMBER, ENCODING_RAW, KIND_DATA, KIND_PROGRAM
 
 TASKS_MAX: Final = 5_000
 BYTES_MAX: Final = 4 * 1024 * 1024
 """Of tasks in one answer, about; it ends behind the task that reaches one of both."""
 
 _NOTHING: Final = data_payload(Output(digest_of(b""), 0, ENCODING_RAW, b""))
+_RESULTS: Final = selector([DONE], KEPT, DATA)
 _RUNS: Final = 1
 _NEEDED: Final = 2
 _STALE: Final = 4
@@ -148,6 +151,8 @@ def again(job: Job, records: JobRecords, cursor: Cursor, first: int, may_split: 
     if not plan.is_made():
         cursor.has_more = True
         return cursor.finish([], "sources")
+    if not plan.runs and job.verdict == VERDICT_DONE and not job.failed:
+        return f"job {short(job.job)} is done: there is nothing to run again"
     if plan.lost:
         return _lost_input(job, plan.lost)
     further = list(plan.further)
@@ -177,7 +182,7 @@ def again(job: Job, records: JobRecords, cursor: Cursor, first: int, may_split: 
         "name": job.name,
         "on_error": "fail" if job.fails_whole else "continue",
         "priority": job.priority,
-        **{key: job.meta.get(key) for key in ["keep_s", "origins", "allows_missing"]},
+        **{key: job.meta.get(key) for key in ["keep_s", "origins", "allows_missing", "in_order"]},
         "total": job.counts()[0],
         "again": plan.runs,
         "tasks": len(further) + len(job.tasks),
@@ -186,6 +191,54 @@ def again(job: Job, records: JobRecords, cursor: Cursor, first: int, may_split: 
         "bring": bring,
         "sources": sources,
     }
+
+
+def finished_tasks(job: Job, records: JobRecords, first: object) -> dict[str, object]:
+    """Return a page of the tasks with results, from task `first` on, for `swarm retry --update`.
+
+    ``records`` has [task, whether a result is lost, the output with its record or -1, that record if it is
+    small, payload, environment, inputs]; the last three only of programs. ``next`` begins the next page.
+    """
+    rows: list[object] = []
+    answer: dict[str, object] = {"records": rows}
+    size, mark = 0, job.tasks.mark()
+    for index in job.tasks.find(
+        _RESULTS, max(first, 0) if isinstance(first, int) else 0, job.slice_tasks + 1
+    ):
+        if len(rows) >= job.slice_tasks or size >= BYTES_MAX:
+            answer["next"] = index
+            break
+        task = job.tasks[index]
+        spec, outputs = task.spec, task.outputs or []
+        is_lost = any([_available(job, task, number, records) is None for number in range(len(outputs))])
+        number = len(outputs) - 1 if has_record(spec) else -1
+        row: list[object] = [
+            index,
+            is_lost,
+            number,
+            outputs[number].data if number >= 0 else None,
+            b"",
+            b"",
+            [],
+        ]
+        if spec.kind == KIND_PROGRAM:
+            row[4], row[5], row[6] = spec.payload, spec.options.environment, _inputs_of(job, spec)
+        rows.append(row)
+        size += len(pack(row))
+    job.tasks.repack(mark)
+    return answer
+
+
+def _inputs_of(job: Job, spec: TaskSpec) -> list[object]:
+    """Return the objects that a task has got, with bytes only where those say what is in a pack."""
+    found: list[object] = []
+    for position in range(0, len(spec.inputs), 2):
+        source, number = job.tasks.get(spec.inputs[position]), spec.inputs[position + 1]
+        outputs = [] if source is None else source.outputs or []
+        one = outputs[number] if number < len(outputs) else Output(digest_of(b""), 0, ENCODING_RAW, None)
+        data = one.data if one.encoding == ENCODING_MEMBER else None
+        found.append(Output(one.digest, one.size, one.encoding, data).to_wire())
+    return found
 
 
 def _lost_input(job: Job, name: str) -> str:
@@ -201,8 +254,6 @@ def _refusal(job: Job) -> str:
         return f"job {name} has not ended; wait for it, or `swarm cancel {name}`"
     if job.is_session:
         return f"job {name} is what a script submitted task by task; run the script again"
-    if job.verdict == VERDICT_DONE and not job.failed:
-        return f"job {name} is done: there is nothing to run again"
     if not job.has_all_parts():
         return f"job {name} never came whole; submit it anew"
     return ""

@@ -13,7 +13,7 @@ from swarm.scheduler.leader.paging import Cursor
 from swarm.scheduler.leader.subscriptions import completion_of
 from swarm.wire.codec import unpack_untrusted
 from swarm.wire.facts import Completion, data_bytes, without_data
-from swarm.wire.job_part import TaskSpec
+from swarm.wire.job_part import TaskSpec, without_record
 from swarm.wire.messages import KIND_PROGRAM, KIND_SCRIPT
 
 ANSWER_BYTES_MAX: Final = 4 * 1024 * 1024
@@ -50,6 +50,8 @@ def results_of(
     answer: dict[str, object] = {"state": job.state(), "job": job.job, "results": rows}
     if job.retry_of:
         answer["retry_of"], answer["shift"] = job.retry_of, job.shift
+        if isinstance(job.meta.get("reused"), list):
+            answer["reused"] = job.meta["reused"]
     if isinstance(job.meta.get("origins"), list):
         answer["origins"] = job.meta["origins"]
     page_bytes = 0
@@ -63,7 +65,7 @@ def results_of(
             answer["next"] = task.index
             break
         roles = output_roles(task.spec)
-        for number, output in enumerate(task.outputs or []):
+        for number, output in enumerate(without_record(task.spec, task.outputs or [])):
             data = output.data if cursor.used_bytes + output.size <= bytes_max else None
             role, path = roles.get(number, (ROLE_VALUE, ""))
             cursor.used_bytes += 0 if data is None else len(data)

@@ -14,6 +14,7 @@ from swarm.client.management.queries import ASK_TIMEOUT_S, asker, job_details, j
 if TYPE_CHECKING:
     from swarm.client.management.results import Listing
     from swarm.client.mesh import Mesh
+    from swarm.exec.ipc.missed_files import Miss
 
 
 def allow_missing_option(command: C) -> C:
@@ -43,9 +44,22 @@ def report_missed(
         heard: the notes that this command has got while the job ran.
         origins: the folders that its files came from, if the job does not store them.
     """
-    from swarm.core.ids import short
-    from swarm.exec.ipc.missed_files import Miss, advice_for, misses_in
+    from swarm.exec.ipc.missed_files import advice_for
     from swarm.trees.walk import listed
+
+    misses = misses_of(opened, results, heard, origins)
+    if names := sorted({one.name for one in misses}):
+        what = f"tasks looked in vain for {listed(names, 3)}, which only this computer has"
+        complain(f"{what}; {advice_for(misses)}; --allow-missing accepts the results as they are")
+    return names
+
+
+def misses_of(
+    opened: Mesh, results: Listing, heard: Iterable[str] = (), origins: tuple[str, ...] = ()
+) -> list[Miss]:
+    """Return what :func:`report_missed` names."""
+    from swarm.core.ids import short
+    from swarm.exec.ipc.missed_files import Miss, misses_in
     from swarm.wire.live import STREAM_NOTES
 
     misses, notes = list[Miss](), list(heard)
@@ -62,7 +76,4 @@ def report_missed(
             is_repeated = age or any([row["attempts"] > 1 for row in tasks])
             misses += [one for one in found if one.node in nodes or not is_repeated]
         notes = []
-    if names := sorted({one.name for one in misses}):
-        what = f"tasks looked in vain for {listed(names, 3)}, which only this computer has"
-        complain(f"{what}; {advice_for(misses)}; --allow-missing accepts the results as they are")
-    return names
+    return misses

@@ -255,6 +255,37 @@ class JobBuilder:
         parts = [digest_of_task(spec) + spec.signature + repr(kept).encode() for spec, kept in specs]
         return digest_of(b"".join(parts))
 
+    def pending_specs(self) -> list[TaskSpec]:
+        """Return all tasks of a job that has not been sent."""
+        assert not self.parts_taken, "its tasks are all pending"
+        with self._lock:
+            self._packs.close()
+            return [task.spec(task.is_kept is not False) for task in self._unbundled()]
+
+    def pending_upload(self, task: int) -> bytes:
+        """Return the bytes that :meth:`add_specs` was brought for a task that has not been sent, else b""."""
+        return next((upload.data for upload in self._uploads if upload.task == task), b"")
+
+    def replace_pending(self, specs: Mapping[int, TaskSpec]) -> None:
+        """Put others in the places of some :meth:`pending_specs`; their uploads are dropped."""
+        with self._lock:
+            for index, spec in specs.items():
+                old = self._pending[index]
+                work = (spec.kind, spec.name, spec.function, spec.payload, spec.inputs, spec.output_count)
+                self._pending[index] = PendingTask(
+                    *work, spec.options, spec.is_kept and old.is_kept, spec.signature
+                )
+                self.run_count += (spec.kind not in _UNRUN) - (old.kind not in _UNRUN)
+                self._pending_bytes += len(spec.payload) - old.payload_size() - old.upload_size
+            self._uploads = [upload for upload in self._uploads if upload.task not in specs]
+
+    def change_options(self, change: Callable[[TaskOptions], TaskOptions]) -> None:
+        """Change those of the tasks that are to run and have not been taken; they are not signed again."""
+        change = functools.cache(change)
+        for task in self._unbundled():
+            if task.kind not in _UNRUN:
+                task.options = change(task.options)
+
     def bundle(self) -> None:
         """Keep the tasks so far in little memory; for a job that is sent only when it is complete."""
         assert not self.parts_taken, "a job is bundled before it is sent"

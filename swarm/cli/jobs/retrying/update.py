@@ -1,0 +1,124 @@
+"""`swarm retry --update`: a job's command line runs again, and the new job leaves out what still counts."""
+
+from __future__ import annotations
+
+import os
+import stat
+import tempfile
+from collections import Counter
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, final
+
+import click
+
+from swarm.cli.jobs.detached.missed_data import misses_of
+from swarm.cli.jobs.retrying.submissions import UPDATE, Submission, submission_of
+from swarm.cli.shared import complain
+from swarm.cli.text import counted
+from swarm.client.management.control import resuming
+from swarm.client.management.results import list_results
+from swarm.client.reuse.finished_tasks import Present, plan_reuse
+from swarm.core.errors import ConfigError, SwarmError
+from swarm.core.ids import JOB_ID_SIZE, parse_short, short
+from swarm.trees.walk import listed
+from swarm.wire.messages import KIND_SCRIPT
+
+if TYPE_CHECKING:
+    from swarm.client.jobs.job import ClientJob
+    from swarm.client.mesh import Mesh
+
+
+@final
+class Update:
+    """The update of an ended job, given its short id.
+
+    Attributes:
+        earlier: how that was submitted.
+        keep_after: the value of ``--keep-newer``.
+
+    Raises:
+        SwarmError: this computer does not know its command line.
+    """
+
+    def __init__(self, job: str, keep_after: float) -> None:
+        if (earlier := submission_of(job)) is None:
+            raise SwarmError(
+                f"this computer does not know the command line of job {job}; "
+                "use --update where it was submitted, or submit it again"
+            )
+        self.earlier, self.keep_after, self._job = earlier, keep_after, parse_short(job, JOB_ID_SIZE)
+
+    def run(self, options: list[str], values: dict[str, Any]) -> int:
+        """Run the command line with further options, and some parameters replaced; return its exit code."""
+        wanted, root = self.earlier.with_options(options), click.get_current_context().find_root()
+        try:
+            if not Path().samefile(wanted.folder):
+                os.chdir(wanted.folder)
+                complain(f"working in {wanted.folder}, where the job was submitted")
+            _restore_input(wanted)
+        except OSError as error:
+            raise ConfigError(
+                f"the job was submitted with {error.filename!r}: {error.strerror}; submit it again"
+            ) from None
+        assert isinstance(root.command, click.Group), "`retry` is a command of `swarm`"
+        command = root.command.get_command(root, wanted.command)
+        assert command is not None, "it has submitted the job"
+        root.meta[UPDATE] = self
+        with command.make_context(wanted.command, list(wanted.words), root) as ctx:
+            ctx.params.update(values, word="")  # under its `--id` it might be the old job
+            return int(command.invoke(ctx))
+
+    def reuse(self, opened: Mesh, job: ClientJob, now: Submission, given: dict[str, Any]) -> None:
+        """Make a job that has all its tasks, and was not sent, the retry of the earlier one.
+
+        Raises:
+            SwarmError: a task would run on its own result, or the mesh is out of reach.
+        """
+        specs, total = job.builder.pending_specs(), job.builder.run_count
+        job.meta.update(retry_of=self._job, shift=0, reused=[])
+        if specs[-1].kind == KIND_SCRIPT:  # its pools find their records themselves
+            script = resuming(opened, self._job, specs[-1])
+            job.builder.replace_pending({len(specs) - 1: script})
+            start = "" if script is specs[-1] else ", from its last checkpoint"
+            complain(f"job {short(job.job)} runs the script as it is now{start}")
+            return
+        results = list_results(opened, self._job, say=complain)[1]
+        present = Present(
+            Path(given["working_dir"] or "").resolve(),
+            [one.resolve() for one in (given["save"], given["output"]) if one],
+            now.packages != self.earlier.packages,
+            now.included != self.earlier.included,
+            {one.pattern.partition("\0")[0].rpartition("/")[2] for one in misses_of(opened, results)},
+        )
+        plan = plan_reuse(opened, results, specs, present)
+        job.builder.replace_pending(plan.replacements)
+        job.meta["reused"] = [number for pair in plan.reused.items() for number in pair]
+        line = f"job {short(job.job)} reused {len(plan.reused):,} of {counted(total, 'task')}"
+        others = total - len(plan.reused) - len(plan.reasons)
+        for why, count in [
+            *Counter(plan.reasons).most_common(1),
+            ("they had not succeeded, or are new", others),
+        ]:
+            line += f"; {count:,} not, because {why}" * bool(count)
+        complain(line)
+        if plan.appended:
+            complain(
+                f"tasks that run again have appended to {listed(sorted(plan.appended))}, and those lines stay"
+            )
+
+
+def _restore_input(submission: Submission) -> None:
+    """Give this process the standard input that the job had; raises OSError and ConfigError."""
+    if submission.input_text is None:
+        if stat.S_ISCHR(os.fstat(0).st_mode):
+            raise ConfigError(
+                "the job's standard input was not kept; pipe it into `swarm retry --update` again"
+            )
+        return
+    with (
+        Path(submission.input_file).open("rb") if submission.input_file else tempfile.TemporaryFile() as file
+    ):
+        if submission.input_text:
+            file.write(submission.input_text.encode("latin-1"))
+            file.seek(0)
+        os.dup2(file.fileno(), 0)

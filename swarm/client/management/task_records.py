@@ -1,0 +1,51 @@
+"""What the finished tasks of a job were given, and what they have used."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from swarm.client.errors import Refused
+from swarm.client.management.queries import ASK_TIMEOUT_S
+from swarm.core.errors import DecodeError
+from swarm.exec.runtime.reuse.task_record import TaskRecord, task_record_untrusted
+from swarm.wire.facts import Output, outputs_untrusted
+
+if TYPE_CHECKING:
+    from swarm.client.management.session import Session
+
+
+class FinishedTask(NamedTuple):
+    """A task with results.
+
+    Attributes:
+        is_lost: whether no node has those any more.
+        record: None if it has left none.
+        payload, environment: as in its `TaskSpec`; empty unless it is a program.
+        inputs: the objects that it has got, by position.
+    """
+
+    is_lost: bool
+    record: TaskRecord | None
+    payload: bytes
+    environment: bytes
+    inputs: list[Output]
+
+
+def finished_tasks(opened: Session, job: bytes) -> Iterator[tuple[int, FinishedTask]]:
+    """Yield those of one job with their indexes; none under a leader before 0.7. Raises SwarmError."""
+    page: dict[str, Any] = {"next": 0}
+    while "next" in page:
+        page = opened.call("results", {"job": job, "first": page["next"], "records": True}, ASK_TIMEOUT_S)
+        for task, is_lost, number, data, payload, environment, inputs in page.get("records", ()):
+            record = None
+            with contextlib.suppress(Refused, DecodeError):
+                if number >= 0 and (data or not is_lost):
+                    record = task_record_untrusted(data or opened.fetch_output(job, task, number)[0])
+            yield task, FinishedTask(is_lost, record, payload, environment, outputs_untrusted(inputs))
+
+
+def records_of(opened: Session, job: bytes) -> dict[int, TaskRecord]:
+    """Return the records of the tasks of one job that have succeeded, by index. Raises SwarmError."""
+    return {task: one.record for task, one in finished_tasks(opened, job) if one.record is not None}

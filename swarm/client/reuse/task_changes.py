@@ -1,0 +1,209 @@
+"""What has changed for one finished command. Its own results, once they are saved, are no change."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import io
+import os
+import posixpath
+import stat
+import tarfile
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, Final, NamedTuple, TypeAlias, final
+
+from swarm.exec.runtime.reuse.task_record import TaskRecord, digest_of_names
+from swarm.trees.descriptors import reading
+from swarm.trees.layout import from_result_name, is_within
+from swarm.trees.originals import APPENDED, DELETED, digest_and_size, read_originals
+from swarm.wire.codec import unpack_untrusted
+from swarm.wire.facts import Output
+from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_MEMBER, ENCODING_RAW
+from swarm.wire.slices import member_untrusted
+from swarm.workspace.capture import is_unlisted
+from swarm.workspace.observations import version_at
+
+Content: TypeAlias = tuple[bytes, int]
+"""The digest and the encoding of an input."""
+_ABSENT, _FOLDER, _UNKNOWN = b"", b"folder", b"unknown"
+_OF_DELIVERY: Final = ("inputs", "times", "write", "record")
+"""The keys of a program's payload that say how it gets its files, and not what it does."""
+
+
+class Command(NamedTuple):
+    """What a program's task is.
+
+    Attributes:
+        key: equal for equal commands.
+        inputs: by their paths.
+        linked: those that may be links into a node's store, where their use is not observed.
+    """
+
+    key: str
+    inputs: dict[str, Content]
+    linked: set[str]
+
+
+def command_of(payload: bytes, inputs: list[Output | None]) -> Command:
+    """Return that of a task. An input is None if it has yet to be computed, and then equals no other."""
+    order: Any = unpack_untrusted(payload)
+    given = [(os.urandom(16), 0) if one is None else content_of(one) for one in inputs]
+    order["argv"] = [one if isinstance(one, str) else given[one["input"]] for one in order["argv"]]
+    order["stdin"] = None if order.get("stdin") is None else given[order["stdin"]]
+    key = ascii(sorted([one for one in order.items() if one[0] not in _OF_DELIVERY]))
+    places = order.get("inputs", {})
+    large = {
+        place
+        for place, at in places.items()
+        if (one := inputs[at]) and one.data is None and one.encoding == ENCODING_RAW
+    }
+    return Command(key, {place: given[at] for place, at in places.items()}, large - {*order.get("write", ())})
+
+
+def content_of(given: Output) -> Content:
+    """Return that of an input, also if it travels in a pack."""
+    if given.encoding != ENCODING_MEMBER:
+        return given.digest, given.encoding
+    entry = member_untrusted(given.data or b"")[1]
+    return entry.digest, entry.encoding
+
+
+def digest_at(path: Path) -> bytes:
+    """Return the digest of a file here; folders, absent and unreadable paths each have a constant."""
+    version = version_at(path)
+    return _digest_at(path, version) if version[1:] else _FOLDER if version else _ABSENT
+
+
+@functools.lru_cache(4096)
+def _digest_at(path: Path, version: tuple[int, ...]) -> bytes:
+    if stat.S_ISREG(version[0]):
+        with contextlib.suppress(OSError), reading(path) as file:
+            return digest_and_size(file)[0]
+    return _UNKNOWN
+
+
+@final
+class Folder:
+    """The folder of a job as it is now.
+
+    Attributes:
+        created, replaced: the paths at which the job has made something, and changed or deleted something.
+    """
+
+    def __init__(self, root: Path) -> None:
+        self.root, self.created, self.replaced = root, set[Path](), set[Path]()
+        self._listings: dict[str, set[bytes]] = {}
+
+    def path_of(self, name: str) -> Path:
+        """Return where a name of a record is."""
+        return Path(os.path.normpath(self.root / name))
+
+    def is_as_seen(self, name: str, record: TaskRecord) -> bool:
+        """Return whether a task would find at a name what it has found there."""
+        before, now = record.versions.get(name), version_at(self.path_of(name))
+        if before == now:
+            return name not in record.listed or record.listed[name] in self._listings_of(name)
+        if not before:
+            return before == () and name not in record.read and is_unlisted(self.root, name)
+        return (
+            name in record.digests
+            and before[:2] == now[:2]
+            and digest_at(self.path_of(name)) == record.digests[name]
+        )
+
+    def _listings_of(self, name: str) -> set[bytes]:
+        """Return the digests of a folder's names, with and without what the job itself has done there."""
+        if name not in self._listings:
+            folder, self._listings[name] = self.path_of(name), set()
+            with contextlib.suppress(OSError):
+                now = {one for one in folder.iterdir() if not is_unlisted(folder, one.name)}
+                before = (now - self.created) | {one for one in self.replaced if one.parent == folder}
+                self._listings[name] = {digest_of_names([one.name for one in some]) for some in (now, before)}
+        return self._listings[name]
+
+
+@final
+class FileChanges:
+    """Compares the files of one finished task with those that it would get now.
+
+    Args:
+        before, now: the task.
+        fetch: returns the archive of the files that it has written.
+    """
+
+    def __init__(self, before: Command, now: Command, folder: Folder, fetch: Callable[[], bytes]) -> None:
+        self._before, self._now, self._folder, self._fetch = before.inputs, now.inputs, folder, fetch
+        self._linked = before.linked
+        self._differing = sorted({place for place, _ in before.inputs.items() ^ now.inputs.items()})
+
+    def first(self, record: TaskRecord, has_workspace: bool) -> str:
+        """Return a name at which the task would observe something else, "" if there is none."""
+        for name in sorted({*record.versions, *self._linked, *self._before.keys() & record.written}):
+            if not self._is_same(name, record, has_workspace) and not self._is_own_result(name, record):
+                return name
+        return ""
+
+    def consumed_input(self) -> str:
+        """Return an input that the task's saved result has replaced or deleted, "" if there is none."""
+        files = [one for one in self._differing if one in self._before and not self._is_folder(one)]
+        return next((one for one in files if self._left[0].get(one) == self._digest_now(one)), "")
+
+    def appended(self, record: TaskRecord) -> list[str]:
+        """Return the files here to which the task has appended."""
+        names = [
+            one for one in {*record.written} - {*record.replaced} if version_at(self._folder.path_of(one))[1:]
+        ]
+        return [one for one in names if one in self._left[1]]
+
+    def _is_same(self, name: str, record: TaskRecord, has_workspace: bool) -> bool:
+        is_listed = name in record.listed
+        if around := [place for place in self._differing if is_within(name, place)]:
+            if around == [name] and name in self._before and self._is_folder(name) and not is_listed:
+                return name in self._now or self._digest_now(name) == _FOLDER
+            # A workspace has the files of a folder one by one, and those that are no longer inputs.
+            is_known = has_workspace and bool(record.versions.get(name))
+            return is_known and self._folder.is_as_seen(name, record)
+        if any([is_within(name, place) for place in self._now]):
+            return True
+        if has_workspace:
+            return self._folder.is_as_seen(name, record)
+        before, now = [_names_below(name, some) for some in (self._before, self._now)]
+        return before == now if is_listed else name == "." or bool(before) == bool(now)
+
+    def _is_own_result(self, name: str, record: TaskRecord) -> bool:
+        if name not in record.written or (name in record.listed and name not in record.created):
+            return False
+        left, appended = self._left
+        return left.get(name) == self._digest_now(name) or (name in appended and name not in record.read)
+
+    def _is_folder(self, place: str) -> bool:
+        return self._before[place][1] == ENCODING_DIRECTORY
+
+    def _digest_now(self, name: str) -> bytes:
+        if name not in self._now:
+            return digest_at(self._folder.path_of(name))
+        return _FOLDER if self._now[name][1] == ENCODING_DIRECTORY else self._now[name][0]
+
+    @functools.cached_property
+    def _left(self) -> tuple[dict[str, bytes], set[str]]:
+        """What the task has left at each name, as `digest_at` gives it, and where it has only appended."""
+        if not (data := self._fetch()):
+            return {}, set()
+        with tarfile.open(fileobj=io.BytesIO(data)) as archive:
+            originals = read_originals(archive.pax_headers.get("comment", ""))
+            left = {
+                from_result_name(name): _ABSENT for name, one in originals.items() if one.change == DELETED
+            }
+            for member in archive:
+                name = from_result_name(posixpath.normpath(member.name))
+                if member.isdir():
+                    left[name] = _FOLDER
+                elif member.isreg() and (file := archive.extractfile(member)):
+                    left[name] = digest_and_size(file)[0]
+        return left, {from_result_name(name) for name, one in originals.items() if one.change == APPENDED}
+
+
+def _names_below(folder: str, places: dict[str, Content]) -> set[str]:
+    start = "" if folder == "." else f"{folder}/"
+    return {one.removeprefix(start).partition("/")[0] for one in places if one.startswith(start)}

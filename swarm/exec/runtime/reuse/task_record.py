@@ -1,0 +1,136 @@
+"""What a command has used. It is one more output of its task, so it lasts as long as the results do."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import re
+import zlib
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+import msgpack
+
+from swarm.core.errors import DecodeError
+from swarm.exec.ipc.variables import NODE_VARIABLE
+from swarm.exec.runtime.reuse.node_files import NodeFile, programs_of, uses_packages, version_at
+from swarm.trees.layout import Layout, is_within
+from swarm.wire.facts import digest_of
+from swarm.workspace.observations import Observations
+from swarm.workspace.tracing.trace import Trace
+
+_HASHED_BYTES_MAX: Final = 256 * 1024
+"""Editors and git write such files again unchanged. Larger ones count by their size and times."""
+_PLAIN_BYTES_MAX: Final = 64 * 1024 * 1024
+
+
+class TaskRecord(NamedTuple):
+    """Its names are relative to the folder in which the command has started.
+
+    Attributes:
+        obstacle: why its result must not be reused, else "".
+        read, written, replaced: as in `Trace`.
+        created: those of `written` at which nothing was.
+        versions: of all that it has read, listed, tested or missed, as in `Observations`.
+        digests: of the small files of the workspace that it has read.
+        listed: the :func:`digest_of_names` of each folder.
+        sought: the last part of each path that it has missed, and ``*`` if it has listed any folder.
+        node_files: what it has used outside its folders.
+        uses_packages: whether it has started a Python.
+    """
+
+    node: str
+    obstacle: str
+    read: tuple[str, ...]
+    written: tuple[str, ...]
+    replaced: tuple[str, ...]
+    created: tuple[str, ...]
+    versions: dict[str, tuple[int, ...]]
+    digests: dict[str, bytes]
+    listed: dict[str, bytes]
+    sought: tuple[str, ...]
+    node_files: tuple[NodeFile, ...]
+    uses_packages: bool
+
+    def packed(self) -> bytes:
+        """Return the bytes of the output."""
+        return zlib.compress(msgpack.packb(self, unicode_errors="surrogatepass"))
+
+
+def task_record_untrusted(data: bytes) -> TaskRecord:
+    """Return the record in an output; raises DecodeError."""
+    try:
+        plain = zlib.decompressobj().decompress(data, _PLAIN_BYTES_MAX)
+        fields: Any = msgpack.unpackb(plain, use_list=False, unicode_errors="surrogatepass")
+        record = TaskRecord(*fields[: len(TaskRecord._fields)])
+        return record._replace(node_files=tuple(map(NodeFile._make, record.node_files)))
+    except (zlib.error, ValueError, TypeError, LookupError) as error:
+        raise DecodeError(f"the record of a task is malformed: {error}") from None
+
+
+def record_of(
+    trace: Trace, seen: Observations, folder: Path, layout: Layout, node_home: Path, search: list[str]
+) -> TaskRecord:
+    """Return that of a command that has just ended in a folder, given the folders of its PATH."""
+
+    def inside(names: Iterable[str]) -> tuple[str, ...]:
+        return tuple(sorted([layout.own_name(name) for name in names if name[0] != "/"]))
+
+    obstacle = "they use the network" * seen.uses_network
+    if not (trace.is_complete and seen.is_complete) or trace.unknown_calls:
+        obstacle = "their node could not observe all that they did"
+    versions = {layout.own_name(name): one for name, one in seen.versions.items()}
+    small = [
+        one
+        for one in inside(seen.read - seen.written)
+        if 0 < sum(versions.get(one, ())[1:2]) <= _HASHED_BYTES_MAX
+    ]
+    # Programs count by their builds, and not by each place in which they were looked for.
+    missed = [one for one in seen.missed if one.rpartition("/")[0] not in search]
+    tested = [one for one in seen.tested if one[0] == "/" and not os.path.isdir(one)]  # noqa: PTH112 - never raises
+    outside = (
+        {*seen.read, *seen.listed, *tested, *missed} - seen.written - {one.path for one in trace.programs}
+    )
+    files = [
+        NodeFile(path, "", "" if path in seen.missed else version_at(path))
+        for path in outside
+        if path[0] == "/" and not any([is_within(path, one) for one in _own_folders(node_home)])
+    ]
+    return TaskRecord(
+        os.environ.get(NODE_VARIABLE, ""),
+        obstacle,
+        inside(trace.read),
+        inside(trace.written),
+        inside(trace.replaced),
+        inside(seen.created),
+        dict(sorted(versions.items())),
+        {name: _digest(folder / name, versions[name]) for name in small},
+        {layout.own_name(name): digest_of_names(one) for name, one in seen.listed.items() if name[0] != "/"},
+        tuple(sorted({*[one.rpartition("/")[2] for one in missed], *["*"] * bool(seen.listed)})),
+        tuple(sorted([*programs_of(trace, search), *files])),
+        uses_packages(trace),
+    )
+
+
+def is_results_folder(name: str) -> bool:
+    """Return whether a name is that of a folder in which swarm saves a job's results by default."""
+    return re.fullmatch(r"swarm-[a-z2-7]{16}(-failed|-partial)?", name) is not None
+
+
+def digest_of_names(names: Iterable[str]) -> bytes:
+    """Return a digest of the names in a folder, without swarm's folders of results."""
+    return digest_of(ascii(sorted([name for name in names if not is_results_folder(name)])).encode())
+
+
+@functools.cache
+def _own_folders(node_home: Path) -> set[str]:
+    return {str(node_home), str(node_home.resolve()), str(Path(__file__).parents[3])}
+
+
+@functools.lru_cache(1024)
+def _digest(path: Path, _version: tuple[int, ...]) -> bytes:
+    with contextlib.suppress(OSError):
+        return digest_of(path.read_bytes())
+    return b""
