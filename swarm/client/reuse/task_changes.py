@@ -13,7 +13,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final, NamedTuple, TypeAlias, final
 
-from swarm.exec.runtime.reuse.task_record import TaskRecord, digest_of_names
+from swarm.exec.runtime.reuse.task_record import TaskRecord, digest_of_modules, digest_of_names
 from swarm.trees.descriptors import reading
 from swarm.trees.layout import from_result_name, is_within
 from swarm.trees.originals import APPENDED, DELETED, digest_and_size, read_originals
@@ -93,6 +93,7 @@ class Folder:
 
     def __init__(self, root: Path) -> None:
         self.root, self.created, self.replaced = root, set[Path](), set[Path]()
+        self.modules_in = functools.cache(digest_of_modules)
         self._listings: dict[str, set[bytes]] = {}
 
     def path_of(self, name: str) -> Path:
@@ -142,6 +143,9 @@ class FileChanges:
         for name in sorted({*record.versions, *self._linked, *self._before.keys() & record.written}):
             if not self._is_same(name, record, has_workspace) and not self._is_own_result(name, record):
                 return name
+        for name, digest in record.modules.items() if has_workspace else ():
+            if self._folder.modules_in(self._folder.path_of(name)) != digest:
+                return f"{name}/*.py"
         return ""
 
     def consumed_input(self) -> str:

@@ -39,6 +39,7 @@ class TaskRecord(NamedTuple):
         sought: the last part of each path that it has missed, and ``*`` if it has listed any folder.
         node_files: what it has used outside its folders.
         uses_packages: whether it has started a Python.
+        modules: then the :func:`digest_of_modules` of the folders that it may have imported from.
     """
 
     node: str
@@ -53,6 +54,7 @@ class TaskRecord(NamedTuple):
     sought: tuple[str, ...]
     node_files: tuple[NodeFile, ...]
     uses_packages: bool
+    modules: dict[str, bytes]
 
     def packed(self) -> bytes:
         """Return the bytes of the output."""
@@ -98,6 +100,7 @@ def record_of(
         for path in outside
         if path[0] == "/" and not any([is_within(path, one) for one in _own_folders(node_home)])
     ]
+    sources = {".", *[name.rpartition("/")[0] or "." for name in versions if name.endswith(".py")]}
     return TaskRecord(
         os.environ.get(NODE_VARIABLE, ""),
         obstacle,
@@ -111,6 +114,7 @@ def record_of(
         tuple(sorted({*[one.rpartition("/")[2] for one in missed], *["*"] * bool(seen.listed)})),
         tuple(sorted([*programs_of(trace, search), *files])),
         uses_packages(trace),
+        {name: digest_of_modules(folder / name) for name in sorted(sources) if uses_packages(trace)},
     )
 
 
@@ -122,6 +126,14 @@ def is_results_folder(name: str) -> bool:
 def digest_of_names(names: Iterable[str]) -> bytes:
     """Return a digest of the names in a folder, without swarm's folders of results."""
     return digest_of(ascii(sorted([name for name in names if not is_results_folder(name)])).encode())
+
+
+def digest_of_modules(folder: Path) -> bytes:
+    """Return a digest of the names of a folder's modules: an import that fails leaves no trace."""
+    with contextlib.suppress(OSError):
+        names = os.listdir(folder)  # noqa: PTH208 - there may be many thousands
+        return digest_of_names([name for name in names if name.endswith(".py") and name[0] != "."])
+    return b""
 
 
 @functools.cache
