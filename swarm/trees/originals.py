@@ -73,10 +73,25 @@ def original_of(path: Path, digest: bytes, size: int) -> Original:
     return Original(digest, size, APPENDED) if has_grown and original.begins(path) else original
 
 
-def pack_originals(originals: Mapping[str, Original]) -> str:
-    """Return the comment for an archive; equal originals give equal text, and none give ""."""
+def pack_originals(originals: Mapping[str, Original], doubts: Mapping[str, str] | None = None) -> str:
+    """Return the comment for an archive; equal arguments give equal text, and empty ones give "".
+
+    Args:
+        originals: by name.
+        doubts: why the task may have gone wrong, in words. The key of a doubt is a program, if it stands
+            only where the client has that; otherwise "".
+    """
     rows = {name: [one.digest.hex(), *one[1:]] for name, one in sorted(originals.items())}
-    return json.dumps({"originals": rows}, separators=(",", ":")) if rows else ""
+    fields = {"originals": rows, **({"doubts": doubts} if doubts else {})}
+    return json.dumps(fields, separators=(",", ":")) if rows or doubts else ""
+
+
+def read_doubts(comment: str) -> dict[str, str]:
+    """Return the doubts in the comment of an archive; any other text has none."""
+    try:
+        return {program: str(text) for program, text in json.loads(comment)["doubts"].items()}
+    except (ValueError, TypeError, LookupError, AttributeError, RecursionError):
+        return {}
 
 
 def read_originals(comment: str) -> dict[str, Original]:

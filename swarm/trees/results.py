@@ -6,6 +6,7 @@ import contextlib
 import os
 import stat
 from collections.abc import Callable, Mapping
+from functools import partial
 from pathlib import Path
 from typing import Final, final
 
@@ -16,7 +17,7 @@ from swarm.trees.originals import APPENDED, CLAIMED, DELETED, Original
 from swarm.trees.save_log import SaveLog
 from swarm.trees.staging import Staged, naming
 from swarm.trees.walk import Entry
-from swarm.trees.writer import EDITED, NOT_SENT, TreeWriter, append_once
+from swarm.trees.writer import EDITED, NOT_SENT, TreeWriter, append_once, is_equal
 
 _LINE_BYTES_MAX: Final = 4096
 
@@ -44,6 +45,7 @@ class ResultWriter:
         sources: str = "tasks",
     ) -> None:
         self._before_change = before_change
+        self._keep: Callable[[Path], object] | None = None  # of the commit in progress
         self._linked: set[tuple[int, int, int]] = set()
         self._root, self._say, self._log, self._keep_after = root, say, SaveLog(log), keep_after
         self._writer = TreeWriter(root, lambda _path: NOT_SENT, say, sources)
@@ -60,6 +62,7 @@ class ResultWriter:
         deletes: bool = True,
         is_output: Callable[[str], bool] = lambda _name: False,
         is_forced: Callable[[str], bool] = lambda _name: False,
+        keep: Callable[[Path], object] | None = None,
     ) -> list[Path]:
         """Apply the changes of a task, and return where its files are.
 
@@ -72,6 +75,7 @@ class ResultWriter:
             deletes: whether to delete what the task has deleted.
             is_output: whether a name also replaces an unchanged file that was saved as an output.
             is_forced: whether a name replaces any file but that of another task.
+            keep: is called with each file before it is deleted, or replaced by other content.
 
         Raises:
             OSError: a file cannot be saved, which it names. It stays as it was, the others are saved,
@@ -82,6 +86,7 @@ class ResultWriter:
         entries = self._without_spare_caches(entries, originals, is_forced)
         deleted = {name: one for name, one in originals.items() if deletes and one.change == DELETED}
         errors: list[OSError] = []
+        self._keep = keep
 
         def save(entry: Entry) -> None:
             name = entry.name
@@ -156,7 +161,7 @@ class ResultWriter:
             return NOT_SENT if original is None else EDITED * (not original.is_at(place))
 
         before, mode = version_at(target), path.lstat().st_mode
-        saved = self._writer.put(path, name, label, key, guard)
+        saved = self._writer.put(path, name, label, key, partial(self._guard_and_keep, guard, path))
         if original and original.mtime_ns and stat.S_ISREG(mode) and version_at(target) != before:
             # A task in a workspace had the file's mode. It may restrict that, or make the file executable.
             with contextlib.suppress(OSError):  # FAT has no modes
@@ -167,6 +172,12 @@ class ResultWriter:
             self._log.add(appends, key, is_only=True)
             self._extended[appends] = version_at(target)
         return saved
+
+    def _guard_and_keep(self, guard: Callable[[Path], str], new: Path, place: Path) -> str:
+        reason = guard(place)
+        if self._keep and not reason and not is_equal(new, place):
+            self._keep(place)
+        return reason
 
     def _delete(self, deleted: Mapping[str, Original]) -> None:
         """Delete what a task has deleted, if it is still as the task found it."""
@@ -181,6 +192,8 @@ class ResultWriter:
                     target.rmdir()
             elif (target.is_symlink() or original.is_at(target)) and not self._is_edited(target):
                 self._before_change(target)
+                if self._keep:
+                    self._keep(target)
                 target.unlink()
             else:
                 self._say(f"{target} {EDITED}, so it is kept although a task deleted it")

@@ -58,7 +58,7 @@ class TaskObserver:
     def note(self, request: Request | None) -> None:
         """Record a call that is about to go on; None stands for one that is unreadable."""
         try:
-            if request is None or len(self._uses) > ENTRIES_MAX:
+            if request is None or len(self._uses) > ENTRIES_MAX * (1 + self.records_all):
                 self._is_complete, self.has_news = False, True
             elif request.action == NETWORK:
                 self._uses_network |= request.reaches_network()
@@ -97,10 +97,13 @@ class TaskObserver:
                 return  # it will fail, so an earlier miss of the path stands
         elif flags & os.O_DIRECTORY:
             use = _TESTED | _BY_RELATIVE_PATH * (given[0] != "/")
-        elif self.is_full or (self.records_all and not request.makes_folder):
-            use |= _use_of_existing(request)
-        else:
+        elif not self.is_full and (request.makes_folder or not self.records_all):
             return
+        elif len(self._uses) > ENTRIES_MAX:  # the remaining room is for misses
+            self._is_complete = False
+            return
+        else:
+            use |= _use_of_existing(request)
         self._add(absolute(given, path), use)
 
     def _is_skipped(self, path: str) -> bool:

@@ -44,11 +44,13 @@ class ResultTree:
         was_sent: Callable[[str, str, Path], bool] = lambda *_: False,
         before_change: Callable[[Path], object] = lambda _path: None,
     ) -> None:
+        from swarm.cli.jobs.detached.kept_originals import KeptOriginals
         from swarm.home.directory import Home, default_home
         from swarm.trees.results import ResultWriter
 
         self.filled: Final[set[str]] = set()
         self._root, self._only, self._is_output, self._was_sent = root, only, is_output, was_sent
+        self._originals = KeptOriginals(root)
         log = Home(default_home()).saved
         self._writer_for = functools.cache(
             lambda top: ResultWriter(top, complain, log, submitted_at, before_change)
@@ -90,6 +92,7 @@ class ResultTree:
                 staged,
                 file_name(result.name),
                 f"{result.job.hex()} {result.task}",
+                keep=self._originals.keeper(result, staged.doubts) if is_users else None,
                 deletes=is_users and not self._only,
                 is_output=lambda name: is_users and self._is_output(name),
                 is_forced=lambda name: (
@@ -125,7 +128,12 @@ class ResultTree:
         names = {name: path.relative_to(top).as_posix() for name, path in places.items()}
         with writing_into(top, "--save"), Staged(top, [self._root]) as staged:
             stage_result(result, "", staged, rename=lambda name: names.get(name, "."))
-            self._writer_for(top).commit(staged, file_name(result.name), f"{result.job.hex()} {result.task}")
+            self._writer_for(top).commit(
+                staged,
+                file_name(result.name),
+                f"{result.job.hex()} {result.task}",
+                keep=self._originals.keeper(result, staged.doubts),
+            )
 
 
 def _contains_any(root: Path, folders: tuple[str, ...]) -> bool:

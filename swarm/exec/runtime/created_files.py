@@ -33,6 +33,9 @@ class CreatedFiles:
         arguments: of the task; the paths among them that lead out of the folder are watched.
         as_sent: opens its inputs.
         working_dir: where its links to uploaded files lead; what is written through them counts too.
+
+    Attributes:
+        doubts: returns those for the result's archive, once the task has ended.
     """
 
     def __init__(
@@ -40,6 +43,7 @@ class CreatedFiles:
     ) -> None:
         self._outside = OutsideWrites(folder, arguments)
         self._folder, self._as_sent = folder, as_sent
+        self.doubts: Callable[[], dict[str, str]] = dict
         self._before = Snapshot(folder)
         self._working_dir = None if working_dir is None else Snapshot(working_dir)
 
@@ -66,7 +70,9 @@ class CreatedFiles:
             self._copy_changes(self._working_dir, stream)
         if not self._folder.is_dir() or not any(self._folder.iterdir()):
             return writer.keep(index, ENCODING_RAW, b"")
-        return keep_place(self._folder, index, label, ".", writer, pack_originals(self._originals()))
+        return keep_place(
+            self._folder, index, label, ".", writer, pack_originals(self._originals(), self.doubts())
+        )
 
     def written(self, _tails: Path) -> dict[str, Written | None]:
         """Return what the running task has created or changed so far."""

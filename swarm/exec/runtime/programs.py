@@ -79,6 +79,7 @@ from swarm.exec.runtime.unfinished import stopping
 from swarm.exec.runtime.unfinished.task_files import TaskFiles
 from swarm.exec.runtime.workspace.input_status import restore, statuses_in
 from swarm.exec.runtime.workspace.program_files import TreeFiles
+from swarm.exec.runtime.workspace.remaining_doubts import doubts_for_archive, note_unstarted
 from swarm.serialization.modules.package_versions import python_of_script
 from swarm.trees.changes import SELECTION_VARIABLE
 from swarm.wire.codec import unpack_untrusted
@@ -305,6 +306,8 @@ def _track_files(
         if _tree
         else CreatedFiles(scratch, words, as_sent, *_beside)
     )
+    if not is_compared:
+        created.doubts = lambda: doubts_for_archive(last_trace[0])
     return TaskFiles(created, scratch.parent, store)
 
 
@@ -657,16 +660,17 @@ class _Run:
             )
         if settle is not None:
             settle(self._used)
+        note_unstarted(self.trace)
 
     def _check_begun(self, status: int) -> None:
         """Send a command on to another node if it has never begun, for lack of a program."""
         (argv, folder, variables), said = self._command, self._tail[2].decode(errors="replace")
         if self.trace.is_complete:
-            names = [name for name in unstarted(self.trace) if name in said]
+            names = [name for name in unstarted(self.trace) if name in said and self.trace.is_repeatable]
         else:
             names = reported_missing(said, status, folder, (variables or {}).get("PATH"))
         for name in names:
-            if status != 126 and is_first_step(name, argv, folder):  # 126: it exists, but cannot be run
+            if is_first_step(name, argv, folder, status):
                 raise AttemptFailed(not_found(name, said, status_text(127)))
 
     def _check_files(self) -> None:

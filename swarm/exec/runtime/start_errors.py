@@ -18,7 +18,7 @@ from swarm.workspace.tracing.builds import head_of
 
 _CURE: Final = "check the name, or install it there"
 _QUOTED: Final = re.compile(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*"|>&""")
-_COMPLAINT: Final = re.compile(r" [^\w\s/.]?([\w/.+-]+)[^\w\s]?(?=: ([^:\n]*))|not found: ([\w/.+-]+)")
+_COMPLAINT: Final = re.compile(r" [^\w\s/.]?([\w/.+-]+)[^\w\s]?(?=: )|not found: ([\w/.+-]+)")
 
 
 def own_architecture() -> str:
@@ -40,25 +40,22 @@ def not_found(program: str, output: str = "", status: str = "") -> Failure:
 
 
 def reported_missing(errors: str, status: int, folder: Path, search_path: str | None) -> list[str]:
-    """Return the programs that a shell, `env` or the like has said it cannot find, the last first.
-
-    A pipeline ends with the status of its last program, so without 127 the wording has to tell.
-    """
-    names = [
-        name or last
-        for name, reason, last in _COMPLAINT.findall(errors)
-        if status == 127 or last or reason.endswith("not found")
-    ]
+    """Return the programs that a shell, `env` or the like has said it cannot find, the last first."""
+    lines = [one for one in errors.splitlines() if status == 127 or re.match(r"\S*sh:.*not found", one)]
+    names = [name or last for line in lines for name, last in _COMPLAINT.findall(line)]
     places = {name: folder / name if "/" in name else name for name in reversed(names) if not name.isdigit()}
     return [name for name, place in places.items() if not shutil.which(place, path=search_path)]
 
 
-def is_first_step(program: str, argv: list[str], folder: Path) -> bool:
+def is_first_step(program: str, argv: list[str], folder: Path, status: int) -> bool:
     """Return whether a command does nothing before or after a missing program, and so has never begun."""
     if Path(argv[0]).name.endswith("sh") and argv[2:] and re.fullmatch(r"-[a-z]*c", argv[1]):
         line = _QUOTED.sub("?", argv[2].strip())
         is_one_step = not re.search(r"[;&\n`(]|\|\|", line.replace("&&", ""))
-        return is_one_step and program in re.split(r"[\s|<>]", line.partition("&&")[0])
+        is_lost = status == 127 or "|" in line  # a pipeline ends with the status of its last program
+        return is_one_step and is_lost and program in re.split(r"[\s|<>]", line.partition("&&")[0])
+    if status != 127:
+        return False
     first_line = _head_of(argv[0], folder).partition(b"\n")[0]
     if first_line.startswith(b"#!"):
         return program.encode() in first_line.split()

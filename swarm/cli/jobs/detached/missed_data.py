@@ -1,4 +1,4 @@
-"""Fails a command whose tasks have looked in vain for data that this computer has."""
+"""Fails a command whose tasks have looked in vain for data or programs that this computer has."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def allow_missing_option(command: C) -> C:
         is_flag=True,
         expose_value=False,
         callback=lambda ctx, _option, value: ctx.meta.update({__name__: value}),
-        help="Succeed even if tasks looked in vain for files that only this computer has.",
+        help="Succeed even if tasks looked in vain for files or programs that only this computer has.",
     )(command)
 
 
@@ -37,7 +37,7 @@ def allows_missing() -> bool:
 def report_missed(
     opened: Mesh, results: Listing, heard: Iterable[str] = (), origins: tuple[str, ...] = ()
 ) -> list[str]:
-    """Name the user's files that a job has missed, with the option that sends them, and return them.
+    """Name the user's files and programs that a job has missed, with the remedy, and return them.
 
     Args:
         opened, results: the mesh, and the results of the job with those of the jobs that it retries.
@@ -51,7 +51,38 @@ def report_missed(
     if names := sorted({one.name for one in misses}):
         what = f"tasks looked in vain for {listed(names, 3)}, which only this computer has"
         complain(f"{what}; {advice_for(misses)}; --allow-missing accepts the results as they are")
-    return names
+    programs = {
+        one
+        for job, stored in ([] if allows_missing() else results.jobs())
+        for one in _unstarted(opened, job, (*origins, *stored, ".")[0])
+    }
+    if lacked := sorted({name for name, _ in programs}):
+        nodes_text = ", ".join(sorted({node for _, node in programs}))
+        what = f"tasks on {nodes_text} could not start {listed(lacked, 3)}, which this computer has"
+        complain(f"{what}; install it there; --allow-missing accepts the results as they are")
+    return list(dict.fromkeys(names + lacked))
+
+
+def _unstarted(opened: Mesh, job: bytes, folder: str) -> set[tuple[str, str]]:
+    """Return this computer's programs that the accepted runs of a job could not start, with their nodes."""
+    from swarm.core.ids import short
+    from swarm.exec.ipc.missed_files import unstarted_in
+    from swarm.workspace.tracing.builds import absent_here
+
+    rows = opened.call("logs", {"job": job, "missed": True, "last": 1}, ASK_TIMEOUT_S)
+    tries = [
+        (row["task"], *one) for row in rows for one in unstarted_in(row["data"].decode(errors="replace"))
+    ]
+    absent = absent_here({name for _, name, _ in tries}, folder)
+    if not (tries := [one for one in tries if one[1] not in absent]):
+        return set()
+    tasks = job_details(asker(opened), short(job))["tasks_detail"]
+    accepted = {row["task"]: row for row in tasks if row["state"] == "done"}
+    return {
+        (name, node)
+        for task, name, node in tries
+        if task in accepted and (accepted[task]["node"] == node or accepted[task]["attempts"] == 1)
+    }
 
 
 def misses_of(

@@ -27,6 +27,7 @@ class TreeFiles:
         self, tree: TaskTree, scratch: Path, arguments: Sequence[str], is_compared: bool = False
     ) -> None:
         self._since = None if is_compared else time.time()  # runs of a quorum must give equal bytes
+        self.doubts: Callable[[], dict[str, str]] = dict
         self._tree, self._scratch = tree, scratch
         self._outside = OutsideWrites(scratch, arguments)
         tree.named = list(self._outside.places)
@@ -45,4 +46,6 @@ class TreeFiles:
             stream(2, f"swarm: {warning}\n".encode(errors="replace"))
         if not originals and not any(self._scratch.iterdir()):
             return writer.keep(index, ENCODING_RAW, b"")
-        return keep_place(self._scratch, index, label, ".", writer, pack_originals(originals), self._since)
+        return keep_place(
+            self._scratch, index, label, ".", writer, pack_originals(originals, self.doubts()), self._since
+        )

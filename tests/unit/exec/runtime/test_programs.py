@@ -262,7 +262,7 @@ def test_a_system_of_32_bits_on_a_kernel_of_64_is_what_nodes_tell(monkeypatch: p
 def never_begun(argv, folder):
     done = subprocess.run(argv, cwd=folder, capture_output=True, text=True, check=False)
     names = reported_missing(done.stderr, done.returncode, folder, None)
-    return next((name for name in names if is_first_step(name, argv, folder)), "")
+    return next((name for name in names if is_first_step(name, argv, folder, done.returncode)), "")
 
 
 @pytest.mark.parametrize("shell", ["sh", "bash"])
@@ -280,6 +280,7 @@ def never_begun(argv, folder):
         ("absent; touch a; absent", ""),
         ("absent || touch a", ""),
         ("exit 127", ""),
+        ("printf 'look: %s: not found' absent >&2 | cat", ""),
     ],
 )
 def test_a_shell_moves_on_only_if_it_has_done_nothing_else(tmp_path, shell, line, missing):

@@ -1,0 +1,58 @@
+"""Without a second opinion, a missing program fails the job, and other doubts cost no file."""
+
+from __future__ import annotations
+
+import json
+import os
+from pathlib import Path
+
+import pytest
+
+from tests.e2e.test_laptop_apart import write
+from tests.e2e.test_workspace import apart, laptop  # noqa: F401 - fixtures
+
+pytestmark = pytest.mark.slow
+# ruff: noqa: F811 - fixtures
+
+
+@pytest.fixture
+def only_here(laptop, tmp_path_factory, monkeypatch):
+    program = tmp_path_factory.mktemp("bin") / "readpage"
+    program.write_text('#!/bin/sh\ncat "$1"\n')
+    program.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{program.parent}:{os.environ['PATH']}")
+
+
+@pytest.mark.usefixtures("only_here")
+def test_a_map_that_did_without_a_program_of_the_client_fails_and_saves_its_results(laptop):
+    write({"a": "1\n", "job.sh": "nowhere; readpage $1 2>/dev/null | tr 1 x > out"})
+    report = json.loads(
+        laptop.run("map", "--json", "--save", "r", "a", "--", "sh", "job.sh", "{}", code=1)[0]
+    )
+    assert (report["missed"], Path("r/a/out").read_text()) == (["readpage"], "")
+    assert "'readpage'" in laptop.run("results", report["job"], code=1)[1]
+    laptop.run("results", report["job"], "--allow-missing")
+
+
+@pytest.mark.usefixtures("only_here")
+def test_a_script_that_lacks_a_program_fails_and_loses_no_file(laptop):
+    write({"a": "1", "job.py": "import os; os.system('readpage a > b'); os.remove('a')"})
+    assert "'readpage'" in laptop.run("submit", "--save", ".", "--tree", "job.py", code=1)[1]
+    assert [one.read_text() for one in Path().glob("swarm-*/originals/a")] == ["1"]
+
+
+@pytest.mark.usefixtures("only_here")
+def test_only_the_files_of_doubtful_tasks_are_kept(laptop):
+    script = """case $1 in
+    in/deleted) /bin/false; rm $1;;
+    in/replaced) readpage $1 || cat $1; echo new > $1;;
+    in/appended) /bin/false; echo new >> $1;;
+    in/clean) command -v nowhere; rm $1;;
+    esac"""
+    names = [f"in/{one}" for one in ("deleted", "replaced", "appended", "clean")]
+    write(dict.fromkeys(names, "old\n") | {"job.sh": script})
+    errors = laptop.run("map", "--workspace", *names, "--", "sh", "job.sh", "{}")[1]
+    kept = {one.name: one.read_text() for one in Path().glob("swarm-*/originals/in/*")}
+    assert (kept, errors.count("/originals")) == ({"deleted": "old\n", "replaced": "old\n"}, 1)
+    now = {one.name: one.read_text() for one in Path("in").iterdir()}
+    assert now == {"replaced": "new\n", "appended": "old\nnew\n"}
