@@ -15,6 +15,7 @@ from swarm.cli.jobs.follow import Follower
 from swarm.cli.jobs.retrying.submissions import remember_submission, submission_of
 from swarm.cli.jobs.save_options import keep_newer_option, out_dir_option, save_options
 from swarm.cli.jobs.terminal import Terminal
+from swarm.cli.jobs.unfinished.stdout import ScriptOutput
 from swarm.cli.shared import Duration, complain, connect, json_option, mesh_options, size_option, wait_option
 from swarm.cli.text import counted, printable
 from swarm.client.errors import Refused
@@ -180,6 +181,8 @@ def _run(opened: Mesh, job: ClientJob, total: int, script: bytes, earlier: str, 
 
 
 def _follow(opened: Mesh, job: ClientJob, total: int, delivery: Delivery) -> int:
+    from swarm.wire.snapshots import PAYLOAD_KEY
+
     as_json = delivery.as_json
     job.is_awaited = True
     delivery.prepare()
@@ -191,10 +194,12 @@ def _follow(opened: Mesh, job: ClientJob, total: int, delivery: Delivery) -> int
         terminal.show_progress(job)
         delivery.keep_up(opened, job)
 
-    follower = Follower(job, terminal.take, step)
+    stdout = ScriptOutput(opened, job.job, terminal, is_new=True) if PAYLOAD_KEY in job.meta else None
+    follower = Follower(job, terminal.take, step, stdout)
     opened.start_job(job, with_output=True)
     try:
         follower.wait()
+        delivery.lost += stdout is not None and not stdout.finish(delivery.save)
     finally:
         terminal.finish()
     return show_end(opened, job, delivery)

@@ -34,10 +34,10 @@ class FinishedTask(NamedTuple):
 
 
 def finished_tasks(opened: Session, job: bytes) -> Iterator[tuple[int, FinishedTask]]:
-    """Yield those of one job with their indexes; none under a leader before 0.7. Raises SwarmError."""
+    """Yield those of one job with their indexes. Raises SwarmError, as a leader before 0.7 may."""
     page: dict[str, Any] = {"next": 0}
     while "next" in page:
-        page = opened.call("results", {"job": job, "first": page["next"], "records": True}, ASK_TIMEOUT_S)
+        page = opened.call("again", {"job": job, "first": page["next"], "records": True}, ASK_TIMEOUT_S)
         for task, is_lost, number, data, payload, environment, inputs in page.get("records", ()):
             record = None
             with contextlib.suppress(Refused, DecodeError):
@@ -48,4 +48,6 @@ def finished_tasks(opened: Session, job: bytes) -> Iterator[tuple[int, FinishedT
 
 def records_of(opened: Session, job: bytes) -> dict[int, TaskRecord]:
     """Return the records of the tasks of one job that have succeeded, by index. Raises SwarmError."""
-    return {task: one.record for task, one in finished_tasks(opened, job) if one.record is not None}
+    with contextlib.suppress(Refused):  # its leader is older, or has forgotten it
+        return {task: one.record for task, one in finished_tasks(opened, job) if one.record is not None}
+    return {}

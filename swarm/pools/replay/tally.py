@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final, final
 
 VARYING: Final = "values from a clock or from unseeded random numbers differ in each run"
-_UNFINISHED: Final = "they had not finished, or their records are gone"
+_UNFINISHED: Final = "they had not finished, or have left no record"
 _LOCAL, _SENT, _REUSED, _OTHER_KEY = range(4)
 _CODES_MAX: Final = 256
 

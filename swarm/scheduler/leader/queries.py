@@ -77,7 +77,7 @@ def _tell_results(
     cursor, record = Cursor(args.get("page")), records.record(job.job)
     if record is not None and record.is_oversized:
         return (False, {"code": CODE_FAILED, "message": records.budget.why_oversized(job.job)})
-    if op == "results" and args.get("records") is True:
+    if op == "again" and args.get("records") is True:
         return (True, finished_tasks(job, records, args.get("first")))
     if op == "results":
         results = results_of(job, cursor, args.get("first"))

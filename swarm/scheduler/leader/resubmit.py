@@ -28,6 +28,7 @@ from swarm.wire.codec import pack
 from swarm.wire.facts import Completion, Output, digest_of
 from swarm.wire.job_part import JobPart, TaskSpec, data_payload, has_record, options_untrusted
 from swarm.wire.messages import ENCODING_MEMBER, ENCODING_RAW, KIND_DATA, KIND_PROGRAM
+from swarm.wire.snapshots import PAYLOAD_KEY
 
 TASKS_MAX: Final = 5_000
 BYTES_MAX: Final = 4 * 1024 * 1024
@@ -182,7 +183,9 @@ def again(job: Job, records: JobRecords, cursor: Cursor, first: int, may_split: 
         "name": job.name,
         "on_error": "fail" if job.fails_whole else "continue",
         "priority": job.priority,
-        **{key: job.meta.get(key) for key in ["keep_s", "origins", "allows_missing", "in_order"]},
+        **{
+            key: job.meta.get(key) for key in ["keep_s", "origins", "allows_missing", "in_order", PAYLOAD_KEY]
+        },
         "total": job.counts()[0],
         "again": plan.runs,
         "tasks": len(further) + len(job.tasks),
@@ -270,7 +273,7 @@ def with_data(output: Output, number: int, facts: list[Completion]) -> Output:
 
 def _available(job: Job, task: Task, number: int, records: JobRecords) -> Output | None:
     """Return an output of a task that is done, None when nobody has it any more."""
-    if task.outputs is None:
+    if task.outputs is None or (job.has_lost_segments and not task.is_data):
         return None
     output = task.outputs[number]
     if output.data is None:

@@ -119,6 +119,19 @@ def test_further_outputs_that_are_needed_become_data_in_front() -> None:
     assert (large["bring"], large["sources"]) == ([0, 1], [[0, 2], [0, 0]])
 
 
+def test_a_lost_result_of_a_job_that_is_done_is_computed_again() -> None:
+    env = SchedulerEnv(1, cores=8.0)
+    env.submit(part(task(kept=True), task(kept=True)))
+    for given in env.take_given(2):
+        env.done(given, is_large=True)
+    assert env.job().verdict == "done"
+    env.job().tasks[1].holders.clear()
+    assert [one.kind for one in specs_of(asked(env))] == [KIND_DATA, KIND_PROGRAM]
+    env.ask("again", job=short(JOB), records=True)
+    value: Any = env.take(ANSWER)[0][2]
+    assert [row[:2] for row in value["records"]] == [[0, False], [1, True]]
+
+
 def test_the_answer_comes_in_pieces() -> None:
     many = bag(TASKS_MAX + 3, on_error="continue")
     env = SchedulerEnv(1, cores=1000.0)
