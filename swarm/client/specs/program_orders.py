@@ -14,7 +14,7 @@ from swarm.core.machines import ARCH_TAG, PROGRAM_HEAD_SIZE, needed_tag
 from swarm.core.variants import BETWEEN, VARIANTS_TAG
 from swarm.exec.ipc.variables import SLOT_MARK
 from swarm.serialization.serialize import Reference
-from swarm.wire.job_part import TaskOptions
+from swarm.wire.job_part import RECORD, TaskOptions
 from swarm.wire.levels import LEVEL_0_3, LEVEL_0_7
 from swarm.wire.messages import ENCODING_RAW, KIND_FOREIGN, KIND_PROGRAM
 from swarm.wire.snapshots import PAYLOAD_KEY
@@ -92,7 +92,8 @@ def order_of(program: Program, position: Position) -> tuple[int, bytes, tuple[st
             }
             for variant in program.variants
         ]
-    return KIND_PROGRAM, packed(order, what), program.output_names()
+    last = {RECORD: True} if program.has_record else {}
+    return KIND_PROGRAM, packed({**order, **last}, what), (*program.output_names(), *last)
 
 
 def options_of(program: Program) -> TaskOptions:
@@ -104,7 +105,7 @@ def options_of(program: Program) -> TaskOptions:
     options, first = program.options, program.argv[0]
     if any([isinstance(word, str) and SLOT_MARK in word for word in program.argv]):
         options = at_level(options, LEVEL_0_3)
-    if program.has_snapshots:
+    if program.has_snapshots or program.has_record:
         options = at_level(options, LEVEL_0_7)
     if program.variants:
         return with_tag(options, VARIANTS_TAG + BETWEEN.join([one.condition for one in program.variants]))

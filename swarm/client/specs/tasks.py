@@ -124,6 +124,7 @@ class Program(_Work):
         chosen: its options as they were written.
         times: modification times of writable inputs by path, in nanoseconds since the epoch.
         has_snapshots: its files and standard output are one output, a snapshot; only `swarm submit` reads it.
+        has_record: a last output says what it has used; see `swarm.wire.job_part.RECORD`.
         future: of the submission, None before; it keeps the result wanted while the program is held.
     """
 
@@ -142,6 +143,7 @@ class Program(_Work):
     chosen: Mapping[str, Any] = field(default_factory=dict)
     times: Mapping[str, int] = field(default_factory=dict)
     has_snapshots: bool = False
+    has_record: bool = False
     future: Future[Any] | None = field(default=None, init=False)
 
     def __call__(self, /, **inputs: Content | Mapping[str, Any]) -> Program:

@@ -11,6 +11,7 @@ A program's payload is a msgpack map; all keys but argv may be left out:
 * ``stdout``: the output that takes its standard output: 0 unless a file is output 0; None streams it;
 * ``created``: the output that takes all files which it created or changed, as a directory;
 * ``snapshot``: that output is a snapshot (`swarm.wire.snapshots`), which also has its standard output;
+* ``record``: its last output says what it has used (`swarm.exec.runtime.reuse.task_record`);
 * ``compared``: that output is compared with those of other runs, so it has no times;
 * ``env``: variables besides the node's; ``shell``: argv[0] is a command line for the shell;
   ``python``: argv[0] is replaced by the Python of this node;
@@ -192,10 +193,23 @@ def run_program(
         written = files.written()
         if written:
             raise wrong(f"{label} wrote into its input {written!r}, which is read-only; name it in write=[…]")
-        outputs = _collect(order, label, output_count, folder, stdout, writer)
+        outputs = _collect(order, label, output_count - order.has_record, folder, stdout, writer)
+        outputs += [_record(run, folder, environment, len(outputs), writer)] if order.has_record else []
         if created is not None and order.created is not None and 0 <= order.created < output_count:
             outputs[order.created] = created.keep(order.created, label, writer, stream)
         return outputs
+
+
+def _record(
+    run: _Run, folder: Path, environment: dict[str, str] | None, index: int, writer: OutputWriter
+) -> Output:
+    from swarm.exec.runtime.reuse.task_record import record_of  # only maps need it
+
+    layout = _tree[0].header.layout if _tree else None
+    record = record_of(
+        run.trace, run.seen, folder, layout, writer.store.parent, os.get_exec_path(environment)
+    )
+    return writer.keep(index, ENCODING_RAW, record.packed())
 
 
 def _put_inputs(order: _ProgramOrder, inputs: list[TaskInput], folder: Path) -> InputFiles:
@@ -435,6 +449,7 @@ class _ProgramOrder:
         }
         self.is_compared = bool(order.get("compared"))
         self.has_snapshots = PAYLOAD_KEY in order
+        self.has_record = output_count > 1 and order.get("record") is True
         self.is_shell = bool(order.get("shell"))
         self.is_python = bool(order.get("python"))
         first = self.argv[0]
@@ -442,7 +457,7 @@ class _ProgramOrder:
         taken = [index for index in (*self.outputs.values(), self.stdout, self.created) if index is not None]
         if len(set(taken)) != len(taken):
             raise wrong(f"program {self.label!r} names an output twice")
-        for index in range(output_count):
+        for index in range(output_count - self.has_record):
             if index not in taken and (index > 0 or taken):
                 raise wrong(f"output {index} of program {self.label!r} is neither a file nor its stdout")
 

@@ -18,7 +18,7 @@ from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.runtime.reuse.node_files import NodeFile, programs_of, uses_packages, version_at
 from swarm.trees.layout import Layout, is_within
 from swarm.wire.facts import digest_of
-from swarm.workspace.observations import Observations
+from swarm.workspace.observations import Observations, unobserved
 from swarm.workspace.tracing.trace import Trace
 
 _HASHED_BYTES_MAX: Final = 256 * 1024
@@ -73,9 +73,15 @@ def task_record_untrusted(data: bytes) -> TaskRecord:
 
 
 def record_of(
-    trace: Trace, seen: Observations, folder: Path, layout: Layout, node_home: Path, search: list[str]
+    trace: Trace,
+    observed: Observations | None,
+    folder: Path,
+    given: Layout | None,
+    node_home: Path,
+    search: list[str],
 ) -> TaskRecord:
-    """Return that of a command that has just ended in a folder, given the folders of its PATH."""
+    """Return that of a command that has just ended in a folder, given its workspace's layout and its PATH."""
+    seen, layout = observed or unobserved(), given or Layout()
 
     def inside(names: Iterable[str]) -> tuple[str, ...]:
         return tuple(sorted([layout.own_name(name) for name in names if name[0] != "/"]))
