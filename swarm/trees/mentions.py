@@ -1,13 +1,14 @@
 """The paths that a command line and its scripts mention, found without running them.
 
-Python expressions that build a path are evaluated as far as their parts are known. A variable stands for all
-that is assigned to its name anywhere, and an unknown part becomes a wildcard.
+Python expressions that build a path are evaluated as far as their parts are known. A variable that is not
+local stands for all that is assigned to its name anywhere, and an unknown part becomes a wildcard.
 """
 
 from __future__ import annotations
 
 import ast
 import contextlib
+import fnmatch
 import functools
 import itertools
 import os
@@ -19,6 +20,7 @@ from typing import Final, final
 from swarm.thread_warnings import suppress_warnings
 
 _UNKNOWN: Final = "\0"
+_LOCAL: Final = " in "
 _VALUES_MAX: Final = 256
 _STEPS_MAX: Final = 200_000
 """Values that a scan computes. Beyond them, only literal texts count."""
@@ -26,6 +28,8 @@ _LENGTH_MAX: Final = 4096
 _TOKEN: Final = re.compile(r"""(>*)\s*(?:"([^"\n]*)"|'([^'\n]*)'|([^\s<>|;&()=,'"`]+))""")
 _SHELL_VARIABLE: Final = re.compile(r"\$(?:\{[^}]*\}|\w+)")
 _MKDIR: Final = re.compile(r"(?<!\|\| )(?<!then )\bmkdir\s+(?!-\w*p|--parents)([^;&|\n]+)")
+_REMOVE: Final = re.compile(r"\b(?:rm|rmdir|mv)\s+([^;&|\n]+)")
+_REMOVES: Final = re.compile(r"rmtree|rmdir|removedirs|remove|unlink|rename|move")
 _FIELD: Final = re.compile(r"\{[^{}]*\}|%(?:\(\w+\))?[-\d.]*[sdifgr]")
 _LIKE_PATH: Final = re.compile(r"\w.*/|/.*\w|\.[A-Za-z]\w*\*?$")
 _JOINS: Final = re.compile(r"(Pure)?(Posix)?Path|join|joinpath")
@@ -56,7 +60,7 @@ class Mentions:
         read: what may be read.
         adrift: the rest of what is read below a folder of unknown name; "*" if such a folder is listed.
         written: what is only written, so that just its folder is needed.
-        made: what is created by a call that fails if it exists.
+        made: what is created by a call that fails if it exists, and is removed nowhere.
         streamed: what Spark itself brings to the tasks.
         modules: the dotted names that are imported.
         scripts: the Python files that are run, not just imported.
@@ -80,6 +84,7 @@ class Mentions:
         self._trees: list[ast.Module] = []
         self._used: set[str] = set()
         self._noted: set[str] = set()
+        self._removed: set[str] = set()
         self._steps = 0
 
     def add_words(self, words: Iterable[str]) -> None:
@@ -103,6 +108,8 @@ class Mentions:
             (self.written if arrow == ">" else self.read).update(_patterns(["".join(forms)]))
         for names in _MKDIR.findall(text):
             self._make(["".join(forms) for _, *forms in _TOKEN.findall(names)])
+        for names in _REMOVE.findall(text):
+            self._remove(["".join(forms) for _, *forms in _TOKEN.findall(names)])
 
     def add_python(self, source: bytes | str, name: str) -> None:
         """Add the imports and variables of the module at path `name`; :meth:`evaluate` finds its paths."""
@@ -115,6 +122,8 @@ class Mentions:
         self._script = self._script or name
         nodes = list(ast.walk(tree))
         for node in nodes:
+            if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
+                _rename_locals(node, f"{_LOCAL}{name}:{node.lineno}")
             if isinstance(node, ast.Name) and node.id == "__file__":
                 node.id = f"__file__ of {name}"
                 self._bound[node.id] = [ast.Constant(name)]
@@ -172,7 +181,8 @@ class Mentions:
             ):
                 self._bind(one, part)
         elif name := _name_of(target):
-            self._bound.setdefault(name, []).append(value)
+            for one in {name, name.partition(_LOCAL)[0]}:  # a local may be passed on under its name
+                self._bound.setdefault(one, []).append(value)
 
     def _bind_calls(self, nodes: list[ast.AST]) -> None:
         """Give parameters the arguments of calls, and the options of argparse those of the command line."""
@@ -219,20 +229,30 @@ class Mentions:
                 return
             case ast.expr() if (values := self._evaluate(node)) != [_UNKNOWN]:
                 self._noted.add(_name_of(node))
-                tokens = ["".join(one[1:]) for text in values if " " in text for one in _TOKEN.findall(text)]
-                self._read(values)
-                self.read.update(_patterns(filter(_LIKE_PATH.search, tokens)))
-                for names in _MKDIR.findall("\n".join(values)):
-                    self._make(names.split())
+                self._note_texts(values)
                 children = self._unknown_parts(node)
             case ast.If(test):
                 is_guarded |= any([_name_of(one) in ("exists", "isdir", "is_dir") for one in ast.walk(test)])
+            case ast.List([ast.Constant("rm" | "rmdir" | "mv"), *words]):
+                self._remove([text for word in words for text in self._evaluate(word)])
+            case ast.With(items):
+                is_guarded |= any([re.search("suppress.*(Exists|OSError)", ast.dump(one)) for one in items])
             case ast.Try(_, handlers):
                 is_guarded |= any([re.search("Exists|OSError", ast.dump(one)) for one in handlers])
             case _:
                 pass
         for child in children:
             self._visit(child, is_guarded)
+
+    def _note_texts(self, values: list[str]) -> None:
+        """Note texts that may be paths or command lines."""
+        tokens = ["".join(one[1:]) for text in values if " " in text for one in _TOKEN.findall(text)]
+        self._read(values)
+        self.read.update(_patterns(filter(_LIKE_PATH.search, tokens)))
+        for names in _MKDIR.findall("\n".join(values)):
+            self._make(names.split())
+        for names in _REMOVE.findall("\n".join(values)):
+            self._remove(names.split())
 
     def _unknown_parts(self, node: ast.AST) -> list[ast.AST]:
         """Return the parts of an expression that are no pieces of a path, and may mention other paths."""
@@ -255,9 +275,12 @@ class Mentions:
             call.args[name == "copytree" :] if is_of_data or name == "copytree" else operands
         ) or [ast.Constant("." if _LISTS.fullmatch(name) else None)]
         paths = self._evaluate(first)
-        mode = str(getattr(keywords.get("mode", rest[0] if rest and name == "open" else None), "value", ""))
-        if name in ("mkdir", "makedirs", "copytree") or (name == "open" and "x" in mode):
-            if not (is_guarded or any([getattr(keywords.get(key), "value", 0) for key in _MAY_EXIST])):
+        if _REMOVES.fullmatch(name):
+            self._remove(paths, may_be_any=name == "rmtree")
+        given = keywords.get("mode", rest[0] if rest and name == "open" else None)
+        mode = given.value if isinstance(given, ast.Constant) and isinstance(given.value, str) else ""
+        if name in ("mkdir", "makedirs", "copytree") or (name == "open" and "x" in mode.partition(":")[0]):
+            if not (is_guarded or _may_exist(call)):
                 self._make(paths)
             self.written.update(_patterns(paths))
         elif (name == "open" and "w" in mode) or (_WRITES.fullmatch(name) and "a" not in mode):
@@ -283,8 +306,15 @@ class Mentions:
             self.adrift.update(_patterns(paths) or ["*"] * are_paths)
 
     def _make(self, paths: list[str]) -> None:
-        self.made.update(_patterns([path for path in paths if _UNKNOWN not in path]))
+        made = _patterns([path for path in paths if _UNKNOWN not in path])
+        self.made.update(made - _within(made, self._removed))
         self.makes_unknown |= _UNKNOWN in paths
+
+    def _remove(self, paths: list[str], may_be_any: bool = False) -> None:
+        """Note what is removed: work that clears a folder before it makes it has to find the old one."""
+        new = ({"*"} if may_be_any and paths == [_UNKNOWN] else _patterns(paths)) - self._removed
+        self._removed |= new
+        self.made.difference_update(_within(self.made, new))
 
     def _evaluate(self, node: ast.expr) -> list[str]:
         """Return the texts that an expression may have."""
@@ -366,6 +396,28 @@ class Mentions:
 
 def _name_of(node: ast.AST) -> str:
     return node.id if isinstance(node, ast.Name) else node.attr if isinstance(node, ast.Attribute) else ""
+
+
+def _within(paths: set[str], patterns: set[str]) -> set[str]:
+    return {one for pattern in patterns for one in paths if fnmatch.fnmatch(f"{one}/", f"{pattern}/*")}
+
+
+def _rename_locals(function: ast.AST, suffix: str) -> None:
+    """Give the variables that only a function assigns names of their own."""
+    nodes = list(ast.walk(function))
+    names = [one for one in nodes if isinstance(one, ast.Name) and _LOCAL not in one.id]
+    shared = {"argv", *[one.arg for one in nodes if isinstance(one, ast.arg)]}
+    shared.update(*[one.names for one in nodes if isinstance(one, ast.Global)])
+    own = {one.id for one in names if isinstance(one.ctx, ast.Store)} - shared
+    for one in names:
+        one.id += suffix * (one.id in own)
+
+
+def _may_exist(call: ast.Call) -> bool:
+    """Return whether a call that makes a folder may have been told to accept an existing one."""
+    flags = [one.value for one in call.keywords if one.arg in (*_MAY_EXIST, None)]
+    flags += call.args[2:3] if _name_of(call.func) in ("mkdir", "makedirs") else []
+    return any([not isinstance(one, ast.Constant) or one.value for one in flags])
 
 
 def _operands(call: ast.Call) -> list[ast.expr]:

@@ -165,3 +165,23 @@ def test_without_inotify_a_change_that_a_burst_of_calls_misses_is_named(tmp_path
             thread.join()
     warning = capsys.readouterr().err
     assert ("setting" in warning, "other" in warning) == (True, False)
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        "os.open('data', os.O_RDONLY)",
+        "tarfile.open('data/a', 'r:xz')",
+        "shutil.rmtree('data', ignore_errors=True); os.makedirs('data')",
+        "os.system('rm -rf data && mkdir data')",
+        "subprocess.run(['rm', '-rf', 'data']); os.mkdir('data')",
+        "os.makedirs('data', 0o777, True)",
+        "os.makedirs('data', exist_ok=resume)",
+        "with suppress(FileExistsError): os.mkdir('data')",
+        "def read():\n folder = 'data'; os.listdir(folder)\ndef make():\n folder = 'out'; os.mkdir(folder)",
+    ],
+)
+def test_only_a_plain_mkdir_leaves_a_folder_out(code):
+    write({"data/a": "1", "job.py": code})
+    (workspace := Workspace()).scan(["job.py"])
+    assert "data/a" in workspace.entries()
