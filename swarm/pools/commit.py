@@ -18,6 +18,7 @@ from swarm.adapter.files import (
     Outdated,
     Refused,
     Workspace,
+    is_home,
     is_unlisted,
     is_users,
     mapped_among,
@@ -61,8 +62,7 @@ class Committer:
                 if not trace.is_complete and finding.difference(str(self._root)):
                     raise UnfitNode(f"a node lacks the program {finding.name!r}")
             elif path := finding.difference(str(self._root)):
-                is_setting_of_node = finding.base == "home" and finding.name[0] == "." and finding.state
-                if is_setting_of_node:
+                if finding.state and not self._is_users(Path(path)):
                     raise UnfitNode(f"it uses {path!r}, which is outside the workspace")
                 raise _outside(Path(path), self._workspace.root)
         if self._root != self._workspace.root:
@@ -82,16 +82,19 @@ class Committer:
         seen = record.footprint.seen
         return set(seen.conflicts(self._root)) - (record.ensured - seen.listed.keys())
 
-    def with_advice(self, reason: str, outside: str) -> str:
-        """Add to a node's reason for refusing a batch the option that helps, which only the client knows."""
-        if not outside:
-            return reason
-        path = Path(os.path.normpath(self._root / os.path.expanduser(outside)))
-        return (
-            str(_outside(path, self._workspace.root))
-            if is_users(path, self._workspace.root, True) or _is_temporary(path, self._workspace.root)
-            else reason
-        )
+    def refusal(self, reason: str, outside: str, is_of_node: bool) -> NeedsClient:
+        """Return what follows from a node's refusal of an outside path, with the option that helps.
+
+        A file that the node has concerns no other node, unless it is also among the user's data here.
+        """
+        path, project = Path(os.path.normpath(self._root / os.path.expanduser(outside))), self._workspace.root
+        if is_of_node and not self._is_users(path):
+            return UnfitNode(reason)
+        is_advised = is_users(path, project, True) or _is_temporary(path, project)
+        return _outside(path, project) if is_advised else NeedsClient(reason)
+
+    def _is_users(self, path: Path) -> bool:
+        return os.path.lexists(path) and (is_users(path, self._workspace.root, True) or is_home(path))
 
     def _screen_unlisted(self, missed: frozenset[str]) -> None:
         """Check the misses of what no workspace lists. Tools find the top of a project by testing `.git`."""

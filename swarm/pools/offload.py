@@ -280,8 +280,10 @@ class Offload:
                 return
             if reply.record is not None:
                 self._screen(batch, attempt)
+            if reply.outside:
+                raise self._committer.refusal(reply.reason, reply.outside, reply.cause == core.UNFIT_NODE)
             if reply.cause is not None:
-                self._fail(batch, reply.cause, self._committer.with_advice(reply.reason, reply.outside))
+                self._fail(batch, reply.cause, reply.reason)
                 return
             attempt.values = [_loaded(*one) for one in reply.results]
             if self._recorder is not None:

@@ -234,7 +234,7 @@ class Confinement:
     def _outside(self, path: str) -> Refused:
         shown = self._around.shown(path)
         error = Refused(f"it uses {shown!r}, which is outside the workspace")
-        error.outside = shown
+        error.outside, error.is_of_node = shown, os.path.lexists(path)
         return error
 
     def _note_change(self, name: str, path: str, request: Request) -> None:

@@ -32,9 +32,11 @@ class Refused(SwarmError):
 
     Attributes:
         outside: the path outside the workspace that it uses, if that is why.
+        is_of_node: whether the node has something there, which other nodes may never use.
     """
 
     outside = ""
+    is_of_node = False
 
 
 class Outdated(SwarmError):

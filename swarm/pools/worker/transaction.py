@@ -200,9 +200,8 @@ class Transaction:
 
 
 def _verdict_for(error: Exception) -> NeedsClient:
-    kind = (
-        Conflict if isinstance(error, Outdated) else NeedsClient if isinstance(error, Refused) else UnfitNode
-    )
+    is_of_call = isinstance(error, Refused) and not error.is_of_node
+    kind = Conflict if isinstance(error, Outdated) else NeedsClient if is_of_call else UnfitNode
     verdict = kind(str(error))
     verdict.outside = error.outside if isinstance(error, Refused) else ""
     return verdict
