@@ -8,6 +8,7 @@ import functools
 import os
 import stat
 import unicodedata
+from pathlib import Path
 from typing import Final, final
 
 from swarm.workspace.errors import FileUnavailable, NeedsPrivileges
@@ -140,6 +141,7 @@ class Gate:
             self._match_case(request)
         if self._by_name and not request.is_change and request.action != RUN:
             self._match_base_name(request)
+        self._fill_leaving(request)
         tree, action, path, flags = self._tree, request.action, request.path, request.flags
         if action in (LOOK, READ_LINK, USE):
             if (tree.sealed or self._header.folds_names) and not os.path.lexists(path):
@@ -162,6 +164,19 @@ class Gate:
         elif status.st_ino in tree.placeholders:
             with contextlib.suppress(FileNotFoundError):  # the caller has died
                 self._prepare_placeholder(request, status)
+
+    def _fill_leaving(self, request: Request) -> None:
+        """Fill the placeholders that a call renames or links out of the tree, where they would stay zeros."""
+        if request.action not in (REMOVE, USE) or not self._tree.placeholders:
+            return
+        with contextlib.suppress(FileNotFoundError, NotADirectoryError, ProcessLookupError):
+            move = request.new_link() or request
+            if not move.source or self._name_of(move.path) or not (name := self._name_of(move.source)):
+                return
+            top = Path(self._tree.root, name)
+            for path in [] if os.path.islink(move.source) else [top, *top.rglob("*")]:
+                if self._tree.placeholder_at(str(path), status := path.lstat()):
+                    self._tree.fill(str(path), status)
 
     def _prepare_placeholder(self, request: Request, status: os.stat_result) -> None:
         tree, action, path, flags = self._tree, request.action, request.path, request.flags

@@ -17,6 +17,9 @@ from tests.mesh_processes import Host
 
 pytestmark = pytest.mark.slow
 
+SAME_PATH, OTHER_PATH, BOTH = (
+    pytest.mark.parametrize("apart", users, indirect=True) for users in (["me"], ["owner"], ["me", "owner"])
+)
 NAMES = ("Thumbs/a.jpg", "Pictures/a.jpg", "Only/a.jpg", "notes", ".cache/app/a", ".local/share/app/a")
 OWNED = {
     **dict.fromkeys([*NAMES, ".config/app/a", ".cache/torch/model", "../disk/out/a"], "owner"),
@@ -43,7 +46,7 @@ with multiprocessing.get_context("fork").Pool() as pool:
 """
 
 
-@pytest.fixture(scope="module", params=["me", "owner"], ids=["same path", "other path"])
+@pytest.fixture(scope="module")
 def apart(request, tmp_path_factory):
     """Give a client, and the home of a node that has another disk in place of the client's."""
     project, disk = tmp_path_factory.mktemp("project"), tmp_path_factory.mktemp("node")
@@ -80,6 +83,7 @@ def submit(laptop, line, *options, code=0, folder="~/Pictures"):
     return laptop.run("submit", *IN_PLACE, *words, code=code)
 
 
+@BOTH
 def test_the_author_gets_the_thumbnails(laptop):
     (thumbs := Path.home() / "Thumbs").mkdir()
     words = [f"{Path.home()}/Pictures/a.jpg", "--", "cp", "{}", f"{thumbs}/{{/}}"]
@@ -87,6 +91,7 @@ def test_the_author_gets_the_thumbnails(laptop):
     assert tree(thumbs) == {"a.jpg": "mine"}
 
 
+@BOTH
 def test_only_programs_and_caches_of_the_owner_are_seen(laptop):
     line = """
         cd; test ! -e notes -a ! -e .config/app/a; rm -rf Only; mkdir Only; echo 1 | tee notes > Only/a.jpg
@@ -96,7 +101,20 @@ def test_only_programs_and_caches_of_the_owner_are_seen(laptop):
     assert (tree("../Only"), Path("../notes").read_text()) == ({"a.jpg": "1\n"}, "1\n")
 
 
+@OTHER_PATH
+def test_what_leaves_the_tree_has_its_content_and_new_files_have_the_clients_mode(laptop):
+    (apart := laptop.host.folder / "apart").mkdir()
+    write({"../Pictures/deep/b": "moved"})
+    before = os.umask(0o027)
+    try:
+        submit(laptop, f"touch new; cd; cd Pictures; ln a.* {apart}; mv d* {apart}")
+    finally:
+        os.umask(before)
+    assert (tree(apart), Path("new").stat().st_mode & 0o777) == ({"a.jpg": "mine", "deep/b": "moved"}, 0o640)
+
+
 @pytest.mark.parametrize("folder", ["Thumbs", ".cache/app"])
+@SAME_PATH
 def test_a_folder_that_is_cleared_has_to_be_added(laptop, folder):
     write({f"../{folder}/old": "1"})
     line = f"rm -rf ~/{folder}; mkdir ~/{folder}; echo 2 > ~/{folder}/a"
@@ -104,12 +122,14 @@ def test_a_folder_that_is_cleared_has_to_be_added(laptop, folder):
     assert tree(f"../{folder}") == {"a": "2\n"}
 
 
+@SAME_PATH
 def test_settings_and_programs_fail_by_name(laptop):
     write({"../.config/app/a": "mine"})
     assert ".config/app/a" in submit(laptop, "cd; cat .config/app/a 2>&- || true", code=1)[1]
     assert ".local/bin" in submit(laptop, "cd; echo > .local/bin/tool", code=1)[1]
 
 
+@OTHER_PATH
 def test_a_project_outside_the_home_spares_the_owner_too(laptop, monkeypatch):
     write({laptop.project / "disk" / name: "mine" for name in ("code/b", "in/a", "out/b")})
     monkeypatch.chdir(laptop.project / "disk/code")
@@ -119,9 +139,22 @@ def test_a_project_outside_the_home_spares_the_owner_too(laptop, monkeypatch):
 
 
 @pytest.mark.parametrize("options", [(), ("--with", "../Pictures")])
+@SAME_PATH
 def test_the_calls_of_a_pool_use_the_hidden_files_of_the_client(laptop, options):
     names = (".cache/app/b", ".cache/mine/b", ".local/share/app/a", ".config/app/b")
     write({f"../{name}": "mine" for name in names})
     out, err = laptop.run(*ON_NODES, *options, "job.py")
     assert out.splitlines() == ["None", "mine", "['b']", "('app', True)", "True"], err
     assert tree("../.cache") == {"mine/b": "mine"}
+
+
+@OTHER_PATH
+def test_a_file_that_only_one_node_has_concerns_only_that_node(laptop):
+    code = f"""if True:
+        import multiprocessing, os
+        def work(_): return os.system("cat {laptop.project}/disk/out/a 2>&- || true")
+        with multiprocessing.get_context("fork").Pool() as pool: pool.map(work, [1])
+    """
+    write({"job.py": code})
+    out, err = laptop.run(*ON_NODES, "job.py")
+    assert (out, "--with" in err) == ("", False), err

@@ -26,6 +26,7 @@ class Submitter(NamedTuple):
         is_reviewed: whether commands report `swarm.wire.evidence` to the leader.
         may_repeat: False after an explicit ``--retries 0``.
         is_checked: whether the results of other nodes are compared with those of `home`.
+        umask: of its shell; None on Windows.
     """
 
     home: list[str]
@@ -34,6 +35,7 @@ class Submitter(NamedTuple):
     is_reviewed: bool = False
     may_repeat: bool = True
     is_checked: bool = False
+    umask: int | None = None
 
     def variables(self) -> dict[str, str]:
         """Return what :func:`enter_submitter` reads."""
@@ -60,7 +62,8 @@ def this_shell(home: list[str]) -> Submitter:
         if b"\0LC_CTYPE=" not in b"\0" + Path("/proc/self/environ").read_bytes():
             variables.pop("LC_CTYPE", None)
     paths = {name: os.environ[name] for name in _SEARCH_PATHS if home and os.environ.get(name)}
-    return Submitter(sorted(home), paths, variables)
+    os.umask(umask := os.umask(0o077))  # it is read by setting it
+    return Submitter(sorted(home), paths, variables, umask=umask)
 
 
 def enter_submitter(variables: dict[str, str]) -> None:
@@ -73,6 +76,8 @@ def enter_submitter(variables: dict[str, str]) -> None:
     for name, value in given.search_paths.items() if is_home() else ():
         folders = os.pathsep.join(filter(None, [value, os.environ.get(name)])).split(os.pathsep)
         os.environ[name] = os.pathsep.join(dict.fromkeys(folders))
+    if given.umask is not None:
+        os.umask(given.umask & 0o077)  # the executor has to read its own files
     if given.locale is not None:
         _enter_locale(given.locale)
 
