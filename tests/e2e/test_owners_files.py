@@ -146,15 +146,3 @@ def test_the_calls_of_a_pool_use_the_hidden_files_of_the_client(laptop, options)
     out, err = laptop.run(*ON_NODES, *options, "job.py")
     assert out.splitlines() == ["None", "mine", "['b']", "('app', True)", "True"], err
     assert tree("../.cache") == {"mine/b": "mine"}
-
-
-@OTHER_PATH
-def test_a_file_that_only_one_node_has_concerns_only_that_node(laptop):
-    code = f"""if True:
-        import multiprocessing, os
-        def work(_): return os.system("cat {laptop.project}/disk/out/a 2>&- || true")
-        with multiprocessing.get_context("fork").Pool() as pool: pool.map(work, [1])
-    """
-    write({"job.py": code})
-    out, err = laptop.run(*ON_NODES, "job.py")
-    assert (out, "--with" in err) == ("", False), err

@@ -13,7 +13,7 @@ from typing import final
 from swarm.trees.layout import Layout, is_within, steps_to
 from swarm.workspace.errors import FileUnavailable
 from swarm.workspace.folders.identity import is_on_network, shared_places, shares_home
-from swarm.workspace.folders.node_home import NodeHome, only_tests
+from swarm.workspace.folders.node_home import NodeHome, only_tests, prefixes
 from swarm.workspace.opens import OPEN, RUN, WHERE, Request
 
 
@@ -39,10 +39,12 @@ class ClientView:
         self._homes = [one for one in (layout.home, layout.home_link) if one]
         self._is_at_home, shared = shares_home(layout, inode), shared_places(layout)
         temporary = os.environ.get("TMPDIR", "").rstrip("/")
-        needed = [*own, sys.prefix, sys.base_prefix, *sys.modules["swarm"].__path__, "/proc", "/sys"]
+        python = [sys.prefix, sys.base_prefix, *sys.modules["swarm"].__path__]
+        needed = [*own, *python, "/proc", "/sys"]
         needed += [temporary] if node.name_of(temporary) else []
         needed = [one for one in needed if not any([is_within(place, one) for place in places])]
         self._own = tuple([f"{one}/" for one in (*needed, *shared, os.path.dirname(root))])
+        self._writable = prefixes([one for one in self._own if one[:-1] not in (*python, *sys.path)])
         self._installed = (*self._own, *node.installation(sys.path, os.get_exec_path()))
         self._above_installed = {step for one in self._installed for step in steps_to(one)[:-2]}
         self._above = {"", *[step for name in layout.places for step in steps_to(name)[:-1]]}
@@ -104,7 +106,7 @@ class ClientView:
             # The client saves no hidden file in its home unasked.
             if not name.startswith(".") or self._layout.covers(path[len(self._root) + 1 :]):
                 return ""
-        elif f"{path}/".startswith(self._own):
+        elif f"{path}/".startswith(self._writable):
             return ""
         elif not (name := self._node.name_of(path) or self._name_in_home(path) or ""):
             beside = [one for one in steps_to(path) if os.path.dirname(one) in self._parents]

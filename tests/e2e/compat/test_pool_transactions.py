@@ -70,6 +70,8 @@ class Batches:
         if error := future.exception(timeout=240):
             raise why_failed(error) from error
         if isinstance(record := future.result(), NeedsClient):
+            if record.outside:
+                raise self.committer.refusal(str(record), record.outside, type(record) is UnfitNode)
             raise record
         return record, writes
 
@@ -220,6 +222,13 @@ def test_a_child_is_stopped_before_it_uses_a_file_outside(batches, tmp_path, lin
     (tmp_path / "old").write_text("1")
     assert type(batches.refusal(f"sh({line.replace('@', str(tmp_path))!r})")) is NeedsClient
     assert state(tmp_path) == {"old": b"1"}
+
+
+@pytest.mark.parametrize("line", ["cat ~/own.conf", "test -e ~/own.conf", "echo >> ~/own.conf"])
+def test_a_file_that_only_the_node_has_stops_no_other_node(batches, laptop, line):
+    (own := laptop.host.folder / "user/own.conf").write_text("1")
+    verdict = batches.refusal(f"sh({line!r})")
+    assert (type(verdict), "--with" in str(verdict), own.read_text()) == (UnfitNode, False, "1")
 
 
 def test_a_shell_and_common_packages_depend_on_nothing_outside(batches):
