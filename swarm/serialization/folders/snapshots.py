@@ -119,7 +119,7 @@ class SnapshotReader:
             return segment.data
         while number not in self._cache and sum(map(len, self._cache.values())) > self._cache_bytes:
             del self._cache[next(iter(self._cache))]
-        data = self._cache[number] = self._cache.pop(number, None) or self._fetch(segment)
+        data = self._cache[number] = self._cache.pop(number, b"") or self._fetch(segment)
         return data
 
 

@@ -102,7 +102,7 @@ class ScriptOutput:
         from swarm.client.errors import Refused
 
         if self._is_whole is None:
-            listing = list_results(self._opened, self._job, with_printed=True, say=len)[1]
+            listing = list_results(self._opened, self._job, with_printed=True, say=lambda _line: None)[1]
             self._is_whole = not listing.why_cut
             try:
                 if self._is_whole or not self._size:

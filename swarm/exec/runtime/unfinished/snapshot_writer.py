@@ -237,10 +237,9 @@ class SnapshotWriter:
         for name, one in listed.items():
             chunks = stored[name].chunks if name in stored else []
             digest = digest_of(b"".join([chunk.digest for chunk in chunks])).hex()
-            about = (
-                (one.status.st_mode, one.is_tail, one.goal, self._time_of(one)) if one else (0, False, "", 0)
-            )
-            rows.append(SavedFile(name, *about, digest, extents.get(name, [])))
+            mode, is_tail, goal = (one.status.st_mode, one.is_tail, one.goal) if one else (0, False, "")
+            mtime = self._time_of(one) if one else 0
+            rows.append(SavedFile(name, mode, is_tail, goal, mtime, digest, extents.get(name, [])))
             tar_bytes += TAR_BLOCK + (size := sum([chunk.size for chunk in chunks])) + -size % TAR_BLOCK
         index = _extents_of([self._put(pack_index(note, extents[STDOUT], rows), True)], numbers)
         outputs, published = [segment.close() for segment in numbers], list[Output]()
