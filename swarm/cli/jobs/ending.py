@@ -11,6 +11,7 @@ from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.detached.destinations import remember_destination
 from swarm.cli.jobs.detached.missed_data import report_missed
 from swarm.cli.jobs.retrying.submissions import submission_of
+from swarm.cli.jobs.stale_reads import report_stale_reads
 from swarm.cli.jobs.unfinished.failed import save_failed_files
 from swarm.cli.jobs.unfinished.partial import drop_partial_files
 from swarm.cli.shared import complain, print_json, to_json
@@ -110,11 +111,13 @@ def show_end(
     elif delivery.places() and not delivery.lost:
         drop_partial_files(name, None if delivery.save == default_folder(job.job) else delivery.save)
     missed = report_missed(opened, tasks, job.news.missed_data or (), delivery.origins)
+    stale = report_stale_reads(opened, tasks, delivery.save) if row.get("is_map") else []
     if delivery.as_json:
         counts = {"total": total, "done": done, "failed": failed}
         report = {"job": name, "state": job.state, "tasks": counts, "attempts": job.attempts}
         report["usage"] = row.get("usage")
         report.update({"missed": missed} if missed else {})
+        report.update({"stale": stale} if stale else {})
         saved = {} if delivery.save is None else {"saved": str(delivery.save)}
         print_json({**report, "results": to_json(delivery.values_by_task()), **saved, **(more or {})})
     if not delivery.as_json or job.state != "done":
@@ -127,7 +130,7 @@ def show_end(
             complain(
                 f"after a fix, `swarm retry --update {name}` goes on, and reuses the work that still counts"
             )
-    return 0 if job.state == "done" and not (failed or delivery.lost or missed) else 1
+    return 0 if job.state == "done" and not (failed or delivery.lost or missed or stale) else 1
 
 
 def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, hint: str) -> None:

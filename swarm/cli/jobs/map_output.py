@@ -5,6 +5,8 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING, Final, final
 
+from swarm.cli.jobs.repeated_errors import TASK_FOLDER
+
 if TYPE_CHECKING:
     from swarm.cli.jobs.follow import OutputTaker
     from swarm.client.jobs.job import ClientJob
@@ -49,11 +51,21 @@ class MapOutput:
         if len(self._errors) > TASKS_MAX:
             del self._errors[next(iter(self._errors))]
         own = attempts.setdefault(attempt, bytearray())
-        if (before := len(own)) >= ERRORS_BYTES_MAX:
+        if len(own) >= ERRORS_BYTES_MAX:
             return data
+        is_shown = not _repeats(own, attempts)[0]
         own.extend(data)
-        pairs = [[bytes(own), bytes(other)] for other in attempts.values() if other is not own]
-        same = max([len(os.path.commonprefix(pair)) for pair in pairs], default=0)  # noqa: RUF071 - no paths
-        if same < before:
+        if is_shown:
             return data
-        return b"" if same == len(own) else bytes(own[own.rfind(b"\n", 0, same) + 1 :])
+        is_repeated, line_count = _repeats(own, attempts)
+        return b"" if is_repeated else bytes(own.split(b"\n", line_count)[-1])
+
+
+def _repeats(own: bytearray, attempts: dict[int, bytearray]) -> tuple[bool, int]:
+    """Return whether another attempt has begun with all of a text, and with how many of its lines."""
+    if len(attempts) < 2:
+        return False, 0
+    text = TASK_FOLDER.sub(b"", own)
+    pairs = [[text, TASK_FOLDER.sub(b"", other)] for other in attempts.values() if other is not own]
+    same = max([len(os.path.commonprefix(pair)) for pair in pairs])  # noqa: RUF071 - these are no paths
+    return same == len(text), text.count(b"\n", 0, same)

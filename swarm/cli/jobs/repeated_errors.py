@@ -19,7 +19,7 @@ GATHER_S: Final = 0.5
 REPEAT_S: Final = 5.0
 """How long a task has to fail after it has repeated the output of another."""
 REMEMBERED_MAX: Final = 10_000
-_TASK_FOLDER: Final = re.compile(rb"""(?<![^\s"'(=])/[^\s"'(=]*/\w{16}\.\d+\.\d+""")
+TASK_FOLDER: Final = re.compile(rb"""(?<![^\s"'(=])/[^\s"'(=]*/\w{16}\.\d+\.\d+""")
 """The path of an attempt's own folder, JOB.TASK.NUMBER, which tracebacks contain."""
 
 
@@ -75,7 +75,7 @@ class RepeatedErrors:
 
     def _keys(self, task: int, data: bytes) -> list[int]:
         name = re.escape(self._name_of(task).encode(errors="replace"))
-        data = _TASK_FOLDER.sub(b"", data)
+        data = TASK_FOLDER.sub(b"", data)
         # A task's number may also occur in a traceback's indented code, or as the number of a line.
         pieces = re.split(rb"(?m)(^  .*)|(?<!\w)(?<!line )%s(?!\w)" % name, data)
         return [hash(data), hash(tuple(pieces))]

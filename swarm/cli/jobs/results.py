@@ -13,6 +13,7 @@ from swarm.cli.jobs.detached.missed_data import report_missed
 from swarm.cli.jobs.result_text import described
 from swarm.cli.jobs.save_options import keep_newer_option, out_dir_option, save_options
 from swarm.cli.jobs.service_names import AMBIGUOUS_LENGTH_MAX
+from swarm.cli.jobs.stale_reads import report_stale_reads
 from swarm.cli.jobs.unfinished.failed import fetch_failed_files
 from swarm.cli.jobs.unfinished.partial import drop_partial_files, save_partial_files
 from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json
@@ -111,13 +112,14 @@ def results_command(
         if task is None and state != "running":
             delivery.report_fetched(opened, tasks)
         missed = report_missed(opened, listing)
+        stale = save is not None and len(tasks) > 1 and report_stale_reads(opened, listing, save)
     if as_json:
         rows = [described(result, value) for pairs in delivery.values for result, value in pairs]
         more = {"unfinished": str(unfinished)} if unfinished else {}
         print_json({"job": identity, "state": state, "results": rows, **more})
     elif tasks or not unfinished:
         _show_summary(identity, state, task, tasks, delivery)
-    return 1 if delivery.lost or missed or listing.why_cut else 0
+    return 1 if delivery.lost or missed or stale or listing.why_cut else 0
 
 
 def _save_lasting(opened: Mesh, name: str, with_ended: bool = False) -> int | None:

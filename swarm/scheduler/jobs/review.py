@@ -10,7 +10,8 @@ Otherwise                     A failed run is repeated once on another node. A r
                               program is repeated on the nodes that are not known to lack it
 ============================  =============================================================================
 
-A run that is not repeatable counts as it is. A home that cannot start a program is a node like the others.
+A run that is not repeatable counts as it is. Any other of a kind that has differed never does, even if its
+task has to wait for home. A home that cannot start a program is a node like the others.
 All of this is soft state; `swarm.scheduler.validation.reviewer` records the choices.
 """
 
@@ -128,10 +129,11 @@ class Review:
             return [node for node in disputed if node in able][:1] or reference
         if not last.evidence.is_repeatable:
             return last
-        if self._check_of(last):
+        if self._check_of(last) and reference is None:
             tried = [one.node for one in runs]
-            if good := [node for node in able if node not in tried and self._is_good(node, last)]:
-                return good
+            others = [node for node in able if node not in tried and not self._has_differed(node)]
+            good = [node for node in others if node in last.evidence.home or node in self.proven]
+            return good or others or list(last.evidence.home)
         home = [node for node in last.evidence.home if node in able]
         if last.evidence.has_workspace and home and reference is None:
             return self._with_home(runs, home, able)
@@ -145,14 +147,14 @@ class Review:
             return run
         index, kind = run.completion.task, run.evidence.kind()
         checked = self._checking.get(kind, index)
-        if checked != index and self.wanted.get(checked) and self.open[checked][0].evidence.kind() == kind:
+        if checked != index and self.wanted.get(checked) and kind in _kinds(self.open[checked]):
             return []
         _put(self._checking, kind, index)
         needs_sample = not run.evidence.sample and len(runs) == 1 and not run.status and run.node in able
         return [run.node] if needs_sample else home
 
     def _without_home(self, runs: list[Run], able: list[NodeId]) -> Run | list[NodeId]:
-        best = max(reversed(runs), key=self._merit)
+        best = max([one for one in reversed(runs) if not self._check_of(one)], key=self._merit)
         tried, unstarted = [one.node for one in runs], best.evidence.unstarted
         others = [node for node in able if node not in tried]
         if unstarted:
@@ -164,7 +166,7 @@ class Review:
 
     def _merit(self, run: Run) -> tuple[bool, ...]:
         is_whole = not run.evidence.unstarted
-        is_clean = is_whole and not (run.status or self.is_doubtful(run) or self._check_of(run))
+        is_clean = is_whole and not (run.status or self.is_doubtful(run))
         has_started = run.status not in ("126", "127")  # as shells and loaders say
         is_proven = run.node in self.proven
         return (is_clean, run.is_reference, is_whole, not run.status, has_started, run.is_home, is_proven)
@@ -179,13 +181,12 @@ class Review:
 
     def _check_of(self, run: Run) -> str | None:
         """Return how such runs differ from home's, "" if they do not, None if that is unknown."""
-        checks = self._checks.get(run.evidence.kind(), {})
+        checks = {} if run.is_home else self._checks.get(run.evidence.kind(), {})
         # Once a node has differed, the others of its kind answer for themselves.
         return checks.get(run.node, "" if checks and not any(checks.values()) else None)
 
-    def _is_good(self, node: NodeId, run: Run) -> bool:
-        differs = any([checks.get(node) for checks in self._checks.values()])
-        return node in run.evidence.home or (node in self.proven and not differs)
+    def _has_differed(self, node: NodeId) -> bool:
+        return any([checks.get(node) for checks in self._checks.values()])
 
     def _is_comparable(self, run: Run, reference: Run) -> bool:
         has_samples = bool(run.evidence.sample and reference.evidence.sample)
@@ -306,6 +307,10 @@ class Review:
 
 def _reference_among(runs: list[Run]) -> Run | None:
     return next((one for one in reversed(runs) if one.is_reference), None)
+
+
+def _kinds(runs: list[Run]) -> list[object]:
+    return [one.evidence.kind() for one in runs]
 
 
 def _extra_doubts(run: Run, other: Run) -> list[Doubt]:

@@ -135,7 +135,7 @@ def _why_left_out(jobs: list[Job], worker: Worker) -> str:
                 return why
         for key, row in job.left_out.items():
             if key[0] == worker.node:
-                return str(row[1]).partition("\n")[0]
+                return str(row[1]).partition("\n")[0].partition("; ")[0]  # its cure was told before
     if not worker.has_reported:
         return "it does not answer"
     own = {job.job for job in jobs}

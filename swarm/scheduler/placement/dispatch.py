@@ -50,7 +50,13 @@ from swarm.scheduler.placement.node_deaths import why_spared
 from swarm.scheduler.placement.planning.experience import Experience
 from swarm.scheduler.placement.planning.planner import Course, Planner
 from swarm.scheduler.placement.redundancy import Redundancy, make_comparison, why_too_few
-from swarm.scheduler.placement.second_runs import is_open, pause_nodes, waiting_tasks, without_paused
+from swarm.scheduler.placement.second_runs import (
+    AWAITS_HOME,
+    is_open,
+    pause_nodes,
+    waiting_tasks,
+    without_paused,
+)
 from swarm.scheduler.placement.shared_inputs import prefer_peers
 from swarm.scheduler.placement.shares import Shares
 from swarm.scheduler.workers import CUT_S, Worker, nearest_miss
@@ -234,7 +240,10 @@ class Dispatcher:
         """Give out the open tasks of a job, ahead of all others: finished work waits for them."""
         awaited: list[NodeId] = []
         for task in waiting_tasks(job, review):
-            workers = [self.workers[node] for node in review.wanted[task.index] if node in self.workers]
+            wanted = review.wanted[task.index]
+            workers = [self.workers[node] for node in wanted if node in self.workers]
+            if wanted and not workers:
+                self.put_off.setdefault(job.job, {})[task.index] = AWAITS_HOME
             until = self.ready_at(job, task, workers, now) if workers else math.inf
             task.why = WHY_AWAITS_CHECK
             if until > now:

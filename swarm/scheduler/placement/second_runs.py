@@ -10,6 +10,10 @@ from swarm.scheduler.jobs.review import Review
 from swarm.scheduler.jobs.task_states import READY, Task
 from swarm.scheduler.workers import Worker
 
+AWAITS_HOME: Final = (
+    "waiting: the nodes that are left gave other results than the submitter's; start its node, "
+    "or submit the job again with --unchecked"
+)
 OPEN_MAX: Final = 512
 """Each pass looks at all open tasks. With more, the nodes whose runs wait get no new tasks."""
 

@@ -101,7 +101,7 @@ class Reviewer:
     def _of_other_platform(self, nodes: list[NodeId], run: Run) -> list[NodeId]:
         """Return the nodes that are unlike that of a failed run, if there are any."""
         workers = self._dispatcher.workers
-        if not run.status or run.node not in workers:
+        if not run.status or any([node not in workers for node in (run.node, *nodes)]):
             return nodes
         own = (workers[run.node].machine_tags, workers[run.node].python)
         return [node for node in nodes if (workers[node].machine_tags, workers[node].python) != own] or nodes

@@ -207,6 +207,21 @@ def test_retries_follow_the_run_that_counts():
     assert run.finish(0.1) == {"right": COUNT}
 
 
+def test_a_node_that_has_differed_does_not_stand_in_for_home():
+    run = Map(lambda node, *_: node != HOME and OLDER)
+    for turn in range(COUNT):
+        if len(run.left_out()) < 2:
+            run.step([NODES[turn % 3]])
+    run.running = [one for one in run.running + run.env.take_given() if one.node != HOME]
+    run.env.lose(HOME)
+    run.change_leader()
+    for _ in range(COUNT):
+        run.step()
+    assert "--unchecked" in run.env.job().stall
+    run.env.join(HOME)
+    assert run.finish() == {"right": COUNT}
+
+
 def test_held_runs_count_when_home_goes_and_still_do_when_it_is_back():
     run = Map(only(ODD, OLDER))
     for _ in range(10):

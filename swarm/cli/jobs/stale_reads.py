@@ -1,0 +1,90 @@
+"""Names the files that one task of a map has read and another has changed.
+
+Each task sees the folder as it was when the map began. A loop would have shown it the changes of the tasks
+before it, so missing one of those is an error. Other overlaps get a warning.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from pathlib import Path
+from typing import TYPE_CHECKING, NamedTuple
+
+from swarm.cli.shared import complain
+from swarm.client.management.results import CREATED, Listing, Result
+
+if TYPE_CHECKING:
+    from swarm.client.mesh import Mesh
+    from swarm.exec.runtime.reuse.task_record import TaskRecord
+
+
+class _Read(NamedTuple):
+    """The greatest read of a file matters. A task that also wrote it may have read only its own text."""
+
+    is_certain: bool
+    order: int
+    task: str
+    version: tuple[int, ...]
+    digest: bytes
+
+
+def report_stale_reads(opened: Mesh, results: Listing, folder: Path | None) -> list[str]:
+    """Name those files, and return the ones of which a task has missed an earlier task's change.
+
+    Args:
+        opened, results: the mesh, and the results of a job with those of the jobs that it retries.
+        folder: the tree into which they were saved, if any. A file that is unchanged there is fine.
+    """
+    from swarm.trees.walk import listed
+
+    writers, reads = dict[str, tuple[int, str]](), dict[str, _Read]()
+    for files, record in _records(opened, results):
+        written, task = set(record.written), (files.order, files.name)
+        for name in written.difference(record.created) if files.size else ():
+            writers[name] = min(writers.get(name, task), task)
+        for name in set(record.read) - written.difference(record.replaced):
+            read = _Read(
+                name not in written, *task, record.versions.get(name, ()), record.digests.get(name, b"")
+            )
+            reads[name] = max(reads.get(name, read), read)
+    shared = [name for name in sorted(reads.keys() & writers.keys()) if reads[name].order != writers[name][0]]
+    shared = [name for name in shared if folder is None or not _is_unchanged(folder / name, reads[name])]
+    stale = [name for name in shared if reads[name].is_certain and reads[name].order > writers[name][0]]
+    if names := stale or shared:
+        first, more = names[0], f" (likewise {listed(names[1:], 3)})" * (len(names) > 1)
+        complain(
+            f"{'' if stale else 'warning: '}task {reads[first].task!r} read {first!r} without the changes of "
+            f"task {writers[first][1]!r}{more}; run tasks that need the results of others in a second map"
+        )
+    return stale
+
+
+def _records(opened: Mesh, results: Listing) -> Iterator[tuple[Result, TaskRecord]]:
+    """Yield the files and the record of each task, if they share a workspace and one has changed it."""
+    from swarm.client.management.task_records import finished_tasks
+    from swarm.exec.ipc.environment import described
+
+    if not any(one.role == CREATED and one.size for task in results for one in task):
+        return
+    for job in dict.fromkeys(task[0].job for task in results):
+        files: dict[int, Result] = {}
+        for index, finished in finished_tasks(opened, job):
+            if not files and not (finished.environment and described(finished.environment).workspace):
+                return
+            files = files or {
+                one.task: one for task in results for one in task if one.role == CREATED and one.job == job
+            }
+            if finished.record is not None and index in files:
+                yield files[index], finished.record
+
+
+def _is_unchanged(path: Path, read: _Read) -> bool:
+    from swarm.wire.facts import digest_of
+    from swarm.workspace.observations import version_at
+
+    version = version_at(path)
+    with contextlib.suppress(OSError):
+        if read.digest and version[1:2] == read.version[1:2]:
+            return digest_of(path.read_bytes()) == read.digest
+    return version == read.version

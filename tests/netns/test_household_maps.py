@@ -1,0 +1,73 @@
+"""A map's runs on unlike boards count only where they are as good as the laptop's."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from tests.netns.household import needs_household
+from tests.netns.unlike_household import UnlikeHousehold
+
+pytestmark = needs_household()
+COUNT = 9
+
+
+@pytest.fixture(scope="module")
+def unlike():
+    with UnlikeHousehold(is_lent=False, packages=()) as house:
+        house.start(laptop_node=True)
+        for number in range(COUNT):
+            house.write(f"in/{number}", f"apple {number}\nBanana\ncherry\n")
+        yield house
+
+
+def mapped(house, script, options="--workspace", code=0):
+    """Return the output of a loop, and the output, errors and job of a map. Waiting tasks reach all nodes."""
+    local = house.sh(f"for one in in/*; do sh -c '{script}' sh $one || true; done")[0]
+    line = f"swarm map {options} in/* -- sh -c 'sleep 1; {script}' sh {{}}"
+    output, errors = house.sh(f"swarm attach $({line})" if "--detach" in options else line, code, 180)
+    name = errors.partition("swarm: job ")[2].split()[0]
+    return local, output, errors, json.loads(house.sh(f"swarm job {name} --json")[0])
+
+
+def nodes_of(job):
+    return {name for name, _ in job["usage"]["nodes"]}
+
+
+def test_boards_without_the_program_or_with_an_older_one_get_no_share(unlike):
+    local, output, errors, job = mapped(unlike, "echo begun >&2; caption $1 2>/dev/null | cat; stamp $1")
+    assert (output, nodes_of(job), errors.count("begun")) == (local, {"laptop"}, COUNT)
+    assert errors.count("swarm cp --on n0 /usr/local/bin/caption .local/bin") == 1
+
+
+def test_a_board_takes_the_locale_and_a_repeated_id_gains_nothing(unlike):
+    options = "--workspace --id once --tag node=n1"
+    for is_first in (True, False):
+        local, output, errors, job = mapped(unlike, "sort $1", options)
+        assert (output, nodes_of(job), "ran on" in errors) == (local, {"n1"}, is_first)
+
+
+@pytest.mark.parametrize("options", ["", "--workspace --detach"])
+def test_a_failed_task_prints_once_and_never_as_on_a_broken_board(unlike, options):
+    local, output, _, job = mapped(
+        unlike, "resize $1 || { echo broken; exit 127; }; grep -c 8 $1", options, 1
+    )
+    assert output == local
+    assert job["attempts"] > COUNT
+
+
+@pytest.mark.parametrize("option", ["--unchecked", "--retries 0"])
+def test_without_checks_nothing_runs_twice_and_the_builds_are_named(unlike, option):
+    _, output, errors, job = mapped(unlike, "stamp $1", f"--workspace {option}")
+    assert "version 1" in output
+    assert job["usage"]["builds"] == ["stamp"]
+    assert "stamp" in errors.splitlines()[-1]
+
+
+def test_a_task_that_missed_an_earlier_ones_change_fails_the_map(unlike):
+    unlike.sh("echo old | tee count same later")
+    tasks = "'cat later' 'echo new | tee count later; echo old > same' 'cat count same'"
+    output, errors = unlike.sh(f"swarm map --workspace --json -- sh -c {{}} ::: {tasks} < /dev/null", 1)
+    assert json.loads(output)["stale"] == ["count"]
+    assert "'count'" in errors
