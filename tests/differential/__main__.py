@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import itertools
 import random
+import signal
 import sys
 import time
 from collections import Counter
@@ -41,6 +42,7 @@ def read_arguments():
 
 def main():
     arguments = read_arguments()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the household is taken apart
     counts, wrong, helped = Counter(), [], 0
     print(
         "starting the household" + f"; the first seed is {arguments.seed}" * (not arguments.programs),

@@ -35,6 +35,8 @@ def _processes_of(name):
     found = []
     for folder in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
+            if (folder / "comm").read_text().startswith(("swarm-exec", "swarm-files")):
+                continue  # a node keeps idle executors for later work
             if name in str((folder / "cwd").readlink()) or name.encode() in (folder / "cmdline").read_bytes():
                 found.append(int(folder.name))
     return found
