@@ -43,6 +43,7 @@ _MODULES_MIN: Final = 150
 _START_S: Final = 60.0
 _POLL_S: Final = 0.01
 _IMPORT_S: Final = 5.0
+_RESIGNAL_S: Final = 0.2
 _PROGRESS_AFTER_S: Final = 3.0
 _PROGRESS_S: Final = 0.5
 _of_joblib: Final = SharedGlobals(keeps_script=False)
@@ -377,5 +378,12 @@ def _wait_for_imports() -> None:
         time.sleep(0.005)
 
 
+def _before_fork() -> None:
+    try:
+        _wait_for_imports()
+    except KeyboardInterrupt:  # Python drops what such a hook raises
+        threading.Timer(_RESIGNAL_S, signal.pthread_kill, (threading.get_ident(), signal.SIGINT)).start()
+
+
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(before=_wait_for_imports)
+    os.register_at_fork(before=_before_fork)

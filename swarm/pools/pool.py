@@ -108,6 +108,9 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
         super().terminate()
 
     def join(self) -> None:
+        if self._state == standard.CLOSE:  # that thread ends after the last result
+            handler = self._worker_handler
+            wait_awake(lambda seconds: handler.join(seconds) or not handler.is_alive())
         super().join()
         if self._dispatcher is not None:
             self._dispatcher.join()

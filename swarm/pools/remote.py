@@ -137,8 +137,10 @@ class Remote:
         if python := stricter_python(self._python, payload.python):
             wanted, minor = int(python.rstrip("+").split(".")[1]), int(node.kind.rpartition(".")[2])
             if minor < wanted or (minor > wanted and not python.endswith("+")):
+                under = " under -O" if sys.flags.optimize else ""  # another would compile its asserts
                 raise UnfitNode(
-                    f"it needs Python {python}; run `swarm upgrade --python 3.{sys.version_info.minor}`"
+                    f"it needs Python {python}{under}; "
+                    f"run `swarm upgrade --python 3.{sys.version_info.minor}`"
                 )
         job = self._open(session)
         order = Order(
@@ -234,5 +236,7 @@ class Remote:
             if is_secret(name, self._portable[name]) and "SWARM_JOB" not in os.environ:
                 raise NeedsClient(f"the variable {name} looks like a secret; to send it, add --env {name}")
             self._variables[name] = self._portable[name]
+        if sys.flags.bytes_warning > 1:
+            raise NeedsClient("nodes cannot follow Python's option -bb")
         needs_same = mentions.writes_bytecode or options.same_python or sys.flags.optimize
         return f"3.{sys.version_info.minor}" if needs_same else python

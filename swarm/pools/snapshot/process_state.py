@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import io
 import logging
 import os
 import re
@@ -23,6 +24,7 @@ class ProcessState(NamedTuple):
         loggers: by name.
         log_threshold: the argument of `logging.disable`.
         filters: the arguments of `warnings.filterwarnings`, with the category as module and name.
+        windows_streams: on Windows, the encoding and error handler of standard output and error.
     """
 
     folder: str
@@ -36,6 +38,7 @@ class ProcessState(NamedTuple):
     minor: int = sys.version_info.minor
     log_threshold: int = 0
     windows_encoding: str = ""
+    windows_streams: tuple[tuple[str, str | None], ...] = ()
 
 
 def current_state(is_inherited: bool) -> ProcessState:
@@ -43,6 +46,9 @@ def current_state(is_inherited: bool) -> ProcessState:
     path = [str(Path(one).absolute()) for one in sys.path if "-packages" not in one]
     state = ProcessState(str(Path.cwd()), sys.argv, path, 1000, sys.get_int_max_str_digits(), {}, [])
     state = state._replace(windows_encoding=windows_encoding())
+    if os.name == "nt":
+        streams = [sys.__stdout__, sys.__stderr__]
+        state = state._replace(windows_streams=tuple([(one.encoding, one.errors) for one in streams if one]))
     if not is_inherited:
         return state
     state = state._replace(loggers=logger_states(), log_threshold=logging.root.manager.disable)
@@ -67,6 +73,13 @@ def enter_state(state: ProcessState, root: str) -> None:
     sys.set_int_max_str_digits(state.digits_max)
     logging.disable(state.log_threshold)
     use_windows_text(state.windows_encoding)
+
+
+def apply_streams(state: ProcessState) -> None:
+    """Have the present standard streams write the bytes that those of a worker on Windows would."""
+    for stream, (encoding, errors) in zip((sys.stdout, sys.stderr), state.windows_streams, strict=False):
+        if isinstance(stream, io.TextIOWrapper):
+            stream.reconfigure(encoding=encoding, errors=errors, newline="\r\n")
 
 
 def apply_filters(state: ProcessState) -> None:

@@ -27,7 +27,7 @@ from swarm.pools.core.scheduler import AGAIN, CHANGED, CONFLICT, NEEDS_CLIENT, R
 from swarm.pools.sharing import digest_of
 from swarm.pools.snapshot.inspection import Inspector
 from swarm.pools.snapshot.libraries.settings import Settings
-from swarm.pools.snapshot.process_state import apply_filters, enter_state
+from swarm.pools.snapshot.process_state import apply_filters, apply_streams, enter_state
 from swarm.pools.snapshot.worker_values import Unseeded
 from swarm.pools.worker.history import History
 from swarm.pools.worker.leftovers import Leftovers
@@ -160,6 +160,8 @@ class _Worker:
         os.chdir(self._folder)
         os.environ.update(order.variables.items() - self._variables.items())
         self._variables = order.variables
+        if not image.layer_count:
+            apply_streams(self._state)
         if self._state.umask is not None:
             os.umask(self._state.umask)
         capture.proxies.enter(self._state.loggers)

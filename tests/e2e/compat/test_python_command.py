@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import signal
 import subprocess
 import sys
 from pathlib import Path
@@ -91,3 +92,47 @@ def test_another_command_is_refused_in_one_line(tmp_path, start, cure):
     done = run(tmp_path, "tool")
     (line,) = done.stderr.splitlines()
     assert (done.returncode, str(tool) in line, cure in line) == (2, True, True)
+
+
+INTERRUPTED = """
+import concurrent.futures as futures, multiprocessing, os, signal, sys, threading, time
+fork, main = multiprocessing.get_context("fork"), threading.get_ident()
+pool, executor = fork.Pool(1), futures.ProcessPoolExecutor(1, fork)
+future = executor.submit(time.sleep, 600)
+def interrupt():
+    while not about_to_wait: time.sleep(0.01)
+    time.sleep(0.2)
+    signal.raise_signal(signal.SIGINT)  # to this thread, as the kernel may choose on a busy machine
+signal.alarm(100)
+for wait in (
+    pool.map_async(time.sleep, [600]).get,
+    pool.apply_async(int).get,
+    pool.imap(abs, [1]).next,
+    pool.imap_unordered(abs, [1]).__next__,
+    future.result,
+    lambda: futures.wait([future]),
+    lambda: (pool.close(), pool.join()),
+):
+    try:
+        about_to_wait = False
+        threading.Thread(target=interrupt).start()
+        about_to_wait = True
+        wait()
+    except KeyboardInterrupt:
+        print("interrupted", flush=True)
+os._exit(0)
+"""
+
+
+def test_ctrl_c_ends_every_wait_whichever_thread_receives_it(tmp_path):
+    command = [sys.executable, "-m", "swarm", "python", "-c", INTERRUPTED]
+    variables = os.environ | {"SWARM_HOME": str(tmp_path), "SWARM_REMOTE": "", "PYTHONWARNINGS": "ignore"}
+    with (tmp_path / "output").open("w") as output:
+        process = subprocess.Popen(
+            command, cwd=tmp_path, env=variables, stdout=output, start_new_session=True
+        )
+    try:
+        process.wait()
+    finally:
+        os.killpg(process.pid, signal.SIGKILL)  # its workers
+    assert (tmp_path / "output").read_text() == "interrupted\n" * 7
