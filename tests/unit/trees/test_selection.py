@@ -199,18 +199,11 @@ def test_a_working_dir_names_what_it_cannot_take():
     assert "empty (empty folder), linked (link)" in said[0]
 
 
-@pytest.mark.parametrize(
-    ("source", "named"),
-    [
-        (r"glob.glob(r'sales\*.csv')", "sales/*.csv"),
-        (r"open('.\\sales\\1.csv')", "sales/1.csv"),
-        (r"glob.glob('sales/*.csv'); re.compile(r'sales\d+')", None),
-    ],
-)
-def test_windows_is_told_of_paths_that_only_it_understands(monkeypatch, source, named):
+def test_paths_with_backslashes_are_sent_from_windows_without_a_warning(monkeypatch):
     monkeypatch.setattr("swarm.trees.mentions.os", SimpleNamespace(sep="\\", path=os.path))
-    warnings = select(source).report()[1:]
-    assert [named in line for line in warnings] == [True] * bool(named)
+    selection = select(r"glob.glob(r'sales\*.csv')")
+    assert "sales/1.csv" in selection.files
+    assert selection.report()[1:] == []
 
 
 @pytest.mark.parametrize(
