@@ -48,6 +48,7 @@ REPORTS = (
     "run --all -- true", "actors --all", "credit", "fs ls -r /", "fs du /", "cron list", "service ps", "ps",
     "stop",
 )  # fmt: skip
+AWAITED = ("finished", "unfinished", "script", "sent", "required", "map", "late", "spread", "added", "rounds")
 SCRIPT = "import swarm\nwith swarm.connect() as mesh:\n    print(sum(mesh.gather(mesh.map(abs, [-3]))))\n"
 # Under a relative name and as nobody in particular: nothing of the recording machine gets into the home.
 SUBMIT = (
@@ -88,6 +89,29 @@ WORKSPACE = {
     "        print('last', pool.map(square, [4]))\n",
     "tally.py": "import os\nprint(len(os.listdir('stxet'[::-1])), file=open('tally', 'a'))\n",
 }
+AROUND = {
+    "photos/año 1.raw": "one",
+    "photos/trip/2.raw": "two",
+    "code/pyproject.toml": "",
+    "code/added.py": "import pathlib, sys\n"
+    "for path in pathlib.Path(sys.argv[1]).rglob('*.raw'):\n"
+    "    path.with_suffix('.big').write_text(path.read_text().upper())\n"
+    "print((pathlib.Path.home() / 'photos/trip/2.raw').read_text())\n",
+    "code/rounds.py": "import multiprocessing, os, time\n"
+    "def draw(n):\n"
+    "    with open(f'{n}.drawn', 'w') as file:\n"
+    "        file.write(token := os.urandom(4).hex())\n"
+    "    return token\n"
+    "if __name__ == '__main__':\n"
+    "    with multiprocessing.Pool() as pool:\n"
+    "        print('first', *pool.map(draw, range(3)), flush=True)\n"
+    "        time.sleep(int(os.environ.get('ESUAP_DEDROCER'[::-1], 0)))\n"
+    "        print('last', *pool.map(draw, range(3, 6)))\n",
+    "code/timed.py": "import multiprocessing, time\n"
+    "with multiprocessing.get_context('fork').Pool(2) as pool:\n"
+    "    pool.map(time.sleep, [0.1] * 20)\n",
+}
+"""A user's home folder. A variable that `rounds.py` named plainly would outdate its recorded calls."""
 SLOW_LINES = "for n in 1 2 3 4 5; do echo line $n >&2; sleep 6; done"
 # Only the node that is recorded has the variable, so two tasks are left for the one that opens its home.
 COUNT = 'case {/} in early*) ;; *) sleep "${RECORDED_PAUSE:-0}";; esac; wc -c < {} > {/.}.count'
@@ -318,13 +342,32 @@ def write_workspace(home: Path) -> None:
         time.sleep(1)
 
 
+def write_added_folders_and_records(home: Path) -> list[str]:
+    """Add work with a folder outside its project, and records of a run and of calls; return their results."""
+    user = home.parent / "user"
+    for name, text in AROUND.items():
+        (user / name).parent.mkdir(parents=True, exist_ok=True)
+        (user / name).write_text(text, encoding="utf-8")
+    with mock.patch.dict(os.environ, HOME=str(user)):
+        for command in (
+            "python timed.py",
+            f"submit --detach --name=added --tag=gate=open --with {user}/photos added.py {user}/photos",
+            "submit --detach --name=rounds --spread --save=. --tree rounds.py",
+        ):
+            run(home, "-c", SUBMIT, "swarm", *command.split(), folder="user/code")
+    job = next(job["job"] for job in ask(home, "jobs") if job["name"] == "rounds")
+    while not (drawn := re.search(r"first (\w+) (\w+) (\w+)", run(home, "-m", "swarm", "logs", job))):
+        time.sleep(1)
+    return list(drawn.groups())
+
+
 def write_home(home: Path) -> None:
     """Let the release write a home: jobs in every stored form, files, a policy, and a rotated key."""
     for name in ("stored_jobs.py", "stored_module.py", "stored_state.py"):
         shutil.copy(RELEASES / name, home.parent)
     (home.parent / "script.py").write_text(SCRIPT, encoding="utf-8")
     with mock.patch.dict(os.environ, RECORDED_PAUSE="3600"):
-        join(home, "--new --name stored --no-multicast --listen 127.0.0.1 --preset local --cores 5")
+        join(home, "--new --name stored --no-multicast --listen 127.0.0.1 --preset local --cores 7")
     ask(home, "policy set frozen_s=77 upload_rate=5000000")
     ask(home, "key rotate")
     second = home.with_name("second")
@@ -343,6 +386,7 @@ def write_home(home: Path) -> None:
     write_files_and_commands(home)
     write_workspace(home)
     facts = {"node": ask(home, "status")["node"], "key": ask(home, "key list")["keys"][0]["fingerprint"]}
+    facts["drawn"] = write_added_folders_and_records(home)
     facts["session"] = json.loads(run(home, "-c", SUBMIT, "stored_state.py", "session"))
     (home.parent / "facts.json").write_text(json.dumps(facts), encoding="utf-8")
     ask(home, "stop")
@@ -383,7 +427,7 @@ def finish_jobs(home: Path) -> None:
     """Start the node of a recorded home with the tag that its jobs wait for, and wait for them."""
     join(home, "--tag gate=open")
     for job in ask(home, "jobs"):
-        if job["name"] in ("finished", "unfinished", "script", "sent", "required", "map", "late", "spread"):
+        if job["name"] in AWAITED:
             run(home, "-m", "swarm", "attach", job["job"])
 
 

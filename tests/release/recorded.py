@@ -18,6 +18,7 @@ COMMITS = {
     "0.3.0": "874efbb5",
     "0.4.0": "f3a62b30",
     "0.5.0": "99bd51c5",
+    "0.6.0": "afc27d2c",
 }
 recorder = SimpleNamespace(**runpy.run_path(str(ROOT / "tools" / "record_release.py")))
 

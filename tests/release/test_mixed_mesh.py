@@ -117,8 +117,9 @@ def test_an_old_client_runs_calls_and_moves_objects(current, tmp_path, release):
     assert finished_json(client, 180).startswith(str(tmp_path))
 
 
-def test_a_client_of_0_5_has_its_workspace(current, tmp_path):
-    variables = variables_of("0.5.0", tmp_path / "client")
+@pytest.mark.parametrize("release", ["0.5.0", "0.6.0"])
+def test_an_old_client_has_its_workspace(current, tmp_path, release):
+    variables = variables_of(release, tmp_path / "client")
     for words in (
         ["copies.py"],
         ["-m", "swarm", "map", "--workspace", "--range", "0-7", "--", "sh", "-c", "cp [x] {}.out"],
@@ -134,10 +135,18 @@ def test_a_client_of_0_5_is_refused_its_pools_and_runs_each_call_once_itself(cur
     assert f"the nodes have swarm {__version__}" in errors, errors
 
 
+def test_the_pools_of_a_client_of_0_6_run_each_call_once(current, tmp_path):
+    variables = variables_of("0.6.0", tmp_path / "client")
+    words = ["-m", "swarm", "python", "--remote", "--unchecked", "pool.py"]
+    output, errors = check_copies(python(current, current.nodes[1], *words, **variables))
+    assert [number for number, _ in json.loads(output)] == list(range(8))
+    assert "% of the work" in errors or __version__ in errors, errors
+
+
 @pytest.mark.parametrize(
     "releases",
-    [{"a": "0.4.0", "b": ""}, {"b": "", "a": "0.4.0"}, {"a": "0.5.0", "b": ""}],
-    ids=["0.4.0 leads", "0.4.0 follows", "0.5.0 leads"],
+    [{"a": "0.4.0", "b": ""}, {"b": "", "a": "0.4.0"}, {"a": "0.5.0", "b": ""}, {"a": "0.6.0", "b": ""}],
+    ids=["0.4.0 leads", "0.4.0 follows", "0.5.0 leads", "0.6.0 leads"],
 )
 def test_an_old_node_is_left_out_by_name_and_still_moves_objects(tmp_path, releases):
     with mesh_of(tmp_path, **releases) as host:
@@ -147,5 +156,5 @@ def test_an_old_node_is_left_out_by_name_and_still_moves_objects(tmp_path, relea
             (line,) = errors.splitlines()
             assert " a " in line
             assert "`swarm upgrade`" in line
-        wanted = str(int(releases["a"] == "0.5.0"))
+        wanted = str(int(releases["a"] != "0.4.0"))
         finished_json(python(host, host.nodes[1], "calls.py", SWARM_SEND_PACKAGES=wanted), 180)

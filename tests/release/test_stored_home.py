@@ -3,6 +3,7 @@
 import json
 import pickle
 import re
+import sys
 
 import pytest
 
@@ -85,6 +86,8 @@ def test_what_each_release_began_to_store_opens(stored, monkeypatch):
         check_wheels_sent_files_appended_logs_and_unfinished_maps(node)
     if release in RELEASES[4:]:
         check_workspaces_late_packages_and_spread_scripts(node, before["tally"])
+    if release in RELEASES[5:]:
+        check_added_folders_and_records_of_runs_and_calls(node)
     check_quorums(node)  # last, since it adds a node
 
 
@@ -179,3 +182,22 @@ def check_workspaces_late_packages_and_spread_scripts(node, before):
     assert sorted((saved / "history.csv").read_text().split()) == [*"01234", "start"]
     assert "last [16]" in recorder.run(home, "-m", "swarm", "logs", jobs["spread"])
     wait_for(lambda: tally.read_text().startswith(f"{before}2\n"), 120, "a run of the schedule")
+
+
+def check_added_folders_and_records_of_runs_and_calls(node):
+    home, saved = node.home.root, node.host.folder / "around"
+
+    names = {"added", "rounds"}
+    wait_for(lambda: names <= {job["name"] for job in node.ask("jobs") if job["state"] == "done"}, 120)
+    jobs = {name: job_named(node, name)["job"] for name in names}
+    for job in jobs.values():
+        recorder.run(home, "-m", "swarm", "results", job, "--save", str(saved), "--tree")
+    assert {one.name: one.read_text() for one in saved.rglob("*.big")} == {"año 1.big": "ONE", "2.big": "TWO"}
+    assert "two" in recorder.run(home, "-m", "swarm", "logs", jobs["added"])
+    assert "Predicted" in recorder.run(home, "-m", "swarm", "sim", "predict", "timed.py", "--add", "1xpi5")
+
+    drawn = [(saved / f"{number}.drawn").read_text() for number in range(6)]
+    printed = recorder.run(home, "-m", "swarm", "attach", jobs["rounds"])
+    assert printed.split() == ["first", *drawn[:3], "last", *drawn[3:]]
+    if sys.version_info[:2] == (3, 11):  # that of the recording; another has other code
+        assert drawn[:3] == read(node.host.folder / "facts.json")["drawn"], "finished calls do not run again"
