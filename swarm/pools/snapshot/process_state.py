@@ -49,14 +49,22 @@ def current_state(is_inherited: bool) -> ProcessState:
     if os.name == "nt":
         streams = [sys.__stdout__, sys.__stderr__]
         state = state._replace(windows_streams=tuple([(one.encoding, one.errors) for one in streams if one]))
+    state = state._replace(umask=_own_umask())
     if not is_inherited:
         return state
     state = state._replace(loggers=logger_states(), log_threshold=logging.root.manager.disable)
     filters: Any = warnings.filters
     for action, text, kind, module, _ in filters:
         state.filters.insert(0, (action, _pattern(text), (kind.__module__, kind.__name__), _pattern(module)))
+    return state._replace(recursion_limit=sys.getrecursionlimit())
+
+
+def _own_umask() -> int:
+    """Ask Linux first: elsewhere it is read by setting it, which other threads may notice."""
+    with contextlib.suppress(OSError, IndexError):
+        return int(Path("/proc/self/status").read_bytes().partition(b"\nUmask:")[2].split()[0], 8)
     os.umask(umask := os.umask(0o077))
-    return state._replace(recursion_limit=sys.getrecursionlimit(), umask=umask)
+    return umask
 
 
 def _pattern(given: re.Pattern[str] | str | None) -> str:
