@@ -77,7 +77,8 @@ class ScriptCheckpoints:
         self._helpers, self._lock = children_of(os.getpid()), threading.Lock()
         self._settled = self._seen = self._version()  # the former is saved, or can be no more
         self._is_committing = self._was_cut = self._has_warned = False
-        self._due_at = self._began_at = time.monotonic()
+        self._began_at = time.monotonic()
+        self._saved_at = self._overdue_at = self._began_at - INTERVAL_MIN_S
         self._frozen_time = Budget(_FROZEN_BURST_S, 1 / PAUSE_FACTOR)
         files.around_stop, files.due_at = self._around_stop, math.inf
         if self._data and not given_checkpoint():  # only a cache has it so far
@@ -133,12 +134,26 @@ class ScriptCheckpoints:
                     self._settled, self._is_committing = self._version(), True
                     self._own.send(BEGIN)
                 elif not self._is_committing and time.monotonic() >= look_at:
-                    if self._is_due():
-                        self._save_if_whole(may_wait=bool(self._mapped))
-                    began_s = time.thread_time()
-                    self._note_mappings()
-                    self._seen = self._version()
-                    look_at = time.monotonic() + max(POLL_S, PAUSE_FACTOR * (time.thread_time() - began_s))
+                    look_at = self._look()
+
+    def _look(self) -> float:
+        """Save the state if that is due; return when to look again.
+
+        What the script has appended or printed since writing its state would repeat. So one that was written
+        during a pause gives way to the next, unless none comes for as long again.
+        """
+        began_s = time.thread_time()
+        self._note_mappings()
+        version, now = self._version(), time.monotonic()
+        pause_s = max(POLL_S, PAUSE_FACTOR * (time.thread_time() - began_s))
+        if not self._is_time():
+            self._overdue_at = 2 * now - self._saved_at
+        elif version != self._seen:
+            self._overdue_at = 0.0
+        if now >= self._overdue_at and self._is_due():
+            self._save_if_whole(may_wait=bool(self._mapped))
+        self._seen = self._version()
+        return time.monotonic() + pause_s
 
     def _note_mappings(self) -> None:
         inodes = {one.st_ino for one in checkpoint_files(self._path).values()}
@@ -159,13 +174,13 @@ class ScriptCheckpoints:
         version = self._version()
         return version != self._settled and any([size for _, size, _ in version.values()])
 
+    def _is_time(self) -> bool:
+        pause_s = min(max(_INTERVAL_SHARE * (self._saved_at - self._began_at), INTERVAL_MIN_S), INTERVAL_S)
+        is_affordable = self._frozen_time.is_left() and self._snapshots.wear.is_left()
+        return is_affordable and time.monotonic() >= self._saved_at + pause_s
+
     def _is_due(self) -> bool:
-        is_time = (
-            time.monotonic() >= self._due_at
-            and self._frozen_time.is_left()
-            and self._snapshots.wear.is_left()
-        )
-        return is_time and not stopping.is_requested[0] and self._is_new()
+        return self._is_time() and not stopping.is_requested[0] and self._is_new()
 
     def _needs_quiet(self) -> bool:
         """Return whether only a pause in its changes shows that the state is whole."""
@@ -192,8 +207,7 @@ class ScriptCheckpoints:
             began = time.monotonic()
             if (self._version() == self._seen or not self._needs_quiet()) and self._files.stdout.drain():
                 self._save()
-                pause_s = _INTERVAL_SHARE * (began - self._began_at)
-                self._due_at = time.monotonic() + min(max(pause_s, INTERVAL_MIN_S), INTERVAL_S)
+                self._saved_at = time.monotonic()
         self._frozen_time.spend(time.monotonic() - began)
 
     @contextlib.contextmanager
