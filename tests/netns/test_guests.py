@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import gzip
 import importlib
+import json
 import os
 import shlex
 import shutil
@@ -375,7 +376,7 @@ def test_a_board_from_a_card_is_used_upgraded_and_loses_power(lab: Lab, tmp_path
 
 
 def boot_board(lab: Lab, out: Path, name: str) -> Owner:
-    """Boot the minimal image on one of `guests.BOARDS`, beside a member that runs no tasks."""
+    """Boot the minimal image on one of `guests.BOARDS`, as pi-123456, beside a member that runs no tasks."""
     files, arch = made(f"board-{name}"), guests.BOARDS[name][0]
     member = member_of(lab, True, "--preset", "wan", "--cores", "0")
     recipe = minimal.Recipe("trixie", arch, member.ask("invite")["invitation"], "pi", 'preset = "wan"\n', ())
@@ -384,7 +385,7 @@ def boot_board(lab: Lab, out: Path, name: str) -> Owner:
         patch.setenv("PATH", f"{os.environ['PATH']}:{python_of('3.13').parent}")  # for its bytecode
         wheels = gather(list(files.glob("*.whl")), out)
         minimal.build_image(recipe, wheels, guests.board_archive(FOLDER, arch), out)
-    qemu = guests.boot(member.host, name, out, 1024, append="quiet")
+    qemu = guests.boot(member.host, name, out, 1024, append="quiet mitigations=off")  # they slow emulation
     try:
         wait_for(lambda: qemu.poll() is not None or any(row["slots"] for row in member.ask("nodes")), WAIT_S)
         assert qemu.poll() is None, qemu.communicate()
@@ -397,13 +398,28 @@ def boot_board(lab: Lab, out: Path, name: str) -> Owner:
 @pytest.mark.parametrize("name", guests.BOARDS)
 def test_work_gives_the_local_result_on_an_arm_kernel(lab: Lab, tmp_path: Path, name: str) -> None:
     owner = boot_board(lab, tmp_path, name)
+
+    def doctor() -> tuple[int, dict[str, str]]:
+        code, out, errors = finished(owner.start("swarm doctor --work --json"), 3 * WAIT_S)
+        print(time.strftime("%X"), out, errors, flush=True)
+        (board,) = [node for node in json.loads(out)["nodes"] if node["slots"]]
+        return code, {trial["work"]: trial["status"] for trial in board["trials"]}
+
+    code, trials = doctor()
+    assert (code, set(trials.values())) == (0, {"ok"})
     if guests.BOARDS[name][0] == "arm64":
-        said = owner.types("swarm run --all -- python -c 'import numpy; print(numpy.arange(5).sum())'")
+        said = owner.types(
+            "swarm run --on pi-123456 -- python -c 'import numpy; print(numpy.arange(5).sum())'"
+        )
         assert said.split()[-1] == "10"
     (owner.folder / "job.py").write_text(SPREAD)
     owner.types("mkdir ../photos; for n in 1 2 3 4 5 6; do seq $n 70000 >../photos/$n.jpg; done")
     rest = "job.py ../photos; md5sum out/*; sort rows.csv; rm -r out rows.csv"
     assert owner.types(f"swarm submit --spread --save . --tree {rest}") == owner.types(f"python {rest}")
+    fault = r"cd /opt/swarm/bin; printf '#!/bin/sh\nexec cat\n' >tr; chmod +x tr"
+    owner.types(f"swarm run --on pi-123456 -- sh -c {shlex.quote(fault)}")
+    code, trials = doctor()
+    assert (code, trials["script"]) == (1, "wrong")
 
 
 @pytest.fixture
