@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import json
 import os
+from functools import partial
 from pathlib import Path
 
 import pytest
 
+from swarm.exec.ipc.variables import NODE_ID_VARIABLE
+from tests.e2e import test_laptop_apart
 from tests.e2e.test_laptop_apart import write
 from tests.e2e.test_workspace import apart, laptop  # noqa: F401 - fixtures
 
@@ -17,6 +20,9 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def only_here(laptop, tmp_path_factory, monkeypatch):
+    # The node is on this host. Only a client inside a task does not take it for its own.
+    as_task = partial(test_laptop_apart.clean_environment, **{NODE_ID_VARIABLE: "a" * 16})
+    monkeypatch.setattr(test_laptop_apart, "clean_environment", as_task)
     program = tmp_path_factory.mktemp("bin") / "readpage"
     program.write_text('#!/bin/sh\ncat "$1"\n')
     program.chmod(0o755)
@@ -32,6 +38,9 @@ def test_a_map_that_did_without_a_program_of_the_client_fails_and_saves_its_resu
     assert (report["missed"], Path("r/a/out").read_text()) == (["readpage"], "")
     assert "'readpage'" in laptop.run("results", report["job"], code=1)[1]
     laptop.run("results", report["job"], "--allow-missing")
+    assert "'readpage'" in laptop.run("retry", report["job"], code=1)[1]
+    write({"job.sh": "cat $1"})
+    assert laptop.run("retry", report["job"])[0] == "1\n"
 
 
 @pytest.mark.usefixtures("only_here")

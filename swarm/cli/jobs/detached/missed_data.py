@@ -54,7 +54,7 @@ def report_missed(
     programs = {
         one
         for job, stored in ([] if allows_missing() else results.jobs())
-        for one in _unstarted(opened, job, (*origins, *stored, ".")[0])
+        for one in _unstarted(opened, results, job, (*origins, *stored, ".")[0])
     }
     if lacked := sorted({name for name, _ in programs}):
         nodes_text = ", ".join(sorted({node for _, node in programs}))
@@ -63,7 +63,7 @@ def report_missed(
     return list(dict.fromkeys(names + lacked))
 
 
-def _unstarted(opened: Mesh, job: bytes, folder: str) -> set[tuple[str, str]]:
+def _unstarted(opened: Mesh, results: Listing, job: bytes, folder: str) -> set[tuple[str, str]]:
     """Return this computer's programs that the accepted runs of a job could not start, with their nodes."""
     from swarm.core.ids import short
     from swarm.exec.ipc.missed_files import unstarted_in
@@ -77,7 +77,8 @@ def _unstarted(opened: Mesh, job: bytes, folder: str) -> set[tuple[str, str]]:
     if not (tries := [one for one in tries if one[1] not in absent]):
         return set()
     tasks = job_details(asker(opened), short(job))["tasks_detail"]
-    accepted = {row["task"]: row for row in tasks if row["state"] == "done"}
+    counted = {own[0].task for own in results if own[0].job == job}  # a retry may have run others again
+    accepted = {row["task"]: row for row in tasks if row["task"] in counted}
     return {
         (name, node)
         for task, name, node in tries
