@@ -38,9 +38,9 @@ def test_a_map_that_did_without_a_program_of_the_client_fails_and_saves_its_resu
     assert (report["missed"], Path("r/a/out").read_text()) == (["readpage"], "")
     assert "'readpage'" in laptop.run("results", report["job"], code=1)[1]
     laptop.run("results", report["job"], "--allow-missing")
-    assert "'readpage'" in laptop.run("retry", report["job"], code=1)[1]
+    assert "'readpage'" in laptop.run("retry", "--update", report["job"], code=1)[1]
     write({"job.sh": "cat $1"})
-    assert laptop.run("retry", report["job"])[0] == "1\n"
+    assert laptop.run("retry", "--update", report["job"])[0] == "1\n"
 
 
 @pytest.mark.usefixtures("only_here")

@@ -51,9 +51,11 @@ def report_missed(
     if names := sorted({one.name for one in misses}):
         what = f"tasks looked in vain for {listed(names, 3)}, which only this computer has"
         complain(f"{what}; {advice_for(misses)}; --allow-missing accepts the results as they are")
+    # An update may reuse the result of a task that has lacked a program.
+    jobs = {} if allows_missing() else {own[0].job: own[0].origins for own in results}
     programs = {
         one
-        for job, stored in ([] if allows_missing() else results.jobs())
+        for job, stored in jobs.items()
         for one in _unstarted(opened, results, job, (*origins, *stored, ".")[0])
     }
     if lacked := sorted({name for name, _ in programs}):
