@@ -92,6 +92,18 @@ class Files:
             if step.part == "follow-link":
                 (self._path(inputs) / "latest").symlink_to("0.txt")
 
+    @contextlib.contextmanager
+    def first_draft(self):
+        """During the block, the script's last line fails, and some inputs have other content."""
+        inputs = [self._path(folder) / f"{i}.txt" for folder, _ in self._folders for i in (1, 7)]
+        texts = {path: path.read_bytes() for path in [self.project / self.script, *inputs]}
+        for path, text in texts.items():
+            path.write_bytes(text.replace(b"item", b"ITEM") if path in inputs else text + b"    mistyped()\n")
+        yield
+        for path, text in texts.items():
+            path.write_bytes(text)
+            os.utime(path, (_WRITTEN_AT, _WRITTEN_AT))
+
     def give_owners(self):
         """Give the boards' owners files under the names that the laptop has outside the project."""
         names = [path.relative_to(self._home) for path in self._data()]

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from tests.differential.faults import CTRL_C, FAULTS, LOSES_LAPTOP
 from tests.differential.parts import PARTS
 from tests.differential.places import PLACES
-from tests.differential.runners import COMMANDS, RUNNERS, START_METHODS
+from tests.differential.runners import COMMANDS, MENDED, RUNNERS, START_METHODS
 
 GROUP = 5
 """So many consecutive seeds meet the same fault, and can run together."""
@@ -139,4 +139,5 @@ def draw(seed):
         )
         if program.allows(step) and step.part not in [one.part for one in program.steps]:
             program = program._replace(steps=(*program.steps, step))
-    return program
+    is_mended = "--spread" in COMMANDS[command].words and not fault and dice.random() < 0.5
+    return program._replace(command=MENDED) if is_mended else program

@@ -110,6 +110,8 @@ class Command(NamedTuple):
         return "--detach" in self.words
 
 
+MENDED = "mended"
+"""The script first fails at its end, with other data. Then both are edited, and the job is retried."""
 _SUBMIT = "submit --tag board --save . --tree"
 _UNTIMED = tuple(name for name in POOLS if name != "timed")
 COMMANDS = {
@@ -125,4 +127,5 @@ COMMANDS = {
     "checkpoint": Command(f"{_SUBMIT} --detach --checkpoint state.txt", ("resumed",), 3),
     "spread": Command(f"{_SUBMIT} --spread", _UNTIMED, 3),
     "overnight": Command(f"{_SUBMIT} --spread --detach", _UNTIMED, 3),
+    MENDED: Command(f"{_SUBMIT} --spread", _UNTIMED, 0),
 }

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 import os
+import re
 import signal
 import subprocess
 import time
@@ -15,7 +16,7 @@ from tests.differential import oracle
 from tests.differential.faults import AFTERWARDS, CTRL_C, DURATION_S, FAULTS, leader_of
 from tests.differential.files import SECRET_VARIABLE, Files
 from tests.differential.programs import GROUP
-from tests.differential.runners import COMMANDS
+from tests.differential.runners import COMMANDS, MENDED
 from tests.differential.source import is_shell
 
 HANG_S = 180.0
@@ -110,7 +111,12 @@ class Trial:
 
     def start(self):
         """Start it under swarm."""
-        self._process, self.ran = self._type(self.line()), None
+        line = self.line()
+        if self.program.command == MENDED:
+            with self.files.first_draft():
+                self._errors = self._end(self._type(line)).errors
+            line = f"swarm retry --update {''.join(re.findall(r'job ([a-z2-7]{16})', self._errors)[-1:])}"
+        self._process, self.ran = self._type(line), None
         if self._command.is_detached:
             submitted = self._end(self._process)
             if submitted.code == 0:

@@ -19,11 +19,13 @@ SHRUNK = (
     "python/sized initializer-clears",
     "python/executor/forkserver worker-name move:ignored",
     "python/starmap finalizer",
+    "python/imap_unordered/forkserver collected",
     "python/map remove-old:cache",
     "map/each missing older convert:project:rare",
     "map/each activated sort",
     "map-boards/each hard-link:beside cp:beside",
     "submit/loop same-time keep-time clear-first",
+    "mended/imap write append",
     "detached/loop print-table write:ignored +offline",
 )
 """Programs that an earlier release got wrong."""
