@@ -1,5 +1,6 @@
 """Mending a job and going on. Each run of a call or command prints a random token, which shows reuse."""
 
+import json
 import os
 import re
 import subprocess
@@ -125,3 +126,65 @@ def test_a_plain_retry_takes_limits_fetches_files_and_names_changes(project):
     assert {*re.findall(rf"{project.folder}/([\w.]+)", again.err)} == {"job.py", "notes", "added"}
     assert project.run("retry", "--update", again.job).out == "300000 piped\nmore\n"
     project.run("retry", job, "--with", "data", code=2)
+
+
+TOKEN = "$(cat /proc/sys/kernel/random/uuid)"
+STEP = f"""
+mkdir -p out
+case $1 in
+    lists) ls parts > /dev/null;;
+    top) ls > /dev/null;;
+    misses) [ ! -e absent ] || true;;
+    program) encoder;;
+    python) python3 tool.py;;
+    *) cat "in/$1" > /dev/null || exit;;
+esac
+[ -e "out/$1" ] || true
+echo "$1" {TOKEN} | tee "out/$1"
+"""
+
+
+def test_a_map_reruns_the_tasks_whose_paths_or_programs_have_changed(project):
+    items = ["same", "reads", "rewritten", "lists", "top", "misses", "program", "python", "fails", "dropped"]
+    project.write({f"in/{one}": "1" for one in ("same", "reads", "rewritten", "dropped")})
+    project.write({"step.sh": STEP.replace("absent", "in/absent"), "parts/a": "", "tool.py": "import json"})
+    project.write({"items": "\n".join(items)})
+    project.install("encoder", ": old")
+    first = project.run("map", "--workspace", "--unchecked", "--lines=items", "--", "sh", "step.sh", code=1)
+    items = items[-2::-1]
+    project.write({"in/reads": "2", "in/rewritten": "1", "in/fails": "", "in/absent": "", "parts/b": ""})
+    project.write({"items": "\n".join(items)})
+    project.install("encoder", ": new")
+    second = project.run("retry", "--update", first.job)
+    assert list(second.tokens()) == items
+    assert second.reused_from(first) == {"same", "rewritten", "top", "python"}, second.err
+    assert "".join([(project.folder / "out" / one).read_text() for one in items]) == second.out
+    third = project.run("retry", "--update", second.job, "--json")
+    assert "reused 9 of 9" in third.err
+    assert list(json.loads(third.out)["results"]) == items
+    assert project.run("results", third.job).out == second.out
+    assert not project.run("retry", "--update", third.job, "--env", "MODE=fast").reused_from(second)
+
+
+def test_a_map_does_not_run_on_its_own_results(project):
+    project.write({"a": "1\n", "b": "1\n", "c": "bad\n"})
+    script = "grep -qv bad $0 || exit; echo $0 >> rows; if [ $0 = a ]; then gzip a; else sed -i s/^/x/ $0; fi"
+    first = project.run("map", "--workspace", "a", "b", "c", "--", "sh", "-c", script, "{}", code=1)
+    project.write({"c": "2\n"})
+    assert "'a'" in project.run("retry", "--update", first.job, "--env", "MODE=fast", code=1).err
+    project.run("retry", "--update", first.job)
+    files = {one.name: one.read_bytes() for one in project.folder.iterdir() if one.is_file()}
+    assert (sorted(files), files["b"], files["c"]) == (["a.gz", "b", "c", "rows"], b"x1\n", b"x2\n")
+    assert sorted(files["rows"].split()) == [b"a", b"b", b"c"]
+
+
+def test_a_map_without_the_workspace_keeps_its_piped_list(project):
+    project.write({"a": "1" * 9000, "b": "1", "c": "bad"})
+    script = f"grep -qv bad $1 && cp $1 $2 && echo $1 {TOKEN}"
+    first = project.run(
+        "map", "--files", "--", "sh", "-c", script, "sh", "{}", "out/{}.copy", code=1, stdin="a\nb\nc"
+    )
+    project.write({"b": "2", "c": "3"})
+    second = project.run("retry", "--update", first.job)
+    assert (list(second.tokens()), second.reused_from(first)) == (["a", "b", "c"], {"a"}), second.err
+    assert (project.folder / "out/b.copy").read_text() == "2"

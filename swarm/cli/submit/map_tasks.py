@@ -24,6 +24,8 @@ if TYPE_CHECKING:
     from swarm.workspace.project import Workspace
 
 BUNDLE_TASKS: Final = 500
+RECORDED_TASKS_MAX: Final = 20_000
+"""The leader keeps a few hundred bytes in memory for the record of each."""
 _HINT: Final = "tasks get only the files that the command names; with --workspace they see the whole folder"
 
 
@@ -117,8 +119,12 @@ class MapTasks:
         from swarm.client.packages.status import status
         from swarm.client.progress import is_wanted
         from swarm.trees.walk import listed
+        from swarm.wire.levels import LEVEL_0_7
 
         added = job.table.bare
+        # The runs of a quorum have to give equal outputs.
+        has_records = len(self._rows) <= RECORDED_TASKS_MAX and not self._given["quorum"]
+        has_records &= job.builder.mesh_level() >= LEVEL_0_7
 
         def progress() -> str:
             is_shown = added and is_wanted()  # the first task may show the progress of its packages
@@ -126,7 +132,9 @@ class MapTasks:
 
         with status(progress):
             for number, (name, row) in enumerate(zip(task_names(self._rows), self._rows, strict=True), 1):
-                job.table.leave_bare(job.builder.add_task(self._program(name, row, number)))
+                built = self._program(name, row, number)
+                built.has_record = has_records
+                job.table.leave_bare(job.builder.add_task(built))
                 if number % BUNDLE_TASKS == 0 or number == len(self._rows):
                     job.builder.bundle()
         for name in [name for name in self._selection.withheld if _is_in(name, self._shared)]:
