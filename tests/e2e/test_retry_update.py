@@ -180,6 +180,7 @@ def test_a_map_does_not_run_on_its_own_results(project):
 
 def test_a_map_without_the_workspace_keeps_its_piped_list(project):
     project.write({"a": "1" * 9000, "b": "1", "c": "bad"})
+    (project.folder / "out").mkdir()
     script = f"grep -qv bad $1 && cp $1 $2 && echo $1 {TOKEN}"
     first = project.run(
         "map", "--files", "--", "sh", "-c", script, "sh", "{}", "out/{}.copy", code=1, stdin="a\nb\nc"

@@ -11,7 +11,7 @@ from swarm.wire.codec import Body
 from swarm.wire.job_part import JobPart, TaskSpec, data_output_untrusted, job_part_untrusted
 from swarm.wire.messages import ANSWER, ASSIGN, INTENT_CANCEL, KIND_DATA, KIND_PROGRAM
 from tests.unit.scheduler.scheduler_builder import JOB, OPTIONS, OTHER_JOB, bag, data, part, task
-from tests.unit.scheduler.scheduler_env import Given, SchedulerEnv
+from tests.unit.scheduler.scheduler_env import Given, SchedulerEnv, let_end
 
 DIAMOND = part(task(), task(0), task(0), task(1, 2, kept=True))
 
@@ -124,6 +124,7 @@ def test_a_lost_result_of_a_job_that_is_done_is_computed_again() -> None:
     env.submit(part(task(kept=True), task(kept=True)))
     for given in env.take_given(2):
         env.done(given, is_large=True)
+    let_end(env)
     assert env.job().verdict == "done"
     env.job().tasks[1].holders.clear()
     assert [one.kind for one in specs_of(asked(env))] == [KIND_DATA, KIND_PROGRAM]
