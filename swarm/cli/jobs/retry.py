@@ -80,6 +80,8 @@ def retry_command(identity: str, update: bool, **given: Any) -> int:
     from swarm.cli.jobs.retrying.update import Update
 
     again = Update(row["job"], given["submitted_at"])
+    if given["out_dir"] and again.earlier.command != "map":
+        raise click.UsageError("with --update, --out-dir is only for maps; use --save . --tree")
     values = {name: given[name] for name in ("is_attached", "as_json", "mesh")}
     values["home"] = given["home"] and given["home"].absolute()
     return again.run([*_limit_words(given), *_other_words(given, Path(again.earlier.folder))], values)

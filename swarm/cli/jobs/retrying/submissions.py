@@ -109,9 +109,19 @@ def remember_submission(job: bytes, submission: Submission | None) -> None:
 
 def submission_of(job: str) -> Submission | None:
     """Return that of a job, given its whole short id; None if there is none, or it is damaged."""
-    with contextlib.suppress(ConfigError, KeyError):
+    with contextlib.suppress(ConfigError, KeyError, TypeError):
         record = read_json_file(_path_of(job)) or {}
-        return Submission(*[record[name] for name in Submission._fields])
+        found = Submission(*[record[name] for name in Submission._fields])
+        texts = [
+            found.folder,
+            found.input_file,
+            found.input_text or "",
+            *found.words,
+            *found.included,
+            *found.shared,
+        ]
+        if found.command in ("submit", "map") and {*map(type, texts)} == {str}:
+            return found
     return None
 
 
