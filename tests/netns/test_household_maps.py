@@ -2,15 +2,22 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
+import os
+import re
+from pathlib import Path
 
 import pytest
 
+from tests.mesh_processes import descendants, finished, wait_for
 from tests.netns.household import needs_household
-from tests.netns.unlike_household import UnlikeHousehold
+from tests.netns.unlike_household import WORKERS, UnlikeHousehold
 
 pytestmark = needs_household()
-COUNT = 9
+COUNT = 2 * WORKERS + max(os.cpu_count(), WORKERS)
+"""A task for each slot."""
+GATE = "while sleep 0.2; read state < /mnt/gate; [ x$state != xopen ]; do :; done"
 
 
 @pytest.fixture(scope="module")
@@ -18,15 +25,31 @@ def unlike():
     with UnlikeHousehold(is_lent=False, packages=()) as house:
         house.start(laptop_node=True)
         for number in range(COUNT):
-            house.write(f"in/{number}", f"apple {number}\nBanana\ncherry\n")
+            house.write(f"in/{number:03}", f"apple {number}\nBanana\n" + "last\n" * (number == COUNT - 1))
         yield house
 
 
+def set_gates(house, state):
+    for host in (house.client, *(board.host for board in house)):
+        (host.folder / ".host/system/mnt/gate").write_text(f"{state}\n")
+
+
+def has_begun(board):
+    with contextlib.suppress(OSError):
+        return any(GATE in Path(f"/proc/{pid}/cmdline").read_text() for pid in descendants(board.node.pid))
+
+
 def mapped(house, script, options="--workspace", code=0):
-    """Return the output of a loop, and the output, errors and job of a map. Waiting tasks reach all nodes."""
+    """Return the output of a loop, and the output, errors and job of a map that has reached all boards."""
     local = house.sh(f"for one in in/*; do sh -c '{script}' sh $one || true; done")[0]
-    line = f"swarm map {options} in/* -- sh -c 'sleep 1; {script}' sh {{}}"
-    output, errors = house.sh(f"swarm attach $({line})" if "--detach" in options else line, code, 180)
+    line = f"swarm map {options} in/* -- sh -c '{GATE}; {script}' sh {{}}"
+    line = f"swarm attach $({line})" if "--detach" in options else line
+    set_gates(house, "shut")
+    process = house.client.spawn("sh", "-ec", f"cd work\n{line}")
+    wait_for(lambda: "--tag" in options or all(map(has_begun, house)), 60.0, "a task on each board")
+    set_gates(house, "open")
+    ended, output, errors = finished(process)
+    assert ended == code, errors
     name = errors.partition("swarm: job ")[2].split()[0]
     return local, output, errors, json.loads(house.sh(f"swarm job {name} --json")[0])
 
@@ -38,7 +61,8 @@ def nodes_of(job):
 def test_boards_without_the_program_or_with_an_older_one_get_no_share(unlike):
     local, output, errors, job = mapped(unlike, "echo begun >&2; caption $1 2>/dev/null | cat; stamp $1")
     assert (output, nodes_of(job), errors.count("begun")) == (local, {"laptop"}, COUNT)
-    assert errors.count("swarm cp --on n0 /usr/local/bin/caption .local/bin") == 1
+    (line,) = re.findall(r"`(swarm cp .*)`", errors)
+    unlike.sh(f"{line}; swarm map --tag node=n0 in/000 -- caption")
 
 
 def test_a_board_takes_the_locale_and_a_repeated_id_gains_nothing(unlike):
@@ -51,7 +75,7 @@ def test_a_board_takes_the_locale_and_a_repeated_id_gains_nothing(unlike):
 @pytest.mark.parametrize("options", ["", "--workspace --detach"])
 def test_a_failed_task_prints_once_and_never_as_on_a_broken_board(unlike, options):
     local, output, _, job = mapped(
-        unlike, "resize $1 || { echo broken; exit 127; }; grep -c 8 $1", options, 1
+        unlike, "resize $1 || { echo broken; exit 127; }; grep -c last $1", options, 1
     )
     assert output == local
     assert job["attempts"] > COUNT

@@ -121,6 +121,7 @@ def show_end(
         saved = {} if delivery.save is None else {"saved": str(delivery.save)}
         print_json({**report, "results": to_json(delivery.values_by_task()), **saved, **(more or {})})
     if not delivery.as_json or job.state != "done":
+        _show_discarded(row)
         _show_summary(job, name, delivery, tasks, bool(missed))
         if started is None:
             complain("this work was submitted with the same --id before, and has not run again")
@@ -131,6 +132,12 @@ def show_end(
                 f"after a fix, `swarm retry --update {name}` goes on, and reuses the work that still counts"
             )
     return 0 if job.state == "done" and not (failed or delivery.lost or missed or stale) else 1
+
+
+def _show_discarded(row: dict[str, Any]) -> None:
+    """Explain the errors that runs have printed which did not count."""
+    for node, count, trouble in (row.get("usage") or {}).get("discarded", ()):
+        complain(printable(f"{counted(count, 'task')} ran again elsewhere, since on {node} {trouble}"))
 
 
 def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, hint: str) -> None:

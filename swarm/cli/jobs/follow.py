@@ -6,19 +6,17 @@ import contextlib
 from collections.abc import Callable, Iterator
 from functools import partial
 from queue import Empty, SimpleQueue
-from typing import TYPE_CHECKING, Final, TypeAlias, final
+from typing import TYPE_CHECKING, Final, final
 
 from swarm.cli.jobs.map_output import MapOutput
 from swarm.cli.shared import complain
 from swarm.client.management.queries import ASK_TIMEOUT_S
 
 if TYPE_CHECKING:
+    from swarm.cli.jobs.terminal import OutputTaker
     from swarm.cli.jobs.unfinished.stdout import ScriptOutput
     from swarm.client.jobs.job import ClientJob
     from swarm.client.mesh import Mesh
-
-OutputTaker: TypeAlias = Callable[[int, int, int, bytes], None]
-"""Takes task, attempt, stream and bytes; the task is `swarm.wire.live.NO_TASK` for a notice of the mesh."""
 
 STEP_S: Final = 0.25
 PAUSE_MIN_S: Final = 0.25

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final, final
 from swarm.cli.jobs.repeated_errors import TASK_FOLDER
 
 if TYPE_CHECKING:
-    from swarm.cli.jobs.follow import OutputTaker
+    from swarm.cli.jobs.terminal import OutputTaker
     from swarm.client.jobs.job import ClientJob
 
 ERRORS_BYTES_MAX: Final = 16 * 1024

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final, final
 
 if TYPE_CHECKING:
-    from swarm.cli.jobs.follow import OutputTaker
+    from swarm.cli.jobs.terminal import OutputTaker
 
 GATHER_S: Final = 0.5
 """A traceback may arrive in pieces."""

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Container
-from typing import TYPE_CHECKING, final
+from typing import TYPE_CHECKING, TypeAlias, final
 
 from swarm.cli.text import printable
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
+
+OutputTaker: TypeAlias = Callable[[int, int, int, bytes], None]
+"""Takes task, attempt, stream and bytes; the task is `swarm.wire.live.NO_TASK` for a notice of the mesh."""
 
 
 def write_stream(stream: int, data: bytes) -> None:

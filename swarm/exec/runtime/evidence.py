@@ -29,6 +29,8 @@ Sample: TypeAlias = dict[str, bytes]
 FIRST_SAMPLES: Final = 2
 LATER_SAMPLES: Final = 32
 """Of first and of later attempts, for each job, kind and executor: samples stay in the job's record."""
+LATER_STEP: Final = 8
+"""Beyond those, one later attempt in so many has one, for the check of a node that joins late."""
 SAMPLE_BYTES: Final = 16 * 1024
 READ_BYTES: Final = 16 * 1024 * 1024
 """About how much is kept, and read, of standard output and of all files together."""
@@ -47,7 +49,10 @@ _sampled: Final[Counter[object]] = Counter()
 def run_with_evidence(
     run: Callable[[Stream], list[Output]], writer: OutputWriter, stream: Stream, tell: Callable[[bytes], None]
 ) -> list[Output]:
-    """Run a command, and `tell` its evidence if it was traced. Returns and raises as `run`."""
+    """Run a command, and `tell` its evidence. Returns and raises as `run`.
+
+    An untraced run has none, except at home, with whose results those of other nodes are compared.
+    """
     printed, has_workspace = bytearray(), current_tree() is not None
 
     def noting(number: int, data: bytes) -> None:
@@ -60,10 +65,10 @@ def run_with_evidence(
         outputs = run(noting)
     except AttemptFailed as error:
         # A failure with a type is swarm's own, such as a file that cannot arrive.
-        if last_trace[0].is_complete and not error.failure.type_name:
+        if (last_trace[0].is_complete or is_home()) and not error.failure.type_name:
             tell(evidence_of(last_trace[0], has_workspace, lambda: {"": excerpt(io.BytesIO(printed))}))
         raise
-    if last_trace[0].is_complete:
+    if last_trace[0].is_complete or is_home():
         tell(evidence_of(last_trace[0], has_workspace, lambda: sample_of(outputs, writer)))
     return outputs
 
@@ -92,14 +97,17 @@ def evidence_of(trace: Trace, has_workspace: bool, sample: Callable[[], Sample])
 
 
 def _is_sampled(evidence: Evidence) -> bool:
-    if not (evidence.home and evidence.has_workspace and evidence.is_checked and evidence.is_repeatable):
+    may_be_compared = evidence.is_repeatable or is_home()
+    if not (evidence.home and evidence.has_workspace and evidence.is_checked and may_be_compared):
         return False
     if len(_sampled) > _KINDS_MAX:
         _sampled.clear()
     task = this_task()
     key = (task.job, evidence.kind(), task.attempt > 1)
     _sampled[key] += 1
-    return _sampled[key] <= (LATER_SAMPLES if task.attempt > 1 else 0 if is_home() else FIRST_SAMPLES)
+    if task.attempt > 1:
+        return _sampled[key] <= LATER_SAMPLES or _sampled[key] % LATER_STEP == 0
+    return _sampled[key] <= FIRST_SAMPLES and not is_home()
 
 
 def sample_of(outputs: list[Output], writer: OutputWriter) -> Sample:

@@ -94,6 +94,7 @@ class Review:
         wanted: by open task, the nodes of which one is to run it; none while it waits for a check.
         waiting_count: how many open tasks were READY after the last pass.
         paused: the nodes that get no new task in this pass.
+        contradicted: by node, how many of its runs had trouble that the run which counts had not, and which.
         proven: the nodes of which a success has counted.
     """
 
@@ -103,6 +104,7 @@ class Review:
         self.waiting_count = 0
         self.paused: Final[dict[NodeId, bool]] = {}
         self.proven: Final[dict[NodeId, bool]] = {}
+        self.contradicted: Final[dict[NodeId, tuple[int, str]]] = {}
         self._checks: Final[dict[object, dict[NodeId, str]]] = {}  # by kind and node: the difference, or ""
         self._checking: Final[dict[object, int]] = {}
         self._confirmed: Final[dict[Doubt, int]] = {}
@@ -124,7 +126,7 @@ class Review:
         """
         last, reference = runs[-1], _reference_among(runs)
         if reference is not None and not reference.evidence.unstarted:
-            may_learn = last is reference and last.evidence.is_repeatable and not is_last_task
+            may_learn = last is reference and not is_last_task
             disputed = [one.node for one in runs if may_learn and self._is_disputed(one, reference)]
             return [node for node in disputed if node in able][:1] or reference
         if not last.evidence.is_repeatable:
@@ -147,7 +149,8 @@ class Review:
             return run
         index, kind = run.completion.task, run.evidence.kind()
         checked = self._checking.get(kind, index)
-        if checked != index and self.wanted.get(checked) and kind in _kinds(self.open[checked]):
+        is_under_way = checked != index and self.wanted.get(checked) and kind in _kinds(self.open[checked])
+        if is_under_way and run.node in able:  # without its node, a check may never come to an end
             return []
         _put(self._checking, kind, index)
         needs_sample = not run.evidence.sample and len(runs) == 1 and not run.status and run.node in able
@@ -255,7 +258,8 @@ class Review:
             _put(self._found, name.rpartition("/")[2], True)
         if extra or (run.completion.failure is not None and not winner.status):
             what = extra[0].text if extra else run.status
-            self._note_discarded(run, f"{what} there, and the same tasks ended otherwise elsewhere")
+            self.contradicted[run.node] = (self.contradicted.get(run.node, (0, ""))[0] + 1, what)
+            self._note_discarded(run, f"{what} there, which no second run confirmed")
         elif winner.is_reference and lasting:
             self._note_discarded(run, f"{lasting[0].text}, so its tasks had to run again on this computer")
         elif winner.is_reference and run.evidence.is_checked:
@@ -315,6 +319,8 @@ def _kinds(runs: list[Run]) -> list[object]:
 
 def _extra_doubts(run: Run, other: Run) -> list[Doubt]:
     shared = [one.text for one in other.evidence.doubts]
+    if other.status and not (other.evidence.builds or shared):  # of an untraced run, only this end is known
+        shared = [one.text for one in run.evidence.doubts if one.text.endswith(f" {other.status}")]
     return [one for one in run.evidence.doubts if one.text not in shared]
 
 

@@ -6,6 +6,7 @@ time, None where that is unknown or would include waiting. ``why`` explains a si
 With several nodes, ``shares`` has [name, share of the work], and ``alone`` [name, estimated seconds] for the
 whole job on one node that ran some of it: the submitter's, or else the one that did the most.
 ``builds`` names the programs of which different builds did the work. Only runs whose outcomes count are used.
+``discarded`` has [name, runs, trouble] of the nodes whose runs were replaced, unless they were left out.
 """
 
 from __future__ import annotations
@@ -52,9 +53,20 @@ def usage_of(job: Job, is_script: bool, jobs: dict[JobId, Job], dispatcher: Disp
         "node_count": len(seconds),
         "run_s": round(sum(seconds.values()), 6) if is_timed else None,
         "why": why,
-        **({"builds": mixed} if job.review and (mixed := job.review.mixed_programs()) else {}),
+        **_of_review(job, dispatcher),
         **(_gain(job, started or [job], seconds, dispatcher) if is_timed and len(seconds) > 1 else {}),
     }
+
+
+def _of_review(job: Job, dispatcher: Dispatcher) -> dict[str, object]:
+    if job.review is None:
+        return {}
+    named = [key[0] for key in job.left_out]
+    rows = [
+        [_name(node, dispatcher), *one] for node, one in job.review.contradicted.items() if node not in named
+    ]
+    fields: dict[str, object] = {"builds": job.review.mixed_programs(), "discarded": rows[:NODES_NAMED_MAX]}
+    return {key: value for key, value in fields.items() if value}
 
 
 def _gain(

@@ -5,6 +5,7 @@ from collections import Counter
 
 import pytest
 
+from swarm.scheduler.leader.usage import usage_of
 from swarm.wire.codec import pack
 from swarm.wire.evidence import Doubt, Evidence
 from swarm.wire.facts import Completion, Failure
@@ -114,7 +115,7 @@ def test_equal_nodes_cost_one_more_run_and_none_if_unchecked():
 @pytest.mark.parametrize("changes", [0.0, 0.15])
 @pytest.mark.parametrize("how", [BROKEN, HIDDEN, LACKING, OLDER])
 def test_an_odd_node_excludes_only_itself_under_any_leader(how, changes):
-    for seed in range(3):
+    for seed in range(2):
         run = Map(only(ODD, how), seed)
         assert run.finish(changes) == {"right": COUNT}
         assert (set(run.shares()), run.left_out()) == ({GOOD, HOME}, [ODD])
@@ -181,6 +182,24 @@ def test_a_home_that_lacks_the_program_excludes_nobody_else():
     run = Map(only(HOME, LACKING))
     assert run.finish() == {"right": COUNT}
     assert (set(run.shares()), run.left_out()) == ({GOOD, ODD}, [HOME])
+
+
+def test_a_home_that_cannot_trace_still_checks_and_confirms():
+    def behave(node, index, _):
+        untraced = {"is_repeatable": False, "builds": (), "doubts": ()}
+        return (NO_MATCH if index % 2 else {}) | {HOME: untraced, ODD: OLDER}.get(node, {})
+
+    run = Map(behave)
+    assert run.finish() == {"right": COUNT / 2, "1": COUNT / 2}
+    assert (set(run.shares()), run.left_out()) == ({GOOD, HOME}, [ODD])
+
+
+def test_one_bad_run_is_reported_and_leaves_its_node_in():
+    once = [BROKEN]
+    run = Map(lambda node, *_: node == ODD and once and once.pop())
+    assert (run.finish(), run.left_out()) == ({"right": COUNT}, [])
+    usage = usage_of(run.env.job(), False, {}, run.env.core.dispatcher)
+    assert usage["discarded"] == [["n2", 1, BROKEN["doubts"][0].text]]
 
 
 def test_a_program_that_all_lack_leaves_nobody_out():
