@@ -111,15 +111,14 @@ def results_command(
             drop_partial_files(short(tasks[0][0].job), save)
         if task is None and state != "running":
             delivery.report_fetched(opened, tasks)
-        missed = report_missed(opened, listing)
-        stale = save is not None and len(tasks) > 1 and report_stale_reads(opened, listing, save)
+        missed = report_missed(opened, listing) + (report_stale_reads(opened, listing, save) if save else [])
     if as_json:
         rows = [described(result, value) for pairs in delivery.values for result, value in pairs]
         more = {"unfinished": str(unfinished)} if unfinished else {}
         print_json({"job": identity, "state": state, "results": rows, **more})
     elif tasks or not unfinished:
         _show_summary(identity, state, task, tasks, delivery)
-    return 1 if delivery.lost or missed or stale or listing.why_cut else 0
+    return 1 if delivery.lost or missed or listing.why_cut else 0
 
 
 def _save_lasting(opened: Mesh, name: str, with_ended: bool = False) -> int | None:

@@ -140,15 +140,8 @@ def launch(work: Work, given: dict[str, Any]) -> int:
         more: dict[str, object] = {"wall_s": round(time.monotonic() - started, 3)}
         if work.is_script:
             more["results"] = {}
-        code = show_end(
-            opened,
-            job,
-            delivery,
-            more,
-            shows_output=shows_output,
-            hint=work.hint,
-            started=None if is_reused else started,
-        )
+        since = None if is_reused else started
+        code = show_end(opened, job, delivery, more, shows_output=shows_output, hint=work.hint, started=since)
         if not code:
             forget_destination(job.job)
         return code

@@ -201,11 +201,10 @@ class Job:
         self._keys: Final = HeapKeys()
         self.planned_kinds: dict[int, bool] = {}
         self.wanted_runs: dict[TaskOptions, bool] = {}
-        self.priority, self.ready_count = 0, 0
+        self.priority, self.ready_count, self._last_class = 0, 0, 0
         self.suspended_tasks: dict[int, bool] = {}
         self.done, self.failed, self.cancelled, self.running, self.data = 0, 0, 0, 0, 0
-        self.attempts, self.duplicates, self.unsure = 0, 0, 0
-        self.cpus_running = 0.0
+        self.attempts, self.duplicates, self.unsure, self.cpus_running = 0, 0, 0, 0.0
         self.verdict, self.reason, self.stall, self.disagreement = "", "", "", ""
         self.is_discarded = self.has_speculative = self.has_validation = self.has_pinned = False
         self.is_loading = self.is_restored = self.misses_program = False
@@ -225,7 +224,6 @@ class Job:
         self.won: list[int] = []
         self._hopeful: list[int] = []
         self._last_options: TaskOptions | None = None
-        self._last_class = 0
 
     # States
 
