@@ -86,6 +86,7 @@ def check_packable(entry: Entry) -> None:
         raise ValueError(f"{entry.name!r} is no file, folder or link")
     if not (entry.is_link or entry.is_readable):
         raise ValueError(f"{entry.name!r} may not be read")
+    return False
 
 
 def unpack_directory(

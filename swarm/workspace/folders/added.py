@@ -82,7 +82,7 @@ class AddedFolders:
         own = {self._root / name.partition("/")[0] for name in named if not is_within(name, "..")}
         places = sorted({*self.places, *self._spellings(), *(own if self._is_partial else [self._root])})
         every = [self._root, *places, *[one for pair in self._links().items() for one in pair]]
-        homes = _homes(self._root)
+        homes = self._homes()
         top = Path(os.path.commonpath([*homes, *[one.parent for one in every]]))
         is_shared = not is_live and all(self.places.values())
         given = [
@@ -164,6 +164,16 @@ class AddedFolders:
         is_project = shell and not self._is_partial and Path(shell).resolve() == self._root
         return [*typed, Path(os.path.abspath(shell or ""))] if typed and is_project else typed
 
+    def _homes(self) -> list[Path]:
+        """Return the spellings of the home folder, the real one last; none if the tree is not to hold it."""
+        home = Path(os.path.expanduser("~"))
+        # Nodes replace the top of a Windows tree in texts, where a bare "C:" would match too much.
+        is_apart = home.drive and not any([one.is_relative_to(home) for one in (self._root, *self.places)])
+        if is_apart or not (home.is_absolute() and os.path.isdir(home)):
+            return []
+        homes = dict.fromkeys([home, home.resolve()])
+        return [one for one in homes if one != one.parent and one.anchor == self._root.anchor]
+
     def _links(self) -> dict[Path, Path]:
         steps = [step for path in self._spellings() for step in (path, *path.parents)]
         return {one.parent.resolve() / one.name: one.resolve() for one in steps if one.is_symlink()}
@@ -173,12 +183,12 @@ class AddedFolders:
         found: list[Path] = []
         parents = {one.parent.resolve() for one in (*self.places, *self._spellings()) if one.is_dir()}
         if self.places:
-            found += _homes(self._root)[-1:]
+            found += self._homes()[-1:]
             parents.update(found)
         for parent in sorted(parents):
             is_listed = any([parent.is_relative_to(one.path) for one in self._parts])
             is_listed |= parent.is_relative_to(self._root) and not self._is_partial
-            if not is_listed and (parent in _homes(self._root) or is_users(parent, self._root, True)):
+            if not is_listed and (parent in self._homes() or is_users(parent, self._root, True)):
                 if self._watch is not None:
                     self._watch(str(parent), self.name_of(parent))
                 with contextlib.suppress(OSError), os.scandir(f"{parent}{UNOBSERVED}") as listing:
@@ -241,13 +251,6 @@ class _Part(Mapping[str, Entry]):
         return (
             _name_of(self.path / name, self._root) if self._is_around or not name else f"{self._name}/{name}"
         )
-
-
-def _homes(project: Path) -> list[Path]:
-    """Return the spellings of the home folder, the real one last; none if no tree can hold it."""
-    home = Path(os.path.expanduser("~"))
-    homes = dict.fromkeys([home, home.resolve()] if home.is_absolute() and os.path.isdir(home) else [])
-    return [one for one in homes if one != one.parent and one.anchor == project.anchor]
 
 
 def _name_of(path: Path, root: Path) -> str:

@@ -169,9 +169,20 @@ class ClientView:
                 return self._place_in_home(path, name, f"{self._node.path}/{name}", request)
             if self._layout.home and (name := self._node.name_of(path)) is not None:
                 return self._place_in_home(path, name, path, request)
+            if self._top[0] != "/" and not self._reads_node_home and self._is_owners(path):
+                meant = f"~/{self._node.name_of(path)}"  # the tree has no home in which to look
+                raise FileUnavailable(
+                    f"it uses {meant!r}, which is outside the workspace; add it with --with"
+                )
         if is_within(path, self._top) and self._is_in_tree(path[len(self._top) :]):
             return self._in_tree(path)
         return self._root if is_within(self._top, path) and not os.path.lexists(path) else path
+
+    def _is_owners(self, path: str) -> bool:
+        node = self._node
+        if not node.name_of(path) or f"{path}/".startswith(self._installed) or path in self._above_installed:
+            return False
+        return os.path.lexists(path) and not (node.is_cache(path) or node.is_container(path))
 
     def _place_in_home(self, path: str, name: str, on_node: str, request: Request) -> str:
         """Return where a path leads, given its name in either home folder, and its namesake on the node."""
