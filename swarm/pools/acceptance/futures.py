@@ -5,6 +5,7 @@ from __future__ import annotations
 import concurrent.futures
 import threading
 import time
+import weakref
 from typing import TYPE_CHECKING, Any, final
 
 from swarm.pools.acceptance.timeouts import wait_awake, wait_longer
@@ -21,7 +22,8 @@ class Future(concurrent.futures.Future[Any]):
     def __init__(self, pool: Driver) -> None:
         super().__init__()
         self._waiters = waiters = _Waiters()
-        self._pool, waiters.pool, waiters.owner = pool, pool, id(self)
+        self._pool = waiters.pool = weakref.ref(pool)  # a result that is kept must not keep its pipes open
+        waiters.owner = id(self)
 
     def result(self, timeout: float | None = None) -> Any:
         try:
@@ -35,10 +37,10 @@ class Future(concurrent.futures.Future[Any]):
         return super().exception(0)
 
     def _wait(self, timeout: float | None) -> None:
-        if not self.done():
-            self._pool.wait_for_start(timeout)
+        if not self.done() and (pool := self._pool()) is not None:
+            pool.wait_for_start(timeout)
             if not wait_awake(self._has_ended, timeout):
-                wait_longer(self._pool, self._has_ended, Wait({id(self)}, 1, timeout or 0.0))
+                wait_longer(pool, self._has_ended, Wait({id(self)}, 1, timeout or 0.0))
 
     def _has_ended(self, seconds: float) -> bool:
         with self._condition:
@@ -51,13 +53,13 @@ class _Waiters(list[Any]):
 
     __slots__ = ("owner", "pool")
     owner: int
-    pool: Driver
+    pool: weakref.ref[Driver]
 
     def append(self, waiter: Any) -> None:
         if type(waiter.event) is threading.Event:
             waiter.event = _Event(is_any="FirstCompleted" in type(waiter).__name__)
-        if type(waiter.event) is _Event:
-            waiter.event.owners.setdefault(self.pool, set()).add(self.owner)
+        if type(waiter.event) is _Event and (pool := self.pool()) is not None:
+            waiter.event.owners.setdefault(pool, set()).add(self.owner)
         super().append(waiter)
 
 

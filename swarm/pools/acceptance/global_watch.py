@@ -27,7 +27,16 @@ Changes: TypeAlias = dict[Variable, bool]
 
 CONTAINERS: Final[tuple[Any, ...]] = (dict, list, tuple, set, frozenset, deque)
 _ATOMS: Final = frozenset([int, float, complex, bool, str, bytes, type(None)])
-_ALLOWED: Final = ("random", "numpy.random", "logging", "tqdm", "threading", "swarm.", "IPython", "ipykernel")
+_ALLOWED: Final = (
+    "random.",
+    "numpy.random.",
+    "logging.",
+    "tqdm.",
+    "threading.",
+    "swarm.",
+    "IPython.",
+    "ipykernel.",
+)
 """The modules of generators, log handlers and the like, whose state is each worker's own affair."""
 _OBJECTS_MAX: Final = 500
 _ITEMS_MAX: Final = 20_000
@@ -136,10 +145,13 @@ def _variables(modules: list[ModuleType]) -> Iterator[tuple[Variable, Any]]:
         for name, value in _data_among(vars(module).copy().items()):
             yield (home, name, ""), value
             is_function = type(value) is FunctionType
-            if (is_function or issubclass(type(value), type)) and module_name(value.__module__) == home:
+            if (is_function or issubclass(type(value), type)) and module_name(
+                getattr(value, "__module__", "")
+            ) == home:
                 held = [*vars(value).items(), *(closure_of(value) if is_function else ())]
                 for key, one in _data_among(held):
-                    if not hasattr(type(one), "__get__") and not key[0] == key[-1] == "_":  # as in an Enum
+                    is_method = any(["__get__" in vars(base) for base in type(one).__mro__])
+                    if not is_method and not key[0] == key[-1] == "_":  # as in an Enum
                         yield (home, name, key), one
 
 
@@ -154,10 +166,10 @@ def _data_among(items: Iterable[tuple[Any, Any]]) -> list[tuple[str, Any]]:
 def _fingerprint(value: object, own: set[str]) -> int:
     found, waiting, room = list[object](), [value], _ITEMS_MAX
     for one in waiting:  # it grows meanwhile
-        if (kind := type(one)) in _ATOMS or kind is FunctionType or issubclass(kind, (type, ModuleType)):
-            found.append(_mark(one))
-        elif not str(kind.__module__).startswith(_ALLOWED):
-            with contextlib.suppress(Exception):  # another thread may change it
+        with contextlib.suppress(Exception):  # another thread may change it, and a metaclass may do anything
+            if (kind := type(one)) in _ATOMS or kind is FunctionType or issubclass(kind, (type, ModuleType)):
+                found.append(_mark(one))
+            elif not f"{kind.__module__}.".startswith(_ALLOWED):
                 mark, inner, cost = _contents(one, own, max(room, 16))
                 found.append(mark)
                 room -= cost

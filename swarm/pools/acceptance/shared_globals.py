@@ -6,6 +6,7 @@ calls of it, or if it is a plain function or method of the program. A later read
 
 from __future__ import annotations
 
+import contextlib
 import threading
 from collections.abc import Iterable
 from typing import Any, Final, final
@@ -70,7 +71,11 @@ class SharedGlobals:
         """Do `note` for a real worker, which may have run several functions since it last compared."""
         with self._lock:
             for variable, is_loaded in changes.items():
-                users = [one for one in functions if len(functions) > 1 and self._reach(one).uses(variable)]
+                users = []
+                with contextlib.suppress(Exception):  # in the real pool's thread; `obstacle` meets it again
+                    users = [
+                        one for one in functions if len(functions) > 1 and self._reach(one).uses(variable)
+                    ]
                 self.note(users or functions, {variable: is_loaded})
 
     def obstacle(self, function: str, committed: Iterable[Variable] = ()) -> str:

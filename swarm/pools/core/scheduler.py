@@ -157,7 +157,7 @@ class Scheduler:
         """Set when a wait really ends, and let the next free local worker take its calls back."""
         backlog, pieces = self.backlog, self.backlog.pieces_for(wait)
         wait.until, wait.expired_at = 0.0, min(wait.expired_at, now)
-        holders = {piece: batch for batch in backlog.batches.values() for piece in batch.pieces}
+        holders = {held: one for one in backlog.batches.values() for held in one.pieces}
         for piece in pieces if self.policy.could_end_within(pieces, wait.timeout_s) else []:
             function, batch, until = piece.function, holders.get(piece), wait.expired_at + _OVERTIME_MAX_S
             if piece in backlog.local:

@@ -24,6 +24,7 @@ SHARED = [
 ]
 APART = [
     "X = {}\ndef work(n): X[n] = n\ndef other(): pass\ndef main(): work(1); print(X)",
+    "class M(type): __hash__ = None\nX = M('A', (), {})()\ndef work(n): X\ndef other(): X",
     "X = {}\ndef memo(n): return X.setdefault(n, n)\ndef work(n): memo(n)\ndef other(): memo(0)",
     "X = None\ndef load():\n global X\n if X is None: X = [1]\ndef work(n): load()\ndef other(): load(); X",
     "X = random.Random(), numpy.random.default_rng()\ndef work(n): [x.random() for x in X]\ndef other(): X",
