@@ -194,10 +194,11 @@ def _script(
     if (checkpoint := given.get("checkpoint")) is not None:
         payload["checkpoint"] = checkpoint and Path(checkpoint).as_posix()
         check_checkpoint(payload["checkpoint"], {}, ())
-    if given["shows_output"]:
-        payload["env"] = {OUTPUT_VARIABLE: "1"}
+    variables = {OUTPUT_VARIABLE: "1"} if given["shows_output"] else {}
     if given.get("spread") and (encoding := windows_encoding()):
-        payload["env"] = {**payload.get("env", {}), ENCODING_VARIABLE: encoding}
+        variables[ENCODING_VARIABLE] = encoding
+    if variables:
+        payload["env"] = variables
     piped = _inherited_input(words, payload, given["is_module"]) if stdin is None else piped_input(stdin)
 
     def fill(job: ClientJob) -> Kept:

@@ -163,7 +163,8 @@ class SharedState:
         if any([_module_of(one).startswith("dask.bag") for one in functions]):  # bags run in processes
             return frozenset()
         if own := [one for one in functions if _is_own(one, self._modules)]:
-            return frozenset([getattr(one, "__code__", type(one)) for one in own])
+            codes: list[Any] = [getattr(one, "__code__", type(one)) for one in own]
+            return frozenset(codes)
         is_call = node.func is apply or isinstance(node.func, methodcaller)
         is_call = is_call or not _module_of(node.func).startswith(("dask.", "xarray."))
         return frozenset([key_split(key)] if is_call and isinstance(key, str) else [])

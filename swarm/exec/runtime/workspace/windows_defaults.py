@@ -6,6 +6,7 @@ files too. Child Pythons import a link to this file, and may lack swarm.
 
 from __future__ import annotations
 
+import abc
 import builtins
 import functools
 import glob
@@ -110,12 +111,7 @@ def _is_for_program() -> bool:
     return True
 
 
-class _AnyText(type):
-    def __instancecheck__(cls, value: object) -> bool:
-        return isinstance(value, _TextIOWrapper) if cls is _Text else super().__instancecheck__(value)
-
-
-class _Text(_TextIOWrapper, metaclass=_AnyText):  # type: ignore[misc]  # `io` gets this class in its place
+class _Text(_TextIOWrapper, abc.ABC):  # type: ignore[misc]  # `io` gets this class in its place
     """No value of `newline` both reads all line ends and writes CRLF, as None does on Windows."""
 
     default = ""
@@ -136,6 +132,11 @@ class _Text(_TextIOWrapper, metaclass=_AnyText):  # type: ignore[misc]  # `io` g
                 newline is None,
             )
         super().__init__(buffer, encoding, errors, newline, *args, **kwargs)
+
+    @classmethod
+    def __subclasshook__(cls, other: type) -> Any:
+        # A metaclass of its own would conflict with those of libraries' subclasses.
+        return issubclass(other, _TextIOWrapper) if cls is _Text else NotImplemented
 
     def reconfigure(self, **settings: Any) -> None:
         super().reconfigure(**settings)

@@ -34,7 +34,8 @@ logging.error("\xfc")
 assert gzip.open("z").read() == Path("log").read_bytes() == b"\xfc\r\n"
 assert Path("given").read_bytes() == b"\xc3\xbc\n"
 assert int(subprocess.check_output(["wc", "-c"], input="a\n", text=True)) == 2
-assert isinstance(sys.stdout, io.TextIOWrapper)
+class Mixed(io.TextIOWrapper, io.TextIOBase): pass
+assert isinstance(sys.stdout, io.TextIOWrapper) and not isinstance(sys.stdout, Mixed)
 assert pickle.loads(pickle.dumps(some := [open, os.path.join, Path(name)])) == some
 """
 
