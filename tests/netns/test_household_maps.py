@@ -61,7 +61,7 @@ def nodes_of(job):
 def test_boards_without_the_program_or_with_an_older_one_get_no_share(unlike):
     local, output, errors, job = mapped(unlike, "echo begun >&2; caption $1 2>/dev/null | cat; stamp $1")
     assert (output, nodes_of(job), errors.count("begun")) == (local, {"laptop"}, COUNT)
-    (line,) = re.findall(r"`(swarm cp .*)`", errors)
+    (line,) = re.findall(r"`(swarm cp --on .*)`", errors)
     unlike.sh(f"{line}; swarm map --tag node=n0 in/000 -- caption")
 
 
