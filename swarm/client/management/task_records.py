@@ -44,10 +44,3 @@ def finished_tasks(opened: Session, job: bytes) -> Iterator[tuple[int, FinishedT
                 if number >= 0 and (data or not is_lost):
                     record = task_record_untrusted(data or opened.fetch_output(job, task, number)[0])
             yield task, FinishedTask(is_lost, record, payload, environment, outputs_untrusted(inputs))
-
-
-def records_of(opened: Session, job: bytes) -> dict[int, TaskRecord]:
-    """Return the records of the tasks of one job that have succeeded, by index. Raises SwarmError."""
-    with contextlib.suppress(Refused):  # its leader is older, or has forgotten it
-        return {task: one.record for task, one in finished_tasks(opened, job) if one.record is not None}
-    return {}
