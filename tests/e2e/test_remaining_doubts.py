@@ -36,9 +36,9 @@ def test_a_map_that_did_without_a_program_of_the_client_fails_and_saves_its_resu
         laptop.run("map", "--json", "--save", "r", "a", "--", "sh", "job.sh", "{}", code=1)[0]
     )
     assert (report["missed"], Path("r/a/out").read_text()) == (["readpage"], "")
-    assert "'readpage'" in laptop.run("results", report["job"], code=1)[1]
+    assert "start readpage" in laptop.run("results", report["job"], code=1)[1]
     laptop.run("results", report["job"], "--allow-missing")
-    assert "'readpage'" in laptop.run("retry", "--update", report["job"], code=1)[1]
+    assert "start readpage" in laptop.run("retry", "--update", report["job"], code=1)[1]
     write({"job.sh": "cat $1"})
     assert laptop.run("retry", "--update", report["job"])[0] == "1\n"
 
@@ -46,7 +46,7 @@ def test_a_map_that_did_without_a_program_of_the_client_fails_and_saves_its_resu
 @pytest.mark.usefixtures("only_here")
 def test_a_script_that_lacks_a_program_fails_and_loses_no_file(laptop):
     write({"a": "1", "job.py": "import os; os.system('readpage a > b'); os.remove('a')"})
-    assert "'readpage'" in laptop.run("submit", "--save", ".", "--tree", "job.py", code=1)[1]
+    assert "start readpage" in laptop.run("submit", "--save", ".", "--tree", "job.py", code=1)[1]
     assert [one.read_text() for one in Path().glob("swarm-*/originals/a")] == ["1"]
 
 
