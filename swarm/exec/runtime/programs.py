@@ -615,7 +615,7 @@ class _Run:
                     raise
                 raise _start_failure(error, label, argv[0], folder) from None
 
-    def _start(self, spawn: Callable[..., subprocess.Popen[bytes]]) -> subprocess.Popen[bytes]:
+    def _start(self, spawn: Callable[..., subprocess.Popen[Any]]) -> subprocess.Popen[bytes]:
         _, folder, variables = self._command
         if self._tracer is None:
             return spawn(env=variables)
