@@ -155,6 +155,8 @@ def prefetch(
 def _download(wheels: Wheelhouse, platform: Platform, folder: Path) -> bool:
     """Get what the index has of the wheels that a platform lacks; return whether it has answered."""
     target, wanted = assumed_platform(str(platform)), _wanted(wheels, platform)
+    if "cryptography" in wanted and any(target.takes(one.name) for one in folder.glob("cryptography-*.whl")):
+        wanted["cryptography"] = ["cffi"]  # all that it still lacks; pip reads its long page for seconds
     for names in dict.fromkeys([tuple(wanted), tuple(missing(wheels, platform))]):  # then only the essential
         needs = [parsed(line) for name in names for line in wanted[name]]
         # pip would judge the markers by this computer.

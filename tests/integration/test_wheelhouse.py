@@ -50,11 +50,13 @@ def test_laptops_get_the_wheels_of_their_own_python_and_markers(tmp_path, monkey
         make_wheel(index, "cffi", tag=f"{python}-{python}-{system}")
         for version in ("48", "49"):
             make_wheel(index, "cryptography", version, f"cp311-abi3-{system}", needs=["cffi"])
+    make_wheel(index, "cffi", tag="cp315-cp315-macosx_11_0_x86_64")
     needs = ["msgpack", "cryptography>=42", "cryptography<49; sys_platform == 'darwin'"]
     paths = [make_wheel(tmp_path, name, "50") for name in ("pip", "msgpack")]  # the index has no faster one
     wheels = {describe(path): path for path in (*paths, make_wheel(tmp_path, "swarm_mesh", needs=needs))}
-    laptops = [one for one in laptop_platforms() if str(one) in ("3.12-linux-x86_64", "3.14-darwin-x86_64")]
+    names = ("3.12-linux-x86_64", "3.14-darwin-x86_64", "3.15-darwin-x86_64")
+    laptops = [one for one in laptop_platforms() if str(one) in names]
     assert prefetch(wheels, laptops, cache, print)
     assert prefetch(wheels, laptops, cache, lambda: pytest.fail("they are in the cache"))
     chosen = [{wheel.name: wheel.version for wheel in choose(wheels, one)} for one in laptops]
-    assert [versions["cryptography"] for versions in chosen] == ["49", "48"]
+    assert [versions["cryptography"] for versions in chosen] == ["49", "48", "48"]
