@@ -9,7 +9,11 @@ from pathlib import Path
 
 import pytest
 
+from swarm.core.errors import SwarmError
 from swarm.exec.isolation import landlock
+from swarm.home.maintenance import UPGRADE, Order, proof_of
+from swarm.net.security.invitation import Invitation
+from swarm.net.security.keys import MeshKeys
 from tests.mesh_processes import finished_well, is_running, wait_for
 from tests.netns.household import Household, needs_household
 
@@ -72,7 +76,7 @@ def house():
                 put(board.host, name, "the owner's")
         for number in range(6):
             put(made.client, f"Pictures/{number}.jpg", f"photo {number}")
-        made.start("--lend")
+        made.start("--lend", "--allow-upgrades")
         yield made
 
 
@@ -81,7 +85,7 @@ def test_a_careless_script_reaches_neither_the_owners_files_nor_the_secret(house
     board = house[number]
     paths = [board.node.home.mesh, *[board.host.folder / name for name in OWN]]
     if not possible:
-        Path(f"/proc/{board.node.pid}/root/dev/shm/owners").touch()
+        Path(f"/proc/{board.node.pid}/root", "dev/shm/owners").touch()
         paths.append("/dev/shm/owners")
     house.write("tidy.py", CARELESS)
     words = " ".join(str(path)[::-1] for path in paths)  # reversed, or the client would send these files
@@ -109,6 +113,25 @@ def test_the_three_commands_work_with_a_package_and_an_added_folder(house, numbe
         other.node.ask("resume")
     assert contents(thumbs) == contents(house.client.folder / "Pictures")
     assert is_untouched(board)
+
+
+def test_temporary_folders_are_private(house):
+    name = f"{house.client.folder.name}.txt"
+    house.sh(f"swarm run --on n0 -- touch /tmp/{name} /var/tmp/{name}")
+    assert not any(Path(folder, name).exists() for folder in ("/tmp", "/var/tmp"))
+
+
+def test_no_release_is_started_from_where_tasks_write(house):
+    node = house[0].node
+    state, secret = (
+        node.ask("maintenance.state"),
+        Invitation.from_text(node.ask("invite")["invitation"]).secret,
+    )
+    text = Order(
+        "1", UPGRADE, node.ready["id"], state["boot"], 1, 1, release=f"{node.home.store}/new"
+    ).to_text()
+    with pytest.raises(SwarmError, match="lent node"):
+        node.ask("maintenance.order", {"order": text, "proof": proof_of(MeshKeys(secret).order_key, text)})
 
 
 def test_tasks_need_not_compile_swarm(house):

@@ -151,21 +151,29 @@ def join_command(
         home=home, invitation=invitation, peer=peer, interface=interface, tag=tag, **settings
     )
     if options.lend:
-        from swarm.cli.node import lending
+        from swarm.cli.node.lending import with_consent
 
-        options = lending.with_consent(options)
-    elif no_service:
+        _lend(_paired(with_consent(options), pair, code, wait, as_json), wait, as_json, not no_service)
+        return
+    if no_service:
         raise click.UsageError("--no-service needs --lend")
     options = _paired(options, pair, code, wait, as_json)
     if options.foreground:
-        if options.lend:
-            lending.print_terms(options, starts_at_login=False, to_stderr=True)
         run_in_foreground(options)
-    started = _start(options, wait, as_json)
-    starts_at_login = options.lend and not no_service and lending.start_at_login(started)
-    _report(started, invitation, as_json)
-    if options.lend:
-        lending.print_terms(options, starts_at_login, to_stderr=as_json)
+    _report(_start(options, wait, as_json), invitation, as_json)
+
+
+def _lend(options: DaemonOptions, wait_s: float, as_json: bool, wants_service: bool) -> None:
+    from swarm.cli.node.lending import print_terms, start_at_login
+    from swarm.home.launch import run_in_foreground
+
+    if options.foreground:
+        print_terms(options, starts_at_login=False, to_stderr=True)
+        run_in_foreground(options)
+    started = _start(options, wait_s, as_json)
+    starts_at_login = wants_service and start_at_login(started)
+    _report(started, options.invitation, as_json)
+    print_terms(options, starts_at_login, to_stderr=as_json)
 
 
 def _report(started: Started, invitation: str, as_json: bool) -> None:

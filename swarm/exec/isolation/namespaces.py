@@ -58,7 +58,7 @@ def restrict(
         readable: places to read.
         private: a folder that stays hidden even if it is in one of those; "" for none.
         own: further places, which may be in that folder, and whether each can be written.
-        fresh: folders that are replaced by empty, writable ones in memory.
+        fresh: folders that are replaced by empty, writable ones of at most a quarter of the memory.
 
     Raises:
         OSError: the kernel refuses; nothing may run then.
@@ -67,14 +67,14 @@ def restrict(
     _mount(None, Path("/"), _RECURSIVE | _PRIVATE)
     covers = [_cover(stage)]
     _mount(None, stage, _UNBINDABLE)  # or a place around the stage would bring a copy of it along
+    for place in filter(os.path.isdir, fresh):
+        _cover(_mirror(stage, place), b"mode=1777,size=25%")
     for place in readable:
         _bind(stage, place, False)
     if private and os.path.isdir(private):  # noqa: PTH112 - never raises
         covers.append(_cover(_mirror(stage, Path(private).absolute())))
     for place, is_writable in own:
         _bind(stage, place, is_writable)
-    for place in filter(os.path.isdir, fresh):
-        _cover(_mirror(stage, place), 0o1777)
     for name, number in _DEVICE_LINKS.items():
         if not os.path.lexists(link := _mirror(stage, Path("/dev")) / name):
             link.symlink_to(f"/proc/self/fd{number}")
@@ -100,8 +100,8 @@ def _unshare() -> None:
         Path("/proc/self", name).write_bytes(text.encode())
 
 
-def _cover(folder: Path, mode: int = _PASS_ONLY) -> Path:
-    _call("mount", b"tmpfs", os.fsencode(folder), b"tmpfs", 0, b"mode=%o" % mode)
+def _cover(folder: Path, options: bytes = b"mode=%o" % _PASS_ONLY) -> Path:
+    _call("mount", b"tmpfs", os.fsencode(folder), b"tmpfs", 0, options)
     return folder
 
 

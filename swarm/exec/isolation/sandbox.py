@@ -68,6 +68,8 @@ _TEMPORARY_LENGTH_MAX: Final = 70
 """Bytes of that folder's path. Programs make sockets in it, whose paths have 107 bytes at most."""
 
 _SHARED_MEMORY: Final = Path("/dev/shm")  # noqa: S108 - nothing is put there
+_PUBLIC: Final = (_SHARED_MEMORY, Path("/tmp"), Path("/var/tmp"))  # noqa: S108 - they are replaced
+"""Folders that programs expect to write to, and in which the owner has files too."""
 _OF_PYTHON: Final = ("bin", "lib", "lib64", "include", "pyvenv.cfg")
 """What belongs to Python in its prefix, which may also be ~/.local, or a project after ``venv .``."""
 _LANDLOCK_GUARDS_TRUNCATION: Final = 3
@@ -149,8 +151,9 @@ def isolate(store: Path, home: Path, private: str, shown: str, is_lent: bool, ha
     if landlock.version() and not has_namespaces:
         landlock.restrict(grants(store, home, private, shown, readable))
     else:
-        fresh = [_SHARED_MEMORY] if is_lent else []
-        namespaces.restrict(home / TEMPORARY, readable, private, _own_places(store, home, shown), fresh)
+        fresh = _PUBLIC if is_lent else ()
+        own = [one for one in _own_places(store, home, shown) if one[0] not in fresh]
+        namespaces.restrict(home / TEMPORARY, readable, private, own, fresh)
         if landlock.version() >= _LANDLOCK_GUARDS_SIGNALS:
             landlock.restrict([(Path("/"), landlock.WRITE)])
     seccomp.forbid_unix_sockets()

@@ -76,6 +76,15 @@ def test_the_path_of_a_home_adds_no_line_to_the_unit(tmp_path: Path) -> None:
     assert "\\\n" not in odd, "a backslash at the end joins two lines"
 
 
+def test_the_units_of_a_home_are_told_from_others(home: Home, tmp_path: Path, called: Path) -> None:
+    units = {"swarm": Home(home.root / "more"), "swarm-two": home, "swarming": home}
+    for name, served in units.items():
+        SystemdUnit(name, served, tmp_path).write()
+    found = supervisors.installed_supervisors(home, {"XDG_CONFIG_HOME": str(tmp_path)})
+    assert [one.serves_home() for one in found] == [False, True]
+    assert "enable" not in called.read_text()
+
+
 def test_a_unit_is_written_enabled_and_removed(home: Home, tmp_path: Path, called: Path) -> None:
     unit = SystemdUnit("swarm-two", home, tmp_path / "config")
     assert not unit.is_installed()
