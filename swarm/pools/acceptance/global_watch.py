@@ -26,6 +26,7 @@ Changes: TypeAlias = dict[Variable, bool]
 """For each whether it was only *loaded*: it was None or absent, as a model is before its first use."""
 
 CONTAINERS: Final[tuple[Any, ...]] = (dict, list, tuple, set, frozenset, deque)
+_WRAPPERS: Final = (staticmethod, classmethod, type(functools.cache(len)))
 _ATOMS: Final = frozenset([int, float, complex, bool, str, bytes, type(None)])
 _ALLOWED: Final = (
     "random.",
@@ -58,6 +59,31 @@ def program_modules() -> list[ModuleType]:
         if type(file) is str and "-packages" not in file and not file.startswith(standard):
             found += [module] * (name.partition(".")[0] != "swarm" and module is not found[0])
     return found
+
+
+@final
+class _Namespace:
+    """Stands for a module that has certain variables."""
+
+    def __init__(self, variables: dict[str, Any]) -> None:
+        self.__dict__ = variables
+
+
+def with_spawned_script(modules: list[Any]) -> list[Any]:
+    """Add the script's real globals, given its definitions first. Without fork, its module is a copy."""
+    waiting = list(vars(modules[0]).values())
+    for _ in range(3):  # a decorator, on a method, of a class
+        values, waiting = waiting, []
+        for one in values:
+            if type(one) is FunctionType:
+                if one.__globals__.get("__name__") == "__mp_main__":
+                    return [*modules, _Namespace(one.__globals__)]
+                waiting += dict(closure_of(one)).values()
+            elif type(one) in _WRAPPERS:
+                waiting.append(one.__wrapped__)
+            elif issubclass(type(one), type) and vars(one).get("__module__") == "__mp_main__":
+                waiting += vars(one).values()
+    return modules
 
 
 def attributes_of(value: object) -> dict[str, Any]:
@@ -113,7 +139,7 @@ class LocalWatch:
         """Come before some calls; return whether they are this worker's first of a function."""
         if is_first := function not in self._functions:
             if not self._functions:
-                self._watch.take_changes(program_modules())
+                self._watch.take_changes(with_spawned_script(program_modules()))
             self._functions.add(function)
         if function != self._last:
             self._due_at, self._last = 0.0, function
@@ -124,7 +150,10 @@ class LocalWatch:
         """Return the functions and the changes since the last comparison, if another is due and finds any."""
         if time.monotonic() < self._due_at:
             return None
-        began_s, changes = time.thread_time(), self._watch.take_changes(program_modules())
+        began_s, changes = (
+            time.thread_time(),
+            self._watch.take_changes(with_spawned_script(program_modules())),
+        )
         self._due_at = time.monotonic() + (time.thread_time() - began_s) / _LOOK_SHARE
         functions, self._unreported = self._unreported, set()
         return (functions, changes) if changes else None

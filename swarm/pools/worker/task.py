@@ -21,7 +21,7 @@ from typing import Any, Final, NamedTuple, final
 import swarm
 from swarm.adapter import confinement, workers
 from swarm.adapter.traces import MISSING, judge
-from swarm.pools.acceptance.global_watch import Changes, GlobalWatch
+from swarm.pools.acceptance.global_watch import Changes, GlobalWatch, with_spawned_script
 from swarm.pools.calls import Conflict, NeedsClient, NeedsRerun, UnfitNode, run_calls, run_until
 from swarm.pools.core.scheduler import AGAIN, CHANGED, CONFLICT, NEEDS_CLIENT, RAISED, UNFIT_NODE
 from swarm.pools.sharing import digest_of
@@ -277,7 +277,9 @@ class _Worker:
                 len(sys.modules),
                 [one for one, file in files if str(file).startswith(f"{self._root}/")],
             )
-        return [self._image.named, *self._image.namespaces.modules.values(), *self._own_modules[1]]
+        return with_spawned_script(
+            [self._image.named, *self._image.namespaces.modules.values(), *self._own_modules[1]]
+        )
 
 
 def _run_piece(

@@ -83,6 +83,29 @@ def test_what_outlives_a_call_keeps_its_function_at_home(rig):
     assert ("'rows'" in reasons["gather"], "'report'" in reasons["report"]) == (True, True)
 
 
+def test_the_globals_of_a_spawned_script_are_watched(rig):
+    source = """
+        total = 0
+        def count(n):
+            global total
+            total += 1
+        def report(): return is_node() and total
+        if __name__ == "__main__":
+            with mp.get_context("spawn").Pool(2) as pool: print(pool.map(count, "ab"), pool.apply(report))
+    """
+    assert list(stopped(errors := rig.compare(START + source, ON_MESH))) == ["count", "report"], errors
+
+
+def test_the_timeout_of_joblib_still_ends_a_call_that_hangs(rig):
+    source = """
+        from joblib import Parallel, delayed
+        print(Parallel(2, timeout=300)(map(delayed(abs), range(50))))
+        try: Parallel(2, timeout=0.5)(map(delayed(time.sleep), [600, 600]))
+        except mp.TimeoutError: print("late")
+    """
+    rig.compare(source, [])
+
+
 def test_ordinary_state_of_a_worker_is_no_obstacle_and_log_lines_stand_once(rig):
     source = """
         from concurrent.futures import ThreadPoolExecutor
