@@ -95,13 +95,13 @@ def test_pools_that_need_this_computer_stay_right_and_say_why(rig):
     assert errors.count(STAYS) == LOCAL_COUNT, errors
 
 
-def test_a_short_program_loads_no_client_and_every_run_has_a_last_line(rig):
+def test_a_short_program_loads_no_client_and_only_a_pool_gets_a_last_line(rig):
     source = """
         with fork.Pool() as pool: print(pool.map(abs, range(3)), {"trio", "swarm.client"} & set(sys.modules))
     """
-    for program in (source, "print(1)"):
-        (line,) = rig.compare(program, []).splitlines()
-        assert "all on this computer" in line
+    (line,) = rig.compare(source, []).splitlines()
+    assert "all on this computer" in line
+    assert rig.compare("print(1)", []) == ""
 
 
 @pytest.mark.parametrize("name", HELPED)
