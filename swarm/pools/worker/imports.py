@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from typing import Final, final
 
 _OF_NODE: Final = frozenset([*sys.stdlib_module_names, "swarm", "sitecustomize", "usercustomize"])
+_LIBRARY: Final = f"{os.path.dirname(os.__file__)}/"
+"""It has modules that `sys.stdlib_module_names` omits, such as the settings of this build of Python."""
 
 
 @final
@@ -32,7 +35,7 @@ class Imports:
                 if (top := name.partition(".")[0]) in _OF_NODE or not (file := _file_of(module)):
                     continue
                 if "-packages/" not in file:
-                    found.add(name)
+                    found.update([name] * (not file.startswith(_LIBRARY)))
                 elif not top.startswith("_"):  # such as the start-up hooks of the node's packages
                     found.add(top)
             self._loaded |= found - {"__main__", "__mp_main__"}

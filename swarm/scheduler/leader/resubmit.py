@@ -141,13 +141,7 @@ def again(job: Job, records: JobRecords, cursor: Cursor, first: int, may_split: 
     refusal = _refusal(job)
     if refusal:
         return refusal
-    plan = job.retry_plan
-    if (
-        not isinstance(plan, _Plan)
-        or plan.may_split != may_split
-        or (cursor.is_new and not first and plan.is_made())
-    ):
-        plan = job.retry_plan = _Plan(len(job.tasks), may_split)
+    plan = _plan_of(job, may_split, cursor.is_new and not first)
     plan.advance(job, records, job.slice_tasks if cursor.is_paged else INDEX_MAX)
     if not plan.is_made():
         cursor.has_more = True
@@ -194,6 +188,14 @@ def again(job: Job, records: JobRecords, cursor: Cursor, first: int, may_split: 
         "bring": bring,
         "sources": sources,
     }
+
+
+def _plan_of(job: Job, may_split: bool, is_first_page: bool) -> _Plan:
+    plan = job.retry_plan
+    if isinstance(plan, _Plan) and plan.may_split == may_split and not (is_first_page and plan.is_made()):
+        return plan
+    made = job.retry_plan = _Plan(len(job.tasks), may_split)
+    return made
 
 
 def finished_tasks(job: Job, records: JobRecords, first: object) -> dict[str, object]:

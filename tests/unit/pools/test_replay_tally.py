@@ -2,6 +2,8 @@
 
 import dataclasses
 import re
+import subprocess
+import sys
 
 from swarm.adapter.fingerprints import WITH_GLOBALS, Fingerprints
 from swarm.pools.replay.tally import VARYING, Tally
@@ -29,6 +31,15 @@ def test_calls_with_other_keys_or_without_records_have_their_reasons():
     for series, reason in {"random": VARYING, "online": "NETWORK", "local": "COUNTER"}.items():
         line = tally.line({series: 5}, "COUNTER")
         assert (counts_in(line), reason in line) == ([0, 5, 5], True)
+
+
+def test_a_worker_reports_the_modules_of_the_user_and_none_of_its_python(tmp_path):
+    (tmp_path / "helper.py").write_text("try: import absent\nexcept ImportError: pass")
+    program = "from swarm.pools.worker.imports import Imports; seen = Imports(); import helper, sysconfig; "
+    program += "sysconfig.get_config_vars(); print(*seen.names())"
+    names = subprocess.check_output([sys.executable, "-c", program], cwd=tmp_path, text=True).split()
+    assert {"helper", "absent"} <= {*names}
+    assert not [one for one in names if "sysconfig" in one]
 
 
 def test_what_a_class_only_declares_is_part_of_its_digest():
