@@ -86,7 +86,6 @@ def check_packable(entry: Entry) -> None:
         raise ValueError(f"{entry.name!r} is no file, folder or link")
     if not (entry.is_link or entry.is_readable):
         raise ValueError(f"{entry.name!r} may not be read")
-    return False
 
 
 def unpack_directory(
