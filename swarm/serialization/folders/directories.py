@@ -48,7 +48,10 @@ def pack_directory(
             top = tarfile.TarInfo(".")
             top.type, top.mode = tarfile.DIRTYPE, 0o755
             archive.addfile(top)
-        entries = list(walk(folder, skip=lambda entry: entry.name in without or check_packable(entry)))
+        entries = []
+        for found in walk(folder, skip=lambda entry: entry.name in without):
+            check_packable(found)  # before the walk enters it
+            entries.append(found)
         if since is not None:
             entries.sort(key=lambda entry: entry.status.st_mtime_ns * entry.is_file)
         for name, path, status in entries:
