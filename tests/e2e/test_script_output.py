@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
+import io
+import json
 import subprocess
 import sys
+import zipfile
 from pathlib import Path
 
 import pytest
 
 import swarm
+from swarm.client.jobs.graphs import new_job
+from swarm.client.specs.options import make_options
+from swarm.core.ids import short
 from tests.e2e.test_files import job_in
 from tests.e2e.test_laptop_apart import write
 from tests.e2e.test_unfinished_files import PRELUDE, steps  # noqa: F401 - a fixture
@@ -76,3 +82,24 @@ def test_a_command_resumes_with_its_output_and_files(steps):  # noqa: F811
     line = "if [ -e s/state ]; then cat made; else echo one; echo two > made; echo > s/state; exit 3; fi"
     words = ("--detach", "--checkpoint", "s/state", "--retries", "1", "--command", "--", "sh", "-c", line)
     assert steps.run("attach", steps.run("submit", *words)[0].strip())[0] == "one\ntwo\n"
+
+
+def test_a_script_with_the_payload_and_checkpoint_of_0_6_0_finishes(steps):  # noqa: F811
+    with zipfile.ZipFile(saved := io.BytesIO(), "w") as archive:
+        archive.writestr("0", "7")
+        archive.writestr("index", json.dumps([{}, [["state", 0o100644, False, 0]]]))
+    source = "n = int(open('state').read()); print(n); open('state', 'w').write(str(n + 1)); exit(n == 7)"
+    payload = {
+        "name": "old.py",
+        "source": source,
+        "created": 0,
+        "checkpoint": "state",
+        "resume": saved.getvalue(),
+    }
+    with swarm.connect() as mesh:
+        job = new_job(mesh, "old", is_session=False)
+        future = job.builder.add_script("old.py", payload, make_options(retries=1))
+        job.is_complete = True
+        mesh.start_job(job)
+        assert future.result() == {"state": b"9"}
+    assert steps.run("attach", short(job.job))[0] == "7\n8\n"

@@ -114,7 +114,7 @@ def test_a_result_has_two_copies_from_its_end_on_and_old_states_go():
     night.run(GRACE_S + 2)
     assert len(night.stored()) == len(segments) + 1, "only the last checkpoint's state is left besides"
     night.cluster.kill(night.runner, power=True, disk=DESTROYED)
-    night.run(150)
+    night.run(200)
     assert night.job not in night.leader().jobs, "it is archived"
     assert (night.copies(segments), len(night.stored())) == ({2}, len(segments))
     night.power_cut(0)
@@ -137,13 +137,13 @@ def test_any_machine_may_be_destroyed_also_just_as_the_script_ends(victim, steps
     assert night.resumed_at == [0, steps - 1][: 1 + is_runner]
 
 
-@pytest.mark.parametrize("gap_s", [0, 20])
+@pytest.mark.parametrize("gap_s", [0, 12, 20])
 def test_it_resumes_after_a_power_cut_however_the_boards_boot(gap_s):
     night = Night(gap_s)
     night.run(16)
     night.power_cut(gap_s)
     assert min(night.copies(night.result())) >= 1
-    assert set(night.resumed_at[1:]) & {14}
+    assert set(night.resumed_at[1:]) == {14}
 
 
 @pytest.mark.parametrize("seconds", [10, 60])

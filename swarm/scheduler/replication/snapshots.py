@@ -18,6 +18,7 @@ from __future__ import annotations
 import math
 from typing import Final, final
 
+from swarm.core.effects import Message
 from swarm.core.errors import DecodeError
 from swarm.core.ids import JOB_ID_SIZE, JobId, NodeId, ObjectName, ids_beginning, short
 from swarm.scheduler.jobs.job import Job
@@ -29,7 +30,7 @@ from swarm.scheduler.replication.task_checkpoints import TaskCheckpoints
 from swarm.scheduler.term import Term
 from swarm.wire.codec import Body
 from swarm.wire.facts import Output
-from swarm.wire.messages import ENCODING_SNAPSHOT
+from swarm.wire.messages import ENCODING_SNAPSHOT, TASK_CHECKPOINT
 from swarm.wire.snapshots import Head, is_segment
 from swarm.wire.task_checkpoints import SNAPSHOT_MARK, TaskCheckpoint
 
@@ -66,6 +67,7 @@ class _Folder:
         announced, current: the last announcement of each node, and that of the attempt last seen to run.
         heads, live: the snapshots that are kept, and their segments, each with whether it is replicated.
         dead: when each of the other segments is deleted.
+        sent: the serial number of the checkpoint that each node was sent last.
         heard_at: when a copy last arrived, or the wait for some began.
         done_at, lost_at: since when there is a result, and since when it lacks a segment.
     """
@@ -79,6 +81,7 @@ class _Folder:
         self.dead: Final[dict[ObjectName, float]] = {}
         self.heard_at, self.done_at, self.lost_at = 0.0, math.inf, math.inf
         self.is_restoring = False
+        self.sent: Final[dict[NodeId, int]] = {}
 
 
 @final
@@ -124,10 +127,19 @@ class Snapshots(Owner):
         if entry.key[0] in self._waiting:
             self.term.touched[entry.key[0]] = True
 
+    def note_members(self, now: float) -> None:
+        """Look at the jobs that have checkpoints or segments."""
+        jobs = self._checkpoints.jobs
+        self.term.touch([job for job, folder in self._folders.items() if folder.live or job in jobs])
+
+    def distrust(self, node: NodeId, now: float) -> None:
+        """Send a node the checkpoints again, once it has reported its records."""
+        for folder in self._folders.values():
+            folder.sent.pop(node, None)
+
     def lose_node(self, node: NodeId, now: float) -> None:
         """Put off repairs: if the task starts again, its new node needs the copies."""
         self._repair_from = now + self.term.config.recopy_delay_s
-        self.term.touch([job for job, folder in self._folders.items() if folder.live])
 
     # The scheduling pass
 
@@ -142,6 +154,7 @@ class Snapshots(Owner):
         _follow_attempt(folder, task)
         if not job.verdict:
             self._commit(job, task, folder, now)
+            self._pass_on(job, task, folder)
         self._check_result(job, task, folder, now)
         self._track(job, task, folder, now)
         self._restore(job, task, folder, now)
@@ -169,9 +182,20 @@ class Snapshots(Owner):
                 known.serial + 1 if known else 1, told.inputs_digest + SNAPSHOT_MARK, head.data
             )
             self._checkpoints.take(job.job, task.index, saved)
-            self._checkpoints.pass_on(job.job, task.index, saved, self.term.workers)
             folder.candidate = None
         folder.candidate = None
+
+    def _pass_on(self, job: Job, task: Task, folder: _Folder) -> None:
+        """Send the checkpoint to the record's holders: after a power cut, any may start the task alone."""
+        saved = self._checkpoints.jobs.get(job.job, {}).get(task.index)
+        for node in [
+            one.node for one in self.term.workers.values() if one.has_reported and one.node in job.records
+        ]:
+            if saved is not None and node != self.term.me and folder.sent.get(node) != saved.serial:
+                folder.sent[node] = saved.serial
+                self.term.effects.append(
+                    Message(node, TASK_CHECKPOINT, [job.job, task.index, saved.to_wire()])
+                )
 
     def _check_result(self, job: Job, task: Task, folder: _Folder, now: float) -> None:
         """Replace a result that lacks a segment by that of another attempt, or else run the task again."""
