@@ -33,6 +33,7 @@ _MAY_BE_DENIED: Final = (
     "/dev/__properties__/",
     "/linkerconfig/",
     "/var/cache/",
+    "/tmp/hsperfdata_",  # noqa: S108 - the statistics of Java
 )
 _BYTECODE: Final = "__pycache__"
 

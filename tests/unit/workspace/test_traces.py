@@ -140,6 +140,7 @@ def test_a_confirmed_status_stays_doubtful_in_work_that_replaces_files(traced, t
 
 def test_only_work_that_stays_in_its_folders_is_repeatable(traced):
     assert traced("mkdir -p $PWD/a/b; cat <(cat in) > /dev/stdout", "bash").is_repeatable
+    assert traced("import multiprocessing as m; m.get_context('fork').Lock()", sys.executable).is_repeatable
     assert not traced("echo >> ../../log").is_repeatable
     assert not traced("import socket as s; s.socket(s.AF_UNIX).bind('../../s')", sys.executable).is_repeatable
 

@@ -4,15 +4,22 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import stat
 from pathlib import Path
 from typing import Final
 
 from swarm.exec.isolation.usage import process_tree
-from swarm.workspace.opens import NETWORK, OPEN, RUN, SIGNAL, TRACE, UNKNOWN, Request
+from swarm.workspace.opens import NETWORK, OPEN, REMOVE, RUN, SIGNAL, TRACE, UNKNOWN, Request
 
 _HARMLESS: Final = ("/dev/null", "/dev/tty", "/dev/stdin", "/dev/stdout", "/dev/stderr")
 """A task has no terminal, but shells try to open it."""
+_OF_ONE_RUN: Final = re.compile(
+    r"/dev/shm/(?:sem\.mp-|sem\.loky-|psm_|pym-|joblib_memmapping_)|/tmp/hsperfdata_|/proc/\d+/coredump_filter"  # noqa: S108
+)
+"""What `multiprocessing`, joblib and Java keep for one run, under a name that no other run has."""
+_NEW_SEMAPHORE: Final = re.compile(r"/dev/shm/sem\.\w{6}")  # noqa: S108
+"""glibc prepares a semaphore under a random name, and then links it to its own."""
 _MEMORY_DEVICES: Final = 1
 """The major number of /dev/zero, /dev/urandom and the like."""
 
@@ -43,17 +50,27 @@ def _stays_inside(request: Request, home: Path) -> bool:
     request = request.new_link() or request
     if not request.is_change and not (request.action == OPEN and _is_pipe_or_device(request.path)):
         return True
-    if request.given in _HARMLESS or "__pycache__" in request.given.split("/")[-2:]:
-        return True
-    if request.makes_folder and os.path.lexists(request.path):  # as `mkdir -p` does for each parent
-        return True
-    if request.given.startswith("/dev/fd/") and "/fd/pipe:" in os.path.realpath(request.path):
+    if _is_harmless(request):
         return True
     # A link may lead out of the folder, or be outside and lead into it.
     paths = [
         one for path in (request.path, request.source) if path for one in (path, path.rpartition("/")[0])
     ]
     return all([f"{os.path.realpath(path)}/".startswith(f"{home}/") for path in paths])
+
+
+def _is_harmless(request: Request) -> bool:
+    """Return whether a change leaves nothing that a second run would add to, wherever it is."""
+    given, path = request.given, os.path.realpath(request.path)
+    if _NEW_SEMAPHORE.fullmatch(given):
+        return request.action == REMOVE or (request.action == OPEN and bool(request.flags & os.O_EXCL))
+    return (
+        given in _HARMLESS
+        or "__pycache__" in given.split("/")[-2:]
+        or (request.makes_folder and os.path.lexists(request.path))  # as `mkdir -p` does for each parent
+        or (given.startswith("/dev/fd/") and "/fd/pipe:" in path)
+        or bool(_OF_ONE_RUN.match(path))
+    )
 
 
 def _is_pipe_or_device(path: str) -> bool:
