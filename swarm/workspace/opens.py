@@ -400,7 +400,7 @@ class Request:
         if not machine & _IS_64_BITS:
             arguments = [one & 0xFFFFFFFF for one in arguments]
         self.pid, self.arguments, self.action = pid, arguments, call.action
-        self._call, self._stack = call, stack
+        self._call, self._stack, self._machine = call, stack, machine
         self.given, self.path = self._path(call.folder, given)
         if call.renames:
             source = _memory().text(pid, arguments[call.path // 2])
@@ -479,6 +479,17 @@ class Request:
         if self._call.name == "fcntl":
             return _memory().read(self.pid, self.arguments[2], 1)[0] == _F_WRLCK
         return not self.pid or bool(self.arguments[1] & _LOCK_EX)
+
+    def program_arguments(self) -> list[str]:
+        """Return the arguments that a `RUN` call gives its program, [] if they cannot be read."""
+        size, words = 8 if self._machine & _IS_64_BITS else 4, list[str]()
+        at = self.arguments[self._call.path + 1]
+        try:
+            while address := int.from_bytes(_memory().read(self.pid, at + size * len(words), size), "little"):
+                words.append(os.fsdecode(_memory().text(self.pid, address)))
+        except OSError:
+            return []
+        return words[1:]
 
     def signalled(self) -> int:
         """Return the process or group that a `SIGNAL` call means."""

@@ -6,9 +6,13 @@ import json
 import os
 from functools import partial
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
+import swarm
+from swarm.cli.jobs.detached.missed_data import report_missed
+from swarm.client.management.results import list_results
 from swarm.exec.ipc.variables import NODE_ID_VARIABLE
 from tests.e2e import test_laptop_apart
 from tests.e2e.test_laptop_apart import write
@@ -38,6 +42,10 @@ def test_a_map_that_did_without_a_program_of_the_client_fails_and_saves_its_resu
     assert (report["missed"], Path("r/a/out").read_text()) == (["readpage"], "")
     assert "start readpage" in laptop.run("results", report["job"], code=1)[1]
     laptop.run("results", report["job"], "--allow-missing")
+    with swarm.connect() as mesh:
+        without_log = mock.Mock(wraps=mesh)
+        without_log.call = lambda op, *more: [] if op == "logs" else mesh.call(op, *more)
+        assert report_missed(without_log, list_results(mesh, report["job"])[1]) == ["readpage"]
     assert "start readpage" in laptop.run("retry", "--update", report["job"], code=1)[1]
     write({"job.sh": "cat $1"})
     assert laptop.run("retry", "--update", report["job"])[0] == "1\n"

@@ -80,7 +80,7 @@ from swarm.exec.runtime.unfinished import stopping
 from swarm.exec.runtime.unfinished.task_files import TaskFiles
 from swarm.exec.runtime.workspace.input_status import restore, statuses_in
 from swarm.exec.runtime.workspace.program_files import TreeFiles
-from swarm.exec.runtime.workspace.remaining_doubts import doubts_for_archive, note_unstarted
+from swarm.exec.runtime.workspace.remaining_doubts import about_unstarted, doubts_for_archive, note_unstarted
 from swarm.serialization.modules.package_versions import python_of_script
 from swarm.trees.changes import SELECTION_VARIABLE
 from swarm.wire.codec import unpack_untrusted
@@ -209,7 +209,8 @@ def _record(
     record = record_of(
         run.trace, run.seen, folder, layout, writer.store.parent, os.get_exec_path(environment)
     )
-    return writer.keep(index, ENCODING_RAW, record.packed())
+    # The log may lose this note. Here the leader finds it without unpacking the record.
+    return writer.keep(index, ENCODING_RAW, record.packed() + about_unstarted(run.trace).encode())
 
 
 def _put_inputs(order: _ProgramOrder, inputs: list[TaskInput], folder: Path) -> InputFiles:

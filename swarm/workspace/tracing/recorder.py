@@ -20,7 +20,7 @@ from typing import Final, final
 from swarm.workspace.observer import absolute
 from swarm.workspace.opens import LOOK, NETWORK, OPEN, RUN, UNKNOWN, Request
 from swarm.workspace.tracing.builds import build_of, head_of, interpreter_of
-from swarm.workspace.tracing.fallbacks import ANY_OUTPUT, MissingPrograms, output_of
+from swarm.workspace.tracing.fallbacks import MissingPrograms
 from swarm.workspace.tracing.trace import Child, Program, Trace
 
 IMPORT_MARKS: Final = ("/dev/null/importing", "/dev/null/imported")
@@ -46,7 +46,9 @@ class _Process:
         has_run: whether it has started a program, and is not just a copy of its parent.
         has_missed: whether it has tried a program that does not exist.
         sought, steps: the missing program that it has last looked for, and how long it is still followed.
-        failed, output: the paths of one program at which `execve` has failed, and its output then.
+        failed: the paths of one program at which `execve` has failed.
+        arguments: of its last `execve`, if that has failed or may start a fallback.
+        shell: the process of the shell that it is, or that has forked it; else 0.
     """
 
     pid: int
@@ -60,7 +62,8 @@ class _Process:
     has_run: bool = False
     has_missed: bool = False
     failed: list[str] = field(default_factory=list)
-    output: str = ""
+    arguments: list[str] = field(default_factory=list)
+    shell: int = 0
 
     def as_child(self, status: int | None) -> Child:
         """Return its entry in a trace."""
@@ -159,6 +162,7 @@ class Recorder:
         process = _Process(
             pid, parent.program, parent.executable, starter, is_probe, parent.sought, parent.steps
         )
+        process.shell = parent.shell * (parent.executable in _SHELLS)
         self._threads[pid] = process
         if self._is_on and not is_probe:
             self._running[pid] = process
@@ -166,6 +170,8 @@ class Recorder:
     def on_call(self, request: Request) -> None:
         """Take a call that has been answered, and is about to go on."""
         thread, action = request.pid, request.action
+        if action == OPEN:
+            self._misses.note_open(request.given)
         if request.given in IMPORT_MARKS:
             (self._importing.add if request.given == IMPORT_MARKS[0] else self._importing.discard)(thread)
         elif not self._is_on or (self._is_command and self.is_of_executor(thread)):
@@ -176,6 +182,8 @@ class Recorder:
             self._note_look(request)
         elif action == RUN:
             self._calls[thread] = (request, _path_of(request))
+            if self._misses.is_waiting:
+                self._threads.get(thread, self._executor).arguments = request.program_arguments()
         elif action == NETWORK or request.is_change or (action == OPEN and not self._can_read(request)):
             self._calls[thread] = (request, "")
 
@@ -193,9 +201,9 @@ class Recorder:
         elif process := self._running.get(self._threads.get(thread, self._executor).pid):
             if process.failed and os.path.basename(process.failed[0]) != os.path.basename(program):
                 self._note_failed_start(process)
-            is_told = not process.has_run and process.executable not in _SHELLS
+            if not process.failed:
+                process.arguments = request.program_arguments()
             process.failed.append(program)
-            process.output = ANY_OUTPUT if is_told else output_of(thread)
         elif self.is_probing(thread):
             self._add(self._probes, os.path.basename(program), thread)
 
@@ -205,7 +213,7 @@ class Recorder:
         process.steps -= 2
         name = os.fsencode(process.sought)
         if name and (name + b": " in complaint or complaint.rstrip().endswith(b": " + name)):
-            self._misses.note_try(process.sought, output_of(thread))
+            self._misses.note_try(process.sought, process.shell, [])
             process.sought, process.steps, process.has_missed = "", 0, True
 
     def on_program(self, pid: int, thread: int) -> None:
@@ -230,9 +238,10 @@ class Recorder:
             self._misses.note_found(program.name)
         process.program, process.executable = program, os.path.basename(executable)
         process.has_run, process.sought, process.steps = True, "", 0
-        self._misses.own_output = self._misses.own_output or output_of(pid)
-        if program.name not in _SHELLS and not process.is_probe:
-            self._misses.note_start(pid)
+        if process.executable in _SHELLS:
+            process.shell = pid
+        if self._misses.is_waiting and program.name not in _SHELLS and not process.is_probe:
+            self._misses.note_start(pid, program.name, process.arguments, _is_piped(pid))
 
     def on_end(self, thread: int, status: int) -> None:
         """Take the end of a thread, with a status as `subprocess` has it."""
@@ -245,7 +254,7 @@ class Recorder:
             and (thread in self._running or (process.may_stay and process.pid == thread))
         ):
             self._note_failed_start(process)
-            self._misses.note_end(thread, process.program.name, status)
+            self._misses.note_end(thread, status)
             # A copy that was to become a missing program adds nothing to that miss.
             if process.has_run or not (process.has_missed and status in (127, 255)):
                 self._children[process.as_child(status)] = None
@@ -291,7 +300,7 @@ class Recorder:
         if existing and (interpreter := interpreter_of(existing)) and not os.path.exists(interpreter):
             name = name if is_search else interpreter
         process.has_missed |= not existing
-        self._misses.note_try(name, process.output)
+        self._misses.note_try(name, process.shell, process.arguments)
 
     def _shown(self, path: str) -> str:
         """Return a path as the client would write it."""
@@ -321,6 +330,12 @@ def _status_of(thread: int) -> tuple[bytes, int, int] | None:
         if found := _STATUS.search(file.read(512)):
             return found[1], int(found[2]), int(found[3])
     return None
+
+
+def _is_piped(pid: int) -> bool:
+    with contextlib.suppress(OSError):
+        return any([os.readlink(f"/proc/{pid}/fd/{one}").startswith("pipe:") for one in (0, 1)])
+    return False
 
 
 def _is_alive(pid: int) -> bool:

@@ -77,7 +77,16 @@ def doubts(trace, **known):
         ("env absent || true", True),
         ("absent in || cat none; :", True),
         ("for a in 1 2; do absent; done; cat in", True),
+        ("absent in out; cat in", True),
+        ("absent in; cat in", True),
+        ("absent in || true; cat in", True),
+        ("(absent in; cat in) | sort", True),
         ("absent in || cat in", False),
+        ("env absent in >/dev/null 2>&1 || { echo slow >&2; /bin/cat in; }", False),
+        ("x=$(absent 'a;b') || x=$(cat in)", False),
+        ("if ! absent in; then cat in; fi", False),
+        ("if absent in; then :; else cat in; fi", False),
+        ("echo 'cd /; (absent || id) | cat' > job; $0 job", False),
         ("absent in > out 2>/dev/null || cat in > out", False),
         ("(absent in || cat in) | sort", False),
         ("if command -v absent; then absent; else echo no absent >&2; fi", False),
@@ -136,6 +145,15 @@ def test_a_confirmed_status_stays_doubtful_in_work_that_replaces_files(traced, t
     trace = traced(f"grep b in; {then}")
     assert (trace.replaced, "in" in trace.read & trace.written) == ({*["in"] * replaces}, True)
     assert doubts(trace, confirmed=judge(traced("grep c in; :"))) == ["failed grep"] * replaces
+
+
+@pytest.mark.parametrize("shell", [False, True])
+@pytest.mark.parametrize(("then", "is_unstarted"), [("gzip in", False), ("rm in", True), ("id", True)])
+def test_a_fallback_of_python_works_on_the_same_operands(traced, shell, then, is_unstarted):
+    first, second = [one if shell else one.split() for one in ("absent -9 in", then)]
+    code = f"from subprocess import run\ntry: run({first!r}, shell={shell})\nexcept OSError: pass\n"
+    trace = traced(f"{code}run({second!r}, shell={shell})", sys.executable)
+    assert unstarted(trace) == ["absent"] * is_unstarted
 
 
 def test_only_work_that_stays_in_its_folders_is_repeatable(traced):

@@ -72,6 +72,7 @@ def _unstarted(opened: Mesh, results: Listing, job: bytes, folder: str) -> set[t
     from swarm.workspace.tracing.builds import absent_here
 
     rows = opened.call("logs", {"job": job, "missed": True, "last": 1}, ASK_TIMEOUT_S)
+    rows = [*rows, *results.missed(job)]  # the log of a large map loses its older rows
     tries = [
         (row["task"], *one) for row in rows for one in unstarted_in(row["data"].decode(errors="replace"))
     ]

@@ -14,8 +14,13 @@ from swarm.workspace.tracing.trace import Trace
 
 def note_unstarted(trace: Trace) -> None:
     """Note the programs that a successful task has done without."""
-    if names := unstarted(trace):
-        progress_reporting.note(unstarted_note(names, _node()))
+    if note := about_unstarted(trace):
+        progress_reporting.note(note)
+
+
+def about_unstarted(trace: Trace) -> str:
+    """Return that note, "" if there is none."""
+    return unstarted_note(names, _node()) if (names := unstarted(trace)) else ""
 
 
 def doubts_for_archive(trace: Trace) -> dict[str, str]:
