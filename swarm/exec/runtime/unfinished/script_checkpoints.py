@@ -40,12 +40,16 @@ from swarm.trees.layout import from_result_name
 from swarm.trees.writer import TreeWriter, drafted
 from swarm.wire.live import WARNING
 from swarm.wire.messages import ENCODING_RAW, ENCODING_SNAPSHOT
-from swarm.wire.snapshots import MAGIC
+from swarm.wire.snapshots import MAGIC, Head
 from swarm.workspace.folder_orders import ORDERS
 
 _SQLITE_HEADER: Final = b"SQLite format 3\0"
 _FROZEN_BURST_S: Final = 10.0
 """For so long the script may stand still before `PAUSE_FACTOR` applies."""
+_DISK_BYTES_S: Final = 10e6
+"""Of an SD card. The time to store new files at this rate is not counted: the result would take it anyway."""
+_AGE_MIN_S: Final = 0.1
+"""Of a state that is saved, so that a line or row which follows it at once is saved with it."""
 _INTERVAL_SHARE: Final = 0.01
 """Between two checkpoints lies this share of the attempt's age, from `INTERVAL_MIN_S` to `INTERVAL_S`."""
 
@@ -77,7 +81,7 @@ class ScriptCheckpoints:
         self._helpers, self._lock = children_of(os.getpid()), threading.Lock()
         self._settled = self._seen = self._version()  # the former is saved, or can be no more
         self._is_committing = self._was_cut = self._has_warned = False
-        self._began_at = time.monotonic()
+        self._began_at, self._age_min_s = time.monotonic(), _AGE_MIN_S
         self._saved_at = self._overdue_at = self._began_at - INTERVAL_MIN_S
         self._frozen_time = Budget(_FROZEN_BURST_S, 1 / PAUSE_FACTOR)
         files.around_stop, files.due_at = self._around_stop, math.inf
@@ -130,7 +134,7 @@ class ScriptCheckpoints:
                 if word == BEGIN:
                     self._note_mappings()  # else a state that is settled here would later seem new
                     if self._is_due():
-                        self._save_if_whole(may_wait=True)
+                        self._save_if_whole(may_wait=True, has_gone_on=True)
                     self._settled, self._is_committing = self._version(), True
                     self._own.send(BEGIN)
                 elif not self._is_committing and time.monotonic() >= look_at:
@@ -199,16 +203,28 @@ class ScriptCheckpoints:
         files = checkpoint_files(self._path).values()
         return not all([held.get((one.st_dev, one.st_ino), True) for one in files])
 
-    def _save_if_whole(self, may_wait: bool) -> None:
+    def _save_if_whole(self, may_wait: bool, has_gone_on: bool = False) -> None:
         if may_wait and self._needs_quiet():
             self._seen = self._version()
             time.sleep(POLL_S)
         with self._snapshots.lock, self._frozen():
-            began = time.monotonic()
-            if (self._version() == self._seen or not self._needs_quiet()) and self._files.stdout.drain():
+            began, size = time.monotonic(), self._saved_bytes()
+            is_whole = self._version() == self._seen or not self._needs_quiet()
+            if is_whole and (has_gone_on or self._has_aged()) and self._files.stdout.drain():
                 self._save()
-                self._saved_at = time.monotonic()
-        self._frozen_time.spend(time.monotonic() - began)
+                self._saved_at, self._age_min_s = time.monotonic(), _AGE_MIN_S
+        growth_s = max(self._saved_bytes() - size, 0) / _DISK_BYTES_S
+        self._frozen_time.spend(max(time.monotonic() - began - growth_s, 0.0))
+
+    def _has_aged(self) -> bool:
+        """Return whether the state is old enough; half as much does next time, since some never rest."""
+        age_min_s, self._age_min_s = self._age_min_s, self._age_min_s / 2
+        return all(
+            [abs(time.time() - one.st_ctime) >= age_min_s for one in checkpoint_files(self._path).values()]
+        )
+
+    def _saved_bytes(self) -> int:
+        return Head(self._data).files_bytes if self._data.startswith(MAGIC) else 0
 
     @contextlib.contextmanager
     def _around_stop(self) -> Iterator[None]:
