@@ -31,7 +31,7 @@ from swarm.workspace.opens import (
     given_path,
     only_reads,
 )
-from swarm.workspace.tracing.recorder import IMPORT_MARKS, Recorder
+from swarm.workspace.recorder import IMPORT_MARKS, Recorder
 
 T = TypeVar("T")
 

@@ -15,7 +15,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
-_BEGIN, _END = "/dev/null/importing", "/dev/null/imported"  # as `swarm.workspace.tracing.recorder` knows them
+_BEGIN, _END = "/dev/null/importing", "/dev/null/imported"  # as `swarm.workspace.recorder` knows them
 _OF_INSPECTION = frozenset(["sys._getframe", "object.__getattr__", "builtins.id"])
 _importing: dict[int, Any] = {}
 """For each such thread, a weak reference to the code of the outermost module."""
