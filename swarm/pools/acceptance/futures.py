@@ -26,6 +26,7 @@ class Future(concurrent.futures.Future[Any]):
         waiters.owner = id(self)
 
     def result(self, timeout: float | None = None) -> Any:
+        """Return the value of the call or raise its error; TimeoutError after so many seconds."""
         try:
             self._wait(timeout)
             return super().result(0)
@@ -33,6 +34,7 @@ class Future(concurrent.futures.Future[Any]):
             del self  # the traceback of its exception would form a cycle
 
     def exception(self, timeout: float | None = None) -> BaseException | None:
+        """Return the error of the call, if any; TimeoutError after so many seconds."""
         self._wait(timeout)
         return super().exception(0)
 
