@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from swarm.client.management.journal import Journal
+from swarm.client.reuse.node_check import changed_files
 from swarm.exec.runtime.reuse.script_environment import ANY_MODULE, given_variables, module_version
 from swarm.trees.originals import digest_and_size
 from swarm.workspace.observations import version_at
@@ -13,6 +14,7 @@ __all__ = [
     "TREE_PREFIX",
     "Journal",
     "Relocation",
+    "changed_files",
     "digest_and_size",
     "given_variables",
     "module_version",

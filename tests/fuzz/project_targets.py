@@ -15,6 +15,7 @@ from swarm.client.packages.project_files import header_lines
 from swarm.client.packages.pylock import read_pylock
 from swarm.core.errors import ConfigError, DecodeError
 from swarm.core.ids import JOB_ID_SIZE, NODE_ID_SIZE, object_path
+from swarm.exec.runtime.reuse.task_record import task_record_untrusted
 from swarm.net.transfer.pack_deltas import delta_untrusted
 from swarm.packages.locks import Lock, Plan, Wheel, read_lock
 from swarm.packages.platforms import Platform
@@ -132,6 +133,12 @@ def _layout(data):
         assert ".." not in name.split("/")
 
 
+def _task_record(data):
+    record = task_record_untrusted(zlib.compress(data))
+    assert all(isinstance(name, str) for name in (*record.read, *record.written, *record.versions))
+    assert all(one.change() for one in sorted({*record.node_files}))
+
+
 def _manifest(data):
     entries = manifest_untrusted(zlib.compress(data)).entries
     for path in map(Path, entries):
@@ -195,8 +202,12 @@ TARS = [
     _header("é", tarfile.DIRTYPE) + _header("b", tarfile.REGTYPE) + _header("c", tarfile.LNKTYPE, "b"),
 ]
 ORIGINALS = pack_originals({"a/b": Original(bytes(16), 3)}).encode()
+TASK_RECORD = pack(
+    ["pi", "", *[["a"]] * 4, {"a": [1, 2]}, {"a": b"1"}, {}, ["*"], [["sh", "/bin", "1"]], True, {}]
+)
 
 PROJECT_TARGETS = [
+    reader("task-record", _task_record, [TASK_RECORD], (DecodeError,), MSGPACK),
     reader("manifest", _manifest, [MANIFEST], (DecodeError,), MSGPACK),
     reader("layout", _layout, [LAYOUT], (DecodeError, TypeError, ValueError), MSGPACK),
     reader("pack-delta", _delta, [DELTA], (ValueError,)),

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import zlib
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final, final
 
 from swarm.client.connection.script_restart import ask_patiently
@@ -24,7 +24,6 @@ from swarm.wire.messages import AUXILIARY, ENCODING_RAW, INLINE_SIZE_MAX, KIND_D
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
     from swarm.client.mesh import Mesh
-    from swarm.exec.runtime.reuse.node_files import NodeFile
 
 _INLINE_BYTES_MAX: Final = 4 * 1024 * 1024
 """Small segments stay in the memory of the job's keepers. Beyond this sum they are padded, and go to disk."""
@@ -35,12 +34,12 @@ class Journal:
     """The streams of one script, given the short id of its job. Its methods raise SwarmError."""
 
     def __init__(self, mesh: Mesh, script: str) -> None:
-        self._mesh, self._script, self._inline_bytes = mesh, script, 0
+        self.mesh, self._script, self._inline_bytes = mesh, script, 0
         self._job: ClientJob | None = None
 
     def earlier(self) -> list[Iterator[bytes]]:
         """Return the segments of each earlier attempt, the oldest first; they are fetched when read."""
-        mesh, scripts = self._mesh, [self._script]
+        mesh, scripts = self.mesh, [self._script]
         with contextlib.suppress(Refused):  # a retried job has expired
             question = {"job": self._script, "first": PAST_ALL_TASKS}
             while (job := ask_patiently(mesh, "results", question).get("retry_of")) and short(
@@ -60,16 +59,10 @@ class Journal:
     def is_restart(self) -> bool:
         """Return whether the script has been started before, in this job or in one that it retries."""
         question = {"job": self._script, "first": PAST_ALL_TASKS}
-        if ask_patiently(self._mesh, "results", question).get("retry_of"):
+        if ask_patiently(self.mesh, "results", question).get("retry_of"):
             return True
-        rows = ask_patiently(self._mesh, "job", {"job": self._script})["tasks_detail"]
+        rows = ask_patiently(self.mesh, "job", {"job": self._script})["tasks_detail"]
         return any([row["attempts"] > 1 for row in rows])
-
-    def changed(self, used: Collection[tuple[str, NodeFile]]) -> set[tuple[str, NodeFile]]:
-        """Return which of the programs that records name, each with its node, are no longer the same."""
-        from swarm.client.reuse.node_check import changed_files  # first attempts do without
-
-        return changed_files(self._mesh, used)
 
     def append(self, segment: bytes) -> int:
         """Add to this attempt's stream, wait for the replicas, and return how many bytes each takes."""
@@ -79,16 +72,16 @@ class Journal:
             content = content.ljust(INLINE_SIZE_MAX + 1, b"\0")
         if (job := self._job) is None:
             more = {"owner": parse_short(self._script, JOB_ID_SIZE), "parent": self._script, AUXILIARY: True}
-            job = self._job = new_job(self._mesh, JOURNAL_NAME, is_session=False, more=more)
-            self._mesh.start_job(job)
+            job = self._job = new_job(self.mesh, JOURNAL_NAME, is_session=False, more=more)
+            self.mesh.start_job(job)
         payload = Data(content, ENCODING_RAW).payload()
         spec = PendingTask(KIND_DATA, "segment", -1, payload, [], 1, make_options(), True).spec(True)
         uploads = {job.builder.task_count(): (content, ENCODING_RAW)}
         job.builder.add_specs([spec], uploads if len(content) > INLINE_SIZE_MAX else {})
-        self._mesh.wait_accepted(job)
-        self._mesh.wait_copied(job)
+        self.mesh.wait_accepted(job)
+        self.mesh.wait_copied(job)
         return len(content)
 
     def _segments(self, job: bytes) -> Iterator[bytes]:
-        for task in range(ask_patiently(self._mesh, "outcomes", {"job": job})["count"]):
-            yield zlib.decompress(self._mesh.fetch_output(job, task, 0)[0])
+        for task in range(ask_patiently(self.mesh, "outcomes", {"job": job})["count"]):
+            yield zlib.decompress(self.mesh.fetch_output(job, task, 0)[0])

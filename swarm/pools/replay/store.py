@@ -20,7 +20,7 @@ from typing import IO, Final, final
 
 import swarm
 from swarm.adapter import make_private
-from swarm.adapter.replay import Journal
+from swarm.adapter.replay import Journal, changed_files
 from swarm.adapter.traces import NodeFile
 from swarm.pools import summary
 from swarm.pools.options import may_spread
@@ -75,7 +75,7 @@ class Store:
     @functools.cached_property
     def changed_programs(self) -> set[tuple[str, NodeFile]]:
         """Those of the earlier records, with their nodes. Its first use asks them, and raises SwarmError."""
-        return self._journal.changed(self._programs)
+        return changed_files(self._journal.mesh, self._programs)
 
     def report(self) -> None:
         """Say how many calls were reused, and why the others were not."""

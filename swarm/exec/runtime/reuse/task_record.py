@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import itertools
 import os
 import re
 import zlib
@@ -67,6 +68,19 @@ def task_record_untrusted(data: bytes) -> TaskRecord:
         plain = zlib.decompressobj().decompress(data, _PLAIN_BYTES_MAX)
         fields: Any = msgpack.unpackb(plain, use_list=False, unicode_errors="surrogatepass")
         record = TaskRecord(*fields[: len(TaskRecord._fields)])
+        tables: list[Any] = [record.versions, record.digests, record.listed, record.modules]
+        lists: list[Any] = [
+            record.read,
+            record.written,
+            record.replaced,
+            record.created,
+            record.sought,
+            *record.node_files,
+        ]
+        if {*map(type, tables)} != {dict} or {*map(type, [*lists, *record.versions.values()])} != {tuple}:
+            raise TypeError("a field has the wrong type")
+        if {*map(type, itertools.chain(record[:2], *tables, *lists))} != {str}:
+            raise TypeError("a name is no text")
         return record._replace(node_files=tuple(map(NodeFile._make, record.node_files)))
     except (zlib.error, ValueError, TypeError, LookupError) as error:
         raise DecodeError(f"the record of a task is malformed: {error}") from None
