@@ -4,7 +4,7 @@ import pytest
 
 from swarm.cli.jobs.map_output import MapOutput
 
-FOLDER = b"/home/pi/abcdefghijklmnop.3.%d"
+FOLDER = b"/scratch/abcdefghijklmnop.3.%d"
 
 
 @pytest.mark.parametrize(

@@ -10,6 +10,7 @@ from types import SimpleNamespace
 import pytest
 from click.testing import CliRunner
 
+from swarm.cli.jobs.follow import Follower
 from swarm.cli.submit import launch, map_files, map_folders, map_tasks
 from swarm.cli.submit import map as command
 from swarm.client.jobs.graphs import new_job
@@ -97,7 +98,7 @@ def test_few_objects_are_kept_for_each_item(run_map):
         in_order = launch._InOrder(work, job, job.table.bare, terminal, True)
         for task in job.table.bare:
             finish(job, task)
-        in_order.step(lambda: None)
+        in_order.step(Follower(job, print))
         listing = listing_of(job)
         measure()
         assert lent
@@ -137,11 +138,11 @@ def test_output_waits_for_earlier_tasks_until_the_job_ends(run_map):
         in_order = launch._InOrder(work, job, tasks, terminal, True)
         for task in (fourth, first, third, first):
             finish(job, task)
-            in_order.step(lambda: None)
+            in_order.step(Follower(job, print))
         assert written == [b"%d\n" % first]
         assert [task in in_order for task in tasks] == [True, False, False, False]
         job.end(TaskCancelled("by the user"))
-        in_order.step(lambda: None)
+        in_order.step(Follower(job, print))
         assert written[1:] == [b"", b"%d\n" % third, b"%d\n" % fourth]
         assert [task in in_order for task in tasks] == [True, False, True, True]
 
