@@ -134,14 +134,22 @@ class Reach:
     def depends_on(self, variable: Variable, is_loaded: bool, changer: Reach) -> bool:
         """Return whether this code would miss a change that other code has made in another worker.
 
-        It would not if it can load the value itself, or if a helper of both keeps the variable to itself.
+        It would not if it can load the value itself, or if helpers of both keep a table or a count to
+        themselves. A buffer that one fills and both flush is none.
         """
         name, readers = variable[2] or variable[1], self.readers(variable)
         setters = [one for one in self.functions if is_loaded and name in _names(one.__code__).stored]
         # A helper may set several variables, and test only one of them.
         if any([one in changer.functions or _names(one.__code__).is_loader for one in setters]):
             return False
-        return any([one not in changer.functions or name in _names(one.__code__).returned for one in readers])
+        module = None if variable[2] else self._modules.get(variable[0])
+        is_table = issubclass(
+            type(vars(module).get(name) if module else None), (dict, int, float, type(None))
+        )
+        is_private = readers == changer.readers(variable) and not any(
+            [name in _names(one.__code__).returned for one in readers]
+        )
+        return bool(readers) and not (is_table and is_private)
 
     def _visit(self, item: Any) -> list[Any]:
         """Return the values that a definition certainly leads to, and note those that need their name."""
@@ -189,12 +197,8 @@ def aliases_of(variable: Variable, modules: dict[str, ModuleType]) -> set[Variab
 def possible_readers(
     variable: Variable, changer: Reach, modules: dict[str, ModuleType]
 ) -> Iterator[list[Any]]:
-    """Yield each other function that names a variable or what returns it, with its class if it has one."""
-    name = variable[2] or variable[1]
-    names = {
-        name,
-        *[one.__name__ for one in changer.readers(variable) if name in _names(one.__code__).returned],
-    }
+    """Yield each other function that names a variable or what reads it, with its class if it has one."""
+    names = {variable[2] or variable[1], *[one.__name__ for one in changer.readers(variable)]}
     for home, module in modules.items():
         for value in vars(module).copy().values():
             is_class = issubclass(type(value), type) and module_name(value.__module__) == home

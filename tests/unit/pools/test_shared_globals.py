@@ -10,6 +10,8 @@ from swarm.pools.acceptance.shared_globals import SharedGlobals
 
 HEAD = "import collections, functools, io, logging, random, numpy\n"
 SHARED = [
+    "X = {}\ndef flush(): X.clear()\ndef work(n): X[n] = n > 9 and flush()\ndef other(): flush()",
+    "X = []\ndef add(n): X.append(n) if n else X.clear()\ndef work(n): add(n)\ndef other(): add(0)",
     "X = []\ndef work(n): X.append(n)\ndef other(): return len(X)",
     "X = {'a': [0]}\ndef work(n): X['a'][0] += 1\ndef other(): return [X[key] for key in 'a']",
     "Y = X = []\ndef work(n): Y.append(n)\ndef other(): return X",
