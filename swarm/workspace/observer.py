@@ -21,6 +21,7 @@ _READ, _LISTED, _TESTED, _MISSED, _WRITTEN, _CREATED, _BY_RELATIVE_PATH = (1 << 
 _ABOVE: Final = 1 << 7
 """A program has listed a folder around its own, as the executor does for its own ends."""
 _REPLACED: Final = 1 << 8
+_EMPTIED: Final = 1 << 9
 _VIRTUAL: Final = ("/dev/", "/proc/", "/sys/")
 _INSTALLED: Final = ("/bin/", "/etc/", "/lib/", "/lib64/", "/run/", "/sbin/", "/usr/", "/var/run/")
 _LISTED_NAMES_MAX: Final = 200
@@ -115,6 +116,8 @@ class TaskObserver:
         if use and "/__pycache__" not in path:
             name = f"{path}/".removeprefix(self._root)[:-1] or "."
             before = self._uses.get(name, 0)
+            if before & _EMPTIED and not self.is_full:  # a command reads only what it has written
+                use &= ~_READ
             self._uses[name] = before | (use & ~_REPLACED if before & _CREATED else use)
             self.has_news |= bool(
                 use & _MISSED or (use & _LISTED and (name == path or not self._layout.covers(name)))
@@ -206,7 +209,7 @@ def _use_of_existing(request: Request) -> int:
     if action not in (OPEN, RUN) or flags & (os.O_PATH | os.O_EXCL):
         return (0 if request.source else _TESTED) | _REPLACED * (action == REMOVE)
     if flags & os.O_TRUNC:
-        return _REPLACED
+        return _REPLACED | _EMPTIED
     if flags & os.O_APPEND:
         return _READ * (flags & os.O_ACCMODE != os.O_WRONLY)
     return _READ | _REPLACED * bool(flags & os.O_ACCMODE)

@@ -189,3 +189,31 @@ def test_a_map_without_the_workspace_keeps_its_piped_list(project):
     second = project.run("retry", "--update", first.job)
     assert (list(second.tokens()), second.reused_from(first)) == (["a", "b", "c"], {"a"}), second.err
     assert (project.folder / "out/b.copy").read_text() == "2"
+
+
+def test_an_edit_of_a_file_that_no_item_names_is_not_applied_twice(project):
+    script = "sed -i s/a/aa/ f$1; cat f$1 > copy; cat copy"
+    project.write({"f1": "a", "copy": "old", "edit.sh": script})
+    first = project.run("map", "--workspace", "--range=1", "--", "sh", "edit.sh")
+    project.write({"edit.sh": f"{script}; true"})
+    assert "'f1'" in project.run("retry", "--update", first.job, code=1).err
+    project.write({"f1": "ba"})
+    assert project.run("retry", "--update", first.job).out == "baa"
+
+
+def test_a_checkpoint_does_not_undo_an_edit(project):
+    script = """
+import os, pathlib
+data, state = map(pathlib.Path, ["data", "state"])
+is_resumed = state.exists()
+if not is_resumed:
+    data.write_text(data.read_text().upper()), state.write_text("1")
+prnt(is_resumed, data.read_text())
+"""
+    project.write({"job.py": script, "data": "bad"})
+    job = project.run("submit", "--checkpoint=state", "job.py", code=1).job
+    project.write({"job.py": script.replace("prnt", "print")})
+    assert project.run("retry", "--update", job).out == "True BAD\n"
+    project.write({"data": "mended"})
+    assert project.run("retry", "--update", job, "--save=.", "--tree").out == "False MENDED\n"
+    assert (project.folder / "data").read_text() == "MENDED"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import time
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar, Final
@@ -42,7 +43,7 @@ class JobCommand(SectionedCommand):
         """Parse the words, and keep them for `swarm retry --update`."""
         words = list(args)
         ctx = super().make_context(info_name, args, parent, **extra)
-        ctx.meta[WORDS] = self.name, words
+        ctx.meta[WORDS] = self.name, words, time.time()
         return ctx
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import stat
 import tempfile
 import time
 from collections.abc import Callable, Iterator
@@ -73,6 +74,19 @@ class NodeCaches:
     def printed(self, job: str) -> dict[int, Cached]:
         """Return the standard output of stopped tasks since their signals, by task."""
         return self._latest(f"printed.{job}.0")
+
+    def replaced_by_checkpoint(self, job: str) -> list[str]:
+        """Return the files that resuming from :meth:`last_checkpoint` replaces or deletes, as in results."""
+        from swarm.serialization.folders.snapshots import files_of_zip
+        from swarm.wire.snapshots import MAGIC
+
+        for left in self._latest(f"resumable.{job}.0").values():
+            if (data := self.read(left)).startswith(MAGIC):
+                files = self.open_snapshot(data, left.node).files
+            else:
+                files = [one for one, _ in files_of_zip(data)]
+            return [one.name for one in files if not (one.is_tail or stat.S_ISDIR(one.mode))]
+        return []
 
     def last_checkpoint(self, job: str) -> bytes:
         """Return the last checkpoint of a script that has failed or was stopped, b"" if no node has one."""

@@ -102,7 +102,7 @@ def plan_reuse(mesh: Mesh, results: Listing, specs: list[TaskSpec], present: Pre
         if not why:
             plan.reused[index] = earlier.results[0].order
             continue
-        if (name := files.consumed_input()) and (record is None or name in record.read):
+        if name := files.consumed_input(record):
             raise SwarmError(
                 f"finished tasks must run again because {why}, but task {spec.name!r} has already replaced "
                 f"or deleted its input {name!r}; restore the inputs, or map only the remaining ones"

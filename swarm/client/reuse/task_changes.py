@@ -148,9 +148,11 @@ class FileChanges:
                 return f"{name}/*.py"
         return ""
 
-    def consumed_input(self) -> str:
-        """Return an input that the task's saved result has replaced or deleted, "" if there is none."""
+    def consumed_input(self, record: TaskRecord | None) -> str:
+        """Return a file that the task has read and its saved result has replaced or deleted, else ""."""
         files = [one for one in self._differing if one in self._before and not self._is_folder(one)]
+        if record is not None:
+            files = sorted({*files, *record.replaced}.intersection(record.read))
         return next((one for one in files if self._left[0].get(one) == self._digest_now(one)), "")
 
     def appended(self, record: TaskRecord) -> list[str]:

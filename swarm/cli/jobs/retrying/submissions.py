@@ -40,6 +40,7 @@ class Submission(NamedTuple):
         included, shared: the folders of its workspace outside `folder`, and the paths of ``--with``.
         packages: the stamp of this computer's installation.
         takes_extras: whether the extras of its packages were sent ahead.
+        began_at: the `time.time` before its files were read.
     """
 
     command: str
@@ -51,6 +52,7 @@ class Submission(NamedTuple):
     shared: list[str]
     packages: str
     takes_extras: bool
+    began_at: float
 
     def with_options(self, options: list[str]) -> Submission:
         """Return it with further options, which take precedence."""
@@ -74,7 +76,7 @@ def current_submission(opened: Mesh, workspace: Workspace | None, shared: list[P
 
     if WORDS not in _meta():
         return None
-    (command, words), data, file = _meta()[WORDS], _meta().get(_INPUT, b""), ""
+    (command, words, began_at), data, file = _meta()[WORDS], _meta().get(_INPUT, b""), ""
     with contextlib.suppress(OSError):
         if data and (path := Path("/proc/self/fd/0").readlink()).stat().st_size == len(data):
             data, file = b"", str(path)
@@ -88,6 +90,7 @@ def current_submission(opened: Mesh, workspace: Workspace | None, shared: list[P
         list(map(str, shared)),
         Installation().stamp(),
         opened.following.may_leave,
+        began_at,
     )
 
 

@@ -20,6 +20,8 @@ from swarm.client.management.results import list_results
 from swarm.client.reuse.finished_tasks import Present, plan_reuse
 from swarm.core.errors import ConfigError, SwarmError
 from swarm.core.ids import JOB_ID_SIZE, parse_short, short
+from swarm.trees.changes import has_changed_since
+from swarm.trees.layout import from_result_name
 from swarm.trees.walk import listed
 from swarm.wire.messages import KIND_SCRIPT
 
@@ -77,9 +79,13 @@ class Update:
         specs, total = job.builder.pending_specs(), job.builder.run_count
         job.meta.update(retry_of=self._job, shift=0, reused=[])
         if specs[-1].kind == KIND_SCRIPT:  # its pools find their records themselves
-            script = resuming(opened, self._job, specs[-1])
-            job.builder.replace_pending({len(specs) - 1: script})
-            start = "" if script is specs[-1] else ", from its last checkpoint"
+            script, start = resuming(opened, self._job, specs[-1]), ""
+            if script is not specs[-1]:
+                if edited := self._edited_since(opened, Path(given["working_dir"] or "")):
+                    start = f", from the start: its checkpoint would undo your change of {listed(edited)}"
+                else:
+                    job.builder.replace_pending({len(specs) - 1: script})
+                    start = ", from its last checkpoint"
             complain(f"job {short(job.job)} runs the script as it is now{start}")
             return
         results = list_results(opened, self._job, say=complain)[1]
@@ -105,6 +111,15 @@ class Update:
             complain(
                 f"tasks that run again have appended to {listed(sorted(plan.appended))}, and those lines stay"
             )
+
+    def _edited_since(self, opened: Mesh, root: Path) -> list[str]:
+        """Return the files of the script's checkpoint that have also changed here."""
+        names = map(from_result_name, opened.caches.replaced_by_checkpoint(short(self._job)))
+        return [
+            one
+            for one in names
+            if (root / one).exists() and has_changed_since(root / one, self.earlier.began_at)
+        ]
 
 
 def _restore_input(submission: Submission) -> None:
