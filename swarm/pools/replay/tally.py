@@ -52,7 +52,8 @@ class Tally:
         unfinished = counts.pop(_SENT, 0)
         for code, count in [*counts.most_common(1), (_SENT, unfinished)]:
             text += f"; {count:,} not, because {reasons[code]}" * bool(count)
-        return text
+        rest = sum(sorted(counts.values())[:-1])
+        return text + f"; {rest:,} not for other reasons" * bool(rest)
 
     def _code_of(self, reason: str) -> int:
         with self._lock:

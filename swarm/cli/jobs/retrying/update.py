@@ -106,7 +106,8 @@ class Update:
             ("they had not succeeded, or are new", others),
         ]:
             line += f"; {count:,} not, because {why}" * bool(count)
-        complain(line)
+        rest = sum(sorted(Counter(plan.reasons).values())[:-1])
+        complain(line + f"; {rest:,} not for other reasons" * bool(rest))
         if plan.appended:
             complain(
                 f"tasks that run again have appended to {listed(sorted(plan.appended))}, and those lines stay"
