@@ -90,7 +90,7 @@ class Committer:
         path, project = Path(os.path.normpath(self._root / os.path.expanduser(outside))), self._workspace.root
         if is_of_node and not self._is_users(path):
             return UnfitNode(reason)
-        is_advised = is_users(path, project, True) or _is_temporary(path, project)
+        is_advised = is_users(path, project, True) or _is_temporary(path, project) or _cache_around(path)
         return _outside(path, project) if is_advised else NeedsClient(reason)
 
     def _is_users(self, path: Path) -> bool:
@@ -222,6 +222,9 @@ def _outside(path: Path, root: Path) -> NeedsClient:
         has_option = options.root and not options.temporary and "SWARM_JOB" not in os.environ
         cure = "; to send it, add --with-temp" if has_option else ""
         return NeedsClient(f"it uses {str(path)!r}, which is outside the workspace and temporary{cure}")
+    if cache := _cache_around(path):
+        cure = f"to send it, add --with {shlex.quote(str(cache))}"
+        return NeedsClient(f"it uses {str(cache)!r}, which is outside the workspace; {cure}")
     wanted = path_to_send(path, root, is_wide=True)
     if not wanted.exists() and is_users(wanted.parent, root, True):  # the call creates it
         wanted = wanted.parent
@@ -231,6 +234,12 @@ def _outside(path: Path, root: Path) -> NeedsClient:
         return NeedsClient(f"it uses {str(path)!r}, which is outside the workspace")
     cure = f"to send it, add --with {shlex.quote(str(wanted))}"
     return NeedsClient(f"it uses {str(wanted)!r}, which is outside the workspace; {cure}")
+
+
+def _cache_around(path: Path) -> Path | None:
+    """Return the existing folder of a program in ``~/.cache`` that has a path."""
+    caches = Path(os.path.expanduser("~/.cache"))
+    return next((one for one in (path, *path.parents) if one.parent == caches and os.path.isdir(one)), None)
 
 
 def _is_temporary(path: Path, root: Path) -> bool:

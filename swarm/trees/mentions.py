@@ -181,8 +181,8 @@ class Mentions:
             ):
                 self._bind(one, part)
         elif name := _name_of(target):
-            for one in {name, name.partition(_LOCAL)[0]}:  # a local may be passed on under its name
-                self._bound.setdefault(one, []).append(value)
+            for key in {name, name.partition(_LOCAL)[0]}:  # a local may be passed on under its name
+                self._bound.setdefault(key, []).append(value)
 
     def _bind_calls(self, nodes: list[ast.AST]) -> None:
         """Give parameters the arguments of calls, and the options of argparse those of the command line."""

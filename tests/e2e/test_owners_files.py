@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.e2e.test_added_folders import IN_PLACE, ON_NODES, advice_in
+from tests.e2e.test_added_folders import IN_PLACE, ON_NODES, POOL, advice_in
 from tests.e2e.test_files import ALONE
 from tests.e2e.test_laptop_apart import Laptop, tree, write
 from tests.leaks import without_leaks
@@ -146,3 +146,12 @@ def test_the_calls_of_a_pool_use_the_hidden_files_of_the_client(laptop, options)
     out, err = laptop.run(*ON_NODES, *options, "job.py")
     assert out.splitlines() == ["None", "mine", "['b']", "('app', True)", "True"], err
     assert tree("../.cache") == {"mine/b": "mine"}
+
+
+@SAME_PATH
+def test_one_option_lets_a_pool_fill_the_cache_of_its_program(laptop):
+    write({"job.py": POOL.format(source=".", target="~/.cache/own/deep"), "a.jpg": "a"})
+    option = advice_in(laptop.run(*ON_NODES, "job.py")[1])
+    Path("../.cache/own/deep/a.jpg").unlink()
+    out, err = laptop.run(*ON_NODES, *option, "job.py")
+    assert (out, tree("../.cache/own")) == ("True\n", {"deep/a.jpg": "A"}), err

@@ -26,7 +26,7 @@ _IN_CACHE_FOLDER: Final = (
     *("huggingface", "torch", "torch_extensions", "whisper", "clip", "scikit-image", "scipy-data", "seaborn"),
     *("numba", "cython", "jedi", "parso", "black", "pylint", "arviz", "astropy", "pint", "python-tldextract"),
     *("pip", "uv", "python-entrypoints", "ccache", "go-build", "zig", "deno", "typst", "R", "yt-dlp"),
-    "ms-playwright",
+    *("ms-playwright", "YAPF", "pyright-python", "sunpy", "pytensor", "librosa", "vispy", "warp", "taichi"),
 )
 _CACHES: Final = (
     *(".nv", ".triton", ".cupy", ".keras", ".pytensor", ".astropy/cache", ".EasyOCR", ".u2net", ".duckdb"),
