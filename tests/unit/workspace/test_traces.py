@@ -7,6 +7,8 @@ import pickle
 import struct
 import subprocess
 import sys
+import tempfile
+from pathlib import Path
 
 import pytest
 
@@ -161,6 +163,24 @@ def test_only_work_that_stays_in_its_folders_is_repeatable(traced):
     assert traced("import multiprocessing as m; m.get_context('fork').Lock()", sys.executable).is_repeatable
     assert not traced("echo >> ../../log").is_repeatable
     assert not traced("import socket as s; s.socket(s.AF_UNIX).bind('../../s')", sys.executable).is_repeatable
+
+
+@pytest.mark.parametrize(
+    ("line", "is_repeatable"),
+    [
+        ("rm -f $T/a; cat in > $T/a; sed -i s/a/b/ $T/a; rm $T/a", True),
+        ("mkdir -p $T/d/e/; cp in $T/d/e; mv $T/d/e/in out; rm -r $T/d", True),
+        ("cat in > $T/a; mv $T/a $T/b", False),
+        ("echo >> $T/old; rm $T/old", False),
+        ("mv $T/old $T/a; rm $T/a", False),
+        ("ln -s old $T/a; echo > $T/a; rm $T/a", False),
+        ("ln $T/old $T/a; echo > $T/a; rm $T/a", False),
+    ],
+)
+def test_a_temporary_file_that_was_made_and_removed_is_no_effect(traced, line, is_repeatable):
+    with tempfile.TemporaryDirectory(dir="/tmp") as folder:
+        Path(folder, "old").touch()
+        assert traced(f"T={folder}; {line}").is_repeatable == is_repeatable
 
 
 def test_a_build_follows_the_content_and_not_the_place(traced, tmp_path):

@@ -20,6 +20,7 @@ _OF_ONE_RUN: Final = re.compile(
 """What `multiprocessing`, joblib and Java keep for one run, under a name that no other run has."""
 _NEW_SEMAPHORE: Final = re.compile(r"/dev/shm/sem\.\w{6}")  # noqa: S108
 """glibc prepares a semaphore under a random name, and then links it to its own."""
+_TEMPORARY: Final = ("/tmp/", "/var/tmp/", "/dev/shm/")  # noqa: S108 - only compared
 _MEMORY_DEVICES: Final = 1
 """The major number of /dev/zero, /dev/urandom and the like."""
 
@@ -35,6 +36,25 @@ def effect_of(request: Request | None, home: Path) -> str:
             return ""
     others = {NETWORK: "it uses the network", SIGNAL: "it sends a signal to another process"}
     return others.get(request.action, f"it uses {request.given!r}")
+
+
+def uses_only_scratch(request: Request | None, home: Path, made: set[str]) -> bool:
+    """Return whether an effect is only on temporary files that the command itself has `made`; add new ones.
+
+    Such effects are undone if none of those files is left at its end.
+    """
+    if request is None or request.action in (NETWORK, SIGNAL, RUN, TRACE, UNKNOWN):
+        return False
+    try:
+        request = request.new_link() or request
+        given = [os.path.split(one.rstrip("/")) for one in (request.path, request.source) if one]
+        names = [os.path.normpath(f"{os.path.realpath(folder)}/{last}") for folder, last in given]
+        paths = {*names, *map(os.path.realpath, names)}  # a link, and where it leads
+    except OSError:
+        return False
+    outside = {one for one in paths if not one.startswith(f"{home}/")}
+    made.update([one for one in outside if one.startswith(_TEMPORARY) and not os.path.lexists(one)])
+    return all([not made.isdisjoint([one, *map(str, Path(one).parents)]) for one in outside])
 
 
 def _stays_inside(request: Request, home: Path) -> bool:

@@ -20,7 +20,7 @@ from swarm.exec.ipc.withdrawal import before_effect
 from swarm.exec.isolation import priority
 from swarm.exec.isolation.killing import kill_descendants
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
-from swarm.exec.runtime.workspace.outside_effects import effect_of
+from swarm.exec.runtime.workspace.outside_effects import effect_of, uses_only_scratch
 from swarm.workspace.errors import NeedsPrivileges
 from swarm.workspace.manifest import Entry
 from swarm.workspace.observations import Observations
@@ -52,6 +52,7 @@ class TraceServer:
         self._failure: Exception | None = None
         self._spared = [os.getpid()]
         self._scratch: Path | None = None  # of the executor, once it has run a command
+        self._temporary: set[str] = set()
         self._effect, self._sites = "", dict[str, int]()
 
     def serve(self, calls: socket.socket) -> None:
@@ -84,6 +85,7 @@ class TraceServer:
         if folder.startswith(f"{home}/"):
             folder = f"{self._scratch}{folder[len(home) :]}"
         self._effect, self._spared = "", [os.getpid(), *siblings]
+        self._temporary.clear()
         self._observer = self._observer_for(folder)
         self._observer.records_all = True
         self._tracer.recorder.begin(str(self._scratch), folder, search_path, True)
@@ -97,6 +99,8 @@ class TraceServer:
         ):  # what they do from now on would be in no record
             kill_descendants(os.getppid(), self._spared)
         self._spared = [os.getpid()]
+        if left := sorted(filter(os.path.lexists, self._temporary)):
+            self._effect = self._effect or f"it leaves {left[0]!r}"
         seen = self._observer.observations(self._entries())
         return self._observer.with_paths(trace._replace(effect=self._effect)), seen
 
@@ -159,6 +163,6 @@ class TraceServer:
         if self._scratch is not None and not (is_of_executor or self._effect):
             if effect := effect_of(request, self._scratch):
                 before_effect(self._scratch)
-                self._effect = effect
+                self._effect = "" if uses_only_scratch(request, self._scratch, self._temporary) else effect
         if self._observer is not None and not (is_of_executor and self._observer.records_all):
             self._observer.note(request)
