@@ -36,6 +36,7 @@ class CreatedFiles:
 
     Attributes:
         doubts: returns those for the result's archive, once the task has ended.
+        has_stayed_inside: likewise, whether its trace shows no effect outside its folders.
     """
 
     def __init__(
@@ -44,6 +45,7 @@ class CreatedFiles:
         self._outside = OutsideWrites(folder, arguments)
         self._folder, self._as_sent = folder, as_sent
         self.doubts: Callable[[], dict[str, str]] = dict
+        self.has_stayed_inside: Callable[[], bool] = bool
         self._before = Snapshot(folder)
         self._working_dir = None if working_dir is None else Snapshot(working_dir)
 
@@ -57,7 +59,7 @@ class CreatedFiles:
         Raises:
             AttemptFailed: the node cannot store the output.
         """
-        for warning in self._outside.collect():
+        for warning in self._outside.collect(self.has_stayed_inside()):
             stream(2, f"swarm: {warning}\n".encode(errors="replace"))
         for entry in reversed(list(walk(self._folder, is_strict=False))):
             with suppress(OSError):  # a directory that still has files stays

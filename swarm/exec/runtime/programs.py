@@ -321,6 +321,7 @@ def _track_files(
         if _tree
         else CreatedFiles(scratch, words, as_sent, *_beside)
     )
+    created.has_stayed_inside = lambda: last_trace[0].is_repeatable
     if not is_compared:
         created.doubts = lambda: doubts_for_archive(last_trace[0])
     return TaskFiles(created, scratch.parent, store)

@@ -119,7 +119,7 @@ class OutsideWrites:
         self.places = set(places)
         self._named = WatchedPaths(places, folder.parent, set())
 
-    def collect(self) -> list[str]:
+    def collect(self, has_stayed_inside: bool = False) -> list[str]:
         """Move what was written into ``..`` into the folder, and return the warnings."""
         node = os.environ.get(NODE_VARIABLE, "this node")
         warnings: list[str] = []
@@ -130,6 +130,8 @@ class OutsideWrites:
                     (self._folder.parent / name).rename(self._folder / PARENT / name)
                     where = f"is outside the task's folder on {node}"
                     warnings.append(f"{'../' + name!r} {where}; it is returned as {PARENT + '/' + name!r}")
+        if has_stayed_inside:  # by its trace, so what has changed outside is the doing of others
+            return list(map(printable, warnings))
         job = self._folder.name.partition(".")[0]
         if job not in _told:
             _told.clear()

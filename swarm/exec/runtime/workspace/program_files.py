@@ -28,6 +28,7 @@ class TreeFiles:
     ) -> None:
         self._since = None if is_compared else time.time()  # runs of a quorum must give equal bytes
         self.doubts: Callable[[], dict[str, str]] = dict
+        self.has_stayed_inside: Callable[[], bool] = bool
         self._tree, self._scratch = tree, scratch
         self._outside = OutsideWrites(scratch, arguments)
         tree.named = list(self._outside.places)
@@ -40,7 +41,7 @@ class TreeFiles:
         self, index: int, label: str, writer: OutputWriter, stream: Callable[[int, bytes], None]
     ) -> Output:
         """Return what the task has changed as output `index`; see `CreatedFiles.keep`."""
-        warnings = self._outside.collect()
+        warnings = self._outside.collect(self.has_stayed_inside())
         originals = self._tree.gather(self._scratch, warnings.append)
         for warning in warnings:
             stream(2, f"swarm: {warning}\n".encode(errors="replace"))
