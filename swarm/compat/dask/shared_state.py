@@ -1,7 +1,8 @@
 """Notices tasks that change what Dask's threads would share: the program's variables, and arguments.
 
 On a node those are copies. So the first call of each function that could change them runs in the program,
-and if it does, the whole graph stays there. A later call that does so on a node raises an error.
+and if it does, the whole graph stays there. So does one whose code plainly changes them for some inputs.
+A later call that does so on a node all the same raises an error.
 """
 
 from __future__ import annotations
@@ -9,8 +10,9 @@ from __future__ import annotations
 import contextlib
 import dis
 import functools
+import itertools
 from collections.abc import Callable, Hashable, Iterable, Iterator
-from types import CodeType, FunctionType, MethodType, ModuleType
+from types import CodeType, FunctionType, MappingProxyType, MethodType, ModuleType
 from typing import Any, Final, NamedTuple, final
 
 from dask._task_spec import Alias, DataNode, Task, TaskRef, _execute_subgraph
@@ -25,6 +27,9 @@ from swarm.pools.sharing import digest_of, is_immutable, is_stateless
 _TRIAL_TASKS_MAX: Final = 16
 """A first call that needs more tasks is left to the nodes, or they would get little of the graph."""
 _ARGUMENT: Final = "an argument"
+_CHANGING_METHODS: Final = frozenset(
+    {*dir(list), *dir(dict), *dir(set)} - {*dir(tuple), *dir(MappingProxyType), *dir(frozenset)}
+)
 _changing: Final[dict[Hashable, str]] = {}
 """Why earlier graphs have stayed, by their functions: the next first call may find its memo table filled."""
 
@@ -69,6 +74,24 @@ class Watch(NamedTuple):
             if isinstance(one, FunctionType) and _is_own(one, self.modules) and _assigns(one.__code__):
                 return True
         return bool(self.inputs) or not all([is_stateless(one) or is_immutable([one]) for one in values])
+
+    def foreseen_change(self) -> str:
+        """Return a phrase about a change that the code spells out, else "". It only spares a later error."""
+        variables = self._variables()
+        data = {name: one for name, one in variables if not is_stateless(one)}
+        given = [one for one in self.literals if type(one) in (list, dict, set)]
+        for one in [*self.literals, *[value for _, value in variables]]:
+            # A library's wrapper, such as a dataclass's `__repr__`, has the program's `__module__`.
+            if isinstance(one, FunctionType) and one.__globals__.get("__name__") in self.modules:
+                code = one.__code__
+                for name, method in _changes_in(code):
+                    if name not in (*code.co_varnames, *code.co_cellvars):
+                        if not method or (isinstance(data.get(name), (list, dict, set))):
+                            return f"{self.name!r} may change {name!r}"
+                    elif name in code.co_varnames[: code.co_argcount] and method != "__setitem__":
+                        if any([hasattr(argument, method) for argument in given]):
+                            return f"{self.name!r} may change its argument {name!r}"
+        return ""
 
     def _variables(self) -> list[tuple[str, Any]]:
         """Return what the program's definitions hold, as far as the literals lead to them."""
@@ -122,6 +145,9 @@ class SharedState:
     def try_first_calls(self) -> str:
         """Run the first call of each function with state here; return what one has changed, else ""."""
         firsts: dict[Hashable, Hashable] = {}
+        for key in {functions: key for key, functions in self._functions.items()}.values():
+            if (watch := self.watch({key: self.graph[key]})) and (change := watch.foreseen_change()):
+                return change
         for key, functions in self._functions.items():
             if functions in _changing:
                 return _changing[functions]
@@ -230,6 +256,21 @@ def _globals_of(code: CodeType) -> list[str]:
     return sorted(
         {one.argval for one in _instructions(code) if one.opname.endswith(("_GLOBAL", "LOAD_NAME"))}
     )
+
+
+def _changes_in(code: CodeType) -> Iterator[tuple[str, str]]:
+    """Yield the variables that code changes by name, each with the method; "" binds a global."""
+    loaded: dict[object, str] = {}  # by line and column, where `name[key]` begins too
+    for one, following in itertools.pairwise(_instructions(code)):
+        start = one.positions and one.positions[::2]
+        if one.opname == "STORE_GLOBAL":
+            yield one.argval, ""
+        elif one.opname == "STORE_SUBSCR" and start in loaded:
+            yield loaded[start], "__setitem__"
+        elif one.opname.endswith(("LOAD_GLOBAL", "LOAD_DEREF", "LOAD_FAST", "LOAD_FAST_BORROW")):
+            name = loaded[start] = one.argval if isinstance(one.argval, str) else one.argval[-1]
+            if following.opname in ("LOAD_METHOD", "LOAD_ATTR") and following.argval in _CHANGING_METHODS:
+                yield name, following.argval
 
 
 def _assigns(code: CodeType) -> bool:

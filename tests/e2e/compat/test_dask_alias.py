@@ -36,6 +36,15 @@ class Tally:
 def block(x):
     blocks.append(x.size)
     return x
+table = {}
+def fib(n):
+    if n > 1 and n not in table: table[n] = fib(n - 1) + fib(n - 2)
+    return table.get(n, n)
+def median(values):
+    values.sort()
+    return values[1]
+lists = [[1, 2, 3]] * 9 + [[9, 7, 8]]
+print(dask.compute(*map(delayed(fib), [0] * 9 + [9])), dask.compute(*map(delayed(median), lists)), lists[-1])
 tally, made = Tally(), delayed(list)()
 for call in [add], [bound.append], [assign], [fill, array], [remember], [remember], [tally.add], [tally.note]:
     each(*call)
@@ -62,7 +71,8 @@ sums, pids = zip(*dask.compute(*[extend(load(n), np.ones(2)) for n in range(6)])
 print(sums, pids.count(os.getpid()))
 pid = os.getpid()
 def late(n):
-    if os.getpid() != pid: rare.append(n)
+    same = rare
+    if os.getpid() != pid: same.append(n)
 each(late)
 """
 
