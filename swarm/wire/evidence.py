@@ -39,6 +39,7 @@ class Evidence(NamedTuple):
         doubts: empty for a clean run.
         unstarted: the programs that it could not start, and for which no fallback ran.
         sample: excerpts of its standard output and files, by name. Most runs have none.
+        effect: a clause that names its first effect outside its folders, "" for none.
     """
 
     home: tuple[NodeId, ...]
@@ -50,6 +51,7 @@ class Evidence(NamedTuple):
     doubts: tuple[Doubt, ...] = ()
     unstarted: tuple[str, ...] = ()
     sample: tuple[tuple[str, bytes], ...] = ()
+    effect: str = ""
 
     def kind(self) -> tuple[object, ...]:
         """Return what is equal for runs that one check covers."""
@@ -73,6 +75,7 @@ def evidence_untrusted(data: bytes) -> Evidence:
         tuple([Doubt(row.take_text(), row.take_text(), row.take_text()) for row in _rows(body)]),
         tuple([one.take_text() for one in _items(body)]),
         tuple([(row.take_text(), row.take_bytes()) for row in _rows(body)]),
+        body.take_text(),
     )
 
 

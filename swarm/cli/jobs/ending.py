@@ -121,7 +121,7 @@ def show_end(
         saved = {} if delivery.save is None else {"saved": str(delivery.save)}
         print_json({**report, "results": to_json(delivery.values_by_task()), **saved, **(more or {})})
     if not delivery.as_json or job.state != "done":
-        _show_discarded(row)
+        _show_review(row.get("usage") or {})
         _show_summary(job, name, delivery, tasks, bool(missed))
         if started is None:
             complain("this work was submitted with the same --id before, and has not run again")
@@ -134,10 +134,14 @@ def show_end(
     return 0 if job.state == "done" and not (failed or delivery.lost or missed or stale) else 1
 
 
-def _show_discarded(row: dict[str, Any]) -> None:
-    """Explain the errors that runs have printed which did not count."""
-    for node, count, trouble in (row.get("usage") or {}).get("discarded", ()):
+def _show_review(usage: dict[str, Any]) -> None:
+    """Explain the errors that runs have printed which did not count, and checks that were left out."""
+    for node, count, trouble in usage.get("discarded", ()):
         complain(printable(f"{counted(count, 'task')} ran again elsewhere, since on {node} {trouble}"))
+    if "unchecked" in usage:
+        count, effect = usage["unchecked"]
+        what = f"warning: {counted(count, 'task')} on other nodes went unchecked"
+        complain(printable(f"{what}; a task cannot be repeated here if {effect}"))
 
 
 def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, hint: str) -> None:

@@ -92,6 +92,7 @@ def evidence_of(trace: Trace, has_workspace: bool, sample: Callable[[], Sample])
         tuple(trace.builds.items()),
         tuple(told),
         tuple(unstarted(trace)[:DOUBTS_MAX]),
+        effect=trace.effect if settings.may_repeat else "",
     )
     return evidence._replace(sample=tuple(sample().items()) if _is_sampled(evidence) else ()).packed()
 

@@ -95,6 +95,7 @@ class Review:
         waiting_count: how many open tasks were READY after the last pass.
         paused: the nodes that get no new task in this pass.
         contradicted: by node, how many of its runs had trouble that the run which counts had not, and which.
+        unchecked: how many runs have counted without their check because of an effect, and one of those.
         proven: the nodes of which a success has counted.
     """
 
@@ -105,6 +106,7 @@ class Review:
         self.paused: Final[dict[NodeId, bool]] = {}
         self.proven: Final[dict[NodeId, bool]] = {}
         self.contradicted: Final[dict[NodeId, tuple[int, str]]] = {}
+        self.unchecked = (0, "")
         self._checks: Final[dict[object, dict[NodeId, str]]] = {}  # by kind and node: the difference, or ""
         self._checking: Final[dict[object, int]] = {}
         self._confirmed: Final[dict[Doubt, int]] = {}
@@ -232,12 +234,19 @@ class Review:
         if not (winner.status or winner.evidence.unstarted):
             self.proven[winner.node] = True
             self._discarded.pop(winner.node, None)
+        self._note_if_unchecked(winner)
         is_like_home = self._check_of(winner) == "" and winner.evidence.kind() not in self._other_bytes
         for build in () if winner.status else winner.evidence.builds:
             _put(self._builds, build, self._builds.get(build, False) or is_like_home or winner.is_home)
         if winner.is_home or winner.node in self.proven:
             for node in dict.fromkeys([one.node for one in runs if one.node != winner.node]):
                 self._compare([one for one in runs if one.node == node], winner)
+
+    def _note_if_unchecked(self, run: Run) -> None:
+        evidence = run.evidence
+        is_due = evidence.home and evidence.has_workspace and evidence.is_checked and not run.is_home
+        if is_due and evidence.effect and self._check_of(run) != "":
+            self.unchecked = (self.unchecked[0] + 1, evidence.effect)
 
     def drop(self, index: int) -> None:
         """Forget the runs of a task."""

@@ -7,6 +7,7 @@ With several nodes, ``shares`` has [name, share of the work], and ``alone`` [nam
 whole job on one node that ran some of it: the submitter's, or else the one that did the most.
 ``builds`` names the programs of which different builds did the work. Only runs whose outcomes count are used.
 ``discarded`` has [name, runs, trouble] of the nodes whose runs were replaced, unless they were left out.
+``unchecked`` is [tasks, an effect] of those that could not be repeated for their check.
 """
 
 from __future__ import annotations
@@ -66,6 +67,7 @@ def _of_review(job: Job, dispatcher: Dispatcher) -> dict[str, object]:
         [_name(node, dispatcher), *one] for node, one in job.review.contradicted.items() if node not in named
     ]
     fields: dict[str, object] = {"builds": job.review.mixed_programs(), "discarded": rows[:NODES_NAMED_MAX]}
+    fields["unchecked"] = list(job.review.unchecked) if job.review.unchecked[0] else []
     return {key: value for key, value in fields.items() if value}
 
 

@@ -215,6 +215,13 @@ def test_nothing_is_repeated_after_an_effect_or_a_time_limit(how):
     assert run.ran.total() == COUNT
 
 
+def test_runs_that_an_effect_keeps_from_their_check_are_reported():
+    run = Map(lambda *_: {"is_repeatable": False, "effect": "it uses the network"})
+    run.finish()
+    usage = usage_of(run.env.job(), False, {}, run.env.core.dispatcher)
+    assert usage["unchecked"] == [COUNT - run.ran[HOME], "it uses the network"]
+
+
 def test_a_time_limit_in_a_check_fails_no_task():
     late = {"status": "SIGKILL", "kind": ERROR_TIMEOUT}
     run = Map(lambda node, _, attempt: node == ODD and (late if attempt == 3 else OLDER))
