@@ -78,6 +78,19 @@ def test_output_that_differs_after_a_restart_is_saved_and_a_file_is_rewritten(st
     assert (tmp_path / "table").read_text() == "earlier\n" + accepted
 
 
+@pytest.mark.parametrize("header", ["a,b\n", ""])
+def test_a_resumed_script_prints_its_header_once_and_all_equal_rows(steps, header):  # noqa: F811
+    source = f"""
+print(end={header!r})
+done = Path("state").read_text() if Path("state").exists() else ""
+print("row")
+Path("state").write_text(done + "x")
+sys.exit(not done)
+"""
+    job = steps.detach(source, "--checkpoint", "state", "--retries", "1")
+    assert steps.run("attach", job)[0] == header + "row\nrow\n"
+
+
 def test_a_command_resumes_with_its_output_and_files(steps):  # noqa: F811
     line = "if [ -e s/state ]; then cat made; else echo one; echo two > made; echo > s/state; exit 3; fi"
     words = ("--detach", "--checkpoint", "s/state", "--retries", "1", "--command", "--", "sh", "-c", line)

@@ -13,6 +13,8 @@ LINE_VARIABLE: Final = "SWARM_CHECKPOINT_LINE"
 BEGIN: Final = b"["
 """The script is about to commit the files of calls. The executor echoes it once the checkpoint is safe."""
 END: Final = b"]"
+LOAD: Final = b"<"
+"""The script is about to read its state for the first time, and has not written it. It is echoed too."""
 
 
 def checkpoint_files(path: Path) -> dict[Path, os.stat_result]:

@@ -1,6 +1,7 @@
 """Flushes a script's open files before it writes its checkpoint. It loads nothing of swarm.
 
 A script that resumes skips the work that its state counts, so rows that were still buffered would be lost.
+The executor is also told when the script first reads its state: what it prints before that may be a repeat.
 """
 
 from __future__ import annotations
@@ -23,15 +24,27 @@ def flush_before_writes(checkpoint: str) -> None:
     names = [given.relative_to(one) for one in given.parents if one.exists() and one.samefile(".")]
     tops = tuple([f"{one.absolute()}{os.sep}" for one in (given, *names)])
     known: dict[tuple[int, int], list[weakref.ref[Any]]] = {}
+    is_untouched = True
 
     def on_event(event: str, args: tuple[Any, ...]) -> None:
-        if event == "os.rename" or (event == "open" and args[2] & (os.O_WRONLY | os.O_RDWR)):
+        nonlocal is_untouched
+        is_write = event == "os.rename" or (event == "open" and args[2] & (os.O_WRONLY | os.O_RDWR))
+        if is_write or (is_untouched and event in ("open", "sqlite3.connect")):
             with contextlib.suppress(OSError, TypeError):  # a descriptor has no path
-                path = os.path.abspath(os.fsdecode(args[event != "open"])) + os.sep  # noqa: PTH100 - no I/O
+                path = os.path.abspath(os.fsdecode(args[event == "os.rename"])) + os.sep  # noqa: PTH100 - no I/O
                 if path.startswith(tops) and os.getpid() == pid:  # a fork would write the buffers again
-                    _flush(known)
+                    is_untouched = False
+                    _flush(known) if is_write else _announce_load()
 
     sys.addaudithook(on_event)
+
+
+def _announce_load() -> None:
+    """Send `LOAD` of `swarm.exec.ipc.script_checkpoints`, and wait for its echo."""
+    descriptor, inode = map(int, os.environ.get("SWARM_CHECKPOINT_LINE", "-1:0").split(":"))
+    if os.fstat(descriptor).st_ino == inode:
+        os.write(descriptor, b"<")
+        os.read(descriptor, 1)
 
 
 def _flush(known: dict[tuple[int, int], list[weakref.ref[Any]]]) -> None:

@@ -23,7 +23,7 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.exec.ipc.cached_files import RESUMABLE
-from swarm.exec.ipc.script_checkpoints import BEGIN, LINE_VARIABLE, checkpoint_files
+from swarm.exec.ipc.script_checkpoints import BEGIN, LINE_VARIABLE, LOAD, checkpoint_files
 from swarm.exec.isolation.freezing import signal_trees
 from swarm.exec.isolation.usage import children_of, process_tree
 from swarm.exec.runtime import progress_reporting
@@ -93,6 +93,10 @@ class ScriptCheckpoints:
             _restore(files_of_zip(self._data), folder)
         elif snapshot := self._snapshots.resume(self._data, is_cached=not given_checkpoint()):
             _restore([(one, snapshot.content(one)) for one in snapshot.files], folder)
+            if self._is_command:  # a script's output is not buffered
+                progress_reporting.tell_stderr(
+                    f"swarm: resuming from {self._path.name!r}; any output that was not flushed is lost"
+                )
         else:
             self._data = b""
             progress_reporting.tell_stderr(
@@ -130,6 +134,10 @@ class ScriptCheckpoints:
         arrived.register(self._own, select.POLLIN)
         while (word := self._own.recv(1) if arrived.poll(POLL_S * 1000) else None) != b"":
             with self._lock:
+                if word == LOAD:
+                    self._files.stdout.drain(is_loading=True)
+                    self._own.send(LOAD)
+                    continue
                 self._is_committing &= word is None
                 if word == BEGIN:
                     self._note_mappings()  # else a state that is settled here would later seem new

@@ -24,6 +24,7 @@ from swarm.exec.runtime.unfinished import stopping
 
 BYTES_MAX: Final = 4 * 1024**3
 _CHECKED_BYTES: Final = 1024 * 1024
+_HEADER_BYTES_MAX: Final = 65536
 _DRAIN_S: Final = 10.0
 
 
@@ -43,6 +44,7 @@ class StdoutFile:
         self._descriptor, self._size, self._held = -1, 0, b""
         self._error: Exception | None = None
         self._helpers: list[int] = []
+        self._may_repeat = False  # all output since the checkpoint is held, and equals the start of the file
 
     @contextlib.contextmanager
     def kept(self, stream: Callable[[int, bytes], None]) -> Iterator[Callable[[int, bytes], None]]:
@@ -59,13 +61,20 @@ class StdoutFile:
         """Begin with what was printed up to a checkpoint; raises OSError."""
         for piece in pieces if self.is_kept else ():
             self._write(piece)
+            self._may_repeat = True
 
-    def drain(self) -> bool:
-        """Wait until it has all that a task has printed which stands still or has ended; return if it has."""
+    def drain(self, is_loading: bool = False) -> bool:
+        """Wait until it has all that a task has printed which stands still or has ended; return if it has.
+
+        If a resumed task `is_loading` its state, it has done no new work yet. So what it has printed, such
+        as a header, is dropped if its output began with the same.
+        """
         give_up_at = time.monotonic() + _DRAIN_S
         while self.is_kept:
             with self.reading:
                 if self.pipe is not None and _is_empty(self.pipe):
+                    self._held = b"" if is_loading and self._may_repeat else self._held
+                    self._may_repeat = False
                     self._pass_on(len(self._held))
                     break
             if (
@@ -87,7 +96,12 @@ class StdoutFile:
         for relocation in relocated.outward:
             self._held = relocation.printed(self._held) if was_cut else self._held
             end = relocation.unfinished_at(self._held)
-        self._pass_on(end)
+        if self._may_repeat:
+            self._may_repeat = (
+                end <= _HEADER_BYTES_MAX and os.pread(self._descriptor, end, 0) == self._held[:end]
+            )
+        if not self._may_repeat:
+            self._pass_on(end)
 
     def _pass_on(self, size: int) -> None:
         data, self._held = self._held[:size], self._held[size:]
