@@ -94,7 +94,7 @@ def test_fine(place: Place, words: list[str], extra: list[str]) -> None:
     if words == ["results", "FAILED"] and not extra:
         assert "has failed without results" in err
     elif words == ["results", "DONE"] and not extra:
-        assert f"`swarm logs {place.done}` shows the output" in err
+        assert (out, err) == ("fine\n", "")
     elif words == ["invite", "--client"] and not extra:
         assert "--sandbox isolated" in err
     elif words[0] not in ("submit", "run", "attach"):
