@@ -74,7 +74,7 @@ class Lane:
             for file in self.measured.keys() & self.digests.keys():
                 if file in self.failed:
                     self.measured[file]["passed"] = ""
-                elif file in self.passed and self.target in ("e2e", "netns"):
+                elif file in self.passed and self.target in ("e2e", "netns", "household"):
                     self.measured[file]["passed"] = self.digests[file]
             (self.folder / MEASURED).write_text(json.dumps(self.measured))
 
