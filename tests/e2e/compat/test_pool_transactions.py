@@ -70,8 +70,8 @@ class Batches:
         if error := future.exception(timeout=240):
             raise why_failed(error) from error
         if isinstance(record := future.result(), NeedsClient):
-            if record.outside:
-                raise self.committer.refusal(str(record), record.outside, type(record) is UnfitNode)
+            if record.outside and type(record) is UnfitNode:  # the client decides whom that concerns
+                raise self.committer.refusal(str(record), record.outside, True)
             raise record
         return record, writes
 
