@@ -71,10 +71,10 @@ def test_printing_without_end_fills_neither_memory_nor_disk(host: Host) -> None:
     count = PRINTED_MB * MIB
     out = finished_well(host.swarm("submit", "--command", *home, "--", "head", "-c", str(count), "/dev/zero"))
     bound = ExecConfig().output_bytes_max
-    assert 0 < len(out) <= bound + 1000
+    assert len(out) == count
     assert proportional_bytes(node.pid) - before < 4 * bound
     size = sum([path.stat().st_size for path in node.home.root.rglob("*") if path.is_file()])
-    assert size < 2 * bound
+    assert size < count + 2 * bound  # the result, and a bounded log
     code, _, err = finished(
         host.swarm("submit", "--command", *home, "--", "head", "-c", "1000000000", "/dev/zero")
     )

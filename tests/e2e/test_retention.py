@@ -29,7 +29,7 @@ def test_an_archived_job_is_fetched_retried_and_removed(host):
     line = f"echo note $0 >&2; [ $0 != 2 -o -e {host.folder}/mended ] && head -c ${{0}}00000 /dev/zero > f"
     job = job_in(laptop.run("map", "--range", "1-3", "--", "sh", "-c", line, "{}", code=1)[1])
     logs = laptop.run("logs", job)
-    assert logs[1] == "1 | note 1\n2 | note 2\n3 | note 3\n"
+    assert logs[1] == "1 | note 1\n2 | note 2\n2 | note 2\n3 | note 3\n"  # the other node has tried 2
     wait_archived(left, job)
     for node in nodes:
         node.kill()

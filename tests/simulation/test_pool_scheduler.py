@@ -159,12 +159,14 @@ class Shared:
         return max(wait.until - self.now, 0)
 
 
-def test_a_timeout_takes_its_call_back_and_starts_again():
+@pytest.mark.parametrize(("earlier_s", "overtime_s"), [(3, 2.3), (0, 2)])
+def test_a_timeout_takes_its_call_back_and_starts_again(earlier_s, overtime_s):
     pool = Shared()
+    pool.core.backlog.round_at = pool.now - earlier_s
     assert pool.overtime_s(pool.chunks[50], 2) == 0
     assert pool.overtime_s(pool.away, 2) > 0
     pool.finish_local(1)
-    assert pool.overtime_s(pool.away, 2) == pytest.approx(2.3)
+    assert pool.overtime_s(pool.away, 2) == pytest.approx(overtime_s)
     pool.finish_local(2)
     assert pool.away.frontier == 1
 

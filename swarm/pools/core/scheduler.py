@@ -161,7 +161,10 @@ class Scheduler:
         for piece in pieces if self.policy.could_end_within(pieces, wait.timeout_s) else []:
             function, batch, until = piece.function, holders.get(piece), wait.expired_at + _OVERTIME_MAX_S
             if piece in backlog.local:
-                until = piece.started_at + wait.timeout_s + piece.count * function.costs.local.value
+                # Without nodes it might have started before the wait, but not before it was submitted.
+                lead_s = max(wait.expired_at - wait.timeout_s - backlog.round_at, 0.0)
+                lead_s = min(lead_s, piece.count * function.costs.local.value)
+                until = piece.started_at + wait.timeout_s + lead_s
             elif function.is_remote and not function.is_checked:  # its calls are meant for the nodes
                 until = 0.0 if batch is None else batch.due_at + wait.timeout_s
             elif batch is not None:
