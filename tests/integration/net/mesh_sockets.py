@@ -18,6 +18,7 @@ from swarm.net.security.keys import Credentials, KeyContext, MeshKeys
 from swarm.net.server import Server
 from swarm.net.session import Sessions
 from swarm.net.sockets import open_sockets
+from swarm.net.streams import bulk
 from swarm.net.streams.rates import Rates
 from swarm.net.transfer.object_server import ObjectServer
 from swarm.net.transfer.partial_downloads import Drafts
@@ -33,7 +34,8 @@ class OwnTime(trio.abc.Clock):
     """A clock that stands still while others have the processor, for deadlines of tenths of a second.
 
     All sides of a test that uses it are in this process. No more time passes than the loop wanted to wait: no
-    deadline comes before what would have happened until then.
+    deadline comes before what would have happened until then. Nor does any pass while a worker thread runs,
+    which may wait seconds for a busy disk.
     """
 
     def __init__(self) -> None:
@@ -50,8 +52,10 @@ class OwnTime(trio.abc.Clock):
         return self._now
 
     def deadline_to_sleep_time(self, deadline: float) -> float:
-        self._wanted_s = max(0.0, deadline - self.current_time())
-        return self._wanted_s
+        wanted_s = max(0.0, deadline - self.current_time())
+        limiters = trio.to_thread.current_default_thread_limiter(), bulk._threads
+        self._wanted_s = 0.0 if any(one.borrowed_tokens for one in limiters) else wanted_s
+        return wanted_s
 
 
 class Station:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import socket
+import time
 from functools import partial
 from pathlib import Path
 
@@ -112,6 +113,7 @@ def test_who_takes_what_is_put_slowly_has_not_stalled(
     monkeypatch.setattr(object_client, "STALL_TIMEOUT_S", 0.6)
     monkeypatch.setattr(bulk, "PATIENCE_S", 0.1)
     monkeypatch.setattr(dial, "keep_alive", make_buffer_small)
+    monkeypatch.setattr(os, "fsync", lambda _: time.sleep(0.7))  # a busy disk must not decide this test
 
     async def main() -> None:
         async with stations(tmp_path, 1) as (a,), ObjectClient(a.credentials) as client:

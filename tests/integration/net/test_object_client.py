@@ -17,7 +17,7 @@ from swarm.net.object_files import IncomingObject
 from swarm.net.transfer import object_client
 from swarm.net.transfer.object_client import ObjectClient
 from swarm.wire.facts import digest_of
-from tests.integration.net.mesh_sockets import stations
+from tests.integration.net.mesh_sockets import OwnTime, stations
 
 NAME: ObjectName = (bytes(range(JOB_ID_SIZE)), 3, 0)
 FILE = object_path(NAME)
@@ -73,7 +73,7 @@ async def _long_search(path: Path) -> None:
 
 def test_a_search_may_take_as_long_as_was_wished(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(object_client, "STALL_TIMEOUT_S", 0.3)
-    trio.run(_long_search, tmp_path)
+    trio.run(_long_search, tmp_path, clock=OwnTime())
 
 
 def test_nothing_is_left_of_an_object_whose_last_bytes_find_no_room(tmp_path: Path) -> None:

@@ -303,7 +303,7 @@ def test_one_address_of_a_name_that_does_not_work_hides_no_other(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("swarm.net.dial.DIAL_TIMEOUT_S", 1.0)
-    trio.run(_by_name, tmp_path, monkeypatch)
+    trio.run(_by_name, tmp_path, monkeypatch, clock=OwnTime())
 
 
 def test_the_end_of_a_host_is_noticed_on_macos(monkeypatch: pytest.MonkeyPatch) -> None:
