@@ -49,7 +49,7 @@ class Original(NamedTuple):
     def begins(self, path: Path) -> bool:
         """Return whether a file starts with the content of this version."""
         try:
-            if not path.is_file():
+            if (self.size and not self.digest) or not path.is_file():
                 return False
             with reading(path) as file:
                 return not self.size or digest_and_size(file, self.size) == (self.digest, self.size)

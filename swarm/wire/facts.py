@@ -1,10 +1,10 @@
 """Completions: the facts that attempts leave behind, and their layout on the wire.
 
 ``[task, attempt, node, inputs_digest, duration_s, outputs | nil, error | nil]`` with outputs a list of
-``[digest, size, encoding, data | nil]`` and error ``[kind, type, message, traceback, pickled, status]``, of
-which `status` is left out where it is empty. ``ended_at, slot`` may follow, and then ``fetch_began_s,
-fetch_ended_s``, and then ``evidence``. A fact is never changed and never fenced: anybody may report it at any
-time (docs/internals/protocol.md).
+``[digest, size, encoding, data | nil, unstarted]`` and error ``[kind, type, message, traceback, pickled,
+status]``, of which `unstarted` and `status` are left out where they are empty. ``ended_at, slot`` may follow,
+and then ``fetch_began_s, fetch_ended_s``, and then ``evidence``. A fact is never changed and never fenced:
+anybody may report it at any time (docs/internals/protocol.md).
 """
 
 from __future__ import annotations
@@ -32,22 +32,37 @@ NODE_LOST: Final = "NodeLost"
 
 @final
 class Output(Record):
-    """One output of a successful attempt; `data` is None when it stays in its maker's store."""
+    """One output of a successful attempt; `data` is None when it stays in its maker's store.
 
-    __slots__ = ("data", "digest", "encoding", "size")
+    Attributes:
+        unstarted: in the first output of a command or script, the programs that it could not start, and for
+            which no fallback ran. Here they last as long as the result does.
+    """
 
-    def __init__(self, digest: bytes, size: int, encoding: int, data: bytes | None) -> None:
+    __slots__ = ("data", "digest", "encoding", "size", "unstarted")
+
+    def __init__(
+        self, digest: bytes, size: int, encoding: int, data: bytes | None, unstarted: tuple[str, ...] = ()
+    ) -> None:
         self.digest: Final = digest
         self.size: Final = size
         self.encoding: Final = encoding
         self.data: Final = data
+        self.unstarted: Final = unstarted
+
+    def bare(self) -> Output:
+        """Return it without its bytes."""
+        return Output(self.digest, self.size, self.encoding, None, self.unstarted)
 
     def fields(self) -> tuple[object, ...]:
         return (self.digest, self.size, self.encoding, self.data)
 
     def to_wire(self) -> list[object]:
         """Return the layout described at the top of this module."""
-        return [self.digest, self.size, self.encoding, self.data]
+        row: list[object] = [self.digest, self.size, self.encoding, self.data]
+        if self.unstarted:
+            row.append(list(self.unstarted))
+        return row
 
 
 @final
@@ -231,7 +246,7 @@ def without_data(completion: Completion) -> Completion:
     """Return the same completion with none of its outputs' bytes."""
     if completion.outputs is None:
         return completion
-    bare = [Output(output.digest, output.size, output.encoding, None) for output in completion.outputs]
+    bare = [output.bare() for output in completion.outputs]
     return Completion(
         completion.task,
         completion.attempt,
@@ -322,4 +337,7 @@ def _output_untrusted(item: object) -> Output:
     data = body.take_any()
     if data is not None and (not isinstance(data, bytes) or len(data) != size):
         raise DecodeError("an output's data is missing or as long as its size")
+    if body.has_more():
+        names = [Body([name]).take_text() for name in body.take_list()]
+        return Output(digest, size, encoding, data, tuple(names))
     return Output(digest, size, encoding, data)

@@ -23,14 +23,17 @@ _EVENT: Final = struct.Struct("iIII")
 class FolderEvents:
     """Collects the events of folders below one root.
 
+    Args:
+        is_wanted: False watches nothing. Closing the descriptor costs more than a walk of a small tree.
+
     Attributes:
         descriptor: readable when there are events; -1 on a system without inotify.
         is_complete: whether all folders are watched; the system limits their number.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, is_wanted: bool = True) -> None:
         self.descriptor = -1
-        if sys.platform.startswith(("linux", "android")):
+        if is_wanted and sys.platform.startswith(("linux", "android")):
             self._library = ctypes.PyDLL(None)
             self._buffer = ctypes.create_string_buffer(_READ_BYTES.value)
             self.descriptor = self._library.inotify_init1(os.O_NONBLOCK | os.O_CLOEXEC)

@@ -12,11 +12,10 @@ import shutil
 import stat
 from collections.abc import Collection, Iterable, Iterator
 from pathlib import Path
-from typing import Final, TypeAlias, final
+from typing import TYPE_CHECKING, Final, TypeAlias, final
 
 from swarm.core.ids import DIGEST_SIZE
 from swarm.trees.originals import Original, digest_and_size
-from swarm.workspace.cache import ContentCache
 from swarm.workspace.errors import FileUnavailable
 from swarm.workspace.folder_orders import FolderOrders
 from swarm.workspace.inotify import FolderEvents
@@ -29,6 +28,9 @@ from swarm.workspace.manifest import (
     Entry,
     smallest_first,
 )
+
+if TYPE_CHECKING:
+    from swarm.workspace.cache import ContentCache
 
 Changes: TypeAlias = dict[str, os.stat_result | None]
 """What is at each name now, None for nothing; each folder comes before its content."""

@@ -33,6 +33,13 @@ def only_here(laptop, tmp_path_factory, monkeypatch):
     monkeypatch.setenv("PATH", f"{program.parent}:{os.environ['PATH']}")
 
 
+def missed_without_log(job):
+    with swarm.connect() as mesh:
+        without_log = mock.Mock(wraps=mesh)
+        without_log.call = lambda op, *more: [] if op == "logs" else mesh.call(op, *more)
+        return report_missed(without_log, list_results(mesh, job)[1])
+
+
 @pytest.mark.usefixtures("only_here")
 def test_a_map_that_did_without_a_program_of_the_client_fails_and_saves_its_results(laptop):
     write({"a": "1\n", "job.sh": "nowhere; readpage $1 2>/dev/null | tr 1 x > out"})
@@ -42,10 +49,7 @@ def test_a_map_that_did_without_a_program_of_the_client_fails_and_saves_its_resu
     assert (report["missed"], Path("r/a/out").read_text()) == (["readpage"], "")
     assert "start readpage" in laptop.run("results", report["job"], code=1)[1]
     laptop.run("results", report["job"], "--allow-missing")
-    with swarm.connect() as mesh:
-        without_log = mock.Mock(wraps=mesh)
-        without_log.call = lambda op, *more: [] if op == "logs" else mesh.call(op, *more)
-        assert report_missed(without_log, list_results(mesh, report["job"])[1]) == ["readpage"]
+    assert missed_without_log(report["job"]) == ["readpage"]
     assert "start readpage" in laptop.run("retry", "--update", report["job"], code=1)[1]
     write({"job.sh": "cat $1"})
     assert laptop.run("retry", "--update", report["job"])[0] == "1\n"
@@ -54,7 +58,9 @@ def test_a_map_that_did_without_a_program_of_the_client_fails_and_saves_its_resu
 @pytest.mark.usefixtures("only_here")
 def test_a_script_that_lacks_a_program_fails_and_loses_no_file(laptop):
     write({"a": "1", "job.py": "import os; os.system('readpage a > b'); os.remove('a')"})
-    assert "start readpage" in laptop.run("submit", "--save", ".", "--tree", "job.py", code=1)[1]
+    errors = laptop.run("submit", "--save", ".", "--tree", "job.py", code=1)[1]
+    assert "start readpage" in errors
+    assert missed_without_log(errors.partition("swarm: job ")[2].split()[0]) == ["readpage"]
     assert [one.read_text() for one in Path().glob("swarm-*/originals/a")] == ["1"]
 
 
@@ -83,3 +89,9 @@ def test_a_file_that_others_write_outside_is_not_blamed_on_the_task(laptop, tmp_
     assert ("swarm cp" in process.communicate(timeout=240)[1], process.returncode) == (False, 0)
     line = f"echo {{}} > {tmp_path}/own"
     assert "swarm cp" in laptop.run("map", "--range", "1-1", "--", "sh", "-c", line)[1]
+
+
+def test_a_pipeline_that_lacks_a_program_after_an_effect_fails_and_is_not_repeated(laptop, tmp_path):
+    line = f"nowhere | sh -c 'echo once >> {tmp_path}/log' | cat"
+    laptop.run("map", "--range", "1-1", "--", "sh", "-c", line, "{}", code=1)
+    assert (tmp_path / "log").read_text() == "once\n"

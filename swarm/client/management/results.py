@@ -102,7 +102,7 @@ class _JobResults:
 
     Attributes:
         is_updated: whether a `swarm retry --update` has chosen among them.
-        missed: the notes about missing programs that are stored with them, as rows of a log.
+        unstarted: a task and a program that it could not start, for each such pair.
     """
 
     def __init__(
@@ -115,12 +115,12 @@ class _JobResults:
         self._pages: list[
             tuple[Shrunk[list[tuple[int, int, str, str, str, int, int]]], list[bytes | None]]
         ] = []
-        self.missed: Final[list[dict[str, Any]]] = []
+        self.unstarted: Final[list[tuple[int, str]]] = []
         page: dict[str, Any] = {"job": identity, "next": 0}
         while "next" in page:
             page = dict(opened.call("results", {"job": page["job"], "first": page["next"]}, ASK_TIMEOUT_S))
             rows = page.pop("results")
-            self.missed.extend(page.pop("missed", ()))
+            self.unstarted.extend([(task, name) for task, name in page.pop("unstarted", ())])
             self._pages.append((Shrunk(list(map(_described, rows))), [row["data"] for row in rows]))
         self.answer: Final = page
         self._opened, self._order_of, self.is_updated = opened, order_of, False
@@ -169,9 +169,9 @@ class Listing:
     def __init__(self, jobs: list[_JobResults], printed: Result | None, why_cut: str = "") -> None:
         self._jobs, self.printed, self.why_cut = jobs, printed, why_cut
 
-    def missed(self, job: bytes) -> list[dict[str, Any]]:
-        """Return the notes about missing programs that are stored with the results of one of its jobs."""
-        return [row for one in self._jobs if one.answer["job"] == job for row in one.missed]
+    def unstarted(self, job: bytes) -> list[tuple[int, str]]:
+        """Return the tasks of one of its jobs with each program that they could not start."""
+        return [row for one in self._jobs if one.answer["job"] == job for row in one.unstarted]
 
     def jobs(self) -> list[tuple[bytes, tuple[str, ...]]]:
         """Return the id and the origins of the job, and of those before it up to the last update."""

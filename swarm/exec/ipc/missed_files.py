@@ -31,7 +31,6 @@ _RETELL_S: Final = 60.0
 _PATTERN_BYTES_MAX: Final = 48_000
 _TOLD_MAX: Final = 10_000
 _NOTE: Final = re.compile(rf'{MISSED}(\[".*"\]) on (.*?); if they are on your computer, (.*)', re.DOTALL)
-_UNSTARTED: Final = re.compile(rf'{MISSED}(\[".*"\]) on (.*); it tried to start these programs\n?')
 _MALFORMED: Final = (OSError, ValueError, TypeError, AttributeError, RecursionError)
 _DEPTH_MAX: Final = 3
 """Of the folders that ``**`` stands for: a home directory would take minutes to search."""
@@ -40,19 +39,6 @@ _DEPTH_MAX: Final = 3
 def missed_note(patterns: list[str], node: str, cure: str) -> str:
     """Return the note about glob patterns that match nothing on a node."""
     return f"{MISSED}{json.dumps(patterns)} on {node}; if they are on your computer, {cure}"
-
-
-def unstarted_note(programs: list[str], node: str) -> str:
-    """Return the note about programs that a task could not start."""
-    return f"{MISSED}{json.dumps(programs)} on {node}; it tried to start these programs"
-
-
-def unstarted_in(note: str) -> list[tuple[str, str]]:
-    """Return each program of such a note with the node; other notes have none."""
-    with contextlib.suppress(*_MALFORMED):
-        if found := _UNSTARTED.fullmatch(note):
-            return [(str(name), found[2]) for name in json.loads(found[1])]
-    return []
 
 
 @final

@@ -62,9 +62,8 @@ from swarm.exec.runtime.calls.program_slots import held_slot
 from swarm.exec.runtime.calls.work_folder import unpack_selection
 from swarm.exec.runtime.checkpointing import restore_file, watching
 from swarm.exec.runtime.cpu_share import CpuShare
-from swarm.exec.runtime.created_files import AsSent, CreatedFiles
 from swarm.exec.runtime.data import relocated
-from swarm.exec.runtime.data.files import InputFiles, inside, keep_place, making, wrong
+from swarm.exec.runtime.data.files import AsSent, InputFiles, inside, keep_place, making, wrong
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.python_path import path_with_own_python
@@ -80,7 +79,7 @@ from swarm.exec.runtime.unfinished import stopping
 from swarm.exec.runtime.unfinished.task_files import TaskFiles
 from swarm.exec.runtime.workspace.input_status import restore, statuses_in
 from swarm.exec.runtime.workspace.program_files import TreeFiles
-from swarm.exec.runtime.workspace.remaining_doubts import about_unstarted, doubts_for_archive, note_unstarted
+from swarm.exec.runtime.workspace.remaining_doubts import doubts_for_archive, with_unstarted
 from swarm.serialization.modules.package_versions import python_of_script
 from swarm.trees.changes import SELECTION_VARIABLE
 from swarm.wire.codec import unpack_untrusted
@@ -197,7 +196,7 @@ def run_program(
         outputs += [_record(run, folder, environment, len(outputs), writer)] if order.has_record else []
         if created is not None and order.created is not None and 0 <= order.created < output_count:
             outputs[order.created] = created.keep(order.created, label, writer, stream)
-        return outputs
+        return with_unstarted(outputs, run.trace)
 
 
 def _record(
@@ -209,8 +208,7 @@ def _record(
     record = record_of(
         run.trace, run.seen, folder, layout, writer.store.parent, os.get_exec_path(environment)
     )
-    # The log may lose this note. Here the leader finds it without unpacking the record.
-    return writer.keep(index, ENCODING_RAW, record.packed() + about_unstarted(run.trace).encode())
+    return writer.keep(index, ENCODING_RAW, record.packed())
 
 
 def _put_inputs(order: _ProgramOrder, inputs: list[TaskInput], folder: Path) -> InputFiles:
@@ -316,11 +314,10 @@ def _track_files(
         _tree[0].adopt()
     if words is None:
         return None
-    created = (
-        TreeFiles(_tree[0], scratch, words, is_compared)
-        if _tree
-        else CreatedFiles(scratch, words, as_sent, *_beside)
-    )
+    from swarm.exec.runtime.workspace.scratch_tree import ScratchTree  # executors of functions need none
+
+    tree = current_tree() or ScratchTree(scratch, as_sent, *_beside)
+    created = TreeFiles(tree, scratch, words, keeps_times=bool(_tree) and not is_compared)
     created.has_stayed_inside = lambda: last_trace[0].is_repeatable
     if not is_compared:
         created.doubts = lambda: doubts_for_archive(last_trace[0])
@@ -408,9 +405,10 @@ def run_script(
             run = _Run(label, argv, folder, environment, False, stdin, None, stream, tracer, inherited)
             run.files, run.home = created, scratch.parent
             run.finish(settle)
-        return [
+        files = (
             writer.keep(0, ENCODING_RAW, b"") if created is None else created.keep(0, label, writer, stream)
-        ]
+        )
+        return with_unstarted([files], run.trace)
 
 
 def _script_environment(order: dict[str, Any], job: str, home: Path) -> dict[str, str]:
@@ -677,18 +675,18 @@ class _Run:
             )
         if settle is not None:
             settle(self._used)
-        note_unstarted(self.trace)
 
     def _check_begun(self, status: int) -> None:
-        """Send a command on to another node if it has never begun, for lack of a program."""
+        """Fail a command that has never begun for lack of a program; it moves on unless it had an effect."""
         (argv, folder, variables), said = self._command, self._tail[2].decode(errors="replace")
         if self.trace.is_complete:
-            names = [name for name in unstarted(self.trace) if name in said and self.trace.is_repeatable]
+            names = [name for name in unstarted(self.trace) if name in said]
         else:
             names = reported_missing(said, status, folder, (variables or {}).get("PATH"))
         for name in names:
             if is_first_step(name, argv, folder, status):
-                raise AttemptFailed(not_found(name, said, status_text(127)))
+                may_move = self.trace.is_repeatable or not self.trace.is_complete
+                raise AttemptFailed(not_found(name, said, status_text(127), may_move))
 
     def _check_files(self) -> None:
         """Fail a program that has missed a file of its workspace; give its output the client's paths."""

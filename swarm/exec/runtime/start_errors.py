@@ -32,11 +32,11 @@ def is_shortage(error: OSError | ValueError) -> bool:
     return number in (errno.EAGAIN, errno.ENOMEM, errno.EMFILE, errno.ENFILE)
 
 
-def not_found(program: str, output: str = "", status: str = "") -> Failure:
-    """Return the failure with which a task moves on to a node that has its program."""
+def not_found(program: str, output: str = "", status: str = "", may_move: bool = True) -> Failure:
+    """Return the failure of a task that lacks its program, with which it `may_move` to a node that has it."""
     cure = "no shell splits a command, so write: sh -c 'COMMAND'" if " " in program else _CURE
     message = f"program {program!r} was not found on this node; {cure}"
-    return Failure(ERROR_TASK, PROGRAM_NOT_FOUND, message, output, b"", status)
+    return Failure(ERROR_TASK, PROGRAM_NOT_FOUND if may_move else "", message, output, b"", status)
 
 
 def reported_missing(errors: str, status: int, folder: Path, search_path: str | None) -> list[str]:
@@ -48,7 +48,10 @@ def reported_missing(errors: str, status: int, folder: Path, search_path: str | 
 
 
 def is_first_step(program: str, argv: list[str], folder: Path, status: int) -> bool:
-    """Return whether a command does nothing before or after a missing program, and so has never begun."""
+    """Return whether a command does nothing before or after a missing program, and so has never begun.
+
+    Only its text tells: not every command is traced, and a trace does not show a shell's builtins.
+    """
     if Path(argv[0]).name.endswith("sh") and argv[2:] and re.fullmatch(r"-[a-z]*c", argv[1]):
         line = _QUOTED.sub("?", argv[2].strip())
         is_one_step = not re.search(r"[;&\n`(]|\|\|", line.replace("&&", ""))

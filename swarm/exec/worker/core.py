@@ -299,7 +299,7 @@ class ExecCore:
                 and output.encoding != ENCODING_SNAPSHOT
             ):
                 self._effects.append(SpillObject((assignment.job, assignment.task, number), output.data))
-                stored[number] = Output(output.digest, output.size, output.encoding, None)
+                stored[number] = output.bare()
         return stored
 
     def on_task_failed(

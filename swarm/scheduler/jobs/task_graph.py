@@ -7,7 +7,7 @@ from typing import Final
 from swarm.core.ids import NodeId
 from swarm.scheduler.jobs.task_states import CANCELLED, DONE, FAILED, Task
 from swarm.scheduler.jobs.task_table import TaskTable
-from swarm.wire.facts import Completion, Failure, Output, digest_of_inputs
+from swarm.wire.facts import Completion, Failure, digest_of_inputs
 from swarm.wire.job_part import JobPart
 from swarm.wire.messages import ERROR_CANCELLED, ERROR_DEPENDENCY, ERROR_DEPENDENCY_CANCELLED, KIND_GROUP
 
@@ -96,7 +96,7 @@ def forget_bytes(task: Task) -> None:
     assert task.outputs is not None, "J4: a task that is done has outputs"
     task.holders = {}
     task.copies = {}
-    task.outputs = [Output(output.digest, output.size, output.encoding, None) for output in task.outputs]
+    task.outputs = [output.bare() for output in task.outputs]
 
 
 def missing_output(tasks: TaskTable, part: JobPart) -> str:

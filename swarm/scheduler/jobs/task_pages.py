@@ -194,9 +194,13 @@ def _outcome_of(task: Task) -> list[object]:
     ]
 
 
+def _output_of(row: Any) -> Output:
+    return Output(row[0], row[1], row[2], row[3], tuple(row[4]) if len(row) > 4 else ())
+
+
 def _restore_outcome(task: Task, fields: Any) -> None:
     outputs, failure, task.failed_on, run, tries, why = fields
-    task.outputs = None if outputs is None else [Output(row[0], row[1], row[2], row[3]) for row in outputs]
+    task.outputs = None if outputs is None else [_output_of(row) for row in outputs]
     if _is_in_part(task):
         task.outputs = [data_output_untrusted(task.spec.payload)]
     task.failure = None if failure is None else Failure(*failure)

@@ -269,7 +269,8 @@ def with_data(output: Output, number: int, facts: list[Completion]) -> Output:
     for completion in facts:
         for made in (completion.outputs or [])[number : number + 1]:
             if made.data is not None and made.digest == output.digest:
-                return made
+                # It may be of another attempt, which had other programs.
+                return Output(made.digest, made.size, made.encoding, made.data, output.unstarted)
     return output
 
 

@@ -12,9 +12,8 @@ from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, FAILED
 from swarm.scheduler.leader.paging import Cursor
 from swarm.scheduler.leader.subscriptions import completion_of
 from swarm.wire.codec import unpack_untrusted
-from swarm.wire.facts import Completion, Output, data_bytes, without_data
+from swarm.wire.facts import Completion, data_bytes, without_data
 from swarm.wire.job_part import TaskSpec, without_record
-from swarm.wire.live import MISSED
 from swarm.wire.messages import KIND_PROGRAM, KIND_SCRIPT
 
 ANSWER_BYTES_MAX: Final = 4 * 1024 * 1024
@@ -55,7 +54,7 @@ def results_of(
             answer["reused"] = job.meta["reused"]
     if isinstance(job.meta.get("origins"), list):
         answer["origins"] = job.meta["origins"]
-    page_bytes, missed = 0, list[object]()
+    page_bytes, unstarted = 0, list[object]()
     if isinstance(first, int):
         cursor.first = first
     indexes = cursor.select(job, _RESULTS)
@@ -65,10 +64,11 @@ def results_of(
         if isinstance(first, int) and page_bytes + cursor.used_bytes >= bytes_max:
             answer["next"] = task.index
             break
-        if note := _miss_in_record(task.spec, task.outputs or []):
-            missed.append({"task": task.index, "data": note})
-            answer["missed"] = missed
-            page_bytes += len(note)
+        if task.outputs:
+            for program in task.outputs[0].unstarted:
+                unstarted.append([task.index, program])
+                answer["unstarted"] = unstarted
+                page_bytes += len(program)
         roles = output_roles(task.spec)
         for number, output in enumerate(without_record(task.spec, task.outputs or [])):
             data = output.data if cursor.used_bytes + output.size <= bytes_max else None
@@ -89,12 +89,6 @@ def results_of(
                 }
             )
     return answer
-
-
-def _miss_in_record(spec: TaskSpec, outputs: list[Output]) -> bytes:
-    """Return the note about missing programs with which the record of a command ends, else b""."""
-    data = b"".join([one.data or b"" for one in outputs[len(without_record(spec, outputs)) :]])
-    return b"".join(data.partition(MISSED.encode())[1:])
 
 
 def outcomes_of(job: Job, cursor: Cursor, args: dict[str, object]) -> dict[str, object]:

@@ -68,25 +68,16 @@ def report_missed(
 def _unstarted(opened: Mesh, results: Listing, job: bytes, folder: str) -> set[tuple[str, str]]:
     """Return this computer's programs that the accepted runs of a job could not start, with their nodes."""
     from swarm.core.ids import short
-    from swarm.exec.ipc.missed_files import unstarted_in
     from swarm.workspace.tracing.builds import absent_here
 
-    rows = opened.call("logs", {"job": job, "missed": True, "last": 1}, ASK_TIMEOUT_S)
-    rows = [*rows, *results.missed(job)]  # the log of a large map loses its older rows
-    tries = [
-        (row["task"], *one) for row in rows for one in unstarted_in(row["data"].decode(errors="replace"))
-    ]
-    absent = absent_here({name for _, name, _ in tries}, folder)
+    tries = results.unstarted(job)
+    absent = absent_here({name for _, name in tries}, folder)
     if not (tries := [one for one in tries if one[1] not in absent]):
         return set()
     tasks = job_details(asker(opened), short(job))["tasks_detail"]
     counted = {own[0].task for own in results if own[0].job == job}  # a retry may have run others again
-    accepted = {row["task"]: row for row in tasks if row["task"] in counted}
-    return {
-        (name, node)
-        for task, name, node in tries
-        if task in accepted and (accepted[task]["node"] == node or accepted[task]["attempts"] == 1)
-    }
+    nodes = {row["task"]: row["node"] for row in tasks}
+    return {(name, nodes.get(task) or "a node") for task, name in tries if task in counted}
 
 
 def misses_of(

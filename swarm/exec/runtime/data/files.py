@@ -12,9 +12,9 @@ import errno
 import os
 import shutil
 import time
-from collections.abc import Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from pathlib import Path, PurePosixPath
-from typing import IO, Final
+from typing import IO, Final, TypeAlias
 
 from swarm.core.ids import DIGEST_ATTRIBUTE
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
@@ -27,6 +27,9 @@ from swarm.wire.messages import (
     ERROR_RESULT,
     ERROR_TASK,
 )
+
+AsSent: TypeAlias = Callable[[Collection[str]], Iterable[tuple[str, IO[bytes]]]]
+"""Opens files as a task got them, given the paths that matter."""
 
 _RUNNABLE: Final = (b"\x7fELF", b"\xcf\xfa\xed\xfe", b"\xca\xfe\xba\xbe")
 """First bytes of executable files besides ``#!``: ELF, and Mach-O of one or several machines."""

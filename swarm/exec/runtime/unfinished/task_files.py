@@ -22,7 +22,6 @@ from swarm.exec.ipc.node_requests import (
     take_snapshot_request,
 )
 from swarm.exec.ipc.wheels import wheel_file
-from swarm.exec.runtime.created_files import CreatedFiles
 from swarm.exec.runtime.data.task_data import OutputWriter
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.this_task import this_task
@@ -57,7 +56,7 @@ class TaskFiles:
         due_at: the `time.monotonic` of the next snapshot that nobody asks for.
     """
 
-    def __init__(self, created: CreatedFiles | TreeFiles, home: Path, store: Path) -> None:
+    def __init__(self, created: TreeFiles, home: Path, store: Path) -> None:
         self._created, self._home, self._store = created, home, store
         self.around_stop: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext
         self._packer: threading.Thread | None = None
@@ -94,7 +93,7 @@ class TaskFiles:
     def keep(
         self, index: int, label: str, writer: OutputWriter, stream: Callable[[int, bytes], None]
     ) -> Output:
-        """Do `CreatedFiles.keep` for a task that has succeeded, but may be stopped before it can say so."""
+        """Do `TreeFiles.keep` for a task that has succeeded, but may be stopped before it can say so."""
         output = self._created.keep(index, label, self._writer_for(writer), stream)
         if stopping.is_requested[0]:
             self.leave(output, writer.path_of(index), FAILED)

@@ -1,4 +1,4 @@
-"""The files of a program or script that runs in the tree of a workspace."""
+"""The files that a program or script has changed in its tree, as one directory output."""
 
 from __future__ import annotations
 
@@ -16,17 +16,23 @@ from swarm.wire.facts import Output
 from swarm.wire.messages import ENCODING_RAW
 
 if TYPE_CHECKING:
+    from swarm.exec.runtime.workspace.scratch_tree import ScratchTree
     from swarm.exec.runtime.workspace.task_tree import TaskTree
 
 
 @final
 class TreeFiles:
-    """Does for a tree what `CreatedFiles` does for a scratch folder, in which it gathers the files."""
+    """Made before a task with some arguments starts. Its files are gathered in `scratch`.
+
+    Attributes:
+        doubts: returns those for the result's archive, once the task has ended.
+        has_stayed_inside: likewise, whether its trace shows no effect outside its folders.
+    """
 
     def __init__(
-        self, tree: TaskTree, scratch: Path, arguments: Sequence[str], is_compared: bool = False
+        self, tree: TaskTree | ScratchTree, scratch: Path, arguments: Sequence[str], keeps_times: bool
     ) -> None:
-        self._since = None if is_compared else time.time()  # runs of a quorum must give equal bytes
+        self._since = time.time() if keeps_times else None
         self.doubts: Callable[[], dict[str, str]] = dict
         self.has_stayed_inside: Callable[[], bool] = bool
         self._tree, self._scratch = tree, scratch
@@ -40,7 +46,7 @@ class TreeFiles:
     def keep(
         self, index: int, label: str, writer: OutputWriter, stream: Callable[[int, bytes], None]
     ) -> Output:
-        """Return what the task has changed as output `index`; see `CreatedFiles.keep`."""
+        """Return what the task has changed as output `index`, empty for nothing; raises AttemptFailed."""
         warnings = self._outside.collect(self.has_stayed_inside())
         originals = self._tree.gather(self._scratch, warnings.append)
         for warning in warnings:

@@ -4,32 +4,24 @@ from __future__ import annotations
 
 import os
 
-from swarm.exec.ipc.missed_files import unstarted_note
 from swarm.exec.ipc.submitter import is_home
 from swarm.exec.ipc.variables import NODE_VARIABLE
-from swarm.exec.runtime import progress_reporting
+from swarm.exec.runtime.failures import sendable
+from swarm.wire.facts import Output
 from swarm.workspace.tracing.judge import MISSING, judge, unstarted
 from swarm.workspace.tracing.trace import Trace
 
 
-def note_unstarted(trace: Trace) -> None:
-    """Note the programs that a successful task has done without."""
-    if note := about_unstarted(trace):
-        progress_reporting.note(note)
-
-
-def about_unstarted(trace: Trace) -> str:
-    """Return that note, "" if there is none."""
-    return unstarted_note(names, _node()) if (names := unstarted(trace)) else ""
+def with_unstarted(outputs: list[Output], trace: Trace) -> list[Output]:
+    """Return the outputs of a task, of which the first names the programs that it has done without."""
+    names = tuple(map(sendable, unstarted(trace)))
+    return [Output(one.digest, one.size, one.encoding, one.data, names) for one in outputs[:1]] + outputs[1:]
 
 
 def doubts_for_archive(trace: Trace) -> dict[str, str]:
     """Return that argument of `swarm.trees.originals.pack_originals`. What happens at home is believed."""
     found: dict[str, str] = {}
+    node = os.environ.get(NODE_VARIABLE, "a node")
     for one in () if is_home() else judge(trace):
-        found.setdefault(one.subject if one.kind == MISSING else "", f"{one.text} on {_node()}")
+        found.setdefault(one.subject if one.kind == MISSING else "", f"{one.text} on {node}")
     return found
-
-
-def _node() -> str:
-    return os.environ.get(NODE_VARIABLE, "a node")

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from swarm.scheduler.jobs.task_pages import _outcome_of, _restore_outcome
 from swarm.scheduler.leader.paging import Cursor
+from swarm.scheduler.leader.resubmit import with_data
 from swarm.scheduler.leader.results import captured_stdout, results_of
 from swarm.scheduler.leader.subscriptions import details_of
 from swarm.wire.codec import pack
+from swarm.wire.facts import Output, completion_untrusted, without_data
 from swarm.wire.job_part import TaskSpec
+from swarm.wire.lent_calls import with_outputs
 from swarm.wire.messages import KIND_PROGRAM
 from tests.unit.scheduler.scheduler_builder import OPTIONS, JobBuilder, data, part, task
 
@@ -30,6 +34,19 @@ def test_rows_say_what_each_output_is():
     roles = [(row["role"], row["path"]) for row in answer["results"]]
     assert roles == [("stdout", ""), ("file", "out/a.gz"), ("created", ""), ("value", "")]
     assert (answer["retry_of"], answer["shift"]) == (b"earlier", 2)
+
+
+def test_unstarted_programs_stay_with_a_result_wherever_it_is_kept():
+    build = JobBuilder(part(program(), program()))
+    clean = build.success(1)
+    first, *others = clean.outputs
+    lacking = with_outputs(clean, [Output(*first.fields(), ("jq",)), *others])
+    build.finish(0)
+    build.accept(1, completion_untrusted(without_data(lacking).to_wire()))
+    _restore_outcome(build.task(1), _outcome_of(build.task(1)))
+    assert results_of(build.job, Cursor())["unstarted"] == [[1, "jq"]]
+    assert with_data(build.task(1).outputs[0], 0, [clean]).unstarted == ("jq",)
+    assert with_data(first.bare(), 0, [lacking]).unstarted == ()
 
 
 def test_pages_end_between_tasks():
