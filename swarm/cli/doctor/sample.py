@@ -8,6 +8,9 @@ import sys
 import zlib
 from pathlib import Path
 
+HELPERS = "helpers.txt"
+"""Lists the nodes whose calls have counted. A call cannot say where it ran: the check would refuse it."""
+
 
 def compute(number: int) -> tuple[int, float, int]:
     """Use integers, floats and text, and no file."""
@@ -41,6 +44,8 @@ def main(mode: str, folder: str) -> None:
     else:
         with multiprocessing.Pool() as pool:
             results += pool.map(convert, paths, 1) if mode == "files" else pool.map(compute, range(8), 1)
+        if summary := sys.modules.get("swarm.pools.summary"):
+            Path(HELPERS).write_text(" ".join(summary.account.nodes), encoding="utf-8")
     sys.stdout.writelines([f"{one!a}\n" for one in results])
 
 

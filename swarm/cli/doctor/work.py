@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import re
 import shutil
 import signal
 import subprocess
@@ -16,6 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, Final, NamedTuple, final
 
+from swarm.cli.doctor.sample import HELPERS
 from swarm.client.node_rows import why_too_old, why_unavailable
 from swarm.core.errors import ConfigError
 from swarm.exec.runtime.startup import with_startup
@@ -41,7 +41,6 @@ _INPUTS: Final = ("a.txt", "b c.txt", "d.txt", "e.txt", "f.txt", "g.txt")
 _NODES_AT_ONCE: Final = 4
 _STOP_S: Final = 10.0
 """An interrupted command has this long to cancel its job."""
-_HELPED: Final = re.compile(r"did \d+% of the work")
 
 
 class Trial(NamedTuple):
@@ -59,6 +58,7 @@ class _Run(NamedTuple):
     code: int | None
     errors: str
     results: dict[str, bytes]
+    is_helped: bool
 
     @property
     def last_lines(self) -> str:
@@ -143,7 +143,7 @@ class Trials:
             return FAILED, f"exit code {run.code}: {run.last_lines}"
         if difference := _difference(self._local[work].results, run.results):
             return WRONG, difference
-        if work.startswith("pool") and not _HELPED.search(run.errors):
+        if work.startswith("pool") and not run.is_helped:
             reason = run.errors.partition("\n")[0].removeprefix("swarm: ")
             return FAILED if can_trace or work == "pool" else UNSUPPORTED, reason
         return OK, ""
@@ -171,7 +171,8 @@ class Trials:
             output.seek(0)
             errors.seek(0)
             results["the output"] = output.read().replace(b"\r\n", b"\n")
-            return _Run(code, errors.read().decode(errors="replace"), results)
+            is_helped = bool(results.pop(repr(HELPERS), b""))
+            return _Run(code, errors.read().decode(errors="replace"), results, is_helped)
 
 
 def _prepare(top: Path) -> Path:
