@@ -1,9 +1,11 @@
 """Two computers are lent by the pasted line. The second forbids user namespaces, as Ubuntu does."""
 
+import errno
 import json
 import os
 import platform
 import shutil
+import socket
 import sys
 from pathlib import Path
 
@@ -47,6 +49,22 @@ THUMBS = """
         Path("out").mkdir(exist_ok=True)
         with multiprocessing.Pool() as pool:
             print(pool.map(shrink, sorted(Path(sys.argv[1]).iterdir()), 1))
+"""
+PROCESSES = """
+    import multiprocessing, os, subprocess, sys
+    from multiprocessing.shared_memory import ShareableList
+    def work(given):
+        queue, shared = given
+        queue.put(shared[0])
+    if __name__ == "__main__":
+        context, shared = multiprocessing.get_context("forkserver"), ShareableList([7])
+        with context.Manager() as manager, context.Pool(1) as pool:
+            pool.map(work, [(queue := manager.Queue(), shared)])
+            print(queue.get(), context.Value("i", 8).value, flush=True)
+        shared.shm.unlink()
+        subprocess.run(["bash", "-ec", "cat <(echo 9) - <<<10 >/dev/stdout; sleep 60 & kill $!"], check=True)
+        if sys.argv[1] == "0":
+            os.openpty()
 """
 
 
@@ -113,6 +131,28 @@ def test_the_three_commands_work_with_a_package_and_an_added_folder(house, numbe
         other.node.ask("resume")
     assert contents(thumbs) == contents(house.client.folder / "Pictures")
     assert is_untouched(board)
+
+
+@pytest.mark.parametrize("number", [0, 1])
+def test_the_processes_of_a_script_talk_to_each_other(house, number):
+    house.write("talk.py", PROCESSES)
+    output, _ = house.sh(f"swarm submit --tag node={house[number].name} talk.py {number}")
+    assert output == "7 8\n9\n10\n"
+
+
+@pytest.mark.parametrize("number", [0, 1])
+def test_the_owners_socket_is_closed_even_in_a_folder_that_tasks_write(house, number):
+    path = house[number].node.home.root / "folders/s"
+    path.parent.mkdir(exist_ok=True)
+    source = f"from socket import *; socket(AF_UNIX).connect('{path}')"
+    with socket.socket(socket.AF_UNIX) as serving:
+        serving.bind(str(path))
+        serving.listen()
+        path.chmod(0o777)
+        output, _ = house.sh(f'! swarm run --on {house[number].name} -- python3 -c "{source}" 2>&1')
+    path.unlink()
+    code = errno.EACCES if landlock.version() >= landlock.GUARDS_SOCKETS else errno.EAFNOSUPPORT
+    assert f"[Errno {code}]" in output
 
 
 def test_temporary_folders_are_private(house):

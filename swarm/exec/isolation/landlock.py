@@ -30,11 +30,16 @@ _READ_FILE: Final = 1 << 2
 _READ_DIR: Final = 1 << 3
 _TRUNCATE: Final = 1 << 14
 _IOCTL_DEVICE: Final = 1 << 15
+_RESOLVE_UNIX: Final = 1 << 16
+"""Reach a socket, by its path, that a process outside has made. It is granted nowhere."""
+
+GUARDS_SOCKETS: Final = 9
+"""From this version on (Linux 7.1), a restricted process reaches no Unix socket that was made outside."""
 
 READ: Final = _EXECUTE | _READ_FILE | _READ_DIR
 """Read, list, and run what is there."""
 WRITE: Final = (1 << 16) - 1
-"""Everything."""
+"""Everything that can be done with files."""
 _FOR_FILES: Final = _EXECUTE | _WRITE_FILE | _READ_FILE | _TRUNCATE | _IOCTL_DEVICE
 
 _SCOPES: Final = 0b11
@@ -93,7 +98,8 @@ def restrict(grants: Iterable[tuple[Path, int]], is_scoped: bool = True) -> None
 
 def _handled(known: int) -> int:
     """Return the kinds of access that this version of the interface knows."""
-    return (1 << (13 if known < 2 else 14 if known < 3 else 15 if known < 5 else 16)) - 1
+    of_files = (1 << (13 if known < 2 else 14 if known < 3 else 15 if known < 5 else 16)) - 1
+    return of_files | (_RESOLVE_UNIX if known >= GUARDS_SOCKETS else 0)
 
 
 def _grant(ruleset: int, place: Path, access: int) -> None:

@@ -11,6 +11,7 @@ only the standard library.
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import os
 import subprocess
@@ -78,6 +79,7 @@ def restrict(
     for name, number in _DEVICE_LINKS.items():
         if not os.path.lexists(link := _mirror(stage, Path("/dev")) / name):
             link.symlink_to(f"/proc/self/fd{number}")
+    _add_terminals(stage)
     for cover in covers:
         _make_read_only(cover, 0)
     os.chdir(stage)
@@ -98,6 +100,14 @@ def _unshare() -> None:
         ("gid_map", f"{group} {group} 1"),
     ):
         Path("/proc/self", name).write_bytes(text.encode())
+
+
+def _add_terminals(stage: Path) -> None:
+    """Let programs make pseudo-terminals, in a file system that has none of the user's."""
+    with contextlib.suppress(OSError):  # most work needs none
+        terminals = _mirror(stage, Path("/dev/pts"))
+        _call("mount", b"devpts", os.fsencode(terminals), b"devpts", 0, b"newinstance,ptmxmode=666")
+        terminals.with_name("ptmx").symlink_to("pts/ptmx")
 
 
 def _cover(folder: Path, options: bytes = b"mode=%o" % _PASS_ONLY) -> Path:

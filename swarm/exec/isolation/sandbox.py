@@ -147,7 +147,9 @@ def isolate(store: Path, home: Path, private: str, shown: str, is_lent: bool, ha
     os.environ["HOME"] = str(home)
     os.environ[SANDBOX_VARIABLE] = "isolated"
     os.environ.setdefault("PYTHONUSERBASE", site.getuserbase())
-    _do_without_unix_sockets()
+    has_sockets = landlock.version() >= landlock.GUARDS_SOCKETS
+    if not (has_sockets and _fits_sockets(home / TEMPORARY)):
+        _do_without_unix_sockets()
     if landlock.version() and not has_namespaces:
         landlock.restrict(grants(store, home, private, shown, readable))
     else:
@@ -156,15 +158,20 @@ def isolate(store: Path, home: Path, private: str, shown: str, is_lent: bool, ha
         namespaces.restrict(home / TEMPORARY, readable, private, own, fresh)
         if landlock.version() >= _LANDLOCK_GUARDS_SIGNALS:
             landlock.restrict([(Path("/"), landlock.WRITE)])
-    seccomp.forbid_unix_sockets()
+    if not has_sockets:
+        seccomp.forbid_unix_sockets()
 
 
 def _do_without_unix_sockets() -> None:
-    """Have `multiprocessing` use other means where it has some: for managers, and for its fork server."""
-    from multiprocessing import connection, context  # here: they load much that other nodes do not need
+    """Have `multiprocessing` use other means, in this Python and in those that it starts."""
+    from swarm.exec.isolation.no_unix_sockets.sitecustomize import FOLDER, install  # few nodes need it
 
-    vars(connection)["default_family"] = "AF_INET"
-    context.ForkServerContext.Process = context.SpawnProcess  # type: ignore[assignment]  # a class in place of another
+    install()
+    os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, [FOLDER, os.environ.get("PYTHONPATH")]))
+
+
+def _fits_sockets(folder: Path) -> bool:
+    return len(os.fsencode(folder)) <= _TEMPORARY_LENGTH_MAX
 
 
 def keep_temporary_files(home: Path) -> None:
@@ -172,7 +179,7 @@ def keep_temporary_files(home: Path) -> None:
 
     Only where the path is short enough: otherwise they stay where the machine has them.
     """
-    if len(os.fsencode(home / TEMPORARY)) <= _TEMPORARY_LENGTH_MAX:
+    if _fits_sockets(home / TEMPORARY):
         _enter_temporary(home / TEMPORARY)
 
 

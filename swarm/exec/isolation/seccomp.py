@@ -1,9 +1,9 @@
 """Seccomp: a process gives up, for itself and all it will start, talking to programs by Unix sockets.
 
-Landlock hides files, and not the sockets among them: a session bus, an agent with keys, the user's systemd
-would do for a task what they do for the user. The kernel cannot tell a filter to which socket a process wants
-to connect, so no Unix socket can be made at all, except pairs that are connected with each other for good:
-those are what `asyncio`, `trio`, `subprocess` and the pipes of `multiprocessing` use.
+Before Linux 7.1, Landlock hides files, and not the sockets among them: a session bus, an agent with keys, the
+user's systemd would do for a task what they do for the user. The kernel cannot tell a filter to which socket
+a process wants to connect, so no Unix socket can be made at all, except pairs that are connected with each
+other for good: those are what `asyncio`, `trio`, `subprocess` and the pipes of `multiprocessing` use.
 
 Source: seccomp(2), and the kernel's `Documentation/userspace-api/seccomp_filter.rst`; for the numbers of
 system calls `arch/*/syscall*.tbl` and `include/uapi/asm-generic/unistd.h`. They go by the machine for which

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-import contextlib
+import errno
+import itertools
 import os
 import signal
 import socket
@@ -85,33 +86,54 @@ def test_what_is_private_is_hidden(tmp_path: Path, means: str) -> None:
         os.close(descriptor)
 
 
-def test_no_program_that_serves_the_user_is_reached(tmp_path: Path) -> None:
+def test_no_program_that_serves_the_user_is_reached(tmp_path: Path, means: str) -> None:
     """A session bus, an agent with keys or Docker would do for a task what they do for the user."""
+    has_sockets = means == "landlock" and landlock.version() >= landlock.GUARDS_SOCKETS
 
-    def call(name: str) -> str:
+    def send(name: str, kind: int, is_own: bool = False) -> int | None:
         import socket
 
         try:
-            socket.socket(socket.AF_UNIX).connect(name)
+            with socket.socket(socket.AF_UNIX, kind) as own, socket.socket(socket.AF_UNIX, kind) as link:
+                if is_own:
+                    own.bind(name)
+                    own.listen()
+                link.sendto(b"x", name) if kind == socket.SOCK_DGRAM else link.connect(name)
         except OSError as error:
-            return str(error.strerror)
-        return "reached"
-
-    names = [str(tmp_path / "socket"), f"\0{tmp_path}"]
-    source = f"import socket; socket.socket(socket.AF_UNIX).connect({names[0]!r})"
+            return error.errno
+        return 0
 
     async def test(h: Harness) -> None:
-        for name in names:
-            assert await h.value(h.call(call, name)) == "Address family not supported by protocol"
-        failure = await h.failure(h.program([sys.executable, "-c", source]))
-        assert "Address family not supported by protocol" in str(failure)
+        with tempfile.TemporaryDirectory(dir="/dev/shm") as writable:
+            places = {tmp_path: errno.EACCES, writable: errno.EACCES, f"\0{writable}": errno.EPERM}
+            for place, kind in itertools.product(places, (socket.SOCK_STREAM, socket.SOCK_DGRAM)):
+                with socket.socket(socket.AF_UNIX, kind) as serving:
+                    serving.bind(name := f"{place}/{kind:d}")
+                    if kind == socket.SOCK_STREAM:
+                        serving.listen()
+                    assert send(name, kind) == 0
+                    code = places[place] if has_sockets else errno.EAFNOSUPPORT
+                    assert await h.value(h.call(send, name, kind)) == code
+                    source = f"from socket import *; socket(AF_UNIX, {kind:d}).connect({name!r})"
+                    failure = await h.failure(h.program([sys.executable, "-c", source]))
+                    assert f"[Errno {code}]" in str(failure)
+            for name in ("own", f"\0{writable}/own"):
+                code = await h.value(h.call(send, name, socket.SOCK_STREAM, True))
+                assert code == (0 if has_sockets else errno.EAFNOSUPPORT)
 
-    with contextlib.ExitStack() as opened:
-        for name in names:
-            serving = opened.enter_context(socket.socket(socket.AF_UNIX))
-            serving.bind(name)
-            serving.listen()
-        run_with_pool(tmp_path, test, limits=Limits(sandbox=ISOLATED))
+    run_with_pool(tmp_path, test, limits=Limits(sandbox=ISOLATED))
+
+
+def test_a_program_has_a_fork_server_and_a_manager_however_long_its_paths_are(tmp_path: Path) -> None:
+    source = (
+        "import multiprocessing as m\nwith m.get_context('forkserver').Manager() as m: print(m.list([3]))"
+    )
+
+    async def test(h: Harness) -> None:
+        assert await h.value(h.program([sys.executable, "-c", source])) == b"[3]\n"
+
+    (home := tmp_path / ("long" * 20)).mkdir()
+    run_with_pool(home, test, limits=Limits(sandbox=ISOLATED))
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,1 @@
+"""A folder for `PYTHONPATH`, whose `sitecustomize` lets `multiprocessing` do without Unix sockets."""
