@@ -70,4 +70,4 @@ def secrets_line(names: Iterable[str], is_ahead: bool = True) -> str:
     why = "hidden, private or a link out of the folder"
     if is_ahead:
         return f"also sending {shown} ({why}), as the folder goes whole"
-    return f"a task that opens {shown} ({why}) gets it, as the folder is added whole"
+    return f"a task that opens {shown} ({why}) gets it, as does a node that cannot trace"

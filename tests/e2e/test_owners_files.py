@@ -113,6 +113,20 @@ def test_what_leaves_the_tree_has_its_content_and_new_files_have_the_clients_mod
     assert (tree(apart), Path("new").stat().st_mode & 0o777) == ({"a.jpg": "mine", "deep/b": "moved"}, 0o640)
 
 
+@OTHER_PATH
+def test_the_files_of_functions_have_the_clients_mode(laptop):
+    source = """
+import os, swarm
+os.umask(0o027)
+with swarm.connect(workspace=True) as mesh:
+    for name in "abc":
+        mesh.submit(lambda name: (open(name, "w").close(), os.umask(0)), name).result()
+"""
+    write({"job.py": source})
+    laptop.run("python", "job.py")
+    assert [Path(name).stat().st_mode & 0o777 for name in "abc"] == [0o640] * 3
+
+
 @pytest.mark.parametrize("folder", ["Thumbs", ".cache/app"])
 @SAME_PATH
 def test_a_folder_that_is_cleared_has_to_be_added(laptop, folder):
@@ -124,8 +138,11 @@ def test_a_folder_that_is_cleared_has_to_be_added(laptop, folder):
 
 @SAME_PATH
 def test_settings_and_programs_fail_by_name(laptop):
-    write({"../.config/app/a": "mine"})
-    assert ".config/app/a" in submit(laptop, "cd; cat .config/app/a 2>&- || true", code=1)[1]
+    write({"../.config/app/a": "mine", "../.gitconfig": "[user]\nname = Ada\n"})
+    line = "git config user.name || true; cd; cat .config/app/a 2>&- || true"
+    advice = advice_in(submit(laptop, line, code=1)[1])
+    assert advice[1::2] == [str(Path.home() / name) for name in (".config/app/a", ".gitconfig")]
+    assert submit(laptop, line, *advice)[0] == "Ada\nmine"
     assert ".local/bin" in submit(laptop, "cd; echo > .local/bin/tool", code=1)[1]
 
 

@@ -54,6 +54,7 @@ from swarm.exec.ipc.environment import (
     entered_folder,
     is_locked,
 )
+from swarm.exec.ipc.submitter import umask_variables
 from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.packages import catalog
 from swarm.serialization.folders.archives import packed_files
@@ -257,7 +258,10 @@ def with_live_workspace(environment: Mapping[str, Any] | None, more: object) -> 
     workspace.send_ahead([file for file in files if file.endswith(".py") and "-packages" not in file])
     for line in workspace.report():
         say(f"swarm: {line}\n")
-    return workspace.environment(dict(environment or {}))
+    given = dict(environment or {})
+    if isinstance(variables := given.get("env_vars") or {}, Mapping):  # else packing names the fault
+        given["env_vars"] = {**umask_variables(), **variables}
+    return workspace.environment(given)
 
 
 @contextlib.contextmanager

@@ -51,6 +51,8 @@ class Submitter(NamedTuple):
 
 
 _entered: Final = [Submitter([], {}, None)]
+task_umask: Final = [0o077]
+"""In an executor: the umask with which each function begins."""
 
 
 def this_shell(home: list[str]) -> Submitter:
@@ -62,22 +64,43 @@ def this_shell(home: list[str]) -> Submitter:
         if b"\0LC_CTYPE=" not in b"\0" + Path("/proc/self/environ").read_bytes():
             variables.pop("LC_CTYPE", None)
     paths = {name: os.environ[name] for name in _SEARCH_PATHS if home and os.environ.get(name)}
-    os.umask(umask := os.umask(0o077))  # it is read by setting it
-    return Submitter(sorted(home), paths, variables, umask=umask)
+    return Submitter(sorted(home), paths, variables, umask=own_umask())
+
+
+def own_umask() -> int:
+    """Ask Linux first: elsewhere it is read by setting it, which other threads may notice."""
+    with contextlib.suppress(OSError, IndexError):
+        return int(Path("/proc/self/status").read_bytes().partition(b"\nUmask:")[2].split()[0], 8)
+    os.umask(umask := os.umask(0o077))
+    return umask
+
+
+def umask_variables() -> dict[str, str]:
+    """On the client: return those that give tasks its umask. A task passes on the rest of its submitter."""
+    if sys.platform == "win32":
+        return {}
+    return (
+        _parsed(os.environ.get(SUBMITTER_VARIABLE, "[[], {}, null]"))._replace(umask=own_umask()).variables()
+    )
+
+
+def _parsed(text: str) -> Submitter:
+    import json  # most executors need none
+
+    return Submitter(*json.loads(text)[: len(Submitter._fields)])
 
 
 def enter_submitter(variables: dict[str, str]) -> None:
     """In an executor: take the submitter's settings that suit this node, given an environment's variables."""
     if SUBMITTER_VARIABLE not in variables:
         return
-    import json  # likewise
-
-    _entered[0] = given = Submitter(*json.loads(variables[SUBMITTER_VARIABLE])[: len(Submitter._fields)])
+    _entered[0] = given = _parsed(variables[SUBMITTER_VARIABLE])
     for name, value in given.search_paths.items() if is_home() else ():
         folders = os.pathsep.join(filter(None, [value, os.environ.get(name)])).split(os.pathsep)
         os.environ[name] = os.pathsep.join(dict.fromkeys(folders))
     if given.umask is not None:
-        os.umask(given.umask & 0o077)  # the executor has to read its own files
+        task_umask[0] = given.umask & 0o077  # the executor has to read its own files
+        os.umask(task_umask[0])
     if given.locale is not None:
         _enter_locale(given.locale)
 

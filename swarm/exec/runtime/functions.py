@@ -20,6 +20,7 @@ from typing import Any, Final, NoReturn
 
 from swarm.core.errors import SerializationError
 from swarm.exec.ipc.file_identity import describe
+from swarm.exec.ipc.submitter import own_umask, task_umask
 from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.runtime.calls import child_processes
 from swarm.exec.runtime.calls.function_cache import FunctionCache, LoadedFunction
@@ -82,8 +83,7 @@ class PythonRunner:
         self._log_levels: dict[str, int] | None = None
         self._is_forked = self._is_with_caller = False
         os.register_at_fork(after_in_child=self._on_forked)
-        self._mask = os.umask(0o077)  # it is read by setting it
-        os.umask(self._mask)
+        task_umask[0] = own_umask()
         self._watched: WatchedPaths | None = None
         self._lookups = Lookups(store.parent)
         code_observers[:] = [self._lookups.note_code]
@@ -211,7 +211,7 @@ class PythonRunner:
         finally:
             if signal.setitimer(signal.ITIMER_REAL, 0.0)[0] > 0.0:  # it would ring in a later task
                 signal.signal(signal.SIGALRM, signal.SIG_DFL)
-            os.umask(self._mask)
+            os.umask(task_umask[0])
         if self._is_forked or self._lookups.is_active:
             self._after_call((loaded.call, args, kwargs))
         del args, kwargs
