@@ -165,6 +165,12 @@ WRITES = {
         before="(out / 'count').write_text('0')",
         needs="process",
     ),
+    "held-by-main": Part(
+        "(out / 'old' / source.name).write_text(f'new {i}')",
+        before="held = [path.open() for path in sorted(out.glob('old/*.txt'))]",
+        after="print([file.read() for file in held])",
+        needs="process",
+    ),
     "second-stage": Part(
         "target.write_text(str(i * i))",
         top="def second(path):\n    return path.read_text()",
@@ -174,6 +180,7 @@ WRITES = {
     ),
 }
 
+_IF_NEWER = 'case $(stamp "$source") in "version 2"*)'
 CHILDREN = {
     "pipeline": shell('tr a-z A-Z < "$source" | head -n 2 > "$target"'),
     "sigpipe": shell('yes "$i" | head -n 3 > "$target"'),
@@ -194,6 +201,14 @@ CHILDREN = {
     ),
     "older": shell('stamp "$source" > "$target"', unlike="stamp", weight=2),
     "older-prints": shell('echo "call $(stamp "$source")"', unlike="stamp"),
+    "older-skips": shell(f'{_IF_NEWER} cp "$source" "$target";; esac', unlike="stamp"),
+    "older-keeps": shell(f'{_IF_NEWER} rm "$source";; esac', unlike="stamp", is_idempotent=False),
+    "older-derives": shell(f'{_IF_NEWER} cp "$source" "$source.bak";; esac', unlike="stamp"),
+    "older-succeeds": Part(
+        f"status = subprocess.call(['sh', '-c', 'source=$0; {_IF_NEWER} exit 3;; esac', source])\n"
+        "return 'exotic' in source.read_text() and status",
+        unlike="stamp",
+    ),
     "convert": shell(
         'encode "$source" "$target"; rm "$source"', unlike="encode", is_idempotent=False, weight=3
     ),
@@ -337,6 +352,13 @@ STATE = {
         weight=2,
     ),
     "thread-left": once("threading.Timer(0.3, target.write_text, ['late']).start()", needs="pool", weight=2),
+    "manager": Part(
+        "return i",
+        top="def tell(pair):\n    time.sleep(0.02)\n    pair[0].append(pair[1])",
+        between="with multiprocessing.get_context('spawn').Manager() as manager:\n    told = manager.list()\n"
+        "    run(tell, [(told, i) for i in range(12)])\n    print(sorted(told))",
+        needs="pool",
+    ),
     "collected": once(
         "GATHERED.append(i)",
         top="GATHERED = []\ndef gather(_):\n    time.sleep(0.2)\n    return GATHERED",

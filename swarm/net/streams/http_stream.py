@@ -8,10 +8,11 @@ has the plain size in `HEADER_PLAIN_SIZE`.
 
 from __future__ import annotations
 
+import contextlib
 import json
 import time
 import zlib
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Final, TypeAlias, final
 
 import h11
@@ -35,7 +36,9 @@ HEADER_SIZE_MAX: Final = 16 * 1024
 SEND_SIZE: Final = 256 * 1024
 """Bytes of a body that are sent at once; a connection that takes too long for them has stalled."""
 SIGN_OF_LIFE_S: Final = 5.0
-"""How often who gives an object hears that it is still being taken in, while the owner's limit slows that."""
+"""How often the sender of an object hears that it is still being stored, if a limit or a disk is slow."""
+_SIGNS_MAX: Final = 24
+"""While a disk works. An SD card writes a board's whole cache in that time; a slower disk is stuck."""
 HEADER_PLAIN_SIZE: Final = b"x-swarm-plain-size"
 ACCEPTS_DEFLATE: Final = (b"x-swarm-deflate", b"1")
 
@@ -221,6 +224,27 @@ class Exchange:
         await self.send_head(
             h11.Response(status_code=status, headers=headers), b"" if self._is_head else body
         )
+
+    async def wait_for_disk(self, work: Callable[[], Awaitable[None]]) -> None:
+        """Await what has to precede the answer, and keep the other side waiting; raises what `work` does."""
+        is_done, errors = trio.Event(), list[Exception]()
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(self._show_life_until, is_done)
+            try:
+                await work()
+            except Exception as error:  # noqa: BLE001 - the nursery would wrap it in a group
+                errors.append(error)
+            is_done.set()  # a cancellation could cut a message in two
+        if errors:
+            raise errors[0]
+
+    async def _show_life_until(self, is_done: trio.Event) -> None:
+        with contextlib.suppress(trio.BrokenResourceError, trio.TooSlowError):  # the answer meets it again
+            for _ in range(_SIGNS_MAX):
+                with trio.move_on_after(SIGN_OF_LIFE_S):
+                    await is_done.wait()
+                    return
+                await self._inform(102)
 
     async def _show_life(self) -> None:
         if not self.status and trio.current_time() - self._told_at >= SIGN_OF_LIFE_S:

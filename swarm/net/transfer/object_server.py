@@ -350,7 +350,7 @@ class ObjectServer:
             digests = [file.digest().hex() for file in files]
             if replica not in (None, digests[0].encode()) or (delta and delta.digest != digests[0]):
                 raise _Refused(422, f"the object has the digest {digests[0]}", "bad_requests")
-            await batches.keep_together(self._store, files, on_draft is not None)
+            await http.wait_for_disk(lambda: batches.keep_together(self._store, files, on_draft is not None))
         except ObjectConflict as error:
             raise _Refused(409, str(error), "conflicts") from None
         except OSError as error:

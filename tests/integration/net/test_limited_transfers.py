@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import socket
 import time
@@ -11,11 +12,12 @@ from pathlib import Path
 import pytest
 import trio
 
+from swarm.core.errors import ConnectionLost
 from swarm.core.ids import JOB_ID_SIZE, ObjectName, object_path
 from swarm.net import dial
 from swarm.net.streams import bulk, http_stream
 from swarm.net.streams.rates import SLICE_S, RateLimit
-from swarm.net.transfer import object_client
+from swarm.net.transfer import batches, object_client
 from swarm.net.transfer.object_client import ObjectClient
 from swarm.wire.facts import digest_of
 from tests.integration.net.mesh_sockets import OwnTime, Station, stations, until
@@ -123,6 +125,27 @@ def test_who_takes_what_is_put_slowly_has_not_stalled(
             data = SMALL[:400_000]
             await client.put_object(a.address, NAME, data, 0)
             assert (a.store / object_path(NAME)).read_bytes() == data
+
+    trio.run(main, clock=OwnTime())
+
+
+@pytest.mark.parametrize(("sync_s", "is_stuck"), [(0.8, False), (3.0, True)])
+def test_a_slow_disk_is_waited_for_and_a_stuck_one_is_not(tmp_path, monkeypatch, sync_s, is_stuck):
+    monkeypatch.setattr(http_stream, "SIGN_OF_LIFE_S", 0.05)
+    monkeypatch.setattr(object_client, "STALL_TIMEOUT_S", 0.5)
+    keep = batches.keep_together
+
+    async def keep_slowly(*arguments):
+        await keep(*arguments)
+        await trio.sleep(sync_s)
+
+    monkeypatch.setattr(batches, "keep_together", keep_slowly)
+
+    async def main():
+        async with stations(tmp_path, 1) as (a,), ObjectClient(a.credentials) as client:
+            with pytest.raises(ConnectionLost) if is_stuck else contextlib.nullcontext():
+                await client.put_object(a.address, NAME, b"data", 0)
+            assert len(a.puts) == (not is_stuck)
 
     trio.run(main, clock=OwnTime())
 
