@@ -351,6 +351,9 @@ STATE = {
         needs="pool",
         weight=2,
     ),
+    "left-open": once(
+        "KEPT.append(target.open('w'))\nKEPT[-1].write('buffered')", top="KEPT = []", needs="pool"
+    ),
     "thread-left": once("threading.Timer(0.3, target.write_text, ['late']).start()", needs="pool", weight=2),
     "manager": Part(
         "return i",

@@ -14,7 +14,7 @@ pytestmark = needs_household()
 
 SEEDS = range(100, 112)
 SHRUNK = (
-    "python/map convert:project:rare",
+    "python/imap convert",
     "python/imap older-prints log-on-demand",
     "python/sized initializer-clears",
     "python/executor/forkserver worker-name move:ignored",
@@ -22,6 +22,7 @@ SHRUNK = (
     "python/imap_unordered/forkserver collected",
     "python/map remove-old:cache",
     "map/each missing older convert:project:rare",
+    "map/each convert pipeline",
     "map/each activated sort",
     "map-boards/each hard-link:beside cp:beside",
     "submit/loop same-time keep-time clear-first",
