@@ -78,6 +78,10 @@ mount -t proc proc /proc
 mount -t sysfs sys /sys
 mount -t devtmpfs dev /dev
 mkdir /dev/pts /dev/shm
+ln -s /proc/self/fd /dev/fd
+ln -s /proc/self/fd/0 /dev/stdin
+ln -s /proc/self/fd/1 /dev/stdout
+ln -s /proc/self/fd/2 /dev/stderr
 mount -t devpts pts /dev/pts
 mount -t tmpfs shm /dev/shm
 mount -t cgroup2 cgroup /sys/fs/cgroup
@@ -243,7 +247,7 @@ def _compile(root: Path, version: str) -> bool:
 
 
 def _configure(root: Path, recipe: Recipe) -> None:
-    for folder in ("dev", "proc", "sys", "run", "tmp", "etc/swarm", _HOME):
+    for folder in ("dev", "proc", "sys", "run", "tmp", "var/tmp", "etc/swarm", _HOME):
         (root / folder).mkdir(parents=True, exist_ok=True)
     files = {
         **_FILES,
@@ -256,7 +260,7 @@ def _configure(root: Path, recipe: Recipe) -> None:
     for name, text in files.items():
         (root / name).write_text(text, encoding="utf-8")
         (root / name).chmod(0o755 if text.startswith("#!") else 0o644)
-    for name, mode in (("etc/swarm/invitation", 0o600), (_HOME, 0o700), ("tmp", 0o1777)):
+    for name, mode in (("etc/swarm/invitation", 0o600), (_HOME, 0o700), ("tmp", 0o1777), ("var/tmp", 0o1777)):
         (root / name).chmod(mode)
 
 

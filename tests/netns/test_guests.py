@@ -101,6 +101,13 @@ signal.pause()
 SCHEDULED = "open('runs.txt', 'a').write(open('/proc/sys/kernel/random/boot_id').read())"
 BOARD = 'resource = ["gpio:2..27"]\npreset = "wan"\n'  # an emulated board stalls for seconds
 LED = "from gpiozero import LED; led = LED(17); led.on(); print(led.is_lit); led.off(); print(led.is_lit)"
+MONITOR = """#!/bin/sh
+sleep 20; echo seconds up and idle: $(cat /proc/uptime)
+cat /proc/[0-9]*/stat | awk '$14+$15 > 100 {printf "%s%s %d+%d s, ", $1, $2, $14/100, $15/100}'; echo
+"""
+"""Shows on a board's console who has used the processor, so that slow work differs from stuck work."""
+CHEAP_TO_EMULATE = "mitigations=off nokaslr norandmaps init_on_alloc=0"
+"""With random addresses, qemu translates the same libraries again for each new process."""
 
 
 def made(part: str) -> Path:
@@ -383,9 +390,14 @@ def boot_board(lab: Lab, out: Path, name: str) -> Owner:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(minimal, "download_system", lambda *_: sorted(files.glob("*.deb")))
         patch.setenv("PATH", f"{os.environ['PATH']}:{python_of('3.13').parent}")  # for its bytecode
+        patch.setitem(minimal._FILES, "etc/monitor", MONITOR)
+        patch.setitem(
+            minimal._FILES, "etc/inittab", f"{minimal._FILES['etc/inittab']}::respawn:/etc/monitor\n"
+        )
         wheels = gather(list(files.glob("*.whl")), out)
         minimal.build_image(recipe, wheels, guests.board_archive(FOLDER, arch), out)
-    qemu = guests.boot(member.host, name, out, 1024, append="quiet mitigations=off")  # they slow emulation
+    qemu = guests.boot(member.host, name, out, 1024, append=f"quiet {CHEAP_TO_EMULATE}")
+    print(f"{time.strftime('%X')} to watch it: tail -f {member.host.folder}/console.log", flush=True)
     try:
         wait_for(lambda: qemu.poll() is not None or any(row["slots"] for row in member.ask("nodes")), WAIT_S)
         assert qemu.poll() is None, qemu.communicate()
@@ -405,13 +417,13 @@ def test_work_gives_the_local_result_on_an_arm_kernel(lab: Lab, tmp_path: Path, 
         (board,) = [node for node in json.loads(out)["nodes"] if node["slots"]]
         return code, {trial["work"]: trial["status"] for trial in board["trials"]}
 
-    code, trials = doctor()
-    assert (code, set(trials.values())) == (0, {"ok"})
     if guests.BOARDS[name][0] == "arm64":
         said = owner.types(
             "swarm run --on pi-123456 -- python -c 'import numpy; print(numpy.arange(5).sum())'"
         )
         assert said.split()[-1] == "10"
+    code, trials = doctor()
+    assert (code, set(trials.values())) == (0, {"ok"})
     (owner.folder / "job.py").write_text(SPREAD)
     owner.types("mkdir ../photos; for n in 1 2 3 4 5 6; do seq $n 70000 >../photos/$n.jpg; done")
     rest = "job.py ../photos; md5sum out/*; sort rows.csv; rm -r out rows.csv"

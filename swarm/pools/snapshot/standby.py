@@ -133,17 +133,19 @@ def _fork_spare(at: int, line: Any, end: Any, *rest: Any) -> None:
     generator = sys.modules.get("random")
     state = generator.getstate() if generator else None
     try:
+        # A system without udev may lack /dev/fd.
+        numbers = set(map(int, os.listdir("/proc/self/fd" if os.path.isdir("/proc/self/fd") else "/dev/fd")))
         if os.fork():
             return
     except OSError as error:
-        line.send(NeedsClient(f"no process can keep its globals: {error.strerror}"))
+        line.send(NeedsClient(f"no process can keep its globals: {error}"))
         return
     try:
         if generator:  # a fork seeds it anew
             generator.setstate(state)
         # Whoever waits for the worker's pipes to close must not wait for this process.
         null = os.open(os.devnull, os.O_RDWR)
-        for number in set(map(int, os.listdir("/dev/fd"))) - {line.fileno(), end.fileno()}:
+        for number in numbers - {line.fileno(), end.fileno()}:
             os.dup2(null, number)
         _serve(at, line, end, *rest)
     finally:
