@@ -1,10 +1,10 @@
 """Makes Python list the folders of a workspace in the client's order, which no file system lets us choose.
 
-`swarm.workspace.folder_orders` writes the orders. A link to this file is the ``sitecustomize`` of every child
-Python, so it uses only what Python has loaded at its start.
+`swarm.workspace.folder_orders` writes the orders. The ``sitecustomize`` of every child Python imports a link
+to this file, so it uses only what Python has loaded at its start.
 """
 
-# ruff: noqa: PTH116, PTH120, PTH123 - pathlib would slow the start of each Python
+# ruff: noqa: PTH116, PTH123 - pathlib would slow the start of each Python
 from __future__ import annotations
 
 import os
@@ -99,16 +99,8 @@ def install(orders: str) -> None:
                 setattr(holder, name, ordered)
 
 
-if __name__ == "sitecustomize":
-    _folder, _own = os.path.dirname(__file__), sys.modules.pop(__name__)
-    install(f"{_folder}/orders")
-    if os.path.lexists(f"{_folder}/{WINDOWS_MODULE}.py"):
+def install_in_child(folder: str) -> None:
+    """Follow the orders and the defaults that are in the folder of that link."""
+    install(f"{folder}/orders")
+    if os.path.lexists(f"{folder}/{WINDOWS_MODULE}.py"):
         __import__(WINDOWS_MODULE).install()
-    sys.path[:] = [place for place in sys.path if place != _folder]
-    try:
-        __import__(__name__)  # the one that this hides
-    except ModuleNotFoundError as error:
-        if error.name != __name__:
-            raise
-    finally:
-        sys.modules.setdefault(__name__, _own)

@@ -1,6 +1,7 @@
 """Tells the tracer while a thread imports an installed package, since packages probe their machine then.
 
-Every traced Python runs this file at its start, so it uses only what Python has loaded by then.
+Every traced Python runs this file at its start, so it uses only what Python has loaded by then. The
+Pythons of a workspace run a link to it, and also get `swarm.exec.runtime.listing_order` that way.
 """
 
 # ruff: noqa: PTH120, SLF001 - pathlib and inspect would slow the start of each Python
@@ -15,6 +16,8 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any
 
+LISTING_MODULE, TRACED = "_swarm_listing_order", "traced"
+"""Are beside that link, the latter if there is a tracer."""
 _BEGIN, _END = "/dev/null/importing", "/dev/null/imported"  # as `swarm.workspace.recorder` knows them
 _OF_INSPECTION = frozenset(["sys._getframe", "object.__getattr__", "builtins.id"])
 _importing: dict[int, Any] = {}
@@ -55,9 +58,13 @@ def _end(reference: object) -> None:
 
 
 if __name__ == "sitecustomize":
-    _own = sys.modules.pop(__name__)
-    install()
-    sys.path[:] = [place for place in sys.path if place != os.path.dirname(__file__)]
+    _folder, _own = os.path.dirname(__file__), sys.modules.pop(__name__)
+    if _has_workspace := os.path.lexists(f"{_folder}/{LISTING_MODULE}.py"):
+        __import__(LISTING_MODULE).install_in_child(_folder)
+        del sys.modules[LISTING_MODULE]  # a pool would take it for a module of the program
+    if not _has_workspace or os.path.lexists(f"{_folder}/{TRACED}"):
+        install()
+    sys.path[:] = [place for place in sys.path if place != _folder]
     try:
         __import__(__name__)  # the one that this hides
     except ModuleNotFoundError as error:

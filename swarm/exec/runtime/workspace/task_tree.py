@@ -22,12 +22,13 @@ from swarm.exec.ipc.cached_files import USED, mark_used
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, NODE_VARIABLE
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.scratch_removal import remove_folder
-from swarm.exec.runtime import import_probes, listing_order, progress_reporting
+from swarm.exec.runtime import listing_order, progress_reporting
 from swarm.exec.runtime.checkpointing import frames
 from swarm.exec.runtime.client_requests import call_watcher, is_traced, return_files, tell_waiting, ticket
 from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, missing_object, node_failure, sendable
+from swarm.exec.runtime.import_probes import sitecustomize
 from swarm.exec.runtime.this_task import RunningTask, was_asked
 from swarm.exec.runtime.workspace import locked_opens, windows_defaults
 from swarm.exec.runtime.workspace.open_files import open_to_write
@@ -152,7 +153,8 @@ class TaskTree:
         orders = self.root.parent / ORDERS
         orders.mkdir(parents=True, exist_ok=True)
         with contextlib.suppress(FileExistsError):
-            (orders.parent / "sitecustomize.py").symlink_to(listing_order.__file__)
+            (orders.parent / "sitecustomize.py").symlink_to(sitecustomize.__file__)
+            (orders.parent / f"{sitecustomize.LISTING_MODULE}.py").symlink_to(listing_order.__file__)
         places = [str(orders.parent), os.environ.get("PYTHONPATH")]
         os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, places))
         listing_order.install(str(orders))
@@ -176,7 +178,7 @@ class TaskTree:
             more = opens.VIEW_ACTIONS if self.header.layout.top else ()
             opens.install_filter((*opens.TREE_ACTIONS, *more), self.header.is_watched)
             is_traced[0] = True
-            os.environ["PYTHONPATH"] = import_probes.python_path(os.environ)
+            (self.root.parent / ORDERS).with_name(sitecustomize.TRACED).touch()
         except OSError as error:
             self._unfiltered = None
             self._lock(str(error.strerror))
