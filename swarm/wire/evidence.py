@@ -6,10 +6,13 @@ submitter's settings, so a new leader needs nothing but the facts.
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from swarm.core.ids import NODE_ID_SIZE, NodeId
 from swarm.wire.codec import Body, pack, unpack_untrusted
+
+UNPACKED: Final = " (unpacked)"
+"""Ends the name in a sample of a compressed file's content. A Python that lacks the codec gives none."""
 
 
 class Doubt(NamedTuple):
@@ -19,11 +22,13 @@ class Doubt(NamedTuple):
         text: a clause for the user; equal for the same trouble on any node.
         build: of a program whose exit status home can confirm, else "".
         missing: the name of a program that home may lack too, else "".
+        is_crash: whether a program has ended in a way that none does by design.
     """
 
     text: str
     build: str = ""
     missing: str = ""
+    is_crash: bool = False
 
 
 class Evidence(NamedTuple):
@@ -72,7 +77,9 @@ def evidence_untrusted(data: bytes) -> Evidence:
         body.take_bool(),
         body.take_text(),
         tuple([(row.take_text(), row.take_text()) for row in _rows(body)]),
-        tuple([Doubt(row.take_text(), row.take_text(), row.take_text()) for row in _rows(body)]),
+        tuple(
+            [Doubt(row.take_text(), row.take_text(), row.take_text(), row.take_bool()) for row in _rows(body)]
+        ),
         tuple([one.take_text() for one in _items(body)]),
         tuple([(row.take_text(), row.take_bytes()) for row in _rows(body)]),
         body.take_text(),

@@ -95,3 +95,12 @@ def test_a_pipeline_that_lacks_a_program_after_an_effect_fails_and_is_not_repeat
     line = f"nowhere | sh -c 'echo once >> {tmp_path}/log' | cat"
     laptop.run("map", "--range", "1-1", "--", "sh", "-c", line, "{}", code=1)
     assert (tmp_path / "log").read_text() == "once\n"
+
+
+def test_a_task_that_misses_the_new_file_of_an_earlier_one_fails_the_map(laptop):
+    tasks = [
+        "test -e later; mkdir d; echo 1 | tee counts cache gone; rm gone",
+        "[ -e cache ] || echo 1 > cache; test -e d; test -e gone; sort counts | uniq > later",
+    ]
+    report = laptop.run("map", "--workspace", "--json", "--", "sh", "-c", "{}", ":::", *tasks, code=1)[0]
+    assert json.loads(report)["stale"] == ["counts"]

@@ -1,7 +1,7 @@
 """Names the files that one task of a map has read and another has changed.
 
 Each task sees the folder as it was when the map began. A loop would have shown it the changes of the tasks
-before it, so missing one of those is an error. Other overlaps get a warning.
+before it, so missing one of those, or a new file, is an error. Other overlaps get a warning.
 """
 
 from __future__ import annotations
@@ -39,15 +39,23 @@ def report_stale_reads(opened: Mesh, results: Listing, folder: Path | None) -> l
     from swarm.trees.walk import listed
 
     writers, reads = dict[str, tuple[int, str]](), dict[str, _Read]()
+    creators: dict[str, tuple[int, str]] = {}
     for files, record in _records(opened, results):
         written, task = set(record.written), (files.order, files.name)
         for name in written.difference(record.created) if files.size else ():
             writers[name] = min(writers.get(name, task), task)
-        for name in set(record.read) - written.difference(record.replaced):
+        for name in record.created:
+            creators[name] = min(creators.get(name, task), task)
+        missed = {name for name, version in record.versions.items() if not version} - written
+        for name in missed.union(record.read) - written.difference(record.replaced):
             read = _Read(
                 name not in written, *task, record.versions.get(name, ()), record.digests.get(name, b"")
             )
             reads[name] = max(reads.get(name, read), read)
+    for name in reads.keys() & creators.keys():
+        if reads[name].is_certain and reads[name].order > creators[name][0]:
+            if folder is not None and (folder / name).is_file():
+                writers.setdefault(name, creators[name])
     shared = [name for name in sorted(reads.keys() & writers.keys()) if reads[name].order != writers[name][0]]
     shared = [name for name in shared if folder is None or not _is_unchanged(folder / name, reads[name])]
     stale = [name for name in shared if reads[name].is_certain and reads[name].order > writers[name][0]]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import importlib
 import io
 import re
 import sys
@@ -18,7 +19,7 @@ from swarm.exec.runtime.programs import Stream, current_tree, last_trace
 from swarm.exec.runtime.start_errors import own_architecture
 from swarm.exec.runtime.this_task import this_task
 from swarm.trees.originals import DELETED, read_originals
-from swarm.wire.evidence import Doubt, Evidence
+from swarm.wire.evidence import UNPACKED, Doubt, Evidence
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.messages import ENCODING_DIRECTORY
 from swarm.workspace.tracing.judge import MISSING, judge, unstarted
@@ -38,6 +39,8 @@ FILES_MAX: Final = 32
 DOUBTS_MAX: Final = 32
 _LINE_BYTES: Final = 160
 _DIGESTED_LINES: Final = 5000
+_COMPRESSIONS: Final = {b"\x1f\x8b\x08": "gzip", b"BZh": "bz2", b"\xfd7z": "lzma"}
+_UNPACKED_BYTES: Final = 1024 * 1024
 _KINDS_MAX: Final = 1024
 # Cuts are made by words, since rounding changes the lengths of numbers.
 _FIRST_WORDS: Final = re.compile(rb"(?:[\s,;]{0,16}[^\s,;]{0,40}){0,16}")
@@ -66,7 +69,7 @@ def run_with_evidence(
     except AttemptFailed as error:
         # A failure with a type is swarm's own, such as a file that cannot arrive.
         if (last_trace[0].is_complete or is_home()) and not error.failure.type_name:
-            tell(evidence_of(last_trace[0], has_workspace, lambda: {"": excerpt(io.BytesIO(printed))}))
+            tell(evidence_of(last_trace[0], has_workspace, lambda: _excerpts("", io.BytesIO(printed))))
         raise
     if last_trace[0].is_complete or is_home():
         tell(evidence_of(last_trace[0], has_workspace, lambda: sample_of(outputs, writer)))
@@ -77,8 +80,14 @@ def evidence_of(trace: Trace, has_workspace: bool, sample: Callable[[], Sample])
     """Return the packed evidence of the running task; `sample` is called if a check may need it."""
     settings, doubts = submitter(), judge(trace)
     lasting = judge(trace, confirmed=doubts)
+    has_tried = any([one.was_tried for one in trace.missing])  # for which `env` and shells exit with 127
     told = [
-        Doubt(one.text, "" if one in lasting else one.build or "?", one.subject * (one.kind == MISSING))
+        Doubt(
+            one.text,
+            "" if one in lasting else one.build or "?",
+            one.subject * (one.kind == MISSING),
+            one.is_crash and not (one.status == 127 and has_tried),
+        )
         for one in doubts
     ]
     if len(told) > DOUBTS_MAX:
@@ -119,7 +128,7 @@ def sample_of(outputs: list[Output], writer: OutputWriter) -> Sample:
             if output.encoding == ENCODING_DIRECTORY:
                 sample |= _sample_of_files(file)
             elif not index:
-                sample[""] = excerpt(file)
+                sample |= _excerpts("", file)
     return sample
 
 
@@ -132,11 +141,35 @@ def _sample_of_files(packed: IO[bytes]) -> Sample:
         removed = [f"{name} (removed)" for name, one in originals.items() if one.change == DELETED]
         names = sorted([*made, *removed])
         sample = dict.fromkeys(names[:: sample_step(len(names), FILES_MAX)], b"")
+        count = len(sample)
         for member in [made[name] for name in sample if name in made]:
-            file = archive.extractfile(member) if member.isreg() else None
-            sample[member.name] = excerpt(file, len(sample)) if file else ascii(member.linkname).encode()
-    if len(sample) < len(names):
+            if member.isreg() and (file := archive.extractfile(member)):
+                sample |= _excerpts(member.name, file, count)
+            else:
+                sample[member.name] = ascii(member.linkname).encode()
+    if count < len(names):
         sample[f"{len(names)} in all ({digest_of(ascii(names).encode()).hex()})"] = b""
+    return sample
+
+
+def _excerpts(name: str, file: IO[bytes], share: int = 1) -> Sample:
+    """Return that of a file, and of its content if it is compressed: only the encoder's bytes may differ."""
+    module = _COMPRESSIONS.get(file.read(3))
+    file.seek(0)
+    sample = {name: excerpt(file, share)}
+    if module:
+        file.seek(0)
+        try:
+            with importlib.import_module(module).open(file) as unpacked:
+                content = unpacked.read(_UNPACKED_BYTES)
+        except ImportError:
+            return sample
+        except Exception as error:  # each module has its own for damaged data
+            content = type(error).__name__.encode()
+        if len(content) == _UNPACKED_BYTES:  # cut at a power of two of lines, which rounding seldom changes
+            lines = content.split(b"\n")
+            content = b"\n".join(lines[: 1 << max(len(lines) - 1, 1).bit_length() - 1])
+        sample[(name or "stdout") + UNPACKED] = excerpt(io.BytesIO(content), share)
     return sample
 
 

@@ -6,8 +6,9 @@
 With a workspace and a home   A doubtful or failed run is repeated at home, and that run counts. So is the
                               first clean run of each kind; the others of that kind wait for this *check*.
                               If the results differ, the node runs the task again, to show what varies
-Otherwise                     A failed run is repeated once on another node. A run that could not start a
-                              program is repeated on the nodes that are not known to lack it
+Otherwise                     A run that failed, or in which a program crashed, is repeated once on another
+                              node. One that could not start a program is repeated on the nodes that are not
+                              known to lack it
 ============================  =============================================================================
 
 A run that is not repeatable counts as it is. Any other of a kind that has differed never does, even if its
@@ -22,7 +23,7 @@ from typing import Final, NamedTuple, TypeVar, final
 
 from swarm.core.comparison import Difference, Parts, differences, parts_of_files, repeated
 from swarm.core.ids import NodeId
-from swarm.wire.evidence import Doubt, Evidence
+from swarm.wire.evidence import UNPACKED, Doubt, Evidence
 from swarm.wire.facts import Completion
 
 K = TypeVar("K")
@@ -71,9 +72,14 @@ class Run(NamedTuple):
         return "" if failure is None else failure.status or failure.message
 
     @property
+    def has_crash(self) -> bool:
+        """Whether one of its programs has crashed, which a pipeline may hide."""
+        return any([one.is_crash for one in self.evidence.doubts])
+
+    @property
     def is_beyond_review(self) -> bool:
         """Whether it counts whatever else is known, if it is the task's only run."""
-        is_good = self.is_home if self.evidence.has_workspace else not self.status
+        is_good = self.is_home if self.evidence.has_workspace else not (self.status or self.has_crash)
         return not self.evidence.is_repeatable or (is_good and not self.evidence.unstarted)
 
 
@@ -164,7 +170,7 @@ class Review:
         others = [node for node in able if node not in tried]
         if unstarted:
             others = [node for node in others if not self._lacks_any(node, unstarted)]
-        elif not best.status or len(runs) > 1 or not self.is_doubtful(best):
+        elif not (best.status or best.has_crash) or len(runs) > 1 or not self.is_doubtful(best):
             return best
         home = [node for node in others if node in best.evidence.home]
         return home or [node for node in others if node in self.proven] or others or best
@@ -174,7 +180,16 @@ class Review:
         is_clean = is_whole and not (run.status or self.is_doubtful(run))
         has_started = run.status not in ("126", "127")  # as shells and loaders say
         is_proven = run.node in self.proven
-        return (is_clean, run.is_reference, is_whole, not run.status, has_started, run.is_home, is_proven)
+        return (
+            is_clean,
+            run.is_reference,
+            is_whole,
+            not run.has_crash,
+            not run.status,
+            has_started,
+            run.is_home,
+            is_proven,
+        )
 
     def is_doubtful(self, run: Run) -> bool:
         """Return whether a run had trouble that is not known to be the same at home."""
@@ -231,7 +246,7 @@ class Review:
         self.drop(winner.completion.task)
         if not winner.is_reference and _reference_among(runs) is not None:
             self.note_unable_home([winner])
-        if not (winner.status or winner.evidence.unstarted):
+        if not (winner.status or winner.has_crash or winner.evidence.unstarted):
             self.proven[winner.node] = True
             self._discarded.pop(winner.node, None)
         self._note_if_unchecked(winner)
@@ -343,7 +358,8 @@ def _differences(runs: list[Run], reference: Run) -> list[Difference]:
 
 
 def _parts_of(run: Run) -> Parts:
-    return parts_of_files(dict(run.evidence.sample))
+    files = {name: data for name, data in run.evidence.sample if not name.endswith(UNPACKED)}
+    return parts_of_files(dict(run.evidence.sample)) | parts_of_files(files)  # which alone are listed
 
 
 def _put(table: dict[K, V], key: K, value: V) -> None:

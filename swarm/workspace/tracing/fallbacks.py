@@ -4,6 +4,7 @@ System calls do not tell ``a || b`` from ``a; b``. So a program is a *fallback* 
 start, succeeds, and has one of these shapes:
 
 * The source of the shell names it as the alternative: ``a || b``, ``if ! a; then b`` or ``if a; … else b``.
+  It does not also have ``a; b`` or ``a | b``, which may be what has run.
 * A program has asked for the missing one by itself, and now gives this one the same operands. If those are
   files, one of them is opened.
 """
@@ -26,6 +27,7 @@ _SHAPES: Final = (
     rf"\bif\s+!{_START}MISSING{_ARGUMENTS}[;\s]+then\s",
     rf"\bif\s{_START}MISSING{_ARGUMENTS}[;\s]+then\s(?:(?!\b(?:if|fi)\b).)*?\belse\s",
 )
+_SEQUENCE: Final = rf"(?:^|[\n;&|]|\b(?:then|else|do)\s){_START}MISSING{_ARGUMENTS}[;\n|]"
 _SCRIPT_DESCRIPTORS: Final = (10, 11, 255)
 """Where dash and ash, zsh and bash keep their script open."""
 _SOURCE_BYTES_MAX: Final = 256 * 1024
@@ -106,8 +108,13 @@ class MissingPrograms:
 
 def _is_alternative(source: str, missing: str, program: str) -> bool:
     first, second = [rf"{re.escape(one)}(?![\w.+/-])" for one in (missing, program)]
-    patterns = [one.replace("MISSING", first) + _MESSAGE + _START + second for one in _SHAPES]
-    return any([re.search(one, source, re.DOTALL) for one in patterns])
+
+    def has(shape: str) -> bool:
+        return bool(
+            re.search(shape.replace("MISSING", first) + _MESSAGE + _START + second, source, re.DOTALL)
+        )
+
+    return any(map(has, _SHAPES)) and not has(_SEQUENCE)
 
 
 def _operands(arguments: list[str]) -> set[str]:

@@ -23,7 +23,7 @@ from typing import Final, NamedTuple
 
 from swarm.workspace.tracing.trace import Child, Trace
 
-_SIGPIPE, _SIGTERM = 13, 15  # of Linux, whatever system judges
+_SIGINT, _SIGPIPE, _SIGTERM = 2, 13, 15  # of Linux, whatever system judges
 _GOOD_ENDS: Final = (0, -_SIGPIPE, 128 + _SIGPIPE)
 _GOOD_ENDS_OF_WORKERS: Final = (*_GOOD_ENDS, -_SIGTERM, None)
 _MAY_BE_DENIED: Final = (
@@ -57,6 +57,11 @@ class Doubt(NamedTuple):
     subject: str
     build: str = ""
     status: int = 0
+
+    @property
+    def is_crash(self) -> bool:
+        """Whether a program could not be loaded or was killed, rather than exited or asked to stop."""
+        return self.status in (126, 127) or (self.status < 0 and -self.status not in (_SIGINT, _SIGTERM))
 
     @property
     def text(self) -> str:

@@ -1,6 +1,9 @@
 """The excerpts and doubts by which the leader judges a command."""
 
+import bz2
+import gzip
 import io
+import lzma
 import math
 
 import pytest
@@ -53,3 +56,23 @@ def test_only_the_status_of_work_that_replaces_nothing_can_be_confirmed(replaced
     program = Program("gr\udcffp", "/bin/grep", "v1")
     trace = Trace(True, replaced=frozenset(replaced), programs=(program,), children=(Child(program, 1),))
     assert [one.build for one in evidence_untrusted(evidence_of(trace, True, dict)).doubts] == [build]
+
+
+@pytest.mark.parametrize(
+    ("status", "is_crash"), [(1, False), (255, False), (-15, False), (127, True), (-4, True)]
+)
+def test_a_crash_is_told_from_an_exit_code(status, is_crash):
+    trace = Trace(True, children=(Child(Program("tool", "/bin/tool", "v1"), status),))
+    assert evidence_untrusted(evidence_of(trace, False, dict)).doubts[0].is_crash == is_crash
+
+
+@pytest.mark.parametrize("module", [gzip, bz2, lzma])
+def test_compressed_text_is_compared_as_text(module):
+    def differs(*contents):
+        samples = [sample_of([Output(b"", 0, ENCODING_RAW, one)], None) for one in contents]
+        return any(not one.is_binary for one in differences(*map(parts_of_files, samples)))
+
+    here = module.compress(b"a\nB\n")
+    assert differs(here, module.compress(b"B\na\n"))
+    assert differs(here, here[:-9])
+    assert not differs(here, module.compress(b"a\n") + module.compress(b"B\n"))

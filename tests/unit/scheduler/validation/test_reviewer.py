@@ -7,7 +7,7 @@ import pytest
 
 from swarm.scheduler.leader.usage import usage_of
 from swarm.wire.codec import pack
-from swarm.wire.evidence import Doubt, Evidence
+from swarm.wire.evidence import UNPACKED, Doubt, Evidence
 from swarm.wire.facts import Completion, Failure
 from swarm.wire.job_part import TaskOptions, TaskSpec
 from swarm.wire.messages import (
@@ -24,7 +24,7 @@ from tests.unit.scheduler.scheduler_env import NODES, SchedulerEnv
 GOOD, HOME, ODD = NODES[:3]
 COUNT = 40
 NO_MATCH = {"status": "1", "doubts": (Doubt("'tool' exited with 1", "v1"),)}
-BROKEN = {"status": "127", "doubts": (Doubt("'tool' exited with 127", "v1"),)}
+BROKEN = {"status": "127", "doubts": (Doubt("'tool' exited with 127", "v1", is_crash=True),)}
 HIDDEN = {"text": "", "doubts": BROKEN["doubts"]}
 LACKING = {"text": "", "builds": (), "doubts": (Doubt("no tool", missing="tool"),), "unstarted": ("tool",)}
 OLDER = {"text": "older", "builds": (("tool", "v0"),)}
@@ -124,7 +124,7 @@ def test_an_odd_node_excludes_only_itself_under_any_leader(how, changes):
 
 
 @pytest.mark.parametrize("settings", [{"home": ()}, {"has_workspace": False}, {"is_checked": False}])
-@pytest.mark.parametrize("how", [BROKEN, LACKING])
+@pytest.mark.parametrize("how", [BROKEN, HIDDEN, LACKING])
 def test_a_node_that_fails_at_once_takes_few_tasks_and_spoils_none(how, settings):
     run = Map(only(ODD, how), **settings)
     for _ in range(COUNT):
@@ -140,6 +140,17 @@ def test_a_status_that_home_confirms_is_believed(has_workspace):
     assert run.finish() == {"1": 35, "right": 5}
     assert COUNT + 3 <= run.ran.total() < COUNT + 16
     assert not run.left_out()
+
+
+def test_a_plain_map_repeats_no_task_for_an_exit_code_that_it_has_handled():
+    run = Map(lambda *_: {"doubts": NO_MATCH["doubts"]}, has_workspace=False)
+    assert (run.finish(), run.ran.total()) == ({"right": COUNT}, COUNT)
+
+
+def test_a_crash_that_all_nodes_share_counts_after_one_more_run_at_most():
+    run = Map(lambda *_: HIDDEN, has_workspace=False)
+    assert (run.finish(), run.left_out()) == ({"": COUNT}, [])
+    assert run.ran.total() < COUNT + 16
 
 
 def test_a_status_is_never_believed_in_work_that_replaces_files():
@@ -176,6 +187,13 @@ def test_other_bytes_of_an_encoder_count_and_are_reported():
     run = Map(lambda node, *_: {"text": f"\0{node}", "builds": (("tool", str(node)),)})
     run.finish()
     assert (len(run.shares()), run.env.job().review.mixed_programs()) == (3, ["tool"])
+
+
+def test_unpacked_content_is_compared_where_both_sides_have_it():
+    unpacked = {HOME: [(UNPACKED, b"a")], ODD: [(UNPACKED, b"b")], GOOD: []}
+    run = Map(lambda node, *_: {"sample": (("", b"\0"), *unpacked[node]), "platform": str(node)})
+    run.finish()
+    assert set(run.shares()) == {GOOD, HOME}
 
 
 def test_a_home_that_lacks_the_program_excludes_nobody_else():
