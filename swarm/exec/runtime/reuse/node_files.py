@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import shutil
 import sys
@@ -89,4 +90,9 @@ def _is_sent(path: str) -> bool:
 
 
 def _is_own_python(program: Program) -> bool:
-    return os.path.realpath(program.path) == os.path.realpath(sys.executable)
+    return _is_at(program, sys.executable)
+
+
+@functools.lru_cache(256)  # in a workspace, each step of a path stops for the tracer
+def _is_at(program: Program, path: str) -> bool:
+    return os.path.realpath(program.path) == os.path.realpath(path)
