@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import sys
 from functools import partial
 from pathlib import Path
 from unittest import mock
@@ -70,11 +71,13 @@ def test_only_the_files_of_doubtful_tasks_are_kept(laptop):
     in/deleted) /bin/false; rm $1;;
     in/replaced) readpage $1 || cat $1; echo new > $1;;
     in/appended) /bin/false; echo new >> $1;;
-    in/clean) command -v nowhere; rm $1;;
+    in/clean) command -v nowhere
+        $2 -c 'import sys; sys.path += ["own-packages"]; import prober' && rm $1;;
     esac"""
     names = [f"in/{one}" for one in ("deleted", "replaced", "appended", "clean")]
     write(dict.fromkeys(names, "old\n") | {"job.sh": script})
-    errors = laptop.run("map", "--workspace", *names, "--", "sh", "job.sh", "{}")[1]
+    write({"own-packages/prober.py": "import os; os.system('/bin/false')"})
+    errors = laptop.run("map", "--workspace", *names, "--", "sh", "job.sh", "{}", sys.executable)[1]
     kept = {one.name: one.read_text() for one in Path().glob("swarm-*/originals/in/*")}
     assert (kept, errors.count("/originals")) == ({"deleted": "old\n", "replaced": "old\n"}, 1)
     now = {one.name: one.read_text() for one in Path("in").iterdir()}
