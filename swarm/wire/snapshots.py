@@ -1,8 +1,8 @@
 """A snapshot of a script's files and standard output, as far as nodes and leaders read it.
 
 Its bytes are in *segments*: objects of the job that are named by their digests, and that later snapshots
-share. Its *head* lists them: `MAGIC`, then ``[segments, index, files_bytes, stdout_bytes]``. Segments have
-the layout of outputs, so a small one is in the head itself.
+share. Its *head* lists them: `MAGIC`, then ``[segments, index, files_bytes, stdout_bytes, doubt]``. Segments
+have the layout of outputs, so a small one is in the head itself.
 `swarm.serialization.folders.snapshots` reads the rest.
 """
 
@@ -33,9 +33,11 @@ def is_segment(task: object) -> bool:
     return isinstance(task, int) and _FIRST_TASK <= task < _FIRST_TASK + BORROWED_STEP
 
 
-def pack_head(segments: list[Output], index: list[list[int]], files_bytes: int, stdout_bytes: int) -> bytes:
+def pack_head(
+    segments: list[Output], index: list[list[int]], files_bytes: int, stdout_bytes: int, doubt: str = ""
+) -> bytes:
     """Return the bytes of a `Head`."""
-    return MAGIC + pack([[one.to_wire() for one in segments], index, files_bytes, stdout_bytes])
+    return MAGIC + pack([[one.to_wire() for one in segments], index, files_bytes, stdout_bytes, doubt])
 
 
 @final
@@ -48,6 +50,7 @@ class Head:
         index: the extents of the index, each [number of a segment, offset, length].
         files_bytes: about the size of its files as a tar archive; 0 if the task has changed nothing.
         stdout_bytes: the size of its standard output.
+        doubt: why that may be wrong, "" for no reason.
     """
 
     def __init__(self, data: bytes) -> None:
@@ -60,6 +63,7 @@ class Head:
         self.index: Final = body.take_list()
         self.files_bytes: Final = body.take_int()
         self.stdout_bytes: Final = body.take_int()
+        self.doubt: Final = body.take_text()
 
     def refs(self) -> list[InputRef]:
         """Return the stored segments, without holders."""

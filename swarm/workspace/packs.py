@@ -5,6 +5,8 @@ chunks around it. A file's *recipe* is its digest, followed by those of its chun
 
 A pack is `MAGIC` and then records: a digest, a u32 length, a byte that is 1 for zlib, and the bytes. A length
 of 0 ends it. The first record of a job's pack is its manifest.
+
+Other objects may list their chunks in a *trailer*: an index, its u32 length, and `MAGIC`.
 """
 
 from __future__ import annotations
@@ -13,7 +15,7 @@ import contextlib
 import hashlib
 import struct
 import zlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import IO, Final, final
 
 from swarm.core.ids import DIGEST_SIZE
@@ -24,11 +26,14 @@ LOG: Final = "chunks"
 """The name of the pack to which a node adds what it fetches for a job."""
 CHUNK_BYTES_MIN: Final = 16 * 1024
 CHUNK_BYTES_MAX: Final = 192 * 1024
+FIXED_CHUNK_BYTES: Final = 128 * 1024
+"""Snapshots and journals cut files at its multiples, so they have the same chunks."""
 
 _HEAD: Final = struct.Struct(f"<{DIGEST_SIZE}sI?")
 _ZIP_HEAD: Final = struct.Struct("<4s14xI4xHH")
 """The signature, and the sizes of a member's content, name and extra field."""
 _INDEX_ROW: Final = struct.Struct("<8sQQ")
+_FOOT: Final = struct.Struct(f"<I{len(MAGIC)}s")
 _STEP: Final = 8192
 _WINDOW: Final = 15
 _FACTOR: Final = 0x9E3779B97F4A7C15F39CC0605CEDC9
@@ -93,11 +98,29 @@ def manifest_in(file: IO[bytes]) -> bytes:
     return start + file.read()
 
 
+def trailer_of(chunks: Iterable[tuple[bytes, int, int]]) -> bytes:
+    """Return the trailer of an object, given the digest, offset and size of each chunk."""
+    index = b"".join([_INDEX_ROW.pack(*one) for one in chunks if one[2] >= CHUNK_BYTES_MIN])
+    return index + _FOOT.pack(len(index), MAGIC)
+
+
+def without_trailer(data: bytes) -> bytes:
+    """Return what precedes the trailer of an object."""
+    return data[: -_FOOT.size - _FOOT.unpack(data[-_FOOT.size :])[0]]
+
+
 def index_of(file: IO[bytes]) -> bytes:
     """Read a digest, offset and size for each record of a pack or member of a zip archive; else b"".
 
-    The digest covers only the header, so whoever relies on it has to check the whole.
+    The digest covers only the header, so whoever relies on it has to check the whole. An object with a
+    trailer gives the index in that.
     """
+    end = file.seek(max(file.seek(0, 2) - _FOOT.size, 0))
+    size, mark = _FOOT.unpack(file.read(_FOOT.size).ljust(_FOOT.size))
+    if mark == MAGIC and size <= min(end, CHUNK_BYTES_MAX):
+        file.seek(end - size)
+        return file.read(size)
+    file.seek(0)
     index, is_pack = bytearray(), file.read(len(MAGIC)) == MAGIC
     offset, form = file.seek(len(MAGIC) * is_pack), _HEAD if is_pack else _ZIP_HEAD
     while len(head := file.read(form.size)) == form.size:

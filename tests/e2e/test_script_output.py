@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 import swarm
+from swarm.client.errors import Refused
 from swarm.client.jobs.graphs import new_job
 from swarm.client.specs.options import make_options
 from swarm.core.ids import short
@@ -19,6 +20,7 @@ from tests.e2e.test_files import job_in
 from tests.e2e.test_laptop_apart import write
 from tests.e2e.test_unfinished_files import PRELUDE, steps  # noqa: F401 - a fixture
 from tests.e2e.test_workspace import apart, laptop  # noqa: F401 - fixtures
+from tests.mesh_processes import wait_for
 
 pytestmark = pytest.mark.slow
 
@@ -56,6 +58,8 @@ def test_attach_prints_what_a_running_command_has_printed_beyond_the_log(steps):
         assert (first == numbers, process.stdout.read(), process.wait()) == (True, "end\n", 0)
     with swarm.connect() as mesh:
         assert len(mesh.get_job(job).results()[0].stdout) == len(numbers) + 4
+        with pytest.raises(Refused):  # as release 0.6.0 asks, which would find no files
+            mesh.call("results", {"job": job, "first": 0})
 
 
 def test_a_restart_repeats_no_line(steps):  # noqa: F811
@@ -67,7 +71,7 @@ def test_a_restart_repeats_no_line(steps):  # noqa: F811
 def test_output_that_differs_after_a_restart_is_saved_and_a_file_is_rewritten(steps, tmp_path):  # noqa: F811
     write({"job.py": PRELUDE + TWICE + "print('a'); print('is first:', is_first); sys.exit(is_first)"})
     words, accepted = [*steps.submit, "--no-stdin", "--retries", "1", "job.py"], "a\nis first: False\n"
-    out, err = steps.run(*words)
+    out, err = steps.run(*words, code=1)  # a pipe has both versions
     saved = Path(f"swarm-{job_in(err)}-stdout")
     assert (out, saved.read_text()) == ("a\nis first: True\nis first: False\n", accepted)
     assert saved.name in err
@@ -95,6 +99,45 @@ def test_a_command_resumes_with_its_output_and_files(steps):  # noqa: F811
     line = "if [ -e s/state ]; then cat made; else echo one; echo two > made; echo > s/state; exit 3; fi"
     words = ("--detach", "--checkpoint", "s/state", "--retries", "1", "--command", "--", "sh", "-c", line)
     assert steps.run("attach", steps.run("submit", *words)[0].strip())[0] == "one\ntwo\n"
+
+
+LOOP = """
+print("header")
+for step in range(int(Path("state").read_text()) if Path("state").exists() else 0, 5):
+    print("begin", step)
+    is_first and step == 3 and os._exit(3)
+    Path("state").write_text(str(step + 1))
+"""
+
+
+def test_a_line_after_the_state_is_not_repeated_and_a_skipped_one_is_an_error(steps, tmp_path):  # noqa: F811
+    options, right = ("--checkpoint", "state", "--retries", "1"), [f"begin {n}" for n in range(5)]
+    assert steps.run("attach", steps.detach(TWICE + LOOP, *options))[0].splitlines() == ["header", *right]
+    (tmp_path / "ran").unlink()
+    job = steps.detach(
+        TWICE + LOOP + "    is_first and step == 1 and os._exit(3)\n    print('late')", *options
+    )
+    out, err = steps.run("attach", job, code=1)
+    assert (out.count("late"), "'late'" in err) == (4, True)
+    steps.run("results", job, "--follow", code=1)
+
+
+@pytest.mark.parametrize(("flags", "code", "out"), [((), 0, "one\ntwo\n"), (("-E",), 1, "two\n")])
+def test_a_command_keeps_its_unflushed_lines_or_fails(steps, laptop, flags, code, out):  # noqa: F811
+    source = """
+if Path("state").exists():
+    sys.exit(print("two"))
+print("one")
+Path("state").write_bytes(os.urandom(100_000))
+pause("saved")
+os.kill(os.getpid(), signal.SIGKILL)
+"""
+    words = ("--detach", "--checkpoint", "state", "--retries", "1", "--command", "--", sys.executable, *flags)
+    job = steps.run(*steps.submit, *words, "-c", PRELUDE + source)[0].strip()
+    step, (home,) = steps.reach("saved"), laptop.host.homes()
+    wait_for(lambda: any(home.store.glob(f"{job}.1?????????.*")), 120.0, "a segment of the checkpoint")
+    step.unlink()
+    assert steps.run("attach", job, code=code)[0] == out
 
 
 def test_a_script_with_the_payload_and_checkpoint_of_0_6_0_finishes(steps):  # noqa: F811

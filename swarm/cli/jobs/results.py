@@ -196,5 +196,6 @@ def _stream(
                 handler.forget()
         code = stream_results(opened, tasks, handler, save, as_json, follow)
         with contextlib.suppress(Refused):  # the job may be forgotten as soon as it has ended
-            return 1 if report_missed(opened, list_results(opened, tasks.job, say=complain)[1]) else code
+            listing = list_results(opened, tasks.job, tasks.state == "done", lambda _line: None)[1]
+            return 1 if report_missed(opened, listing) or listing.why_cut else code
         return code

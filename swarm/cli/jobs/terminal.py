@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Callable, Container
+from pathlib import Path
 from typing import TYPE_CHECKING, TypeAlias, final
 
 from swarm.cli.text import printable
@@ -21,6 +23,10 @@ def write_stream(stream: int, data: bytes) -> None:
     target.flush()
     target.buffer.write(data)
     target.buffer.flush()
+
+
+def _is_discarded() -> bool:
+    return os.name == "posix" and os.path.samestat(os.fstat(1), Path(os.devnull).stat())
 
 
 @final
@@ -60,6 +66,10 @@ class Terminal:
             write_stream(2 if self._to_stderr else stream, data)
             if stream == 2 or self._to_stderr or sys.stdout.isatty():
                 self._is_in_line = not data.endswith(b"\n")
+
+    def is_piped(self) -> bool:
+        """Return whether the standard output of tasks goes to a program or a file."""
+        return not (self._to_stderr or sys.stdout.isatty() or _is_discarded())
 
     def show_progress(self, job: ClientJob) -> None:
         """Draw how far a job of several tasks is, if standard error is a terminal; cheap to call often."""

@@ -15,6 +15,7 @@ from swarm.client.management.queries import ASK_TIMEOUT_S, Say, warn
 from swarm.client.management.stdout import logged_stdout
 from swarm.client.shrinking import Shrunk
 from swarm.core.errors import SwarmError
+from swarm.wire.levels import LEVEL_0_7
 
 if TYPE_CHECKING:
     from swarm.client.management.session import Session
@@ -118,7 +119,8 @@ class _JobResults:
         self.unstarted: Final[list[tuple[int, str]]] = []
         page: dict[str, Any] = {"job": identity, "next": 0}
         while "next" in page:
-            page = dict(opened.call("results", {"job": page["job"], "first": page["next"]}, ASK_TIMEOUT_S))
+            question = {"job": page["job"], "first": page["next"], "level": LEVEL_0_7}
+            page = dict(opened.call("results", question, ASK_TIMEOUT_S))
             rows = page.pop("results")
             self.unstarted.extend([(task, name) for task, name in page.pop("unstarted", ())])
             self._pages.append((Shrunk(list(map(_described, rows))), [row["data"] for row in rows]))
@@ -163,7 +165,7 @@ class Listing:
     Args:
         jobs: the results of the job, and of those before it; the first that has a task counts.
         printed: goes behind the other results of its task.
-        why_cut: why some of that is missing, "" if it is whole.
+        why_cut: why some of that is missing or in doubt, "" if it is whole.
     """
 
     def __init__(self, jobs: list[_JobResults], printed: Result | None, why_cut: str = "") -> None:
@@ -248,10 +250,12 @@ def _printed_by(opened: Session, listed: _JobResults, say: Say) -> tuple[Result,
     """Return the standard output of the attempt that counted, and why some of it is missing."""
     from swarm.core.ids import short
     from swarm.wire.messages import ENCODING_RAW
+    from swarm.wire.snapshots import Head
 
     job, is_kept = listed.answer["job"], "keeps_stdout" in listed.answer
     if is_kept and (results := next(listed.stored(), None)):
-        return _in_snapshot(opened, results[0], STDOUT), ""
+        result = results[0].fetched(opened)
+        return _in_snapshot(opened, result, STDOUT), Head(result.data or b"").doubt
     row = opened.call("job", {"job": job}, ASK_TIMEOUT_S)["tasks_detail"][0]
     task, (attempt, data, is_whole) = (
         row["task"],

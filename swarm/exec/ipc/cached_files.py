@@ -25,6 +25,8 @@ RESUMABLE: Final = "resumable"
 """Likewise, for the last checkpoint of a failed script."""
 PRINTED: Final = "printed"
 """Likewise, for the standard output of a stopped task since its signal."""
+UNCOPIED: Final = "uncopied-"
+"""Before a digest, as the name in a mark: no second node has the snapshot with that head yet."""
 _MARK: Final = re.compile(r"\w+\.(?:[\w-]+\.used|[0-9a-f]{32}\.[0-9]+\.[0-9]+\.(?:failed|resumable|printed))")
 
 

@@ -13,8 +13,12 @@ LINE_VARIABLE: Final = "SWARM_CHECKPOINT_LINE"
 BEGIN: Final = b"["
 """The script is about to commit the files of calls. The executor echoes it once the checkpoint is safe."""
 END: Final = b"]"
+STATE_LINE_VARIABLE: Final = "SWARM_STATE_LINE"
+"""Likewise for the next two, which are echoed too. Another thread may be waiting for the echo of `BEGIN`."""
 LOAD: Final = b"<"
-"""The script is about to read its state for the first time, and has not written it. It is echoed too."""
+"""The script is about to read its state for the first time, and has not written it."""
+WRITE: Final = b">"
+"""It is about to replace its state, which is one file."""
 
 
 def checkpoint_files(path: Path) -> dict[Path, os.stat_result]:

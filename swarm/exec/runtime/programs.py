@@ -400,7 +400,7 @@ def run_script(
                 saver = ScriptCheckpoints(folder, inside(folder, path), created, order.get("resume", b""))
                 running.enter_context(saver.watching())
                 environment |= {**saver.variables, CHECKPOINT_VARIABLE: str(folder / path)}
-                inherited.append(saver.line.fileno())
+                inherited += [line.fileno() for line in saver.lines]
             tracer = _tracer_for(environment, writer.store.parent, returns_files=False)
             run = _Run(label, argv, folder, environment, False, stdin, None, stream, tracer, inherited)
             run.files, run.home = created, scratch.parent
@@ -449,6 +449,8 @@ class _ProgramOrder:
         }
         self.is_compared = bool(order.get("compared"))
         self.has_snapshots = PAYLOAD_KEY in order
+        if self.has_snapshots and self.environment.get(CHECKPOINT_VARIABLE):
+            self.environment["PYTHONUNBUFFERED"] = "1"  # as for scripts: a checkpoint has no buffers
         self.has_record = output_count > 1 and order.get("record") is True
         self.is_shell = bool(order.get("shell"))
         self.is_python = bool(order.get("python"))

@@ -80,8 +80,16 @@ def _tell_results(
     if op == "again" and args.get("records") is True:
         return (True, finished_tasks(job, records, args.get("first")))
     if op == "results":
-        results = results_of(job, cursor, args.get("first"))
-        return (True, cursor.finish({**results, **about_stdout(job)}, op))
+        results = {**results_of(job, cursor, args.get("first")), **about_stdout(job)}
+        # An older client would take a snapshot for no files, and outdated results for reused ones.
+        if (
+            args.get("first") == 0
+            and "level" not in args
+            and ("keeps_stdout" in results or "reused" in results)
+        ):
+            message = f"the results of job {short(job.job)} need swarm 0.7 or later; upgrade swarm here"
+            return (False, {"code": CODE_FAILED, "message": message})
+        return (True, cursor.finish(results, op))
     if op == "outcomes":
         return (True, cursor.finish(outcomes_of(job, cursor, args), op))
     if op == "calls":

@@ -92,7 +92,7 @@ class ScriptOutput:
         self._ask_at = time.monotonic() + _PAUSE_S
 
     def finish(self, folder: Path | None) -> bool:
-        """Print the rest, once the job has ended; return False if some is missing.
+        """Print the rest, once the job has ended; return False unless it has printed just the whole output.
 
         If other bytes were printed, the accepted output is saved in a folder, or in the current one.
 
@@ -105,7 +105,7 @@ class ScriptOutput:
             listing = list_results(self._opened, self._job, with_printed=True, say=lambda _line: None)[1]
             self._is_whole = not listing.why_cut
             try:
-                if self._is_whole or not self._size:
+                if self._is_whole or not self._size or (listing.printed and listing.printed.pieces):
                     self._accept(listing.printed, Path(folder or ""))
                 if listing.why_cut:
                     complain(listing.why_cut)
@@ -130,6 +130,8 @@ class ScriptOutput:
             sys.stdout.buffer.truncate(sys.stdout.buffer.seek(self._began_at))
             for at in starts:
                 self._terminal.write(1, self._read(at, _MEMORY_BYTES))
+        elif self._terminal.is_piped():  # its reader cannot see the notice between the two versions
+            self._is_whole = False
         fate = "was rewritten without" if is_mended else "also has"
         complain(
             f"standard output {fate} {self._void_bytes} bytes of an attempt that did not count; "

@@ -1,7 +1,7 @@
 """Flushes a script's open files before it writes its checkpoint. It loads nothing of swarm.
 
 A script that resumes skips the work that its state counts, so rows that were still buffered would be lost.
-The executor is also told when the script first reads its state: what it prints before that may be a repeat.
+The executor is also told when the script first reads its state and when it replaces it, to place its output.
 """
 
 from __future__ import annotations
@@ -34,21 +34,31 @@ def flush_before_writes(checkpoint: str) -> None:
                 path = os.path.abspath(os.fsdecode(args[event == "os.rename"])) + os.sep  # noqa: PTH100 - no I/O
                 if path.startswith(tops) and os.getpid() == pid:  # a fork would write the buffers again
                     is_untouched = False
-                    _flush(known) if is_write else _announce_load()
+                    _flush(known) if is_write else _announce(b"<")
+                    if is_write and path in tops and (event == "os.rename" or args[2] & os.O_TRUNC):
+                        _announce(b">")
 
     sys.addaudithook(on_event)
 
 
-def _announce_load() -> None:
-    """Send `LOAD` of `swarm.exec.ipc.script_checkpoints`, and wait for its echo."""
-    descriptor, inode = map(int, os.environ.get("SWARM_CHECKPOINT_LINE", "-1:0").split(":"))
+def _announce(word: bytes) -> None:
+    """Send `LOAD` or `WRITE` of `swarm.exec.ipc.script_checkpoints`, and wait for its echo."""
+    _flush_stdout()
+    descriptor, inode = map(int, os.environ.get("SWARM_STATE_LINE", "-1:0").split(":"))
     if os.fstat(descriptor).st_ino == inode:
-        os.write(descriptor, b"<")
+        os.write(descriptor, word)
         os.read(descriptor, 1)
+
+
+def _flush_stdout() -> None:
+    """The script may have wrapped it in a buffer."""
+    with contextlib.suppress(AttributeError, OSError, ValueError, RuntimeError):
+        sys.stdout.flush()
 
 
 def _flush(known: dict[tuple[int, int], list[weakref.ref[Any]]]) -> None:
     """Flush all plain files. Their objects are `known` by descriptor and inode, since a search is slow."""
+    _flush_stdout()
     present = {key: known.get(key) for key in _open_files()}
     known.clear()
     for key, references in present.items():

@@ -20,10 +20,16 @@ import time
 import zlib
 from collections.abc import Iterable, Iterator
 from pathlib import Path
-from typing import Final, final
+from typing import Any, Final, final
 
 from swarm.exec.ipc.cached_files import RESUMABLE
-from swarm.exec.ipc.script_checkpoints import BEGIN, LINE_VARIABLE, LOAD, checkpoint_files
+from swarm.exec.ipc.script_checkpoints import (
+    BEGIN,
+    LINE_VARIABLE,
+    LOAD,
+    STATE_LINE_VARIABLE,
+    checkpoint_files,
+)
 from swarm.exec.isolation.freezing import signal_trees
 from swarm.exec.isolation.usage import children_of, process_tree
 from swarm.exec.runtime import progress_reporting
@@ -31,6 +37,7 @@ from swarm.exec.runtime.checkpointing import INTERVAL_MIN_S, POLL_S, given_check
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.unfinished import stopping
 from swarm.exec.runtime.unfinished.snapshot_writer import CHUNK_BYTES, FileChanged
+from swarm.exec.runtime.unfinished.state_writes import StateWrites, buffering_among
 from swarm.exec.runtime.unfinished.task_files import INTERVAL_S, PAUSE_FACTOR, TaskFiles
 from swarm.exec.runtime.unfinished.task_snapshots import Budget, mapped_in
 from swarm.exec.runtime.workspace.open_files import has_proc, open_in
@@ -65,7 +72,7 @@ class ScriptCheckpoints:
         is_command: it may be a shell, which opens the state anew for each line that it writes.
 
     Attributes:
-        line, variables: the socket and the variables that the script inherits.
+        lines, variables: the sockets and the variables that the script inherits.
     """
 
     def __init__(
@@ -73,11 +80,16 @@ class ScriptCheckpoints:
     ) -> None:
         self._path, self._files, self._snapshots, self._is_command = path, files, files.snapshots, is_command
         self._data = given_checkpoint() or inherited
-        if self._data:
-            self._resume(folder)
+        saved = self._resume(folder) if self._data else {}
         self._mapped: set[int] = set()
-        self._own, self.line = socket.socketpair()
-        self.variables = {LINE_VARIABLE: f"{self.line.fileno()}:{os.fstat(self.line.fileno()).st_ino}"}
+        self._writes = StateWrites(files.stdout, self._filled_version, saved)
+        self._note, self._is_placed = self._writes.note(), True
+        (self._own, line), (self._own_state, state_line) = socket.socketpair(), socket.socketpair()
+        self.lines = [line, state_line]
+        self.variables = {
+            name: f"{one.fileno()}:{os.fstat(one.fileno()).st_ino}"
+            for name, one in ((LINE_VARIABLE, line), (STATE_LINE_VARIABLE, state_line))
+        }
         self._helpers, self._lock = children_of(os.getpid()), threading.Lock()
         self._settled = self._seen = self._version()  # the former is saved, or can be no more
         self._is_committing = self._was_cut = self._has_warned = False
@@ -87,34 +99,44 @@ class ScriptCheckpoints:
         files.around_stop, files.due_at = self._around_stop, math.inf
         if self._data and not given_checkpoint():  # only a cache has it so far
             self._save()
+        if files.stdout.is_kept:
+            files.stdout.take = self._writes.take
+            self._writes.begin()
+            self._snapshots.reread_stdout()
 
-    def _resume(self, folder: Path) -> None:
+    def _resume(self, folder: Path) -> dict[str, Any]:
+        """Restore the checkpoint, and return its note for `StateWrites`."""
         if not self._data.startswith(MAGIC):
             _restore(files_of_zip(self._data), folder)
         elif snapshot := self._snapshots.resume(self._data, is_cached=not given_checkpoint()):
             _restore([(one, snapshot.content(one)) for one in snapshot.files], folder)
-            if self._is_command:  # a script's output is not buffered
-                progress_reporting.tell_stderr(
-                    f"swarm: resuming from {self._path.name!r}; any output that was not flushed is lost"
-                )
+            return dict(snapshot.note["writes"])
         else:
             self._data = b""
             progress_reporting.tell_stderr(
                 f"{WARNING}starting afresh, as no node in reach has all of the checkpoint"
             )
+        return {}
 
     @contextlib.contextmanager
     def watching(self) -> Iterator[None]:
         """Run the script in this block. If it fails, its last checkpoint stays for `swarm retry`."""
-        thread = threading.Thread(target=self._run, daemon=True, name="swarm-checkpoint")
-        thread.start()
+        threads = [
+            threading.Thread(target=one, daemon=True, name="swarm-checkpoint")
+            for one in (self._run, self._follow_state)
+        ]
+        for thread in threads:
+            thread.start()
         try:
-            with self._own, self.line:
+            with self._own, self._own_state, self.lines[0], self.lines[1]:
                 try:
                     yield
                 finally:
-                    self.line.shutdown(socket.SHUT_WR)
-                    thread.join()
+                    for line, thread in zip(self.lines, threads, strict=True):
+                        line.shutdown(socket.SHUT_WR)
+                        thread.join()
+                    if self._files.stdout.pipe is not None:  # else it has not started
+                        self._files.stdout.drain(self._finish_output)
         except AttemptFailed as error:
             status = error.failure.status  # what another signal has interrupted may be half written
             is_whole = status.isdecimal() or (stopping.is_requested[0] and status == "SIGINT")
@@ -122,22 +144,26 @@ class ScriptCheckpoints:
                 is_whole
                 and not (self._is_committing or self._was_cut)
                 and self._is_new()
-                and self._files.stdout.drain()
+                and self._files.stdout.drain(self._take_note)
             ):
                 self._save()
             encoding = ENCODING_SNAPSHOT if self._data.startswith(MAGIC) else ENCODING_RAW
             self._files.leave_bytes(self._data, RESUMABLE, encoding)
             raise
 
+    def _finish_output(self) -> None:
+        self._files.stdout.doubt, self._writes.buffering = self._writes.finish(), ""
+
+    def _follow_state(self) -> None:
+        while word := self._own_state.recv(1):
+            self._files.stdout.drain(self._writes.on_load if word == LOAD else self._writes.on_write)
+            self._own_state.send(word)
+
     def _run(self) -> None:
         arrived, look_at = select.poll(), 0.0
         arrived.register(self._own, select.POLLIN)
         while (word := self._own.recv(1) if arrived.poll(POLL_S * 1000) else None) != b"":
             with self._lock:
-                if word == LOAD:
-                    self._files.stdout.drain(is_loading=True)
-                    self._own.send(LOAD)
-                    continue
                 self._is_committing &= word is None
                 if word == BEGIN:
                     self._note_mappings()  # else a state that is settled here would later seem new
@@ -156,6 +182,8 @@ class ScriptCheckpoints:
         """
         began_s = time.thread_time()
         self._note_mappings()
+        with self._files.stdout.reading:
+            self._writes.look()
         version, now = self._version(), time.monotonic()
         pause_s = max(POLL_S, PAUSE_FACTOR * (time.thread_time() - began_s))
         if not self._is_time():
@@ -181,6 +209,10 @@ class ScriptCheckpoints:
             else version_of(one)
             for path, one in checkpoint_files(self._path).items()
         }
+
+    def _filled_version(self) -> dict[Path, Version]:
+        """Opening a state may leave an empty file, which is no progress."""
+        return {path: one for path, one in self._version().items() if one[1]}
 
     def _is_new(self) -> bool:
         version = self._version()
@@ -218,11 +250,22 @@ class ScriptCheckpoints:
         with self._snapshots.lock, self._frozen():
             began, size = time.monotonic(), self._saved_bytes()
             is_whole = self._version() == self._seen or not self._needs_quiet()
-            if is_whole and (has_gone_on or self._has_aged()) and self._files.stdout.drain():
+            if is_whole and (has_gone_on or self._has_aged()) and self._has_all_output():
                 self._save()
                 self._saved_at, self._age_min_s = time.monotonic(), _AGE_MIN_S
         growth_s = max(self._saved_bytes() - size, 0) / _DISK_BYTES_S
         self._frozen_time.spend(max(time.monotonic() - began - growth_s, 0.0))
+
+    def _has_all_output(self) -> bool:
+        """Read the rest of what the stopped script has printed; return whether it fits the present state."""
+        if self._is_command:
+            pids = [one for one in process_tree(os.getpid())[1:] if one not in self._helpers]
+            self._writes.buffering = buffering_among(pids) if has_proc() else "the command"
+        return self._files.stdout.drain(self._take_note) and self._is_placed
+
+    def _take_note(self) -> None:
+        self._writes.look()
+        self._note, self._is_placed = self._writes.note(), not self._writes.is_writing()
 
     def _has_aged(self) -> bool:
         """Return whether the state is old enough; half as much does next time, since some never rest."""
@@ -254,7 +297,8 @@ class ScriptCheckpoints:
             with self._files.written() as files:
                 if version == self._version():  # a process may stop only after its system call
                     state = {name for name, one in files.items() if one and one.path in version}
-                    self._data, self._settled = self._snapshots.take(files, None, state), version
+                    self._data = self._snapshots.take(files, None, state, writes=self._note)
+                    self._settled = version
         except FileChanged:
             pass  # likewise; the next look tries again
         except (AttemptFailed, OSError) as error:

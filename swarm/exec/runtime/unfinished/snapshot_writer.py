@@ -25,8 +25,9 @@ from swarm.trees.changes import Written, version_of
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.messages import ENCODING_RAW
 from swarm.wire.snapshots import pack_head
+from swarm.workspace.packs import FIXED_CHUNK_BYTES, trailer_of
 
-CHUNK_BYTES: Final = 128 * 1024
+CHUNK_BYTES: Final = FIXED_CHUNK_BYTES
 """An append stores at most so much again. Each chunk takes about 300 bytes of memory."""
 SEGMENT_BYTES: Final = 8 * 1024 * 1024
 INLINE_BYTES: Final = 24 * 1024
@@ -46,6 +47,7 @@ class _Segment:
     def __init__(self, path: Path, output: Output | None = None) -> None:
         self.path, self.output, self.size = path, output, output.size if output else 0
         self._unwritten, self._hash = bytearray(), blake2b(digest_size=DIGEST_SIZE)
+        self.chunks: list[tuple[bytes, int, int]] = []
 
     def append(self, data: bytes) -> None:
         self._hash.update(data)
@@ -58,6 +60,8 @@ class _Segment:
         if self.output is None:
             if self.size > INLINE_BYTES:
                 self.append(os.urandom(8))  # the leader may be deleting an earlier one with the same content
+                self.append(trailer_of(self.chunks))
+                self.chunks.clear()
                 self._write()
                 self.path.chmod(OBJECT_MODE)
             self.output = Output(self._hash.digest(), self.size, ENCODING_RAW, bytes(self._unwritten) or None)
@@ -129,6 +133,10 @@ class SnapshotWriter:
                 for offset in range(start, start + length, CHUNK_BYTES):
                     (data,) = snapshot.read([[number, offset, min(CHUNK_BYTES, start + length - offset)]])
                     chunks.append(_Chunk(digest_of(data), self._segments[number], offset, len(data)))
+
+    def reread_stdout(self) -> None:
+        """Take that standard output was cut. Its chunks stay known, under a name that no file has."""
+        self._files["/"] = self._files.pop(STDOUT, _Stored([]))
 
     def take(
         self,
@@ -223,6 +231,7 @@ class SnapshotWriter:
                 self._open[is_volatile] = segment
                 self._new.append(segment)
             self._known[digest] = _Chunk(digest, segment, segment.size, len(data))
+            segment.chunks.append((digest, segment.size, len(data)))
             segment.append(data)
             if segment.size >= SEGMENT_BYTES:
                 segment.close()
@@ -252,7 +261,8 @@ class SnapshotWriter:
         obsolete_bytes = sum([one.size for one in self._segments if one not in numbers])
         self._files, self._segments = stored, list(numbers)
         stdout_bytes = sum([chunk.size for chunk in stored[STDOUT].chunks])
-        return Taken(pack_head(outputs, index, tar_bytes, stdout_bytes), published, obsolete_bytes)
+        head = pack_head(outputs, index, tar_bytes, stdout_bytes, str(note.get("doubt", "")))
+        return Taken(head, published, obsolete_bytes)
 
     def _time_of(self, file: Written) -> float:
         mtime = file.status.st_mtime

@@ -24,7 +24,6 @@ from swarm.exec.runtime.unfinished import stopping
 
 BYTES_MAX: Final = 4 * 1024**3
 _CHECKED_BYTES: Final = 1024 * 1024
-_HEADER_BYTES_MAX: Final = 65536
 _DRAIN_S: Final = 10.0
 
 
@@ -35,16 +34,20 @@ class StdoutFile:
     Attributes:
         is_kept: whether it does; else standard output is only logged, and counts as empty.
         pipe, reading: from the task, and the lock to hold from reading a piece until it is streamed.
+        size: its bytes so far.
+        take: gets each piece, and has it appended.
+        doubt: why it may differ from that of an undisturbed run, "" for no reason.
     """
 
     def __init__(self, home: Path, store: Path) -> None:
         self._home, self._store, self.is_kept = home, store, False
         self.pipe: IO[bytes] | None = None
         self.reading: Final = threading.Lock()
-        self._descriptor, self._size, self._held = -1, 0, b""
+        self._descriptor, self.size, self._held = -1, 0, b""
         self._error: Exception | None = None
         self._helpers: list[int] = []
-        self._may_repeat = False  # all output since the checkpoint is held, and equals the start of the file
+        self.take: Callable[[bytes], None] = self.append
+        self.doubt = ""
 
     @contextlib.contextmanager
     def kept(self, stream: Callable[[int, bytes], None]) -> Iterator[Callable[[int, bytes], None]]:
@@ -61,33 +64,44 @@ class StdoutFile:
         """Begin with what was printed up to a checkpoint; raises OSError."""
         for piece in pieces if self.is_kept else ():
             self._write(piece)
-            self._may_repeat = True
 
-    def drain(self, is_loading: bool = False) -> bool:
+    def cut(self, size: int) -> bytes:
+        """Remove and return what follows an offset, before the task starts."""
+        rest, self.size = self.between(size, self.size), size
+        os.ftruncate(self._descriptor, os.lseek(self._descriptor, size, os.SEEK_SET))
+        return rest
+
+    def is_drained(self) -> bool:
+        """Return whether the pipe is empty."""
+        return self.pipe is not None and _is_empty(self.pipe)
+
+    def drain(self, then: Callable[[], None] = lambda: None) -> bool:
         """Wait until it has all that a task has printed which stands still or has ended; return if it has.
 
-        If a resumed task `is_loading` its state, it has done no new work yet. So what it has printed, such
-        as a header, is dropped if its output began with the same.
+        If so, it calls a function before it reads any more.
         """
         give_up_at = time.monotonic() + _DRAIN_S
         while self.is_kept:
             with self.reading:
-                if self.pipe is not None and _is_empty(self.pipe):
-                    self._held = b"" if is_loading and self._may_repeat else self._held
-                    self._may_repeat = False
+                if self.is_drained():
                     self._pass_on(len(self._held))
+                    then()
                     break
             if (
                 stopping.is_requested[0] or time.monotonic() > give_up_at
             ):  # its reader may wait for the caller
                 return False
-            time.sleep(0.002)
+            time.sleep(0.0002)
         return self._error is None
 
     def read(self, start: int, piece_bytes: int) -> Iterator[bytes]:
         """Yield what it has now, from an offset on."""
-        for offset in range(start, size := self._size, piece_bytes):
+        for offset in range(start, size := self.size, piece_bytes):
             yield os.pread(self._descriptor, min(piece_bytes, size - offset), offset)
+
+    def between(self, start: int, end: int) -> bytes:
+        """Return what it has between two offsets."""
+        return os.pread(self._descriptor, end - start, start)
 
     def _take(self, data: bytes) -> None:
         """A path on the node is replaced by the client's, also if it has come in two pieces."""
@@ -96,33 +110,34 @@ class StdoutFile:
         for relocation in relocated.outward:
             self._held = relocation.printed(self._held) if was_cut else self._held
             end = relocation.unfinished_at(self._held)
-        if self._may_repeat:
-            self._may_repeat = (
-                end <= _HEADER_BYTES_MAX and os.pread(self._descriptor, end, 0) == self._held[:end]
-            )
-        if not self._may_repeat:
-            self._pass_on(end)
+        self._pass_on(end)
 
     def _pass_on(self, size: int) -> None:
         data, self._held = self._held[:size], self._held[size:]
+        if data:
+            self.take(data)
+
+    def append(self, data: bytes) -> None:
+        """Keep and stream a piece; the task is killed if that fails."""
+        size = len(data)
         if not data or self._error is not None:
             return
-        if self._size + size > BYTES_MAX:
+        if self.size + size > BYTES_MAX:
             self._error = wrong(f"it has printed over {BYTES_MAX >> 30} GiB; write that to a file instead")
         try:
             self._write(data)
-            progress_reporting.tell_stdout(self._size - size, data)
+            progress_reporting.tell_stdout(self.size - size, data)
         except OSError as error:
             self._error = error
         if self._error is not None:
             signal_trees([], signal.SIGKILL, spared=self._helpers)
 
     def _write(self, data: bytes) -> None:
-        if self._size % _CHECKED_BYTES + len(data) >= _CHECKED_BYTES:
+        if self.size % _CHECKED_BYTES + len(data) >= _CHECKED_BYTES:
             check_room(self._store, _CHECKED_BYTES)
         while data:
             written = os.write(self._descriptor, data)
-            self._size, data = self._size + written, data[written:]
+            self.size, data = self.size + written, data[written:]
 
 
 def _is_empty(pipe: IO[bytes]) -> bool:

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.core.ids import JOB_ID_SIZE, object_path, parse_short
-from swarm.exec.ipc.cached_files import mark_used
+from swarm.exec.ipc.cached_files import UNCOPIED, mark_used
 from swarm.exec.ipc.store_quota import check_room
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.exec.isolation.usage import process_tree
@@ -82,12 +82,12 @@ class TaskSnapshots:
         files: Mapping[str, Written | None] | None,
         skipped: Container[str] | None = (),
         state: Container[str] = (),
-        token: str = "",
+        **more: object,
     ) -> bytes:
         """Return the head of a snapshot of the running task; raises OSError.
 
-        It is a checkpoint if no file may be `skipped`; see `SnapshotWriter.take`. The `token` of a request
-        makes the head its own, since each client deletes the copy that it has fetched.
+        It is a checkpoint if no file may be `skipped`; see `SnapshotWriter.take`. Its note gets `more`.
+        A token there makes the head a request's own, since each client deletes the copy that it has fetched.
         """
         pids, is_seen = process_tree(os.getpid())[1:], has_proc()
         held, mapped = open_in(pids, {}), mapped_in(pids)
@@ -95,7 +95,7 @@ class TaskSnapshots:
         unsure = {name for name, key in keys.items() if key[1] in mapped or not held.get(key, is_seen)}
         note = {
             **self._note,
-            "token": token,
+            **more,
             "open": sorted([name for name, key in keys.items() if key in held]),
         }
         taken = self._writer.take(files, self._read, note, unsure=unsure, volatile=state, skipped=skipped)
@@ -116,13 +116,17 @@ class TaskSnapshots:
                 one.name: Written(one.path, one.status, os.readlink(one.path) if one.is_link else "")  # noqa: PTH115 - as it is
                 for one in (walk(folder, skip=check_packable) if folder else ())
             }
-            note = {"attempt": self._note["attempt"], "comment": comment}
+            note = {"attempt": self._note["attempt"], "comment": comment, "doubt": self._stdout.doubt}
             head, segments, _ = self._writer.take(files, self._read, note, unsure=files)
         except OSError as error:
             raise AttemptFailed(node_failure(f"the node could not store an output: {error}")) from None
         if segments:
             self._tell(segments, head, is_checkpoint=False)
         return Output(digest_of(head), len(head), ENCODING_SNAPSHOT, head)
+
+    def reread_stdout(self) -> None:
+        """Take that standard output was cut."""
+        self._writer.reread_stdout()
 
     def cache(self, head: bytes) -> None:
         """Put the segments of a snapshot into the node's cache, to outlast the job; raises OSError."""
@@ -134,6 +138,7 @@ class TaskSnapshots:
                 except (OSError, AttributeError):  # Android has no hard links
                     check_room(self._store, one.size)
                     shutil.copyfile(self._path_of(one.digest), cached)
+        mark_used(self._store, self._name, UNCOPIED + digest_of(head).hex())
 
     def resume(self, data: bytes, is_cached: bool) -> SnapshotReader | None:
         """Fetch a checkpoint, of this job or from the caches of nodes; return None if some of it is lost.
