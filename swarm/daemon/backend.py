@@ -43,6 +43,7 @@ from swarm.net.transfer.partial_downloads import delete_draft, has_place
 from swarm.net.transfer.slices import gather_slices
 from swarm.net.udp import UdpEndpoint
 from swarm.wire.channel_frames import FIRST_LINK_SESSION, SWITCH_SESSION
+from swarm.wire.snapshots import is_segment
 
 if TYPE_CHECKING:
     from swarm.net.channel_links import ChannelLinks
@@ -320,8 +321,9 @@ class MeshWorld:
                 if refusal:
                     self._refuse(effect, f"its owner lets this node copy nothing now: {refusal}")
                     return
+                may_share = effect.kept_encoding != NOT_KEPT or is_segment(effect.name[1])
                 path = await self._objects.fetch_object(
-                    effect.name, effect.digest, effect.size, effect.sources, self._store
+                    effect.name, effect.digest, effect.size, effect.sources, self._store, may_share
                 )
                 if effect.kept_encoding != NOT_KEPT:
                     await trio.to_thread.run_sync(sync_file, path, abandon_on_cancel=True)

@@ -46,7 +46,7 @@ from swarm.daemon.maintenance import Maintenance
 from swarm.daemon.sensors.capacity import CapacityKeeper
 from swarm.daemon.sensors.host import core_count
 from swarm.daemon.service_parts import ServiceParts
-from swarm.daemon.storage import reserve
+from swarm.daemon.storage import cache_copies, reserve
 from swarm.daemon.storage.identity_renewal import renew_identity
 from swarm.daemon.storage.result_keeper import ResultKeeper
 from swarm.daemon.storage_failure import StandIn, wait_for_room
@@ -412,6 +412,7 @@ class Daemon:
         self._write_ready()
         if not parts.options.temporary:
             nursery.start_soon(reserve.keep_filled, parts.home.root)
+        nursery.start_soon(cache_copies.run, parts.home.store, lambda mark: self._wheels.copy_out(mark))  # noqa: PLW0108 - made when needed
         calm_collector()
         nursery.start_soon(housekeeping.run, parts.driver.shrink_journal)
 

@@ -1,8 +1,8 @@
 """A detached render with a checkpoint loses a machine, on three boards of 512 MiB. It measures no time.
 
-python -m tests.bench.night [--megabytes 1000] [--lose script other finished none] [--spread]
+python -m tests.bench.night [--megabytes 1000] [--lose script other finished none] [--spread] [--state 0.1]
 
-The state has a tenth of the frames' size, and is written anew after each quarter of them. The machine is lost
+The state has a share of the frames' size, and is written anew after each quarter of them. The machine is lost
 after the second quarter, or after the end. Link bytes are all that the boards have received before `attach`.
 """
 
@@ -32,7 +32,7 @@ if __name__ == "__main__":
                 print(number)
             with open("state.new", "wb") as file:
                 file.write(bytes([quarter + 1]))
-                file.writelines(os.urandom({FRAME_BYTES // 10}) for _ in range(count))
+                file.writelines(os.urandom(int(sys.argv[2])) for _ in range(count))
             os.replace("state.new", "state")
             Path(f"quarter-{{quarter + 1}}").touch()
             while (first, quarter) == (0, 1) and not os.path.exists("go"):
@@ -45,7 +45,7 @@ def segments_on(board):
     return {path.name for path in board.node.home.store.glob("[!.]*.1?????????.*")}
 
 
-def trial(count, lose, flags):
+def trial(count, lose, flags, state_bytes):
     with Boards(3, "--cores=1", memory_mib=512, cpu=None, mbit=None) as boards:
 
         def swarm(line):
@@ -68,7 +68,8 @@ def trial(count, lose, flags):
         (work := boards.client.folder / "work").mkdir()
         (work / "render.py").write_text(RENDER)
         before = sum(one.received_bytes() for one in boards)
-        job = swarm(f"submit --no-stdin --detach --checkpoint state {flags} render.py -- {count}").strip()
+        script = f"render.py -- {count} {state_bytes}"
+        job = swarm(f"submit --no-stdin --detach --checkpoint state {flags} {script}").strip()
         runner, mark = wait_for(find_mark, LIMIT_S)[0]
         others = [one for one in boards if one is not runner]
         wait_for(is_half_copied, LIMIT_S)
@@ -84,7 +85,7 @@ def trial(count, lose, flags):
         assert swarm(f"attach {job} --save out --tree").split() == list(map(str, range(count)))
         for number in range(count):
             assert (work / f"out/{number}.frame").read_bytes() == random.Random(number).randbytes(FRAME_BYTES)
-        assert (work / "out/state").stat().st_size == count * FRAME_BYTES // 10 + 1
+        assert (work / "out/state").stat().st_size == count * state_bytes + 1
         resumed = (work / "out/resumed").read_text()
         print(
             f"lost {lose}: all {count} frames arrived; resumed after quarter {resumed};",
@@ -111,5 +112,11 @@ if __name__ == "__main__":
     victims = ["script", "other", "finished", "none"]
     parser.add_argument("--lose", nargs="+", choices=victims, default=victims)
     parser.add_argument("--spread", action="store_true")
+    parser.add_argument("--state", type=float, default=0.1, help="its share; it needs over 24 KiB")
     for victim in (given := parser.parse_args()).lose:
-        trial(max(given.megabytes * 10**6 // FRAME_BYTES, 4), victim, "--spread" * given.spread)
+        trial(
+            max(given.megabytes * 10**6 // FRAME_BYTES, 4),
+            victim,
+            "--spread" * given.spread,
+            int(given.state * FRAME_BYTES),
+        )

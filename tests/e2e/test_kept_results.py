@@ -6,8 +6,12 @@ import sqlite3
 from contextlib import closing
 from typing import Any
 
+import pytest
+
 import swarm
 from swarm.daemon.storage.kept_objects import STORE_TABLE
+from swarm.exec.ipc.cached_files import marks_in
+from tests.e2e.test_files import Laptop, job_in
 from tests.mesh_processes import Host, Node, agreed_leader, finished_well, free_port, wait_for
 
 ALONE = ("--no-multicast", "--listen", "127.0.0.1", "--cores", "1")
@@ -56,3 +60,36 @@ def test_results_are_there_after_every_node_was_killed_at_once(host: Host) -> No
     assert nodes[0].ask("job", {"job": row["job"]})["attempts"] == 1, "nothing ran again"
     with swarm.connect(home=nodes[0].home.root) as mesh:
         assert [each["state"] for each in mesh.jobs()] == ["done"]
+
+
+FAILING = """
+import os, random, sys
+if os.path.exists("state"):
+    sys.exit(print("resumed"))
+print("x" * 2_000_000)
+with open("state", "wb") as file:
+    file.write(random.Random(1).randbytes(200_000))
+sys.exit(3)
+"""
+
+
+@pytest.mark.slow
+def test_the_files_output_and_checkpoint_of_a_failed_script_outlive_its_node(host: Host) -> None:
+    first, second = nodes = [host.node(name, *ALONE) for name in ("one", "two")]
+    first.join("--new")
+    (host.folder / "work").mkdir()
+    (host.folder / "work/job.py").write_text(FAILING)
+    second.join(first.ask("invite")["invitation"])
+    wait_for(lambda: agreed_leader(nodes), what="two nodes that agree")
+    words = ("submit", "--no-stdin", "--working-dir", "work", "--checkpoint", "state", "work/job.py")
+    printed, err = Laptop(host, first).run(*words, code=1)
+    job, kinds = job_in(err), {".failed", ".resumable"}
+    wait_for(lambda: all(kinds <= {mark.suffix for mark in marks_in(one.home.store)} for one in nodes), 120.0)
+    ran_on = first.ask("job", {"job": job})["tasks_detail"][0]["node"]
+    left, lost = sorted(nodes, key=lambda one: one.name == ran_on)
+    lost.kill()
+    wait_for(lambda: agreed_leader([left], 1), 60.0, "the node that is left")
+    laptop = Laptop(host, left)
+    assert (laptop.run("attach", job, "--save", "out", code=1)[0] == printed) is True
+    assert list(map(len, laptop.files(f"out/swarm-{job}-failed").values())) == [200_000]
+    assert laptop.run("retry", job)[0].removeprefix(printed)[:99] == "resumed\n"

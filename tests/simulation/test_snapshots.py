@@ -142,7 +142,10 @@ def test_it_resumes_after_a_power_cut_however_the_boards_boot(gap_s):
     night = Night(gap_s)
     night.run(16)
     night.power_cut(gap_s)
-    assert min(night.copies(night.result())) >= 1
+    segments = night.result()
+    night.run(GRACE_S + 10)
+    assert min(night.copies(segments)) >= 1
+    assert len(night.stored()) <= len(segments) + 2, "the states from before the cut are gone"
     assert set(night.resumed_at[1:]) == {14}
 
 

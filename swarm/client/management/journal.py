@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import contextlib
 import zlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, Final, final
 
 from swarm.client.connection.script_restart import ask_patiently
@@ -19,7 +19,9 @@ from swarm.client.management.queries import PAST_ALL_TASKS
 from swarm.client.specs.options import make_options
 from swarm.client.specs.parts import Data, PendingTask
 from swarm.core.ids import JOB_ID_SIZE, parse_short, short
+from swarm.wire.facts import digest_of
 from swarm.wire.messages import AUXILIARY, ENCODING_RAW, INLINE_SIZE_MAX, KIND_DATA
+from swarm.workspace.packs import trailer_of, without_trailer
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -27,6 +29,8 @@ if TYPE_CHECKING:
 
 _INLINE_BYTES_MAX: Final = 4 * 1024 * 1024
 """Small segments stay in the memory of the job's keepers. Beyond this sum they are padded, and go to disk."""
+_PLAIN: Final = b"\0"
+"""Begins a segment that is not compressed, and has a trailer."""
 
 
 @final
@@ -64,9 +68,19 @@ class Journal:
         rows = ask_patiently(self.mesh, "job", {"job": self._script})["tasks_detail"]
         return any([row["attempts"] > 1 for row in rows])
 
-    def append(self, segment: bytes) -> int:
-        """Add to this attempt's stream, wait for the replicas, and return how many bytes each takes."""
+    def append(self, segment: bytes, chunks: Sequence[slice] = ()) -> int:
+        """Add to this attempt's stream, wait for the replicas, and return how many bytes each takes.
+
+        The `chunks` are those of files. A node that also keeps the script's snapshots fetches them once.
+        """
         content = zlib.compress(segment, 1)
+        shared_bytes = sum([one.stop - one.start for one in chunks])
+        # Compression pays on both links to the replicas, and sharing on one.
+        if len(segment) > INLINE_SIZE_MAX and shared_bytes > 2 * max(len(segment) - len(content), 0):
+            rows = [
+                (digest_of(segment[one]), len(_PLAIN) + one.start, one.stop - one.start) for one in chunks
+            ]
+            content = _PLAIN + segment + trailer_of(rows)
         self._inline_bytes += len(content) * (len(content) <= INLINE_SIZE_MAX)
         if self._inline_bytes > _INLINE_BYTES_MAX:
             content = content.ljust(INLINE_SIZE_MAX + 1, b"\0")
@@ -84,4 +98,5 @@ class Journal:
 
     def _segments(self, job: bytes) -> Iterator[bytes]:
         for task in range(ask_patiently(self.mesh, "outcomes", {"job": job})["count"]):
-            yield zlib.decompress(self.mesh.fetch_output(job, task, 0)[0])
+            content = bytes(self.mesh.fetch_output(job, task, 0)[0])
+            yield without_trailer(content)[1:] if content.startswith(_PLAIN) else zlib.decompress(content)

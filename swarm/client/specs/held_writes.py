@@ -25,6 +25,7 @@ from swarm.trees.staging import Staged, naming
 from swarm.trees.walk import Entry
 from swarm.trees.writer import TreeWriter, append_once
 from swarm.workspace.errors import Outdated, Refused
+from swarm.workspace.packs import CHUNK_BYTES_MIN, FIXED_CHUNK_BYTES
 from swarm.workspace.project import Workspace
 
 _PIECE_BYTES: Final = 1024 * 1024
@@ -108,8 +109,9 @@ class HeldWrites:
                         return True
         return False
 
-    def dump(self, file: IO[bytes]) -> None:
-        """Write a copy for :meth:`load`; Outdated if they were discarded."""
+    def dump(self, file: IO[bytes]) -> list[range]:
+        """Write a copy for :meth:`load`, and return where its chunks are; Outdated if they were discarded."""
+        chunks: list[range] = []
         with self._lock:
             if self.is_discarded:
                 raise Outdated("its files were discarded")
@@ -120,8 +122,11 @@ class HeldWrites:
                 size = one.status.st_size if one.is_file else len(goal)
                 file.write(pickle.dumps((one.name, one.status.st_mode, mtime, size)) + goal)
                 if one.is_file:
+                    whole = range(file.tell(), file.tell() + size)
+                    chunks += [whole[at : at + FIXED_CHUNK_BYTES] for at in range(0, size, FIXED_CHUNK_BYTES)]
                     with one.path.open("rb") as source:
                         shutil.copyfileobj(source, file)
+        return [one for one in chunks if len(one) >= CHUNK_BYTES_MIN]
 
     def load(self, file: IO[bytes], root: Path) -> None:
         """Stage such a copy for a task's workspace at `root`; raises OSError and ValueError."""

@@ -12,24 +12,32 @@ from typing import Any, Final, final
 
 import trio
 
-from swarm.core.errors import ProtocolError, TransportError
+from swarm.core.errors import DecodeError, ProtocolError, TransportError
 from swarm.core.ids import NodeId, short
 from swarm.core.machines import trusted_ids
 from swarm.daemon.storage.job_files import Program, answer_about_files
+from swarm.exec.ipc.cached_files import mark_used
 from swarm.exec.ipc.store_quota import store_size
 from swarm.exec.ipc.wheels import WHEEL_FILES, wheel_file, wheel_name
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
-from swarm.exec.runtime.packages.env_cache import PACKAGES, remove_unused
+from swarm.exec.runtime.packages.env_cache import PACKAGES, remove_unmarked, remove_unused
 from swarm.gossip.table.members import Member
+from swarm.net.object_files import open_in_store, sync_file
 from swarm.net.transfer.object_client import ObjectClient
 from swarm.packages.pip import INDEX_TIMEOUT_S, versions_offered
 from swarm.packages.platforms import installed_versions, normalized, own_platform
+from swarm.wire.snapshots import Head
+from swarm.wire.task_checkpoints import CHECKPOINT_SIZE_MAX
 
 ANSWER_TIMEOUT_S: Final = 10.0
 ANSWER_SIZE_MAX: Final = 1024 * 1024
 WHEELS_SIZE_MAX: Final = 2 * 1024**3
 KEPT_S: Final = 24 * 3600.0
 """A wheel that was used so recently is not evicted: a detached job may need it on another node."""
+SLOWEST_BYTES_S: Final = 100_000
+_SEGMENTS_AT_ONCE: Final = 4
+"""Of a snapshot that is copied; tasks get their wheels in between."""
+_KEEP: Final = re.compile(r"files\.keep\.(\w+)\.([0-9a-f]{32})\.(\d+\.\d+)\.(failed|resumable)\.(\d{1,7})")
 
 
 @final
@@ -68,11 +76,14 @@ class WheelStore:
 
         With ``.NAME`` behind either, a node also tells the versions of that package which its pip can get.
         With ``.files.QUESTION``, it answers for `swarm.daemon.storage.job_files` instead; with
-        ``.files.room``, how many more bytes its store takes.
+        ``.files.room``, how many more bytes its store takes. With ``.files.keep.MARK.SIZE``, it copies the
+        snapshot whose head has that mark and size.
         """
         subject, _, name = subject.partition(".")
         if subject != "all" and name == "files.room":
             return {"files": [await trio.to_thread.run_sync(lambda: self._bound() - store_size(self._store))]}
+        if subject != "all" and (asked := _KEEP.fullmatch(name)):
+            return {"is_kept": await self._keep(*asked.groups())}
         if subject != "all" and name.startswith("files."):
             programs = self._programs_of(f"{name}.".split(".")[2])
             return {
@@ -98,7 +109,53 @@ class WheelStore:
             if member.facts.get("cores")
         ]
 
-    async def fetch(self, wanted: list[tuple[bytes, int]]) -> str:
+    async def copy_out(self, mark: str) -> bool:
+        """Have another node cache a snapshot; return whether one has. Raises OSError and DecodeError."""
+        head, members = self._head(mark.split(".")[1]), self._members()
+        hosts = [one.facts.get("host") for one in members if one.node_id == self._me]
+        others = [
+            one
+            for one in members
+            if one.node_id != self._me and one.state == "alive" and one.facts.get("cores")
+        ]
+        target = f"/packages/own.files.keep.{mark}.{len(head.data)}"
+        wait_s = ANSWER_TIMEOUT_S + sum([one.size for one in head.stored]) / SLOWEST_BYTES_S
+        for one in sorted(others, key=lambda one: one.facts.get("host") in hosts):
+            with contextlib.suppress(TransportError, ProtocolError):
+                answer = await self._objects.get_json(
+                    one.node_id, one.addresses, target, ANSWER_SIZE_MAX, wait_s
+                )
+                if answer == {"is_kept": True}:
+                    return True
+        return False
+
+    async def _keep(self, job: str, digest: str, attempt: str, kind: str, size: str) -> bool:
+        """Clients find the copy only once it is whole. If its job is removed meanwhile, it goes too."""
+        names, is_kept = [digest], False
+        with contextlib.suppress(OSError, DecodeError):
+            begun = mark_used(self._store, job, digest)
+            is_whole = not await self.fetch([(bytes.fromhex(digest), int(size))])
+            wanted = [(one.digest, one.size) for one in self._head(digest).stored]
+            lacking = [size for one, size in wanted if not (self._store / wheel_file(one)).exists()]
+            is_whole = is_whole and await self._make_room(sum(lacking)) and begun.exists()
+            names += [one.hex() for one, _ in wanted if is_whole]
+            for name in names[1:]:
+                mark_used(self._store, job, name)
+            for at in range(0, len(wanted), _SEGMENTS_AT_ONCE):
+                is_whole = is_whole and not await self.fetch(wanted[at : at + _SEGMENTS_AT_ONCE], True)
+            for name in names if is_whole else ():
+                await trio.to_thread.run_sync(sync_file, self._store / wheel_file(bytes.fromhex(name)))
+            if is_whole and begun.exists():
+                mark_used(self._store, job, f"{digest}.{attempt}", kind)
+                is_kept = True
+        await trio.to_thread.run_sync(remove_unmarked, self._store, names)
+        return is_kept
+
+    def _head(self, digest: str) -> Head:
+        with open_in_store(self._store / wheel_file(bytes.fromhex(digest))) as file:
+            return Head(file.read(CHECKPOINT_SIZE_MAX))
+
+    async def fetch(self, wanted: list[tuple[bytes, int]], may_share: bool = False) -> str:
         """Copy wheels, given by digest and size, from the peers that have them; return why not, else ""."""
         async with self._fetching:
             lacking = [one for one in wanted if not (self._store / wheel_file(one[0])).exists()]
@@ -111,7 +168,9 @@ class WheelStore:
                     return "its disk has no room for them; free some space there"
                 try:
                     sources = [(one.node_id, one.addresses) for one in holders]
-                    await self._objects.fetch_object(wheel_name(digest), digest, size, sources, self._store)
+                    await self._objects.fetch_object(
+                        wheel_name(digest), digest, size, sources, self._store, may_share
+                    )
                 except TransportError:
                     return "no node within its reach has their wheels; submit the work again"
                 except OSError as error:

@@ -32,6 +32,7 @@ from swarm.net.transfer import batches, pack_deltas
 from swarm.net.transfer.block_fetch import ANSWER_SIZE_MAX, BlockFetch, FindAddresses, Source
 from swarm.net.transfer.hard_links import HEADER_FILE, is_object, link_untrusted
 from swarm.net.transfer.partial_downloads import Drafts
+from swarm.net.transfer.shared_chunks import OBJECT_BYTES_MAX, SharedChunks
 from swarm.wire.facts import digest_of
 
 IDLE_COUNT_MAX: Final = 16
@@ -43,6 +44,8 @@ STALL_TIMEOUT_S: Final = 15.0
 long a silent source can take; there is no bound on a transfer that moves."""
 INDEX_TIMEOUT_S: Final = 10.0
 """After this, a pack travels whole (`swarm.net.transfer.pack_deltas`)."""
+SHARED_INDEX_S: Final = 2.0
+"""Likewise for a small object, whose other sources wait meanwhile."""
 LINKS_MIN: Final = 128 * 1024
 """Objects of so many bytes are linked within a host; smaller ones are copied as fast."""
 _DRAFT: Final = [(batches.HEADER_DRAFT, b"1")]
@@ -106,6 +109,7 @@ class ObjectClient:
         self._idle: Final[list[tuple[tuple[Address, ...], float, TlsStream]]] = []
         self._counts: Final[dict[str, int]] = dict.fromkeys(_COUNTERS, 0)
         self._unbatched: Final[set[Address]] = set()
+        self._shared: Final = SharedChunks()
 
     async def __aenter__(self) -> ObjectClient:
         return self
@@ -123,7 +127,13 @@ class ObjectClient:
         return {**self._counts, "idle": len(self._idle)}
 
     async def fetch_object(
-        self, name: ObjectName, digest: bytes, size: int, sources: Sequence[Source], store: Path
+        self,
+        name: ObjectName,
+        digest: bytes,
+        size: int,
+        sources: Sequence[Source],
+        store: Path,
+        may_share: bool = False,
     ) -> Path:
         """Copy an object into `store`, unless it is there, and return its path.
 
@@ -135,6 +145,7 @@ class ObjectClient:
             name, digest, size: of the object, size in bytes.
             sources: holders, best first.
             store: directory; made when it is not there.
+            may_share: it may have chunks in common with others that were fetched so.
 
         Raises:
             FetchFailed: no source gave it.
@@ -148,7 +159,8 @@ class ObjectClient:
             open_in_store(path, "wb").close()
         elif size < LINKS_MIN or not await self._link(path, digest, size, sources):
             if size < BASE_BYTES_MIN or not await self._fetch_delta(path, digest, size, sources):
-                await self._copy(path, digest, size, sources)
+                is_shared = may_share and sources and size <= OBJECT_BYTES_MAX
+                await (self._fetch_shared if is_shared else self._copy)(path, digest, size, sources)
         self._counts["fetched"] += 1
         return path
 
@@ -170,20 +182,37 @@ class ObjectClient:
         """Make a pack from a cached one and what that lacks; return whether that worked."""
         if not sources or not (base := pack_deltas.base_for(path.parent, size)):
             return False
-        file, new = IncomingObject(path, id(path), may_replace=True), bytearray()
-        with contextlib.suppress(TransportError, RemoteProtocolError, OSError), contextlib.ExitStack() as end:
-            end.callback(file.abandon)
+        with contextlib.suppress(TransportError, RemoteProtocolError, OSError):
             _, index = await self._index(sources[0], path.name)
             own = index and await trio.to_thread.run_sync(pack_deltas.index_at, path.with_name(base))
             delta = await trio.to_thread.run_sync(pack_deltas.delta_between, base, own, index, digest, size)
-            if not delta:
-                return False
+            return delta is not None and await self._apply(path, delta, sources[0])
+        return False
+
+    async def _fetch_shared(self, path: Path, digest: bytes, size: int, sources: Sequence[Source]) -> None:
+        """Copy those chunks of an object that no other one here has."""
+        index = b""
+        with contextlib.suppress(TransportError, RemoteProtocolError), trio.move_on_after(SHARED_INDEX_S):
+            _, index = await self._index(sources[0], path.name)
+        async with self._shared.fetching(path, index) as parts:
+            delta = pack_deltas.Delta(digest.hex(), size, "", [copy for _, copy in parts])
+            is_useful = parts and all([count >= 0 for _, count in delta.gaps()])
+            if not (is_useful and await self._apply(path, delta, sources[0], [base for base, _ in parts])):
+                await self._copy(path, digest, size, sources)
+
+    async def _apply(
+        self, path: Path, delta: pack_deltas.Delta, source: Source, bases: Sequence[str] = ()
+    ) -> bool:
+        """Fetch the new bytes of a delta and make its object; return whether that worked."""
+        file, new = IncomingObject(path, id(path), may_replace=True), bytearray()
+        with contextlib.suppress(TransportError, RemoteProtocolError, OSError), contextlib.ExitStack() as end:
+            end.callback(file.abandon)
             for start, count in [gap for gap in delta.gaps() if gap[1]]:
                 wanted = [(b"range", b"bytes=%d-%d" % (start, start + count - 1))]
-                async with self.request(sources[0], "GET", f"/objects/{path.name}", wanted) as http:
+                async with self.request(source, "GET", f"/objects/{path.name}", wanted) as http:
                     await http.receive_body(new.extend, count)
-            await trio.to_thread.run_sync(delta.apply, path.parent, new, file.write)
-            if file.digest() == digest:
+            await trio.to_thread.run_sync(delta.apply, path.parent, new, file.write, bases)
+            if file.digest().hex() == delta.digest:
                 file.place()
                 return True
         return False

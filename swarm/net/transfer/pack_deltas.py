@@ -16,7 +16,7 @@ import functools
 import io
 import json
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -62,14 +62,17 @@ class Delta(NamedTuple):
         """Return how many bytes have to travel."""
         return sum([size for _, size in self.gaps()])
 
-    def apply(self, store: Path, new: bytes | bytearray, write: Callable[[bytes], object]) -> None:
-        """Write the pack, given those bytes."""
-        rest = io.BytesIO(new)
-        with open_in_store(store / self.base) as base:
-            for (_, gap), (_, start, size) in zip(self.gaps(), [*self.copies, [0, 0, 0]], strict=True):
-                write(rest.read(gap))
+    def apply(
+        self, store: Path, new: bytes | bytearray, write: Callable[[bytes], object], bases: Sequence[str] = ()
+    ) -> None:
+        """Write the pack, given those bytes; with `bases`, each copy has its own."""
+        rest, gaps = io.BytesIO(new), self.gaps()
+        for number, (_, start, size) in enumerate(self.copies):
+            write(rest.read(gaps[number][1]))
+            with open_in_store(store / (bases[number] if bases else self.base)) as base:
                 for at in range(start, start + size, _PIECE_BYTES):
                     write(os.pread(base.fileno(), min(_PIECE_BYTES, start + size - at), at))
+        write(rest.read(gaps[-1][1]))
 
 
 def delta_between(base: str, base_index: bytes, index: bytes, digest: bytes, size: int) -> Delta | None:

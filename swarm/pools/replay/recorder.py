@@ -146,10 +146,10 @@ class Recorder:
         return reply._replace(provenance=None)
 
     def _add(self, entry: Entry, inputs: object, reply: Reply, writes: HeldWrites) -> None:
-        def write_body(file: IO[bytes]) -> None:
+        def write_body(file: IO[bytes]) -> list[range]:
             pickle.dump((inputs, reply.record), file, 5)
             pickle.dump((str(self._root), reply.results, reply.output), file, 5)
-            writes.dump(file)
+            return writes.dump(file)
 
         size_bytes = sum([path.stat().st_size for path, _ in writes.files().values()])
         size_bytes += sum(map(len, itertools.chain(*reply.results, [one for _, one in reply.output])))

@@ -15,6 +15,7 @@ import struct
 import tempfile
 import threading
 import time
+from collections import deque
 from collections.abc import Callable, Iterator
 from typing import IO, Final, final
 
@@ -67,6 +68,7 @@ class Store:
             threading.Event(),
         )
         self._sent = self._end = 0
+        self._chunks = deque[range]()
         self.tally, self.began_in_0_6, self._programs = Tally(), False, set[tuple[str, NodeFile]]()
         for segments in journal.earlier():
             self._load(segments)
@@ -92,8 +94,11 @@ class Store:
             self._earlier.seek(entry.offset)
             yield self._earlier
 
-    def add(self, entry: Entry, size_bytes: int, write_body: Callable[[IO[bytes]], None]) -> None:
-        """Record a batch whose body has about so many bytes. If that function raises, nothing is added."""
+    def add(self, entry: Entry, size_bytes: int, write_body: Callable[[IO[bytes]], list[range]]) -> None:
+        """Record a batch whose body has about so many bytes.
+
+        The function returns where it has written the chunks of files. If it raises, nothing is added.
+        """
         with self._changed:
             if self._size_bytes + size_bytes > self._bytes_max or self._call_count + entry.count > CALLS_MAX:
                 self._close(f"they have reached {self._bytes_max >> 20} MiB or {CALLS_MAX:,} calls")
@@ -101,11 +106,12 @@ class Store:
                 return
             file, head = self._unsent, pickle.dumps(entry, 5)
             start = file.seek(self._end + _FRAME.size) + file.write(head)
-            write_body(file)
+            chunks = write_body(file)
             end = file.tell()
             file.seek(self._end)
             file.write(_FRAME.pack(_FORMAT, len(head), end - start))
             file.flush()
+            self._chunks += chunks
             self._size_bytes, self._end = self._size_bytes + end - self._end, end
             self._call_count += entry.count
             self._changed.notify_all()
@@ -160,9 +166,14 @@ class Store:
     def _send(self) -> int:
         with self._changed:
             self._changed.wait_for(lambda: self._end)
-            self._unsent.seek(self._sent)
-            segment = self._unsent.read(min(self._end - self._sent, _SEGMENT_BYTES))
-        stored_bytes = self._journal.append(segment)
+            start, chunks = self._unsent.seek(self._sent), list[slice]()
+            end = limit = min(self._end, start + _SEGMENT_BYTES)
+            while self._chunks and self._chunks[0].start < limit:
+                chunk = self._chunks.popleft()
+                chunks.append(slice(chunk.start - start, chunk.stop - start))
+                end = max(end, chunk.stop)
+            segment = self._unsent.read(end - start)
+        stored_bytes = self._journal.append(segment, chunks)
         with self._changed:
             self._size_bytes += max(stored_bytes - len(segment), 0)
             self._sent += len(segment)

@@ -88,6 +88,7 @@ class Entry:
         is_urgent: whether somebody waits for its replicas, so that they do not queue behind repairs.
         weight: for how many of the `TRANSFERS_MAX` transfers one of it counts.
         level, not_before: the feature level that a new holder needs, and the earliest time for one.
+        preferred: the nodes that are tried first for a new replica, if they are on other hosts.
         uses: changes whenever the object is used, and is -1 while it is.
         takers: for whom it is relayed -> until when.
         failures, is_stuck: transfers that failed since one succeeded; whether no untried route is left.
@@ -100,6 +101,7 @@ class Entry:
         self.wanted, self.most, self.must_sync, self.is_draft = 0, 0, False, False
         self.is_urgent, self.weight = False, 1
         self.level, self.not_before, self.uses = LEVEL_0_1, 0.0, 0
+        self.preferred: list[NodeId] = []
         self.replicas: dict[NodeId, Replica] = {}
         self.takers: dict[NodeId, float] = {}
         self.failures, self.is_stuck = 0, False
@@ -462,6 +464,11 @@ class Replicator(Part):
         staying = [one for one in holders if not one.is_draining]
         able = (self._other_hosts(entry, staying) if taker is None else []) or self._able(entry)
         targets = [one for one in able if one not in holders and one.node not in entry.refusals]
+        if entry.preferred and taker is None and not entry.failures:
+            hosts = [one.host for one in holders]
+            targets = [
+                one for one in targets if one.node in entry.preferred and one.host not in hosts
+            ] or targets
         seed = entry.key[0] + entry.key[1].to_bytes(8, "big")
         route = choose_route(seed, holders, targets, taker, now)
         is_tried = route is None or route.cut_until > 0

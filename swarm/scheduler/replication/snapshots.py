@@ -8,8 +8,8 @@ N1 A candidate is committed to `task_checkpoints` once its segments are on `resu
 N2 A job that nobody watches gets its verdict on the same terms. Until then its checkpoint stays, and its
    task runs again if a segment of its result is lost.
 N3 A segment is deleted only `GRACE_S` after this leader has seen the last snapshot that had it replaced. It
-   may lead one side of a partition, so it keeps those that it knows nothing of; they go when the job is
-   archived. A deleted segment is never needed again, since no two are written with the same bytes.
+   may lead one side of a partition, so it keeps those that it knows nothing of until the job has
+   ended. A deleted segment is never needed again, since no two are written with the same bytes.
 N4 The node of a running attempt gets the segments of the snapshot that it announces. So it resumes.
 """
 
@@ -30,7 +30,8 @@ from swarm.scheduler.replication.task_checkpoints import TaskCheckpoints
 from swarm.scheduler.term import Term
 from swarm.wire.codec import Body
 from swarm.wire.facts import Output
-from swarm.wire.messages import ENCODING_SNAPSHOT, TASK_CHECKPOINT
+from swarm.wire.messages import AUXILIARY, ENCODING_RAW, ENCODING_SNAPSHOT, TASK_CHECKPOINT
+from swarm.wire.orders import InputRef
 from swarm.wire.snapshots import Head, is_segment
 from swarm.wire.task_checkpoints import SNAPSHOT_MARK, TaskCheckpoint
 
@@ -68,6 +69,7 @@ class _Folder:
         heads, live: the snapshots that are kept, and their segments, each with whether it is replicated.
         dead: when each of the other segments is deleted.
         sent: the serial number of the checkpoint that each node was sent last.
+        keepers: of the script's journals, which have the chunks of its calls' files already.
         heard_at: when a copy last arrived, or the wait for some began.
         done_at, lost_at: since when there is a result, and since when it lacks a segment.
     """
@@ -81,6 +83,7 @@ class _Folder:
         self.dead: Final[dict[ObjectName, float]] = {}
         self.heard_at, self.done_at, self.lost_at = 0.0, math.inf, math.inf
         self.is_restoring = False
+        self.keepers: list[NodeId] = []
         self.sent: Final[dict[NodeId, int]] = {}
 
 
@@ -114,10 +117,10 @@ class Snapshots(Owner):
         if found.attempt or not is_segment(found.task) or self.term.records.verdict(found.job):
             return False
         self._replicator.note_found(found, now)
-        folder, name = self._folders.get(found.job), (found.job, found.task, found.output)
-        if folder is not None and name in folder.dead:  # a node that was cut off may bring a result with it
+        folder, name = self._folders.setdefault(found.job, _Folder()), (found.job, found.task, found.output)
+        if name in folder.dead:  # a node that was cut off may bring a result with it
             folder.dead[name] = now + GRACE_S
-        elif folder is not None and (folder.is_restoring or folder.lost_at < math.inf):
+        elif name not in folder.live or folder.is_restoring or folder.lost_at < math.inf:
             self.term.touched[found.job] = True
         return True
 
@@ -158,6 +161,8 @@ class Snapshots(Owner):
         self._check_result(job, task, folder, now)
         self._track(job, task, folder, now)
         self._restore(job, task, folder, now)
+        if job.verdict and task.is_final() and folder.lost_at == math.inf:
+            self._drop_unknown(job, folder, now)
         if folder.is_restoring or (folder.candidate is not None and not job.verdict):
             self._look_again(job, now)
 
@@ -229,6 +234,8 @@ class Snapshots(Owner):
         heads += [(head.data, is_copied) for head, is_copied in kept if head is not None]
         if heads == folder.heads:
             return
+        owned = [one for one in self.term.jobs.values() if one.owner == job.job and not one.is_session]
+        folder.keepers = [node for one in owned if AUXILIARY in one.meta for node in one.records]
         before, folder.live, folder.heads = folder.live, {}, heads
         for data, is_copied in sorted(dict.fromkeys(heads), key=lambda pair: not pair[1]):
             head = _read(data)
@@ -242,6 +249,15 @@ class Snapshots(Owner):
             folder.dead[name] = now + GRACE_S
             if (entry := self._replicator.find(name)) is not None:
                 self._replicator.look(entry, now)
+
+    def _drop_unknown(self, job: Job, folder: _Folder, now: float) -> None:
+        """Have the segments of lost attempts deleted, and those that were replaced under another leader."""
+        for entry in self._replicator.entries(job.job):
+            if entry.owner is None and entry.replicas and is_segment(entry.key[1]):
+                digest = next(iter(entry.replicas.values())).digest
+                ref = InputRef(entry.key[1], entry.key[2], digest, 0, ENCODING_RAW, None, [])
+                folder.dead[entry.key] = now + GRACE_S
+                self._replicator.track(self, entry.key, [ref], now)
 
     def _restore(self, job: Job, task: Task, folder: _Folder, now: float) -> None:
         """Maintain N4."""
@@ -260,12 +276,12 @@ class Snapshots(Owner):
         """Return whether a complete job may get its verdict (N2). A watching client makes its own copy."""
         folder, config = self._folders.get(job.job), self.term.config
         head = None if folder is None else result_head(job)
+        if folder is not None:
+            self._look_again(job, now)  # for the copies, or after the verdict
         if folder is None or head is None or self._has_ended(job):
             return True
         copies = 1 if is_watched and now >= folder.done_at + config.result_wait_s else config.result_copies
         job.is_safekeeping = not (self._is_whole(job, head) and self._is_safe(job, head, copies, now))
-        if job.is_safekeeping:
-            self._look_again(job, now)
         return not job.is_safekeeping
 
     def _has_ended(self, job: Job) -> bool:
@@ -309,6 +325,7 @@ class Snapshots(Owner):
         self._replicator.look(entry, delete_at)
         entry.must_sync = folder.live.get(entry.key, False)
         entry.wanted = config.result_copies if entry.must_sync else 0
+        entry.preferred = folder.keepers
         entry.weight = max(1, entry.size() // WEIGHT_BYTES)
         entry.not_before = now + LOOK_S if folder.is_restoring else self._repair_from
         return True

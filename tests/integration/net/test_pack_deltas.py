@@ -14,7 +14,7 @@ from swarm.net.streams.bulk import Span
 from swarm.net.transfer.object_client import ObjectClient
 from swarm.net.transfer.pack_deltas import delta_untrusted
 from swarm.wire.facts import digest_of
-from swarm.workspace.packs import pack_start, record_of
+from swarm.workspace.packs import pack_start, record_of, trailer_of
 from tests.integration.net.mesh_sockets import stations
 
 OLD, NEW = [(bytes([number]) * JOB_ID_SIZE, 0, 0) for number in (1, 2)]
@@ -45,6 +45,33 @@ def test_only_new_chunks_travel_unless_the_base_is_damaged(tmp_path, is_damaged)
             assert len(node.puts) == 1
             moved = [client.statistics()[way] // 50_000 for way in ("bytes_out", "bytes_in")]
             assert moved == [10 if is_damaged else 1] * 2
+
+    trio.run(main)
+
+
+@pytest.mark.parametrize(("harm", "moved"), [("none", 5), ("removed", 7), ("damaged", 10)])
+def test_a_chunk_that_segments_share_travels_once(tmp_path, harm, moved):
+    async def fetch(node, client, task, seeds):
+        chunks, name = [random.Random(seed).randbytes(50_000) for seed in seeds], (NEW[0], task, 0)
+        rows = [(digest_of(one), task + at * len(one), len(one)) for at, one in enumerate(chunks)]
+        data = bytes(task) + b"".join(chunks) + trailer_of(rows)
+        node.store.mkdir(parents=True, exist_ok=True)
+        (node.store / object_path(name)).write_bytes(data)
+        sources = [(b"", [("localhost", node.address[1])])]
+        path = await client.fetch_object(name, digest_of(data), len(data), sources, tmp_path / "other", True)
+        assert (path.read_bytes() == data) is True
+        return path
+
+    async def main():
+        async with stations(tmp_path, 1) as (node,), ObjectClient(node.credentials) as client:
+            first = await fetch(node, client, 1, [0, 1])
+            if harm != "none":
+                first.unlink()
+            if harm == "damaged":
+                first.write_bytes(bytes(200_000))
+            await fetch(node, client, 2, [2, 3])
+            await fetch(node, client, 3, [3, 0, 4, 1, 2])
+            assert client.statistics()["bytes_in"] // 50_000 == moved
 
     trio.run(main)
 
