@@ -22,6 +22,7 @@ from swarm.wire.batches import cut_rows
 from swarm.wire.codec import Body
 from swarm.wire.facts import Output, completion_untrusted
 from swarm.wire.messages import AWAITED_CALLS, INTENT_CLOSE, LENT_CALLS, OBJECT_COPIED
+from swarm.wire.snapshots import is_segment
 
 NAMES_KEPT: Final = 1_000
 """So many names of objects are kept before those that are gone are looked for."""
@@ -152,7 +153,8 @@ class Brought:
         """Take that an object came; return what the leader is told, NO_NODE for nobody."""
         core.put_object(name, output, now)
         self._untold.append(name)
-        self._names[name] = True
+        if not is_segment(name[1]):  # a restart brings those too, but they belong to no part
+            self._names[name] = True
         if len(self._names) > self._names_max:
             self._names = {known: True for known in self._names if core.find_object(known) is not None}
             self._names_max = 2 * len(self._names) + NAMES_KEPT

@@ -21,7 +21,7 @@ from typing import Final, final
 from swarm.core.effects import Message
 from swarm.core.errors import DecodeError
 from swarm.core.ids import JOB_ID_SIZE, JobId, NodeId, ObjectName, ids_beginning, short
-from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.job import VERDICT_DONE, Job
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.recovery.inventory import Found
 from swarm.scheduler.recovery.loading import verdict_of
@@ -161,7 +161,8 @@ class Snapshots(Owner):
         self._check_result(job, task, folder, now)
         self._track(job, task, folder, now)
         self._restore(job, task, folder, now)
-        if job.verdict and task.is_final() and folder.lost_at == math.inf:
+        is_known = folder.done_at < math.inf or (job.verdict != VERDICT_DONE and task.state != DONE)
+        if job.verdict and is_known and folder.lost_at == math.inf:
             self._drop_unknown(job, folder, now)
         if folder.is_restoring or (folder.candidate is not None and not job.verdict):
             self._look_again(job, now)
