@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import math
 import multiprocessing
@@ -28,6 +29,8 @@ standard: Any = import_module("multiprocessing.pool")
 _Standard: Any = standard.Pool
 _BLOCKING: Any = object()
 """In place of the callback, which only `map` and `starmap` leave out."""
+_ORPHANED_S = 2.0
+"""A living worker releases the lock of the queue as soon as the pool sends it the sentinel."""
 
 
 class Pool(_Standard):  # type: ignore[misc]  # its protected members have no stubs
@@ -114,6 +117,14 @@ class Pool(_Standard):  # type: ignore[misc]  # its protected members have no st
         super().join()
         if self._dispatcher is not None:
             self._dispatcher.join()
+
+    @staticmethod
+    def _help_stuff_finish(inqueue: Any, task_handler: Any, size: int) -> None:
+        """Ctrl-C can kill an idle worker that holds the queue's lock, and workers often wait for nodes."""
+        if inqueue._rlock.acquire(timeout=_ORPHANED_S) or task_handler.is_alive():
+            with contextlib.suppress(ValueError):  # its holder was only slow
+                inqueue._rlock.release()
+            _Standard._help_stuff_finish(inqueue, task_handler, size)
 
     def _map_async(
         self,

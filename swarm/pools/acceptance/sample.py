@@ -172,10 +172,8 @@ def _words_of(line: str) -> list[str]:
 
 def _program_of(command: list[str]) -> str:
     """Return the name of the program whose status a command has."""
-    is_simple = (
-        command[0].endswith("sh") and command[1:2] == ["-c"] and not re.search(r"[|;&\n]", command[-1])
-    )
-    return Path(((_words_of(command[-1]) if is_simple else []) or command)[0]).name
+    line = "".join(command[2:3]) if command[0].endswith("sh") and command[1:2] == ["-c"] else ""
+    return Path((([] if re.search(r"[|;&\n]", line) else _words_of(line)) or command)[0]).name
 
 
 @contextlib.contextmanager

@@ -136,3 +136,24 @@ def test_ctrl_c_ends_every_wait_whichever_thread_receives_it(tmp_path):
     finally:
         os.killpg(process.pid, signal.SIGKILL)  # its workers
     assert (tmp_path / "output").read_text() == "interrupted\n" * 7
+
+
+ORPHANED_LOCK = """
+import multiprocessing, os, signal
+signal.alarm(90)
+context = multiprocessing.get_context("fork")
+turns, is_held = context.Semaphore(1), context.Event()
+def die_with_the_lock():
+    if turns.acquire(False):
+        multiprocessing.current_process()._args[0]._rlock.acquire()
+        is_held.set()
+        os._exit(1)
+pool = context.Pool(1, die_with_the_lock)
+is_held.wait()
+"""
+
+
+def test_a_pool_ends_although_a_worker_has_died_with_the_lock_of_its_queue(tmp_path):
+    command = [sys.executable, "-m", "swarm", "python", "-c", ORPHANED_LOCK]
+    variables = os.environ | {"SWARM_HOME": str(tmp_path), "SWARM_REMOTE": ""}
+    assert subprocess.call(command, cwd=tmp_path, env=variables) == 0
