@@ -217,3 +217,20 @@ prnt(is_resumed, data.read_text())
     project.write({"data": "mended"})
     assert project.run("retry", "--update", job, "--save=.", "--tree").out == "False MENDED\n"
     assert (project.folder / "data").read_text() == "MENDED"
+
+
+def test_records_restore_files_that_span_their_segments(project):
+    script = """
+import multiprocessing, os, pathlib, zlib
+def frame(name):
+    pathlib.Path(name).write_bytes(data := os.urandom(1_300_000))
+    return zlib.crc32(data)
+if __name__ == "__main__":
+    with multiprocessing.Pool() as pool:
+        print(sums := pool.map(frame, "ab", 1))
+    prnt(sums == [zlib.crc32(pathlib.Path(name).read_bytes()) for name in "ab"])
+"""
+    project.write({"job.py": script})
+    first = project.run("submit", "--spread", "job.py", code=1)
+    project.write({"job.py": script.replace("prnt", "print")})
+    assert project.run("retry", "--update", first.job).out == first.out + "True\n"
