@@ -107,7 +107,6 @@ cat /proc/[0-9]*/stat | awk '$14+$15 > 100 {printf "%s%s %d+%d s, ", $1, $2, $14
 """
 """Shows on a board's console who has used the processor, so that slow work differs from stuck work."""
 CHEAP_TO_EMULATE = "mitigations=off nokaslr norandmaps init_on_alloc=0"
-"""With random addresses, qemu translates the same libraries again for each new process."""
 
 
 def made(part: str) -> Path:
