@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import itertools
 import os
+import stat
 from collections.abc import Callable, Collection, Iterator
 from pathlib import Path
 from typing import IO, final
@@ -41,12 +42,13 @@ class ScratchTree:
 
     def written(self, tails: Path) -> dict[str, Written | None]:
         """Return what the running task has created or changed so far."""
-        return {
-            name: one
-            for tree in reversed(self._trees)
-            for name, one in written_so_far(tree, tails).items()
-            if one and _is_written(tree, name, one.status)
-        }
+        found: dict[str, Written | None] = {}
+        for tree in reversed(self._trees):
+            changes = self._changes(tree)
+            found |= {
+                name: one for name, one in written_so_far(tree, tails).items() if one and name in changes
+            }
+        return found
 
     def gather(self, target: Path, warn: Callable[[str], object]) -> dict[str, Original]:
         """Leave only what the task wrote in its folder, `target`, and return the versions that it had."""
@@ -54,11 +56,7 @@ class ScratchTree:
         sources: dict[str, Tree] = {}
         try:
             for tree in self._trees:
-                changes: Changes = {
-                    name: status
-                    for name, status in tree.all_changes().items()
-                    if status and name not in sources and _is_written(tree, name, status)
-                }
+                changes = {name: one for name, one in self._changes(tree).items() if name not in sources}
                 sources |= dict.fromkeys(changes, tree)
                 tree.held = set() if tree is self._trees[0] else set(changes)  # for the next tasks
                 (writes := Writes(tree, gathered, None, Layout())).gather(changes)
@@ -68,6 +66,17 @@ class ScratchTree:
             remove_folder(target)
             gathered.rename(target)
         return self._originals(target, sources)
+
+    def _changes(self, tree: Tree) -> Changes:
+        """Editors of tags may keep the size and time of an input, so then its content decides."""
+        touched = {name: one for name, one in tree.all_changes().items() if one}
+        same = {name for name, one in touched.items() if not _is_written(tree, name, one)}
+        # Other tasks touch the read-only ones, by linking them.
+        unsure = {name for name in same if tree is self._trees[0] and touched[name].st_mode & stat.S_IWUSR}
+        for name, file in self._as_sent(unsure):
+            if name in unsure and not Original(*digest_and_size(file)).begins(Path(tree.root, name)):
+                same.discard(name)
+        return {name: one for name, one in touched.items() if name not in same}
 
     def _originals(self, folder: Path, sources: dict[str, Tree]) -> dict[str, Original]:
         names = {name for name, tree in sources.items() if tree.original(name)}

@@ -21,6 +21,7 @@ from swarm.trees.originals import APPENDED, REPLACED, Original, digest_and_size
         ("echo more >> in/a", ["in", "in/a"], APPENDED),
         ("cat in/a in/a > b; mv b in/a", ["in", "in/a"], APPENDED),
         ("echo other > in/a", ["in", "in/a"], REPLACED),
+        ("cp -p in/a b; sleep 0.05; printf new > in/a; touch -r b in/a; rm b", ["in", "in/a"], REPLACED),
         ("rm -r in; touch in", ["in"], None),
         ("echo new > linked/b", ["linked", "linked/b"], None),
     ],
