@@ -93,13 +93,26 @@ def join(joint: Joint, read: Read, new: bytes, unsure_bytes: int) -> bytes:
     new, joint.header_bytes = new[size:], joint.header_bytes + size
     sure = _split(new[: max(len(new) - unsure_bytes, 0)])
     # Only a few steps show which lines are the same in each.
-    joint.offset = _first_repeat(joint, old, sure, _split(new) if len(joint.before) > 2 else sure)
-    joint.kept = joint.kept if joint.offset >= joint.opening_bytes else []
+    offset = _first_repeat(joint, old, sure, _split(new) if len(joint.before) > 2 else sure)
     low, high, is_first = joint.before[-1]
+    if old.starts[0] <= high < offset and _begins_again(
+        read(high, joint.offset), new, old.regular(joint.before)
+    ):
+        offset = high
+    joint.offset = offset
+    joint.kept = joint.kept if joint.offset >= joint.opening_bytes else []
     joint.before[-1] = low, min(high, joint.offset), is_first
     last = {_pattern(line): line for line in old.between(high, joint.offset)}
     joint.alike = [last[one] for one in _count(sure) if one in last][:STEPS_MAX]
     return new
+
+
+def _begins_again(rest: bytes, new: bytes, regular: dict[str, tuple[int, int]]) -> bool:
+    """Return whether all that followed the state comes again, unless a whole step has it twice."""
+    again = _count(_split(new))
+    return new.startswith(rest) and all(
+        [again[one] >= regular.get(one, (0, 0))[0] for one in _count(_split(rest))]
+    )
 
 
 def _header_bytes(joint: Joint, old: _Lines, read: Read, new: list[str]) -> int:
@@ -148,7 +161,8 @@ def doubt_about(joint: Joint, read: Read) -> str:
     """Return why the whole output of a run may be wrong at a joint, with a fix; "" if nothing shows that."""
     lines = _Lines(read, joint.offset - WINDOW_BYTES, joint.offset + WINDOW_BYTES)
     if joint.buffering and _may_buffer(joint, lines):
-        return f"may lack lines that {joint.buffering!r} had not flushed; flush before writing the state"
+        cure = "flush before writing the state, or send a final table to a file"
+        return f"may lack lines that {joint.buffering!r} had not flushed; {cure}"
     cure = "print a step's lines just before writing its state"
     if joint.before[-1][1] < lines.starts[0]:
         return f"may repeat some of the {joint.offset - joint.before[-1][1]} bytes after the state; {cure}"

@@ -69,6 +69,9 @@ NEED_THE_ORDER = {
     "times": ([], lambda n: [f"@ begin {n}\n", f"loss {n} @\n", SAVE]),
     "equal": ([], lambda n: ["row\n", SAVE]),
     "ruled": ([], lambda n: ["---\n", f"{n}\n", SAVE]),
+    "dots": ([], lambda n: [".", SAVE]),
+    "one line": ([], lambda n: [f"{n} ", SAVE]),
+    "few values": (["a\n"], lambda n: [f"{n in (2, 3, 6)}\n" if n else "none\n", SAVE]),
     "halves": ([], lambda n: [f"step {n}: ", "done\n", SAVE]),
 }
 AFTER_THE_STATE = {
