@@ -101,6 +101,16 @@ def test_a_command_resumes_with_its_output_and_files(steps):  # noqa: F811
     assert steps.run("attach", steps.run("submit", *words)[0].strip())[0] == "one\ntwo\n"
 
 
+@pytest.mark.parametrize("words", [("--in-place",), ("--workspace",)])
+def test_the_task_of_a_map_resumes_only_if_that_loses_nothing(steps, tmp_path, words):  # noqa: F811
+    write({"quiet": ":", "prints": "echo one", "writes": "echo two > made"})
+    line = f"""if [ -e s/n ]; then echo resumed; else . ./$0; echo > s/n; fi
+        if mkdir {tmp_path}/ran-$0; then exit 3; fi; rm s/n"""
+    options = (*words, "--checkpoint", "s/n", "--retries", "1", "quiet", "prints", "writes")
+    out, err = steps.run("map", *options, "--", "sh", "-c", line, "{}")
+    assert (out, Path("made").read_text(), "'made'" in err) == ("resumed\none\n", "two\n", True)
+
+
 LOOP = """
 print("header")
 for step in range(int(Path("state").read_text()) if Path("state").exists() else 0, 5):

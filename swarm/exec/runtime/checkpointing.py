@@ -9,7 +9,7 @@ import math
 import threading
 import time
 import zlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final, final
@@ -156,9 +156,9 @@ def restore_file(path: Path) -> None:
 class _FileWatch:
     """Saves a file whenever it has changed and then stayed the same for `POLL_S`."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, left_out: Callable[[], str]) -> None:
         self.is_over: Final = threading.Event()
-        self._path = path
+        self._path, self._left_out, self._has_warned = path, left_out, False
         self._saving = current_saving()
         self._seen = self._saved = self._version()
 
@@ -177,11 +177,14 @@ class _FileWatch:
             if version != self._version():
                 return
             self._saved = version
-            if data:
+            why = _TOO_LARGE if self._path.is_file() else "it must be a regular file"
+            if data and not (why := self._left_out()):
                 self._saving.send(data)
-            else:
-                why = _TOO_LARGE if self._path.is_file() else "it must be a regular file"
-                progress_reporting.note(f"{WARNING}the checkpoint {self._path.name!r} is not saved; {why}")
+            elif not self._has_warned:
+                self._has_warned = True
+                progress_reporting.tell_stderr(
+                    f"{WARNING}the checkpoint {self._path.name!r} is not saved; {why}"
+                )
 
     def _version(self) -> tuple[int, ...]:
         """Return what changes when the file does; () if it is missing, or just opened and still empty."""
@@ -201,18 +204,18 @@ class _FileWatch:
 
 
 @contextmanager
-def watching(path: Path | None) -> Iterator[None]:
+def watching(path: Path | None, left_out: Callable[[], str] = str) -> Iterator[None]:
     """Save the checkpoint file of the program that runs in this block; None: it has none.
 
     When the program exits with an error, what it wrote last is saved for a retry. What a signal has
-    interrupted may be half written, and is not.
+    interrupted may be half written, and is not. Nor is a state while `left_out` gives a reason.
     """
     if path is None:
         yield
         return
     from swarm.exec.runtime.failures import AttemptFailed
 
-    watch = _FileWatch(path)
+    watch = _FileWatch(path, left_out)
     thread = threading.Thread(target=watch.run, daemon=True, name="swarm-checkpoint")
     thread.start()
     try:

@@ -181,7 +181,7 @@ def run_program(
             if any([SLOT_MARK in word for word in argv]):
                 slot = stack.enter_context(held_slot(writer.store.parent / ENVIRONMENTS))
                 argv = [word.replace(SLOT_MARK, str(slot)) for word in argv]
-            stack.enter_context(_checkpointing(order, folder, created))
+            stack.enter_context(_checkpointing(order, folder, created, stdout))
             tracer = _tracer_for(order.environment, writer.store.parent, created is not None)
             guarded = _guard_output(scratch.parent, tracer is not None, stream)
             run = _Run(label, argv, folder, environment, order.is_shell, stdin, stdout, guarded, tracer)
@@ -255,7 +255,7 @@ def helper_pids() -> list[int]:
 
 
 def _checkpointing(
-    order: _ProgramOrder, folder: Path, files: TaskFiles | None
+    order: _ProgramOrder, folder: Path, files: TaskFiles | None, stdout: Path | None
 ) -> AbstractContextManager[None]:
     """Restore the program's last checkpoint, and return the block in which its next ones are saved."""
     path = order.environment.get(CHECKPOINT_VARIABLE)
@@ -264,11 +264,30 @@ def _checkpointing(
     with making(path):
         if files is None or not order.has_snapshots:
             restore_file(inside(folder, path))
-            return watching(folder / path)
+            return watching(folder / path, partial(_left_out, folder / path, files, stdout))
         inside(folder, path).parent.mkdir(parents=True, exist_ok=True)
     from swarm.exec.runtime.unfinished.script_checkpoints import ScriptCheckpoints  # few have any
 
     return ScriptCheckpoints(folder, folder / path, files, b"", is_command=True).watching()
+
+
+def _left_out(state: Path, files: TaskFiles | None, stdout: Path | None) -> str:
+    """Return why the task of a map must not resume from its state alone, "" if it may; raises OSError."""
+    if files is None or stdout is None:
+        return ""
+    if stdout.stat().st_size:
+        return "a task that resumed would lose its standard output so far; print progress to standard error"
+    try:
+        with files.written() as written:
+            own = state.stat()
+            for name, one in written.items():
+                if one is None or not (one.path.is_dir() or os.path.samestat(one.status, own)):
+                    return (
+                        f"a task that resumed would lose {name!r}; write it at the end, or use `swarm submit`"
+                    )
+    except AttemptFailed as error:
+        return error.failure.message
+    return ""
 
 
 def keep_node_home() -> None:
@@ -449,7 +468,7 @@ class _ProgramOrder:
         }
         self.is_compared = bool(order.get("compared"))
         self.has_snapshots = PAYLOAD_KEY in order
-        if self.has_snapshots and self.environment.get(CHECKPOINT_VARIABLE):
+        if self.created is not None and self.environment.get(CHECKPOINT_VARIABLE):
             self.environment["PYTHONUNBUFFERED"] = "1"  # as for scripts: a checkpoint has no buffers
         self.has_record = output_count > 1 and order.get("record") is True
         self.is_shell = bool(order.get("shell"))
