@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 from pathlib import Path
 
@@ -127,7 +128,7 @@ with swarm.connect() as mesh:
 """
     job = steps.detach(source)
     step = steps.reach("ready")
-    first = wait_for(lambda: steps.run("logs", job)[0], 60.0, "the first result").split()[-1]
+    first = wait_for(lambda: re.findall(r"\d{19}", steps.run("logs", job)[0]), 60.0, "the first result")[0]
     steps.run("suspend", job)
     with swarm.connect() as mesh:
         mesh.caches.wait_stopped(job, is_all=True)
