@@ -669,7 +669,7 @@ class Workspace:
             if name in entries and entries[name].is_file:
                 entries[name] = entries[name]._replace(state=ON_DEMAND)
         is_exact = True
-        for name in added:
+        for name in [one for one in added if not self._is_alias(one, entries)]:
             path, seen = self._added[name], entries.get(name, Entry(0))
             try:
                 state = ON_OPEN if name in self._secrets and not self.is_detached else ON_DEMAND
@@ -691,6 +691,13 @@ class Workspace:
                 raise ConfigError(f"a link and {self.root / name} would both be called {name!r}")
             entries[name] = link
         return is_exact
+
+    def _is_alias(self, name: str, entries: dict[str, Entry]) -> bool:
+        """Return whether an added name leads through a listed link to another, so that the link can stay."""
+        if not any([step in entries and stat.S_ISLNK(entries[step].mode) for step in steps_to(name)]):
+            return False
+        real = self._behind_links(name)
+        return real != name and all([self._added.get(one) == self.root / one for one in (name, real)])
 
     def _list_sealed(self, entries: dict[str, Entry]) -> None:
         for name in self._sealed:

@@ -49,6 +49,10 @@ class Files:
         folder = folder.format(name=self.name)
         return str(self._path(folder)) if place.is_absolute else folder
 
+    def first_inputs(self):
+        """Return the paths of the first step's input files, as the program spells them."""
+        return [f"{self._folders[0][0]}/{i}.txt" for i in range(self._program.count)]
+
     def _path(self, spelled):
         return Path(os.path.normpath(self.project / spelled.replace("~", str(self._home))))
 

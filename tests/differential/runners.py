@@ -112,6 +112,8 @@ class Command(NamedTuple):
 
 MENDED = "mended"
 """The script first fails at its end, with other data. Then both are edited, and the job is retried."""
+OVER_FILES = "map-files"
+"""Its items are the input files of the first step, and not numbers."""
 _SUBMIT = "submit --tag board --save . --tree"
 _UNTIMED = tuple(name for name in POOLS if name != "timed")
 COMMANDS = {
@@ -119,7 +121,8 @@ COMMANDS = {
     "remote": Command("python --remote", _UNTIMED, 4, True),
     "optimized": Command("python", _UNTIMED, 1, True, "-O -u"),
     "isolated": Command("python", ("executor",), 1, True, "-I"),
-    "map": Command("map --workspace", ("each",), 16, True),
+    "map": Command("map --workspace", ("each",), 10, True),
+    OVER_FILES: Command("map --workspace", ("each",), 6, True),
     "map-boards": Command("map --workspace --tag board", ("each",), 5),
     "map-detached": Command("map --workspace --detach --tag board", ("each",), 3),
     "submit": Command(_SUBMIT, ("loop", "loop", "executor"), 8),

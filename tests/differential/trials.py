@@ -16,7 +16,7 @@ from tests.differential import oracle
 from tests.differential.faults import AFTERWARDS, CTRL_C, DURATION_S, FAULTS, leader_of
 from tests.differential.files import SECRET_VARIABLE, Files
 from tests.differential.programs import GROUP
-from tests.differential.runners import COMMANDS, MENDED
+from tests.differential.runners import COMMANDS, MENDED, OVER_FILES
 from tests.differential.source import is_shell
 
 HANG_S = 180.0
@@ -75,7 +75,7 @@ class Trial:
     def line(self):
         """Return the command with swarm. Calls sleep to meet the fault, and to make a map spread."""
         command, program, script = self._command, self.program, self.files.script
-        nap = 0.6 if program.command == "map" else 0.01
+        nap = 0.6 if program.command in ("map", OVER_FILES) else 0.01
         if program.fault not in ("", AFTERWARDS):
             nap = {"loop": 0.4, "resumed": 0.4, "dask": 0.1, "each": 2}.get(program.runner, 1)
         ends = {
@@ -83,6 +83,8 @@ class Trial:
             "map": f"--range 0-{program.count - 1} -- {self._call()} {{}} {nap}",
             "submit": f"{script} -- {nap}",
         }
+        if program.command == OVER_FILES and program.steps:
+            ends["map"] = f"{' '.join(self.files.first_inputs())} -- {self._call()} {{/.}} {nap}"
         added = [f"--with {folder}" for folder in self.files.added]
         return " ".join(["swarm", command.words, *added, *ends[command.name].split()])
 

@@ -23,7 +23,7 @@ SHRUNK = (
     "python/map remove-old:cache",
     "map/each missing older convert:project:rare",
     "map/each convert pipeline",
-    "map/each activated sort",
+    "map-files/each activated sort stat:ignored overwrite:ignored",
     "map-boards/each hard-link:beside cp:beside",
     "submit/loop same-time keep-time clear-first",
     "mended/imap write append",

@@ -11,7 +11,14 @@ import click
 
 from swarm.cli.jobs.retrying.submissions import note_input
 from swarm.cli.shared import complain
-from swarm.cli.submit.input_files import absolute, piped_input, shared_inputs, use_workspace, workspace_for
+from swarm.cli.submit.input_files import (
+    absolute,
+    piped_input,
+    shared_inputs,
+    use_workspace,
+    workspace_for,
+    writable_among,
+)
 from swarm.cli.submit.launch import Kept, Work, launch
 from swarm.cli.submit.options import JobCommand, job_options, task_options
 from swarm.cli.windows_words import local_path, with_slashes
@@ -123,6 +130,7 @@ def _command(
         words,
         inputs=inputs,
         outputs=outputs,
+        write=writable_among(inputs, words[0]) if workspace else [],
         stdin=piped_input(stdin),
         stream=is_live,
         checkpoint=given["checkpoint"],

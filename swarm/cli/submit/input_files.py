@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from swarm.trees.mentions import Mentions
     from swarm.workspace.project import Workspace
 
+SMALL_BYTES_MAX: Final = 4 * 1024 * 1024
 STDIN_PATIENCE_S: Final = 5.0
 """Programs often inherit a pipe that nobody ever writes to or closes; waiting for that would never end."""
 
@@ -55,6 +56,23 @@ def shared_inputs(
             left_out.update([f"{place}/{name}" for name in without])
             inputs[place] = read_input(path, without)
     return {place: inputs[place] for place in sources if place in inputs}
+
+
+def writable_among(shared: dict[str, Data], program: str) -> list[str]:
+    """Return the shared inputs that stand for files of a workspace, and so keep their modes and times.
+
+    A large file stays a read-only link, since each task would have to copy it. The `program` stays
+    executable, whatever its mode.
+    """
+    from swarm.wire.messages import ENCODING_DIRECTORY
+
+    return [
+        place
+        for place, one in shared.items()
+        if (one.encoding == ENCODING_DIRECTORY or one.size <= SMALL_BYTES_MAX)
+        and os.path.lexists(place)
+        and Path(place) != Path(program)
+    ]
 
 
 def _set_aside(folder: Path, place: str, asked: Container[str], workspace: Workspace | None) -> set[str]:

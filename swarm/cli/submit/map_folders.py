@@ -14,12 +14,11 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Final, final
 
-from swarm.cli.submit.input_files import absolute
+from swarm.cli.submit.input_files import SMALL_BYTES_MAX, absolute
 from swarm.cli.submit.map_items import CACHED_MAX, Item, Row, is_below
 from swarm.cli.submit.map_template import Template
 from swarm.trees.walk import walk
 
-SMALL_BYTES_MAX: Final = 4 * 1024 * 1024
 SMALL_COUNT_MAX: Final = 200
 
 _IN_SCRIPT: Final = re.compile(r"""[^\s<>|;&()=]*/[^\s<>|;&()]*""")

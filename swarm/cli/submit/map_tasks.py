@@ -11,10 +11,17 @@ import click
 
 from swarm.cli.jobs.retrying.submissions import running_update
 from swarm.cli.shared import complain
-from swarm.cli.submit.input_files import absolute, shared_inputs, use_workspace, workspace_for
+from swarm.cli.submit.input_files import (
+    SMALL_BYTES_MAX,
+    absolute,
+    shared_inputs,
+    use_workspace,
+    workspace_for,
+    writable_among,
+)
 from swarm.cli.submit.launch import Kept, Work
 from swarm.cli.submit.map_files import NamedFiles
-from swarm.cli.submit.map_folders import SMALL_BYTES_MAX, NamedFolders
+from swarm.cli.submit.map_folders import NamedFolders
 from swarm.cli.submit.map_items import CACHED_MAX, Item, Row, ShortenedPaths, task_names
 from swarm.cli.submit.map_template import Template
 
@@ -64,6 +71,7 @@ class MapTasks:
         if given["workspace"]:
             self._workspace, shared = workspace_for(self._files.words_to_scan(rows), given, given["in_place"])
         self._shared = shared_inputs(shared, template.words, self._workspace)
+        self._writable = writable_among(self._shared, template.words[0]) if self._workspace else []
         results = [folder for folder in (given["save"], given["output"]) if folder is not None]
         is_guessed = self._is_plain and not given["verbatim"]
         self._folders = NamedFolders(
@@ -173,7 +181,7 @@ class MapTasks:
             argv,
             inputs={**{folder: {} for folder in empty}, **self._shared, **own},  # later, they'd lock files
             outputs={"files": CREATED},
-            write=[place for place in own if place not in large],
+            write=[place for place in own if place not in large] + self._writable,
             checkpoint=self._given["checkpoint"],
             name=name,
             **self._options,

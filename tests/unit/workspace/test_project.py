@@ -185,3 +185,13 @@ def test_only_a_plain_mkdir_leaves_a_folder_out(code):
     write({"data/a": "1", "job.py": code})
     (workspace := Workspace()).scan(["job.py"])
     assert "data/a" in workspace.entries()
+
+
+def test_links_within_an_added_folder_stay_links():
+    write({".swarmignore": "build/\nraw/\n", "build/run/a": "A", "raw/b": "B"})
+    for name, target in {"file": "run/a", "latest": "run", "other": "../raw/b"}.items():
+        Path("build", name).symlink_to(target)
+    (workspace := Workspace()).add("build")
+    links = {name: one.data for name, one in workspace.entries().items() if stat.S_ISLNK(one.mode)}
+    assert links == {"build/file": b"run/a", "build/latest": b"run"}
+    assert served(workspace) - {".swarmignore"} == {"build/run/a", "build/other"}
