@@ -38,8 +38,9 @@ POOLS = {
     "starmap_async": _pool("return pool.starmap_async(function, zip(items)).get()"),
     "imap": _pool("return list(pool.imap(function, iter(items)))"),
     "imap_unordered": _pool("return sorted(pool.imap_unordered(function, items, 2), key=repr)"),
+    # After Ctrl-C, plain Python too would wait for ever for the threads of an executor. These are daemons.
     "apply": _pool(
-        "with concurrent.futures.ThreadPoolExecutor(12) as threads:\n"
+        "with multiprocessing.pool.ThreadPool(12) as threads:\n"
         "    return list(threads.map(lambda item: pool.apply(function, [item]), items))"
     ),
     "apply_async": _pool(

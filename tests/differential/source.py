@@ -10,7 +10,14 @@ from tests.differential.parts import PARTS
 from tests.differential.runners import RUNNERS
 from tests.netns.unlike_household import WORKERS
 
-_MODULES = {*sys.stdlib_module_names, "concurrent.futures", "multiprocessing.util", "joblib", "dask"}
+_MODULES = {
+    *sys.stdlib_module_names,
+    "concurrent.futures",
+    "multiprocessing.pool",
+    "multiprocessing.util",
+    "joblib",
+    "dask",
+}
 _NAMES = ("i", "inputs", "out", "source", "target")
 
 
