@@ -72,11 +72,15 @@ def store_after(streams, bytes_max, count):
     earlier = list(streams)
     streams.append(stream := [])
     store = Store(
-        SimpleNamespace(earlier=lambda: earlier, append=lambda one: stream.append(one) or 0), bytes_max
+        SimpleNamespace(earlier=lambda: earlier, append=lambda one, _: stream.append(one) or 0), bytes_max
     )
     for at in range(count):
         body = bytes([at]) * 700_000
-        store.add(Entry("f", [(at, 1)], bytes(16)), len(body), lambda file, body=body: file.write(body))
+        store.add(
+            Entry("f", [(at, 1)], bytes(16)),
+            len(body),
+            lambda file, body=body: [range(start := file.tell(), start + file.write(body))],
+        )
     store.flush(60.0)
     return store
 
