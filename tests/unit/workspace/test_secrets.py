@@ -12,7 +12,7 @@ from swarm.workspace.manifest import HIDDEN, ON_DEMAND
 from swarm.workspace.project import Workspace
 from tests.unit.workspace.test_project import KEY, folder, served, write  # noqa: F401 - a fixture
 
-SECRETS = {f"data/{name}" for name in (".env", ".git/config", "closed", "key", "link", "alias")}
+SECRETS = {f"data/{name}" for name in (".env", ".git/config", "closed", "key", "link")}
 
 
 @pytest.fixture(autouse=True)
@@ -37,6 +37,7 @@ def test_secrets_are_named_and_go_ahead_only_with_detached_work(options, path):
     }
     assert workspace.source.has_text("secret") == ("detached" in options)
     assert served(workspace) > SECRETS
+    assert ("data/alias" in line, workspace.entries()["data/alias"].data) == (True, b".env")  # still a link
 
 
 @pytest.mark.parametrize("step", [1, -1])
