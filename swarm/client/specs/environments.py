@@ -210,7 +210,7 @@ def archives_of(environment: bytes) -> list[Data]:
 def forget_environments() -> None:
     """Read folders again when they are next named, and drop the archives of sessions that are gone."""
     _known.clear()
-    for packed in [packed for packed, holders in list(_holders.items()) if not holders]:
+    for packed in [packed for packed, holders in _holders.copy().items() if not holders]:
         _holders.pop(packed, None)
         _archives.pop(packed, None)
     for key in _workspaces.keys() - {described(packed).workspace for packed in list(_archives)}:

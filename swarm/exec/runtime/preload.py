@@ -51,7 +51,7 @@ def preload_if_wanted() -> None:
     with contextlib.suppress(Exception):  # the executor that imports it reports the error to its task
         for name in wanted:
             importlib.import_module(name)
-    _packages.update([name for name in sys.modules if name not in before and "." not in name])
+    _packages.update([name for name in list(sys.modules) if name not in before and "." not in name])
     serialize.prepare()
     gc.collect()
     gc.freeze()
@@ -69,5 +69,5 @@ def unload_shadowed(folders: Sequence[Path], names: Iterable[str] = ()) -> None:
         for name in _packages:
             if (found := PathFinder.find_spec(name, places)) and found.origin:  # a plain folder hides nothing
                 shadowed.add(name)
-        for name in [name for name in sys.modules if name.partition(".")[0] in shadowed]:
+        for name in [name for name in list(sys.modules) if name.partition(".")[0] in shadowed]:
             del sys.modules[name]

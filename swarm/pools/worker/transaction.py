@@ -137,7 +137,7 @@ class Transaction:
             self._forbids_effects = False
 
     def _check_word_size(self) -> None:
-        for name, module in list(sys.modules.items()) if self._has_other_bits else ():
+        for name, module in sys.modules.copy().items() if self._has_other_bits else ():
             self._check_module(name, getattr(module, "__dict__", {}).get("__file__"))
 
     def _check_module(self, name: str, file: object) -> None:

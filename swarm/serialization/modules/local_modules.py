@@ -71,18 +71,18 @@ class LocalModules:
         folders = self._folders = self._folders or _installed_folders()
         names = self._names[:]
         resolved: dict[str, str] = {}
-        for name, module in list(sys.modules.items()):
+        modules = sys.modules.copy()  # listing its items may collect garbage, and so switch threads
+        for name, module in modules.items():
             if name in self._looked_at:
                 continue
-            self._looked_at.add(name)
             places = _places_of(name, module)
             if places and not any([_is_installed(place, folders, resolved) for place in places]):
                 self._local.add(name)
                 names.append(name.encode())
             elif name == STORES_MODULE:
                 names.append(name.encode())
-        self._looked_at.intersection_update(sys.modules)
         self._names = names
+        self._looked_at = set(modules)  # last, since `names` reads it without the lock
 
 
 LOCAL_MODULES: Final = LocalModules()

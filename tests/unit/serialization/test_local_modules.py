@@ -70,3 +70,21 @@ def test_swarm_itself_is_installed_wherever_it_lies(tmp_path):
     )
     file, is_local = subprocess.check_output([sys.executable, "-c", program], cwd=tmp_path, text=True).split()
     assert (Path(file).is_relative_to(tmp_path), is_local) == (True, "False")
+
+
+IMPORTS_MEANWHILE = """
+import gc, itertools, sys
+from swarm.serialization.modules.local_modules import LocalModules
+numbers = itertools.count()
+def load(*_):
+    sys.modules[f"late{next(numbers)}"] = sys
+for _ in range(5000):
+    load()
+gc.callbacks.append(load)  # Python 3.11 switches threads in a collection, also inside `list`
+gc.set_threshold(100)
+assert b"__main__" in LocalModules().names()
+"""
+
+
+def test_another_thread_may_import_while_modules_are_listed():
+    assert subprocess.call([sys.executable, "-c", IMPORTS_MEANWHILE]) == 0

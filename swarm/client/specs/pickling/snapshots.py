@@ -285,7 +285,7 @@ def _log_levels() -> tuple[tuple[str, int], ...]:
     logging = sys.modules.get("logging")
     if logging is None:
         return ()
-    loggers = [("", logging.root), *list(logging.root.manager.loggerDict.items())]
+    loggers = [("", logging.root), *logging.root.manager.loggerDict.copy().items()]
     return tuple(
         [(name, logger.level) for name, logger in loggers if getattr(logger, "level", 0) or not name]
     )

@@ -187,7 +187,7 @@ def _take_modules(folders: list[Path]) -> dict[str, ModuleType]:
         return {}
     prefixes = tuple([f"{folder}/" for folder in folders])
     packages: dict[str, bool] = {}
-    for name, module in list(sys.modules.items()):
+    for name, module in sys.modules.copy().items():
         file = getattr(module, "__dict__", {}).get("__file__")  # an attribute would wake lazy modules
         if isinstance(file, str) and file.startswith(prefixes):
             top = name.partition(".")[0]
