@@ -253,6 +253,8 @@ def work():
     return house.double(helper.N), pinned.VERSION, served.VERSION
 with swarm.connect() as mesh:
     print(*mesh.submit(work, tags=["node=offline"]).result())
+with open("large", "wb") as file:
+    file.write(bytes(range(256)) * 9000)
 """
 
 
@@ -267,7 +269,9 @@ def test_an_offline_node_gets_packages_from_whoever_has_an_index(laptop, downloa
     write({"requirements.txt": f"-r base.txt\n-c pins.txt\n--find-links wheels\n{wheel}\n"})
     words = ("--requirements", "requirements.txt", "--py-module", "lib/helper.py", "--tag", "node=offline")
     laptop.index = laptop.url if downloader == "client" else ""
-    assert laptop.run("submit", *words, "job.py")[0] == "42 1.0 1.0\n"
+    out, err = laptop.run("submit", *words, "job.py")
+    assert out == laptop.run("attach", job_in(err), "--save", "again", "--tree")[0] == "42 1.0 1.0\n"
+    assert Path("again/large").read_bytes() == bytes(range(256)) * 9000
     assert downloader == "node" or list((laptop.host.folder / "laptop/wheels").glob("*/served-*.whl"))
 
 

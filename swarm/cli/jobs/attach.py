@@ -66,7 +66,7 @@ def attach_command(
         restarts.show(details)
         has_ended, stdout = details["state"] in ENDED, None
         is_logged = has_ended and "script" in details and not details.get("resumes")
-        if details["tasks"]["total"] <= 1 and (is_logged or keeps_stdout(opened, job_id)):
+        if is_logged or ("is_map" not in details and keeps_stdout(opened, job_id)):
             stdout = ScriptOutput(opened, job_id, terminal, is_new=False, attempts=details["attempts"])
             if has_ended:  # before its standard error, which may end with a traceback
                 stdout.finish(delivery.save)

@@ -132,11 +132,11 @@ def _save_lasting(opened: Mesh, name: str, with_ended: bool = False) -> int | No
 def _save_unfinished(opened: Mesh, identity: str, task: str | None, delivery: Delivery) -> Path | None:
     """Save the files of scripts and commands that have not succeeded, and return where they are."""
     row, folder = job_row(asker(opened), identity), delivery.save or delivery.output
-    is_single = row["tasks"]["total"] == 1
+    is_single = row["tasks"]["total"] == 1 or "script" in row
     if folder is None and (delivery.as_json or not is_single):
         return None
     if is_single and row["tasks"]["running"]:
-        running = job_details(asker(opened), identity)["tasks_detail"][0]
+        running = job_details(asker(opened), identity)["tasks_detail"][-1]
         return save_partial_files(opened, row["job"], running, folder)
     return (
         fetch_failed_files(opened, identity, folder, task) if is_single or row["state"] != "running" else None

@@ -256,7 +256,7 @@ def _printed_by(opened: Session, listed: _JobResults, say: Say) -> tuple[Result,
     if is_kept and (results := next(listed.stored(), None)):
         result = results[0].fetched(opened)
         return _in_snapshot(opened, result, STDOUT), Head(result.data or b"").doubt
-    row = opened.call("job", {"job": job}, ASK_TIMEOUT_S)["tasks_detail"][0]
+    row = opened.call("job", {"job": job}, ASK_TIMEOUT_S)["tasks_detail"][-1]
     task, (attempt, data, is_whole) = (
         row["task"],
         logged_stdout(opened, job, row, listed.answer.get("ran_on", b"")),

@@ -58,6 +58,7 @@ from swarm.wire.checkpoint import Checkpoint, Scope
 from swarm.wire.facts import Completion, Failure, Output
 from swarm.wire.job_part import HOME, JobPart, TaskOptions, TaskSpec, data_output_untrusted
 from swarm.wire.messages import ENCODING_GROUP, ERROR_CANCELLED, KIND_DATA, KIND_GROUP
+from swarm.wire.snapshots import PAYLOAD_KEY
 
 VERDICT_DONE: Final = "done"
 VERDICT_FAILED: Final = "failed"
@@ -892,6 +893,10 @@ class Job:
         """Return [total, done, failed, running] of the tasks that are not mere data."""
         done, failed, _ = self.forgotten
         return [self.work_count, self.done - self.data + done, self.failed + failed, self.running]
+
+    def is_single(self) -> bool:
+        """Return whether its last task is all its work, apart from downloads of that task's packages."""
+        return self.work_count == 1 or PAYLOAD_KEY in self.meta
 
     def is_map(self) -> bool:
         """Return whether it was submitted as by `swarm map`."""

@@ -620,7 +620,7 @@ class Scheduler:
                 continue
             self._live[job.order] = job
             self.dispatcher.cancel_stopped(job)
-            if job.work_count == 1 and not job.is_session:
+            if job.is_single() and not job.is_session:
                 self._components.snapshots.settle(job, now)
             self._ends.end_if_complete(job, now)
             self._tidy(job, now)

@@ -112,7 +112,7 @@ def summary_to_keep(
 def is_script(job: Job) -> bool:
     """Return whether a job is a submitted script."""
     last = job.task_count - 1
-    if job.work_count != 1 or last not in job.tasks:
+    if not job.is_single() or last not in job.tasks:
         return False
     return [task.spec.kind for task in job.tasks.read([last])] == [KIND_SCRIPT]
 
@@ -120,7 +120,7 @@ def is_script(job: Job) -> bool:
 def about_stdout(job: Job) -> dict[str, object]:
     """Return the fields of "results" by which a client finds the standard output of a script or command."""
     told: dict[str, object] = {"is_script": True} if is_script(job) else {}
-    if job.work_count == 1 and _has_in_payload(job, PAYLOAD_KEY):
+    if job.is_single() and _has_in_payload(job, PAYLOAD_KEY):
         told["keeps_stdout"] = True
     if told:
         told["ran_on"] = job.tasks[job.task_count - 1].ran_on

@@ -521,7 +521,7 @@ class Dispatcher:
         """Order a node to run a new attempt of a task, beside any others; see also `Worker.give`."""
         attempt = job.start(task, worker.node, is_ahead)
         spec = task.spec
-        if spec.kind == KIND_SCRIPT and job.work_count == 1 and not job.has_validation:
+        if spec.kind == KIND_SCRIPT and job.is_single() and not job.has_validation:
             self.scripts_given.append((job.job, task.index, attempt, worker))
         is_fixed = is_fixed or is_ahead or task.retractions >= RETRACTIONS_MAX
         estimate_s = self.estimates.task_s(task)

@@ -387,8 +387,8 @@ def has_lost_segments(job: Job, replicator: Replicator) -> bool:
 
 
 def _only_task(job: Job) -> Task | None:
-    """Return the task of a job that has one besides its data."""
-    return job.tasks.get(job.task_count - 1) if job.work_count == 1 and not job.is_session else None
+    """Return the task of a job that has one besides its data and downloads."""
+    return job.tasks.get(job.task_count - 1) if job.is_single() and not job.is_session else None
 
 
 def _follow_attempt(folder: _Folder, task: Task) -> None:

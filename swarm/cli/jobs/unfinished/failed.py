@@ -43,7 +43,7 @@ def fetch_failed_files(
     row = job_row(asker(opened), identity)
     job = row["job"]
     opened.caches.wait_stopped(job, row["state"] != "running" and not row["tasks"]["running"], complain)
-    if row["tasks"]["total"] == 1:
+    if row["tasks"]["total"] == 1 or "script" in row:
         _show_last_output(opened, job)
     left = opened.caches.failed(job)
     rows = job_details(asker(opened), job, task)["tasks_detail"] if left else []

@@ -83,7 +83,7 @@ class ScriptOutput:
         if not self._is_behind or self._is_whole is not None or time.monotonic() < self._ask_at:
             return
         with contextlib.suppress(SwarmError, TimeoutError):  # the next call asks again
-            task = job_details(asker(self._opened), short(self._job))["tasks_detail"][0]["task"]
+            task = job_details(asker(self._opened), short(self._job))["tasks_detail"][-1]["task"]
             if head := self._opened.caches.fetch_snapshot(short(self._job), task, len, with_files=False):
                 snapshot = open_snapshot(self._opened, self._job, head)
                 start = self._size if snapshot.note["attempt"] == self._attempt else 0
