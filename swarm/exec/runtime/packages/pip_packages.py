@@ -47,8 +47,7 @@ def installed_by_pip(requirements: Sequence[str], wheels: TaskInput) -> Path:
 
     def make(folder: Path) -> None:
         (folder / PACKAGES).mkdir()
-        with wheels.open() as archive:
-            install(requirements, archive, folder / PACKAGES)
+        install(requirements, wheels.open(), folder / PACKAGES)
 
     return _folders[0].folder(digest_of("\n".join(about).encode() + wheels.digest).hex(), make)
 
