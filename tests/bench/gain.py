@@ -59,7 +59,7 @@ def furnished(
 
     began = time.monotonic()
     packages = ["pillow", "scikit-learn", *["distributed"] * ("dask" in options.peer)]
-    with House(name, packages, release, options.round_trip_ms, options.cpu_count) as house:
+    with House(name, packages, release, options.round_trip_ms) as house:
         data = cached(f"gain-{hashlib.sha256(DATA.encode()).hexdigest()[:16]}", make_data)
         for program in programs:
             house.write(f"{program}.py", PROGRAMS[program])
@@ -235,7 +235,6 @@ def parse() -> argparse.Namespace:
     add("--seconds", type=float, default=60, help="of a long program at the limit")
     add("--sample-seconds", type=float, default=3)
     add("--round-trip-ms", type=float, default=0)
-    add("--cpu-count", type=int, default=1, help="the workers of Pool() on the laptop's one core")
     add("--flags", default="", help="of `swarm python`")
     add("--json", type=Path, help="write all runs and the medians here; its other rows are kept")
     add("--keep", type=Path, metavar="FOLDER", help="keep the first house up, with scripts for it in FOLDER")

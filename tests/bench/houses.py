@@ -34,11 +34,14 @@ class Layout(NamedTuple):
 HOUSES = {
     "drawer": Layout(1, (0.1,) * 2, 512, 20),
     "hobby": Layout(1, (0.2,) * 3, 1024, 40),
+    "quarters": Layout(1, (0.25,) * 3, 1024, 40),  # of `tests.bench.four_cores`
     "family": Layout(0.4, (1,), 4096, 150),
     "rack": Layout(0.25, (0.25,) * 5, 1024, 900),
     "away": Layout(1, (1,), 512, 40),  # the laptop knows a mesh, and no node answers
 }
-SITE = "lib/python3.11/site-packages"
+WORKERS = 4
+"""Of each machine. They share its quota, so a minute here stands for 15 s on four real cores."""
+LAPTOP_PYTHON, BOARD_PYTHON = "3.13", "3.11"
 _REPACK = """import pathlib, sys
 from swarm.provision.wheelhouse import repack_installed
 repack_installed(pathlib.Path(sys.argv[1]), sys.argv[2:])"""
@@ -54,15 +57,22 @@ class Run(NamedTuple):
     megabytes: float
 
 
+def _site_of(python: str) -> Path:
+    return next(Path(python).parents[1].glob("lib/python3.*/site-packages")).resolve()
+
+
 class House(Household):
-    """A household whose laptop runs a node. Every machine has one slot and the default priorities.
+    """A household whose laptop runs a node. Every machine has `WORKERS` slots and the default priorities.
+
+    On the laptop, `os.cpu_count` says so too. Whoever asks for the affinity, as joblib and `nproc` do, sees
+    one core, and has to be told the number.
 
     Args:
         name: in `HOUSES`.
         packages: that only the laptop has.
         release: a Python whose installed swarm the house gets, in place of this one's.
         round_trip_ms: between the laptop and the boards.
-        cpu_count: what `os.cpu_count` says on the laptop, which has one core in any case.
+        laptop: its Python; the boards have `BOARD_PYTHON`.
     """
 
     def __init__(
@@ -71,14 +81,14 @@ class House(Household):
         packages: Sequence[str] = (),
         release: str = "",
         round_trip_ms: float = 0,
-        cpu_count: int = 1,
+        laptop: str = LAPTOP_PYTHON,
     ) -> None:
         self.name, self.layout = name, HOUSES[name]
         self._release, self._round_trip_ms = release, round_trip_ms
         self._laptop: Group | None = None
-        pythons, memory_mib = ["3.11"] * len(self.layout.boards), self.layout.memory_mib
+        pythons, memory_mib = [BOARD_PYTHON] * len(self.layout.boards), self.layout.memory_mib
         super().__init__(
-            "--cores", "1", laptop="3.11", pythons=pythons, packages=packages, memory_mib=memory_mib
+            f"--cores={WORKERS}", laptop=laptop, pythons=pythons, packages=packages, memory_mib=memory_mib
         )
         self._laptop = Group(self.client.namespace, "cpu")
         first, second = map(str, sorted(os.sched_getaffinity(0))[:2])
@@ -91,7 +101,7 @@ class House(Household):
         for host in self.lab.hosts:
             host.prefix += ["env", f"--unset={PRIORITY_VARIABLE}"]
         (self.client.folder / ".host/sitecustomize.py").write_text(
-            f"import os\nos.cpu_count = lambda: {cpu_count}\n"
+            f"import os\nos.cpu_count = os.process_cpu_count = lambda: {WORKERS}\n"
         )
 
     def _repack(self, skip: set[str]) -> list[Path]:
@@ -100,7 +110,8 @@ class House(Household):
 
     def start(self) -> None:
         """Form the mesh at full speed, then apply the quotas and shape the link."""
-        compiling = self.client.spawn("python", "-m", "compileall", "-q", f"venv/{SITE}/swarm")  # as pip does
+        package = str(_site_of(self.client.python) / "swarm")
+        compiling = self.client.spawn("python", "-m", "compileall", "-q", package)  # as pip does
         super().start(laptop_node=True)
         finished(compiling)
         self.lab.share(f"{self.layout.mbit}mbit")
@@ -152,10 +163,10 @@ class House(Household):
         for name, host in hosts.items():
             place = self.work if host is self.client else host.folder
             scripts[name] = f'exec {shlex.join(host.prefix)} bash -c "cd {place}; $*"'
-            site = (Path(host.python).parents[1] / SITE).resolve()
+            site = _site_of(host.python)
             scripts["sync"] += f'rsync -rc --exclude __pycache__ "${{1:-.}}/swarm" {site}/\n'
             scripts["sync"] += f"{host.python} -Im compileall -q {site}/swarm\n"
-            again = f"swarm stop; swarm join --name {host.nodes[0].name} --cores 1"
+            again = f"swarm stop; swarm join --name {host.nodes[0].name} --cores {WORKERS}"
             scripts["restart"] += f"{folder}/{name} '{again}' > /dev/null &\n"
         for name, text in scripts.items():
             (folder / name).write_text(f"#!/bin/sh\n{text}\nwait\n")

@@ -11,7 +11,7 @@ import statistics
 import time
 
 from tests.bench.files import start_sshd
-from tests.bench.houses import HOUSES, House, Run
+from tests.bench.houses import HOUSES, WORKERS, House, Run
 from tests.mesh_processes import finished_well
 
 LOGS = """import os, random, sys
@@ -33,7 +33,7 @@ WORKS = {  # the command, and how many files; 0 for as many as fill the given ti
     "ffmpeg": (f'{FFMPEG} -threads 1 -i "$1" -c:v libx264 -threads 1 -f h264 -', 0),
 }
 SWARM = "swarm map --workspace in/* -- sh job.sh {}"
-PARALLEL = "parallel --will-cite -j1"
+PARALLEL = f"parallel --will-cite -j{WORKERS}"
 SAMPLE = """import subprocess, sys, time
 began, count = time.monotonic(), 0
 while time.monotonic() < began + float(sys.argv[1]):

@@ -18,7 +18,7 @@ from typing import Any
 
 from tests.bench.gain import furnished, say
 from tests.bench.gain_programs import LONG, SAMPLE
-from tests.bench.houses import House, Run
+from tests.bench.houses import WORKERS, House, Run
 
 SERIAL = (
     LONG["long_bag"].partition("if __name__")[0]
@@ -51,7 +51,7 @@ def compared(house: House, program: str, scale: float) -> Iterator[dict[str, Any
         rate = float(timed(house, f"cd ..; echo | python -c {shlex.quote(SAMPLE)} {program}.py 1").output)
     command = f"python {program}.py {round(rate * CPU_S[house.name] * scale)}"
     alone = timed(house, f"{ALONE} {command}")
-    added = " ".join([f"--add speed={quota}" for quota in house.layout.boards])
+    added = " ".join([f"--add cores={WORKERS},speed={quota / WORKERS}" for quota in house.layout.boards])
     with house.full_speed():
         line = f"{ALONE} sim predict --json {added} --link {house.layout.mbit}Mbit"
         report = json.loads(timed(house, line).output)
@@ -80,7 +80,7 @@ def main() -> int:
     parser.add_argument("--program", nargs="+", choices=PROGRAMS, default=PROGRAMS)
     parser.add_argument("--scale", type=float, default=1, help="multiplies the work")
     parser.add_argument("--out", type=Path, help="a folder for the results and the records")
-    parser.set_defaults(peer=[], round_trip_ms=0, cpu_count=1)
+    parser.set_defaults(peer=[], round_trip_ms=0)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     options, rows = parser.parse_args(), []
     for name in options.house:
