@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from sims.mesh.settings import HostSpec
+from sims.scenario.boards import BOARDS
 from sims.workload.noise import SPEED_KINDS, draw_speeds
 from swarm.core.errors import ConfigError
 from swarm.core.rng import Rng
@@ -54,6 +55,8 @@ class HostGroup:
         is_deaf: whether they hear no multicast; theirs is heard.
         start_s: when the nodes start, seconds >= 0; -1 for not by themselves.
         start_spread_s: they start at random within so many seconds after that, >= 0.
+        idle_watts, busy_watts: what a host draws without a task, and with all cores busy; 0 for unknown.
+        board: "zero2", "pi3", "pi4" or "pi5": estimated watts, where none are given. It sets no speed.
     """
 
     name: str
@@ -77,6 +80,9 @@ class HostGroup:
     is_deaf: bool = False
     start_s: float = 0.0
     start_spread_s: float = 0.0
+    idle_watts: float = 0.0
+    busy_watts: float = 0.0
+    board: str = ""
 
     def __post_init__(self) -> None:
         if not is_host_name(self.name):
@@ -99,6 +105,31 @@ class HostGroup:
         if self.start_s < 0 and self.start_s != -1:
             raise ConfigError(f"start_s is {self.start_s:g}, it must be at least 0, or -1 for no start")
         self.specs("check")
+        self._check_power()
+
+    def _check_power(self) -> None:
+        if self.board and self.board not in BOARDS:
+            raise ConfigError(f"board is {self.board!r}, it must be one of {', '.join(BOARDS)}")
+        idle, busy = self.watts()
+        if not 0 <= idle <= busy:
+            raise ConfigError(f"idle_watts is {idle:g}, it must be in 0 to busy_watts, which is {busy:g}")
+
+    def watts(self) -> tuple[float, float]:
+        """Return what a host draws when idle and when busy: as given, else as its board; zeros if unknown."""
+        if not self.board:
+            return self.idle_watts, self.busy_watts
+        board = BOARDS[self.board]
+        return self.idle_watts or board.idle_watts, self.busy_watts or board.busy_watts
+
+    def has_estimated_watts(self) -> bool:
+        """Return whether any of its watts come from the table of boards."""
+        return self.watts() != (self.idle_watts, self.busy_watts)
+
+    def energy_wh(self, on_s: float, busy_core_s: float) -> float:
+        """Return the watt-hours of one host that is on for `on_s`; power rises linearly with busy cores."""
+        idle, busy = self.watts()
+        full_s = min(busy_core_s / self.cores, on_s) if self.cores else 0.0
+        return (idle * on_s + (busy - idle) * full_s) / 3600
 
     def host_names(self) -> list[str]:
         """Return what the hosts are called."""
