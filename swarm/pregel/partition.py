@@ -2,6 +2,10 @@
 
 A partition is stored in two pieces. Its edges are written once. Its `State` is written by each superstep,
 and holds the edges of those vertices whose edges have changed.
+
+Vertices are divided by a hash of their ids, and nodes get partitions in proportion to their slots. The task
+of a superstep prefers its partition's node, so only messages move. If it runs elsewhere twice in a row, the
+partition moves there. The edges and each checkpoint are on two nodes; a checkpoint frees earlier supersteps.
 """
 
 from __future__ import annotations
