@@ -191,8 +191,7 @@ class PoolModel:
         workload = Workload(
             [one.calls for one in passes],
             stages=[one.stage for one in passes],
-            setup_s=self.program.setup_s,
-            has_snapshot=self.program.has_snapshot,
+            setup_s=self.program.setup_s if self.program.has_snapshot else CONNECT_CPU_S,
             package_bytes=package_bytes,
             omitted_s=sum([sum(one.calls) * (one.weight - 1) / one.stage.workers for one in scaled]),
         )

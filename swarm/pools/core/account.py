@@ -34,6 +34,7 @@ class Account:
         nodes: those whose calls have counted.
         local_s, remote_s: the work on either side, both in seconds of a local worker.
         rounds_s: the duration of the past rounds that were long enough for nodes.
+        expected_s: what an earlier run says that all rounds take this computer alone; 0 if unknown.
         spent_s, packages_s: this computer's CPU time for offloading, and besides that for packages.
         setup_s: what it will cost to connect and to take the first snapshot.
         is_estimated: whether enough calls ran here to tell what the others would have taken.
@@ -44,7 +45,7 @@ class Account:
         self.costs: defaultdict[str, Costs] = defaultdict(Costs)
         self.nodes: set[str] = set()
         self.local_s = self.remote_s = self.rounds_s = self.spent_s = self._saved_s = 0.0
-        self.packages_s = self._cpu_s = self._alone_s = 0.0
+        self.packages_s = self._cpu_s = self._alone_s = self.expected_s = 0.0
         self.setup_s, self.is_estimated = CONNECT_CPU_S, True
 
     def add_setup(self, cpu_s: float, has_snapshot: bool) -> None:

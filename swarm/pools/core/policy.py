@@ -152,6 +152,14 @@ class Policy:
         ends = sorted([one.due_at for one in node.running])
         return now if len(ends) < node.slots else max(ends[-node.slots], now)
 
+    def load_count(self, function: Function, node: Node) -> int:
+        """Return on how many slots of a cold node a function is loaded at once."""
+        backlog = self._backlog
+        if function.costs.nodes[node.name].run.count:  # an earlier pool has left its workers
+            return 1
+        calls = node.slots if backlog.source_count else function.queue.count + function.unseen_count
+        return min(node.slots, backlog.limit or node.slots, calls)
+
     def remote_count(self, function: Function, node: Node, now: float) -> int:
         """Return how many calls a node should be given now, 0 if that does not pay."""
         costs, own = function.costs, function.costs.nodes[node.name]
@@ -163,7 +171,10 @@ class Policy:
         if self.interleaves:
             return 2 * is_idle
         if not own.run.count:
-            return int(is_idle and (function.is_remote or local_s >= _LONG_S or not node.running))
+            # Slots share memory, a heat budget or even a core, so a single one would look too fast.
+            return int(
+                is_idle and (function.is_remote or not node.running or self._repays_batch(function, now))
+            )
         most = max(min(_GROWTH * own.run.count, int(_BATCH_BYTES / max(costs.size_bytes.value, 1))), 1)
         finish_s = self.finish_s(now) + self._unseen_s(now)
         target_s = min(max(finish_s / 4, 2 * PIECE_S), _BATCH_MAX_S)
@@ -270,7 +281,10 @@ class Policy:
             return not self._backlog.functions and now > batch.started_at + _LINGER_S
         local_s = max(self.local_s(batch.function, now), costs.longest_s)
         expected_s = max(batch.due_at - batch.started_at or _OVERDUE * local_s, local_s)
-        return now > batch.started_at + _OVERDUE * expected_s + _OVERDUE_MIN_S
+        return now > batch.started_at + _OVERDUE * expected_s + max(batch.node.start_s, _OVERDUE_MIN_S)
+
+    def _repays_batch(self, function: Function, now: float) -> bool:
+        return self.local_s(function, now) >= _SHORT_S
 
     def _is_long(self, function: Function, now: float) -> bool:
         """Return whether a chunk takes longer than this computer needs to send it."""
@@ -309,7 +323,12 @@ class Policy:
     def _run_s(self, now: float) -> float:
         """Return how long the past and the known calls take this computer."""
         round_s = now - self._backlog.round_at if self._backlog.local else 0.0
-        return self._account.rounds_s + round_s + self.waiting_s(now)
+        return max(self._account.rounds_s + round_s + self.waiting_s(now), self._account.expected_s)
+
+
+def remote_budget_s(batch: Batch) -> float:
+    """Return after how long a node hands back the remaining calls of a batch; 0 if it only loads them."""
+    return max(2 * (batch.due_at - batch.started_at), 1.5) if batch.count else 0.0
 
 
 def _keeps_order(function: Function) -> bool:

@@ -40,6 +40,7 @@ from collections import defaultdict
 from typing import Any, Final, final
 
 from swarm.pools.core.account import Account, Tally
+from swarm.pools.core.invariants import check_batches, check_calls
 from swarm.pools.core.policy import TICK_S, Policy
 from swarm.pools.core.state import (
     COMMITTING,
@@ -416,6 +417,14 @@ class Scheduler:
         while self._take_back(now):
             self._fill_local(now)
 
+    def check_invariants(self) -> None:
+        """Raise AssertionError unless the state agrees with I1, I2, I3 and I6. It walks all open calls."""
+        shelved = [piece for batch in self._replays.values() for piece in batch.pieces]
+        check_calls(self.backlog, [*shelved, *itertools.chain(*self.unmatched.values())], self.open_count)
+        check_batches(self.backlog)
+        if self.is_serial and any([one.check is None for one in self.backlog.local]):
+            assert self._is_recalled or self._must_recall, "I6"
+
     # Records
 
     def on_matched(
@@ -638,7 +647,8 @@ class Scheduler:
         backlog, first = self.backlog, function.queue.pieces[0]
         is_busy = len(node.running) >= node.slots
         if node.name not in function.warm:
-            if is_busy or any([one.function is function for one in node.running]):
+            loads = [one for one in node.running if one.function is function]
+            if is_busy or len(loads) >= self.policy.load_count(function, node):
                 return False
             return self._try(function, node, first, 0, now) is not None
         doubted = [one for one in function.checks.values() if one.node is node and one.check_key != node.kind]
