@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import itertools
 import math
 import time
 from collections import deque
@@ -139,7 +140,11 @@ class Feed:
         (began, before), (last, _) = marks[0], marks[-1]
         if ended <= before or last <= began:
             return None
-        left_s = (tasks["total"] - ended) * (last - began) / (ended - before) - (now - last)
+        # Tasks may end in waves, so only a pause longer than all recent ones shows that they are overdue.
+        usual_s = min(now - last, max([after[0] - mark[0] for mark, after in itertools.pairwise(marks)]))
+        overdue_s = now - last - usual_s
+        each_s = (last - began + overdue_s) / (ended - before)
+        left_s = max(overdue_s, (tasks["total"] - ended) * each_s - usual_s)
         return round(left_s, 1) if left_s > 0 else None
 
 

@@ -22,8 +22,6 @@ from swarm.scheduler.jobs.task_states import STATE_NAMES
 
 COLORS: Final = 10
 GROUPS_MAX: Final = 50
-OVERDUE_S: Final = 1e-6
-"""With less time left, all open tasks have outrun their estimates, which then tell nothing."""
 OTHERS: Final = "(other names)"
 EARLIER: Final = "(earlier tasks)"
 """The group of a session's tasks that an earlier leader forgot, names and all."""
@@ -241,6 +239,7 @@ class JobModel:
         """Estimated seconds until the tasks submitted so far have ended; None when there is no telling.
 
         The work that is left, by the mean duration of each group, goes at the pace of the work so far.
+        An overdue task is expected to need as long again as it is overdue, and raises those means.
         """
         if "chunks" in self.summary:
             return rough_left_s(self.summary)
@@ -250,17 +249,17 @@ class JobModel:
             return None
         work_s = sum([group.run_s for group in self.all_groups])
         means = [work_s / runs if group.mean_s is None else group.mean_s for group in self.all_groups]
-        for run in running:
-            if self.all_groups[run.group].mean_s is None:  # the mean of other groups is only a guess
-                means[run.group] = max(means[run.group], run.duration_s)
-        begun_s = sum([min(run.duration_s, means[run.group]) for run in running])
-        pairs = zip(self.all_groups, means, strict=True)
-        open_s = sum([(group.waiting + group.running) * mean for group, mean in pairs])
-        if work_s + begun_s <= 0:
-            return None
-        longest_s = max([means[run.group] - run.duration_s for run in running])
-        left_s = max(longest_s, (open_s - begun_s) * (self.now - self.span()[0]) / (work_s + begun_s))
-        return left_s if left_s > OVERDUE_S else None
+        rests_s = [abs(means[run.group] - run.duration_s) for run in running]
+        totals_s = [group.run_s for group in self.all_groups]
+        counts = [group.runs for group in self.all_groups]
+        for run, rest_s in zip(running, rests_s, strict=True):
+            if run.duration_s > means[run.group]:
+                totals_s[run.group] += run.duration_s + rest_s
+                counts[run.group] += 1
+        open_s, spent_s = sum(rests_s), work_s + sum([run.duration_s for run in running])
+        for group, total_s, count in zip(self.all_groups, totals_s, counts, strict=True):
+            open_s += group.waiting * (total_s / count if count else sum(totals_s) / sum(counts))
+        return max(*rests_s, open_s * (self.now - self.span()[0]) / spent_s) if spent_s > 0 else None
 
     def span(self) -> tuple[float, float]:
         """Return when the first run or download began and the last one ended, by the leader's clock."""

@@ -159,6 +159,19 @@ def test_history_has_ten_minutes_and_time_left_follows_the_recent_pace(monkeypat
     assert watching.view.jobs[0]["left_s"] == pytest.approx(100)
 
 
+def test_time_left_grows_while_tasks_are_overdue(monkeypatch):
+    mesh = GeneratedMesh(1)
+    watching, view, estimates = feed.Feed(mesh, lambda: mesh), mesh.view_at(0), []
+    for second in range(1, 60):
+        monkeypatch.setattr(feed.time, "time", lambda second=second: 1e9 + second)
+        tasks = {"total": 7, "done": min(second, 4), "failed": 0, "running": 1}
+        watching._take(replace(view, jobs=[{**view.jobs[0], "tasks": tasks, "wall_s": second}]))
+        estimates.append(watching.view.jobs[0]["left_s"])
+    assert estimates[:5] == [6, 5, 4, 3, 2]
+    assert estimates[4:] == sorted(estimates[4:])
+    assert estimates[-1] > 50
+
+
 def test_a_mesh_that_was_away_for_long_is_connected_again():
     class Ended(GeneratedMesh):
         def look(self):

@@ -118,7 +118,7 @@ def test_time_left_does_not_stay_at_a_guess_that_tasks_have_outrun(slow):
     env.wait(100.0)
     left_s = model.refresh(caller(env)).left_s
     assert model.groups[1].running
-    assert left_s is None if slow == 1 else left_s > 20
+    assert left_s > 20
 
 
 def test_each_task_and_run_is_sent_once_and_in_pages():
