@@ -48,12 +48,12 @@ def make_inputs(house: House, work: str, count: int) -> None:
         house.sh(f"rm -rf in; {'sh clips.sh' if work == 'ffmpeg' else 'python logs.py'} {count}")
 
 
-def limit_per_s(house: House, work: str, seconds: float) -> float:
+def limit_per_s(house: House, work: str, command: str, seconds: float) -> float:
     """Return how many files all machines get through in a second, each on a copy of its own."""
     make_inputs(house, work, 1)
     house.sh(f"cp in/0000 {work}.sample")
     house.lend_python(f"{work}.sample")
-    command = WORKS[work][0].replace("$1", f"{work}.sample")
+    command = command.replace("$1", f"{work}.sample")
     hosts = [house.client, *[board.host for board in house]]
     samples = [host.spawn(host.python, "-c", SAMPLE, str(seconds), command) for host in hosts]
     return sum([float(finished_well(one)) for one in samples])
@@ -92,7 +92,7 @@ def measure(house: House, work: str, peer: str, given: argparse.Namespace) -> No
     if count:
         peer = f"{PARALLEL} sh job.sh ::: in/*"
     else:
-        rate = limit_per_s(house, work, given.seconds / 6)
+        rate = limit_per_s(house, work, command, given.seconds / 6)
         count = round(rate * given.seconds)
         limit_s = count / rate
     make_inputs(house, work, count)

@@ -10,7 +10,10 @@ import stat
 import time
 from pathlib import Path
 
+from tests.differential.drivers import DRIVERS, shell_script
+from tests.differential.pipelines import SOURCES, stages_of
 from tests.differential.places import IGNORED, PLACES
+from tests.differential.runners import COMMANDS
 from tests.differential.source import is_shell, source_of
 
 _WRITTEN_AT = 1_700_000_000
@@ -42,6 +45,15 @@ class Files:
         ]
         self.added = sorted({one.format(name=self.name) for place in self._places for one in place.added})
         self.source = source_of(program, self._folders)
+        command = COMMANDS[program.command]
+        self.call = f"{'sh' if is_shell(program) else 'python'} {command.flags} {self.script}"
+        self.pipeline = {}
+        if command.driver:
+            stages = stages_of(program, self.call, self._folders)
+            self.pipeline = SOURCES | {
+                "local.sh": shell_script(stages),
+                command.driver: DRIVERS[command.driver](stages),
+            }
         names = (".env", "id_ed25519", "passwords.csv", "linked.ini", SECRET_VARIABLE)
         self.secrets = {name: f"made-up-{os.urandom(8).hex()}" for name in names}
 
@@ -65,6 +77,7 @@ class Files:
 
     def _data(self):
         texts = {self.project / self.script: self.source, self.project / ".swarmignore": IGNORED}
+        texts |= {self.project / name: text for name, text in self.pipeline.items()}
         for inputs, out in (map(self._path, pair) for pair in self._folders):
             texts |= {out / "all.rows": "heading\n", inputs / "album/2024/cover": "cover\n"}
             for i in range(self._program.count):

@@ -6,6 +6,7 @@ import itertools
 import re
 from typing import NamedTuple
 
+from tests.differential.pipelines import CONFLICT, UNORDERED
 from tests.differential.runners import COMMANDS
 
 WITH_NODES, AT_HOME, REFUSED, WRONG, OUTSIDE = OUTCOMES = (
@@ -39,6 +40,8 @@ def changes(wanted, got):
 
 def _lines(program, output):
     lines = output.splitlines(keepends=True)
+    if COMMANDS[program.command].driver:
+        return sorted(lines)
     if program.runner in ("each", "loop", "resumed"):
         return lines
     return sorted(lines, key=lambda line: line if line.startswith(b"call ") else b"")
@@ -72,7 +75,8 @@ def _losses(before, local, ran):
 
 def has_used_nodes(program, ran):
     """Return whether work of a board was accepted."""
-    if "--tag board" in COMMANDS[program.command].words:
+    command = COMMANDS[program.command]
+    if "--tag board" in command.words or command.driver == "boards.toml":
         return ran.code == 0
     return bool(re.search(r"nodes? did \d+% of the work|ran on [^;\n]*\bn[01]\b", ran.errors))
 
@@ -86,6 +90,10 @@ def judge(program, before, local, ran, harms):
         return WRONG, harms + differences
     if program.is_outside_promise():
         return OUTSIDE, differences
+    if program.runner in UNORDERED:  # even the right files would be luck
+        if ran.code != 0 and all(name in ran.errors for name in CONFLICT):
+            return REFUSED, []
+        differences.insert(0, "the missing edge is not named")
     if not differences:
         return WITH_NODES if has_used_nodes(program, ran) else AT_HOME, []
     is_refused = ran.code != 0 and any(name in ran.errors for name in program.refusals())

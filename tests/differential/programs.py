@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from tests.differential.faults import CTRL_C, FAULTS, LOSES_LAPTOP
 from tests.differential.parts import PARTS
+from tests.differential.pipelines import EDITS, UNORDERED
 from tests.differential.places import PLACES
 from tests.differential.runners import COMMANDS, MENDED, RUNNERS, START_METHODS
 
@@ -23,11 +24,14 @@ class Step(NamedTuple):
 
 
 class Program(NamedTuple):
-    """Names from the tables, spelled as in `python/imap/fork append move:added:rare +leader`."""
+    """Names from the tables, spelled as in `python/imap/fork append move:added:rare +leader`.
+
+    The `variant` is a pool's start method, or the edit between the two runs of a pipeline.
+    """
 
     command: str
     runner: str
-    start_method: str
+    variant: str
     steps: tuple[Step, ...]
     fault: str = ""
 
@@ -38,7 +42,13 @@ class Program(NamedTuple):
     @property
     def count(self):
         """Return the number of its calls."""
-        return {"python": 36, "map": 14, "submit": 24}[COMMANDS[self.command].name]
+        command = COMMANDS[self.command]
+        return 8 if command.driver else {"python": 36, "map": 14, "submit": 24}[command.name]
+
+    @property
+    def edit(self):
+        """Return what changes before its second run, None if it runs once."""
+        return EDITS.get(self.variant)
 
     @property
     def rare_calls(self):
@@ -52,15 +62,16 @@ class Program(NamedTuple):
         return (
             part.needs in RUNNERS[self.runner].offers
             and (part.needs != "workers" or command.words == "python")  # others start workers on demand
-            and (part.is_idempotent or not is_repeated)
-            and (command.name == "python" or not PLACES[step.place].is_for_pools)
+            and (part.is_idempotent or not (is_repeated or self.edit))
+            and (command.is_pool or not PLACES[step.place].is_for_pools)
+            and (command.words or not PLACES[step.place].added)
         )
 
     @property
     def is_checked(self):
         """Return whether the laptop can check and repeat the nodes' work throughout."""
         command = COMMANDS[self.command]
-        return command.is_checked and not (command.name == "map" and self.fault in LOSES_LAPTOP)
+        return command.is_checked and (command.is_pool or self.fault not in LOSES_LAPTOP)
 
     def is_outside_promise(self):
         """Return whether a board can differ in unchecked work, or without a sign in an unsampled call."""
@@ -77,7 +88,7 @@ class Program(NamedTuple):
         if not self.is_checked:
             names += [PARTS[step.part].unlike for step in self.steps if PARTS[step.part].unlike != "python"]
             names += ["No space left"] * (self.fault == "full-disk")
-        if COMMANDS[self.command].name != "python":
+        if not COMMANDS[self.command].is_pool:
             places = [PLACES[step.place] for step in self.steps if not PLACES[step.place].is_served]
             names += ["Thumbs-" if place.added else place.inputs for place in places]
         return [name for name in names if name]
@@ -89,12 +100,19 @@ class Program(NamedTuple):
             for steps in ([], [step._replace(place="project")], [step._replace(calls="every")]):
                 found.append(self._replace(steps=(*self.steps[:at], *steps, *self.steps[at + 1 :])))
         found.sort(key=lambda one: (bool(one.fault), len(one.steps)))
-        found += [self._replace(runner=COMMANDS[self.command].runners[0]), self._replace(start_method="fork")]
+        found += [
+            self._replace(runner=COMMANDS[self.command].runners[0]),
+            self._replace(variant=_plain_variant(self.command)),
+        ]
         return [one for one in found if one != self and all(map(one.allows, one.steps))]
 
 
 _NEVER_SILENT = ("missing", "handled-missing", "broken", "activated")
 """Parts that fail or cannot start their program on a board, so unchecked work too is right or refused."""
+
+
+def _plain_variant(command):
+    return "once" if COMMANDS[command].driver else "fork"
 
 
 def parse(text):
@@ -106,14 +124,16 @@ def parse(text):
     known = [
         (command, COMMANDS),
         (runner, ["", *RUNNERS]),
-        (method, ["", *START_METHODS]),
+        (method, ["", *START_METHODS, "once", *EDITS]),
         (fault, ["", CTRL_C, *FAULTS]),
     ]
     known += [pair for step in steps for pair in zip(step, (PARTS, PLACES, ("every", "rare")), strict=True)]
     for name, choices in known:
         if name not in choices:
             raise ValueError(f"{name!r} is none of {', '.join(filter(None, choices))}")
-    return Program(command, runner or COMMANDS[command].runners[0], method or "fork", steps, fault)
+    return Program(
+        command, runner or COMMANDS[command].runners[0], method or _plain_variant(command), steps, fault
+    )
 
 
 def _choose(dice, table):
@@ -128,7 +148,10 @@ def draw(seed):
     if fault in FAULTS and dice.random() < 0.4:  # work that outlives its client has the most to lose
         command = _choose(dice, {name: one for name, one in COMMANDS.items() if one.is_detached})
     runner = dice.choice(COMMANDS[command].runners)
-    method = dice.choices(START_METHODS, [4, 2, 1])[0] if RUNNERS[runner].make else "fork"
+    method = dice.choices(START_METHODS, [4, 2, 1])[0] if RUNNERS[runner].make else _plain_variant(command)
+    is_editable = COMMANDS[command].driver and runner not in UNORDERED and fault != CTRL_C
+    if is_editable and dice.random() < 0.6:
+        method = dice.choice(list(EDITS))
     program = Program(command, runner, method, (Step("slow"),) * (runner == "timed"), fault)
     count, place = dice.choice([1, 2, 2, 3, 4]), _choose(dice, PLACES)
     while len(program.steps) < count:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
+from tests.differential.pipelines import SHAPES, UNORDERED
+
 
 class Runner(NamedTuple):
     """Code that makes `pool`, calls `function` for each of `items`, and ends the pool.
@@ -81,7 +83,7 @@ RUNNERS = POOLS | {
         "    os.replace('state.new', state)\nreturn []",
         offers=("",),
     ),
-    "each": Runner("", offers=("",)),
+    **dict.fromkeys(["each", *SHAPES, *UNORDERED], Runner("", offers=("",))),
 }
 START_METHODS = ("fork", "forkserver", "spawn")
 
@@ -94,6 +96,7 @@ class Command(NamedTuple):
         runners: those that it can have.
         is_checked: whether the laptop checks and repeats the nodes' work.
         flags: of the interpreter.
+        driver: the file that describes its pipeline, if it runs one.
     """
 
     words: str
@@ -101,10 +104,15 @@ class Command(NamedTuple):
     weight: float
     is_checked: bool = False
     flags: str = ""
+    driver: str = ""
 
     @property
     def name(self):
-        return self.words.split()[0]
+        return self.words.partition(" ")[0]
+
+    @property
+    def is_pool(self):
+        return self.name in ("python", "make")
 
     @property
     def is_detached(self):
@@ -117,6 +125,7 @@ OVER_FILES = "map-files"
 """Its items are the input files of the first step, and not numbers."""
 _SUBMIT = "submit --tag board --save . --tree"
 _UNTIMED = tuple(name for name in POOLS if name != "timed")
+_GRAPHS = (*SHAPES, *SHAPES, *UNORDERED)
 COMMANDS = {
     "python": Command("python", (*POOLS, "dask"), 44, True),
     "remote": Command("python --remote", _UNTIMED, 4, True),
@@ -132,4 +141,9 @@ COMMANDS = {
     "spread": Command(f"{_SUBMIT} --spread", _UNTIMED, 3),
     "overnight": Command(f"{_SUBMIT} --spread --detach", _UNTIMED, 3),
     MENDED: Command(f"{_SUBMIT} --spread", _UNTIMED, 0),
+    "flow": Command("submit --workspace", _GRAPHS, 16, True, driver="flow.toml"),
+    "flow-boards": Command("submit --workspace", _GRAPHS, 6, driver="boards.toml"),
+    "flow-detached": Command("submit --workspace --detach", _GRAPHS, 5, driver="boards.toml"),
+    "networkx": Command("", _GRAPHS, 7, True, driver="graph.py"),
+    "make": Command("make", tuple(SHAPES), 20, True, driver="Makefile"),
 }

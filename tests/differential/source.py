@@ -23,7 +23,7 @@ _NAMES = ("i", "inputs", "out", "source", "target")
 
 def is_shell(program):
     """Return whether it is a shell script."""
-    return program.runner == "each" and all(PARTS[step.part].is_shell for step in program.steps)
+    return not RUNNERS[program.runner].run and all(PARTS[step.part].is_shell for step in program.steps)
 
 
 def source_of(program, folders):
@@ -73,12 +73,12 @@ def _python(program, folders):
         blocks += [part.top, _block(f"def do_{name}(i)", _with_names(_body(part), pair))]
         values.append(f"i in {program.rare_calls} and " * (step.calls == "rare") + f"do_{name}(i)")
     blocks.append(_block("def call(i)", "time.sleep(NAP)", f"return {', '.join(values)}"))
-    make = runner.make.replace("CONTEXT", f"multiprocessing.get_context({program.start_method!r})")
+    make = runner.make.replace("CONTEXT", f"multiprocessing.get_context({program.variant!r})")
     if start := section("start"):
         blocks.append(_block("def start()", start))
     else:
         make = re.sub("(, )?initializer=start", "", make)
-    if program.runner == "each":
+    if not runner.run:
         blocks.append("print(call(int(sys.argv[1])))")
     else:
         calls = f"results = run(call, range({program.count}))"

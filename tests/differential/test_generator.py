@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+import os
+import subprocess
+
 import pytest
 
+from tests.differential.drivers import DRIVERS, shell_script
 from tests.differential.oracle import AT_HOME, OUTSIDE, REFUSED, WITH_NODES, WRONG, Run, judge
 from tests.differential.parts import PARTS
+from tests.differential.pipelines import SHAPES, SOURCES, stages_of
 from tests.differential.programs import draw, parse
 from tests.differential.source import is_shell, source_of
 
@@ -52,3 +57,26 @@ def test_simplifying_ends_at_the_step_that_matters():
 )
 def test_the_oracle(line, changed, outcome):
     assert judge(parse(line), BEFORE, LOCAL, LOCAL._replace(**changed), [])[0] == outcome
+
+
+@pytest.mark.parametrize(
+    ("code", "errors", "outcome"),
+    [(0, "", WRONG), (1, "other failed: no notes", WRONG), (1, "other read notes of writer", REFUSED)],
+)
+def test_a_missing_edge_must_be_named_even_if_the_files_are_right(code, errors, outcome):
+    ran = LOCAL._replace(code=code, errors=errors)
+    assert judge(parse("flow/stale-read convert"), BEFORE, LOCAL, ran, [])[0] == outcome
+
+
+@pytest.mark.parametrize("shape", SHAPES)
+def test_the_makefile_and_the_script_of_a_pipeline_agree(shape, tmp_path):
+    stages, made = stages_of(parse(f"make/{shape}"), "echo", [("src", "src")]), []
+    texts = SOURCES | {"local.sh": shell_script(stages), "Makefile": DRIVERS["Makefile"](stages)}
+    for folder, line in ((tmp_path / "a", "sh local.sh"), (tmp_path / "b", "make -sj3 && make -q")):
+        for name, text in texts.items():
+            (folder / name).parent.mkdir(parents=True, exist_ok=True)
+            (folder / name).write_text(text)
+        subprocess.run(line, shell=True, cwd=folder, check=True, env={"PATH": os.defpath})
+        made.append({path.name: text for path in folder.glob("made/*") if (text := path.read_text())})
+    assert made[0] == made[1]
+    assert len(made[0]) > 10

@@ -17,7 +17,6 @@ from tests.differential.faults import AFTERWARDS, CTRL_C, DURATION_S, FAULTS, le
 from tests.differential.files import SECRET_VARIABLE, Files
 from tests.differential.programs import GROUP
 from tests.differential.runners import COMMANDS, MENDED, OVER_FILES
-from tests.differential.source import is_shell
 
 HANG_S = 180.0
 LINGER_S = 30.0
@@ -58,40 +57,53 @@ class Trial:
         self._began = time.monotonic()
         self.files.reset()
         self._before = self.files.states()
+        if program.edit:
+            with self._before_edit():
+                self._end(self._type(self._local_line()))
         self._local = self._end(self._type(self._local_line()))
         assert self._local.code == 0, f"{program} fails without swarm:\n{self._local.errors}"
         self.files.reset()
         self.files.give_owners()
         self._owners = self.files.owners_states()
 
-    def _call(self):
-        return f"{'sh' if is_shell(self.program) else 'python'} {self._command.flags} {self.files.script}"
+    @contextlib.contextmanager
+    def _before_edit(self):
+        subprocess.run(["sh", "-ec", self.program.edit.before], cwd=self.files.project, check=True)
+        yield
+        time.sleep(0.02)  # make compares times, which the kernel rounds
+        subprocess.run(["sh", "-ec", self.program.edit.line], cwd=self.files.project, check=True)
 
     def _local_line(self):
+        if self._command.driver:
+            return "env NAP=0 " + ("make -k -j3" if self._command.is_pool else "sh -e local.sh")
         if self._command.name == "map":
-            return f"sh -ec 'for i in $(seq 0 {self.program.count - 1}); do {self._call()} $i 0; done'"
+            return f"sh -ec 'for i in $(seq 0 {self.program.count - 1}); do {self.files.call} $i 0; done'"
         return f"{self._call()} 0"
 
     def line(self):
         """Return the command with swarm. Calls sleep to meet the fault, and to make a map spread."""
         command, program, script = self._command, self.program, self.files.script
+        added = [f"--with {folder}" for folder in self.files.added]
         nap = 0.6 if program.command in ("map", OVER_FILES) else 0.01
         if program.fault not in ("", AFTERWARDS):
             nap = {"loop": 0.4, "resumed": 0.4, "dask": 0.1, "each": 2}.get(program.runner, 1)
+        if command.driver:
+            start = ["swarm", command.words, *added] if command.words else ["python"]
+            return " ".join([*start, "-k -j" if command.is_pool else command.driver])
         ends = {
             "python": f"{command.flags} {script} {nap}",
-            "map": f"--range 0-{program.count - 1} -- {self._call()} {{}} {nap}",
+            "map": f"--range 0-{program.count - 1} -- {self.files.call} {{}} {nap}",
             "submit": f"{script} -- {nap}",
         }
         if program.command == OVER_FILES and program.steps:
-            ends["map"] = f"{' '.join(self.files.first_inputs())} -- {self._call()} {{/.}} {nap}"
-        added = [f"--with {folder}" for folder in self.files.added]
+            ends["map"] = f"{' '.join(self.files.first_inputs())} -- {self.files.call} {{/.}} {nap}"
         return " ".join(["swarm", command.words, *added, *ends[command.name].split()])
 
     def _type(self, line):
         """Start a line as a terminal does, in a process group of its own."""
         secret = f"{SECRET_VARIABLE}={self.files.secrets[SECRET_VARIABLE]}"
         variables = f"{self._house.activate} SWARM_INTERLEAVE=1 COLOUR=green TZ=Asia/Tokyo {secret}"
+        variables += f" NAP={3 if self.program.fault else int(self._command.is_checked)}"
         streams = self._streams()
         script = f"cd {self.files.project}; export {variables}; exec {line} >>{streams[0]} 2>>{streams[1]}"
         return self._house.client.spawn("env", "--default-signal=INT", "setsid", "sh", "-ec", script)
@@ -117,12 +129,18 @@ class Trial:
         if self.program.command == MENDED:
             with self.files.first_draft():
                 self._errors = self._end(self._type(line)).errors
+        elif self.program.edit:
+            with self._before_edit():
+                self._errors = self._end(self._type(line.replace(" --detach", ""))).errors
+        if self._errors and self._command.name == "submit":
             line = f"swarm retry --update {''.join(re.findall(r'job ([a-z2-7]{16})', self._errors)[-1:])}"
+            line += " --detach" * self._command.is_detached
         self._process, self.ran = self._type(line), None
         if self._command.is_detached:
             submitted = self._end(self._process)
             if submitted.code == 0:
-                self._job, self._errors = submitted.output.decode().split()[-1], submitted.errors
+                self._job = submitted.output.decode().split()[-1]
+                self._errors += submitted.errors
             else:
                 self.ran = submitted
 
@@ -164,6 +182,8 @@ class Trial:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
         harms += [f"of the owners, {line}" for line in oracle.changes(self._owners, files.owners_states())]
+        if self._command.name == "make" and ran.code == 0 and self._end(self._type("make -q")).code:
+            harms.append("a plain make finds more to do")
         if unnamed := [name for name in files.leaked() if name not in self.ran.errors]:
             harms.append(f"secrets have reached a board unnamed: {', '.join(unnamed)}")
         self.outcome, self.reasons = oracle.judge(self.program, self._before, self._local, self.ran, harms)
@@ -176,6 +196,7 @@ class Trial:
         again = f"make differential ARGS=\"'{self.program}'\""
         parts = [
             self.files.source,
+            self.files.pipeline.get(self._command.driver, ""),
             f"$ {self.line()}",
             self.ran.errors[-2500:],
             *self.reasons,
