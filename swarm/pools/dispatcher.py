@@ -30,6 +30,7 @@ from swarm.pools.core.scheduler import CONNECT, DELIVER, RUN, Scheduler
 from swarm.pools.core.state import Chunk, Piece
 from swarm.pools.driver import drivers, retire
 from swarm.pools.options import ON_MESH, Placement, may_spread, options
+from swarm.pools.recording import timeline
 from swarm.pools.recording.recorder import recorder
 from swarm.pools.replay.order import number_calls, script_id
 from swarm.pools.work import Work
@@ -96,6 +97,7 @@ class Dispatcher:
         self._wake_at, self._shown_at = math.inf, 0.0
         self._thread = threading.Thread(target=self._run, name="swarm pool", daemon=True)
         drivers.add(self)
+        timeline.mark(timeline.POOL)
         recorder.on_pool(standby is not None)
         self._thread.start()
         summary.reasons[summary.TOO_SHORT] = (
@@ -274,6 +276,7 @@ class Dispatcher:
             if self.standby is not None:
                 self.standby.release()
 
+        timeline.mark(timeline.CONNECTING)
         summary.reasons.setdefault(
             summary.NOT_READY, "the work was done before a node was ready; --remote waits for them"
         )
@@ -312,7 +315,9 @@ class Dispatcher:
             self.post(self._on_local, piece, error)
 
     def _on_local(self, piece: Piece, result: Any) -> None:
-        self.has_initialized |= not isinstance(result, InterruptedError)
+        if not (self.has_initialized or isinstance(result, InterruptedError)):
+            self.has_initialized = True
+            timeline.mark(timeline.LOCAL_RESULT)
         if isinstance(result, BaseException):
             self.apply(self.scheduler.on_local_error, piece, result, is_lack(result))
             return

@@ -31,6 +31,7 @@ from swarm.pools.core.state import ENDED, Batch, Function
 from swarm.pools.driver import Driver
 from swarm.pools.options import ON_MESH
 from swarm.pools.package_budget import wait_until_affordable
+from swarm.pools.recording import timeline
 from swarm.pools.remote import Payload, Remote
 from swarm.pools.session import NODES_AGE_S, Session, current_session
 from swarm.pools.worker.output import has_handlers, show
@@ -197,6 +198,7 @@ class Offload:
                     summary.say(f"running on this computer only: {summary.reasons[summary.NO_MESH]}")
             return []
         summary.reasons.pop(summary.NO_MESH, None)
+        timeline.mark(timeline.CONNECTED)
         if self._was_away() and time.time() - self._heard_at > _AWAY_S and not self._pool.is_stopped:
             self._sends.put(self._remote.close)  # an idle pool would later take the job's end for a cancel
         self._heard_at = time.time()
@@ -300,6 +302,7 @@ class Offload:
         cpu_s = attempt.cpu_s + time.thread_time() + _TASK_CPU_S + size_bytes / _BYTES_PER_CPU_S
         attempt.payload, attempt.future = attempt.check and attempt.payload, None
         pool.has_started.set()
+        timeline.mark(timeline.RETURNED if batch.count else timeline.READY, batch.node.name)
         if batch.count:
             summary.reasons[summary.TOO_SLOW] = (
                 "each call served to check a node; --unchecked skips that"
@@ -451,6 +454,7 @@ class Offload:
                     reply.record, attempt.writes, is_serial, attempt.given_at or None, created
                 )
                 self._on_replayed(batch, None)
+                timeline.mark(timeline.ACCEPTED, batch.node.name)
             except NeedsClient as reason:
                 self._on_replayed(batch, reason)
                 self._fail(batch, cause_of(reason), reason)

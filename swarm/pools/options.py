@@ -34,7 +34,7 @@ class Options:
 
     def __init__(self) -> None:
         self.workers, self.root, self.environ = 0, "", dict(os.environ)
-        self.same_python = self.is_extension = False
+        self.same_python = self.timeline = self.is_extension = False
         self.remote = self.unchecked = (
             "SWARM_JOB" in os.environ
         )  # a script that 0.5.0 has stored says neither

@@ -23,6 +23,7 @@ from swarm.pools.calls import NeedsClient, UnfitNode
 from swarm.pools.core.state import Batch, Chunk
 from swarm.pools.driver import Driver
 from swarm.pools.options import options
+from swarm.pools.recording import timeline
 from swarm.pools.session import Session, workspace_for
 from swarm.pools.sharing import is_immutable, shared_objects
 from swarm.pools.snapshot.inspection import Inspector, Mentions
@@ -127,6 +128,7 @@ class Remote:
         python = ""
         for one in pythons:
             python = stricter_python(python, one)
+        timeline.mark(timeline.SNAPSHOT)
         return Payload(pieces, list(parts), python, names)
 
     def submit(
@@ -170,7 +172,10 @@ class Remote:
         chosen["retries"] = 0
         arguments = (tuple(order), payload.pieces, *self._stored, *payload.parts)
         with with_version(self.workspace, version):
-            return job.submit(task_of(run_order, arguments, {}, chosen))
+            future = job.submit(task_of(run_order, arguments, {}, chosen))
+        timeline.mark(timeline.PACKAGES)
+        timeline.mark(timeline.ASKED, node.name)
+        return future
 
     def report(self) -> None:
         """Tell the mesh how many of the pool's calls are done; any thread may call it."""

@@ -16,6 +16,7 @@ from swarm.exec.runtime.startup import sitecustomize as startup
 from swarm.pools import spread, summary
 from swarm.pools.driver import drivers
 from swarm.pools.options import options
+from swarm.pools.recording import timeline
 
 _loaded: Final[dict[object, _Extension]] = {}
 
@@ -69,6 +70,7 @@ class _Extension:
         account.nodes, account.is_estimated = set(), True
         self._account, self._began_s = copy.copy(account), time.monotonic()
         summary.reasons.clear()
+        timeline.clear()
         summary.say.cache_clear()
         self._finder.starter = None
 
@@ -89,6 +91,7 @@ class _Extension:
             verdict = startup.about_processes(self._finder.starter)
         if verdict:
             sys.stdout.flush()
+            summary.say_timeline(self._began_s)
             summary.say(f"{seconds:.{int(seconds < 10)}f} s{verdict}")
 
 

@@ -69,6 +69,9 @@ def _worker_count(_ctx: click.Context, _parameter: click.Parameter, text: str | 
     help="Send a variable to the workers, even a secret (repeatable).",
 )
 @click.option("--same-python", is_flag=True, help="Use only nodes with the program's version of Python.")
+@click.option(
+    "--timeline", is_flag=True, help="At the end, show the steps up to each node's first accepted call."
+)
 @click.argument("words", metavar="SCRIPT | -m MODULE | -c CODE [ARGS]...", nargs=-1, type=click.UNPROCESSED)
 def python_command(words: tuple[str, ...], **given: Any) -> int:
     """Run a Python program on this computer, and let the mesh help its process pools.
@@ -91,6 +94,7 @@ def settings_of(
     paths: tuple[str, ...],
     variables: tuple[str, ...],
     with_temp: bool = False,
+    timeline: bool = False,
 ) -> tuple[dict[str, Any], dict[str, str]]:
     """Return the pools' options and the program's variables for the command's options; raises UsageError."""
     environment = {**os.environ, **dict([one.split("=", 1) for one in variables if one.find("=") > 0])}
@@ -102,6 +106,7 @@ def settings_of(
         "remote": remote,
         "unchecked": unchecked,
         "same_python": same_python,
+        "timeline": timeline,
         "paths": list(map(_added_path, paths)),
         "variables": names,
     }

@@ -1,0 +1,38 @@
+"""When a program first reached each step on the way to the nodes' help, for `swarm python --timeline`."""
+
+from __future__ import annotations
+
+import time
+from typing import Final
+
+POOL: Final = "pool started"
+LOCAL_RESULT: Final = "first local result"
+CONNECTING: Final = "began to connect"
+CONNECTED: Final = "connected"
+PACKAGES: Final = "packages sent"
+SNAPSHOT: Final = "globals and settings copied"
+ASKED, READY, RETURNED, ACCEPTED = "asked", "worker ready", "call returned", "call accepted"
+
+_times: Final[dict[tuple[str, str], float]] = {}
+
+
+def mark(step: str, node: str = "") -> None:
+    """Note that this computer or a node has reached a step; any thread may call it."""
+    _times.setdefault((node, step), time.monotonic())
+
+
+def clear() -> None:
+    """Forget all steps, as for the next cell of a notebook."""
+    _times.clear()
+
+
+def lines(began_at: float) -> list[str]:
+    """Return a line for this computer and for each node, in seconds since a `time.monotonic`."""
+    steps: dict[str, list[str]] = {}
+    for (node, step), at in sorted(_times.copy().items(), key=lambda one: one[1]):
+        steps.setdefault(node, []).append(f"{at - began_at:.1f} s {step}")
+    return [
+        f"timeline of {node or 'this computer'}: {', '.join(reached)}"
+        + "; no call accepted" * (node != "" and (node, ACCEPTED) not in _times)
+        for node, reached in sorted(steps.items())
+    ]
