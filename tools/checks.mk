@@ -142,9 +142,10 @@ test-phone: $(PURE)/.dev $(PURE)/.swarm  ## a pure node without what phones and 
 bench: $(VENV)/.bench $(VENV)/.swarm  ## benchmarks, such as tasks beside the process pool, Ray and dask
 	$(call run_tests,1,$(BIN),tests -m bench -s)
 
-gain: $(VENV)/.dev $(VENV)/.swarm  ## whole programs under `swarm python` and `python` in four houses (as root; hours; ARGS=--help)
+gain: $(VENV)/.dev $(VENV)/.swarm  ## measure and draw the README's plot (as root; 25 minutes; resumes; ARGS=--help)
 	@rm -rf $(RUN) && mkdir -p $(RUN) && cp -R tests examples $(RUN)
-	env PYTHONPATH=$(abspath $(RUN)) SWARM_REPOSITORY=$(ROOT) $(BIN)/python -P -m tests.bench.gain $(ARGS)
+	env PYTHONPATH=$(abspath $(RUN)) SWARM_REPOSITORY=$(ROOT) $(BIN)/python -P -m tests.bench.gain --json docs/figures/gain.json $(ARGS)
+	$(BIN)/python tools/plot_gain.py
 
 $(VENV)/.failover: $(VENV)/.dev
 	@$(BIN)/python tools/requirements.py failover > $(VENV)/requirements.txt

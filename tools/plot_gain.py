@@ -19,34 +19,19 @@ HOUSES = {
     "family": "Family: old laptop, one fast PC",
     "rack": "Rack: six equal boards",
 }
-PROGRAMS = {
-    "trial": "Trial run",
-    "arrays": "NumPy arrays",
-    "logs": "Counting logs",
-    "photos": "Thumbnails",
-    "generations": "Many short rounds",
-    "few": "Three long calls",
-    "search": "Small grid search",
-    "bag": "Independent calls",
-    "eight": "Eight long calls",
-    "evolution": "SciPy optimizer",
-    "grid": "Grid search",
-    "filter": "Photo filter",
-    "long_bag": "Independent calls",
-}
 COLOURS = {"first": "#9ec5e8", "second": "#1f66b0"}
 
 
 def gain_of(figures: dict[str, float]) -> float:
     """Return how many times as fast as plain Python a run was."""
-    return 1 / (figures.get("over python") or figures["over extrapolated python"])
+    return 1 / figures["over python"]
 
 
-def label_of(program: str, row: dict[str, Any]) -> str:
+def label_of(row: dict[str, Any]) -> str:
     """Return the name of a program with its time on the laptop alone."""
     first, count = row["medians"]["first"], len(row["pairs"])
     alone_s = first["seconds"] * gain_of(first)
-    label = f"{PROGRAMS[program]}, {'~' * ('over python' not in first)}{alone_s:.{int(alone_s < 10)}f} s"
+    label = f"{row['title']}, {alone_s:.{int(alone_s < 10)}f} s"
     return label + f"\n(median of {count})" * (count > 1)
 
 
@@ -59,7 +44,7 @@ def draw_house(axes: Axes, rows: dict[str, Any], height: int) -> None:
             axes.bar_label(bars, fmt="%.1f", padding=7, fontsize=8)
     if not rows:
         axes.text(0.6, 0.5, "not measured", transform=axes.transAxes, ha="center", color="grey")
-    axes.set_yticks(range(len(rows)), [label_of(*item) for item in rows.items()])
+    axes.set_yticks(range(len(rows)), list(map(label_of, rows.values())))
     axes.set_ylim(height - 0.4, -0.6)
     axes.axvline(1, color="black", linewidth=0.8)
     axes.tick_params(left=False, labelbottom=True)
@@ -68,12 +53,9 @@ def draw_house(axes: Axes, rows: dict[str, Any], height: int) -> None:
 
 def draw(results: dict[str, Any]) -> Figure:
     """Return the plot, with a panel for each house."""
-    houses = [
-        {name: results[f"{house} {name}"] for name in PROGRAMS if f"{house} {name}" in results}
-        for house in HOUSES
-    ]
+    houses = [{name: row for name, row in results.items() if name.split()[0] == house} for house in HOUSES]
     heights = [max(2, *map(len, pair)) for pair in (houses[:2], houses[2:])]
-    figure = Figure((9, 1.9 + 0.32 * sum(heights)), layout="constrained")
+    figure = Figure((9, 1.9 + 0.42 * sum(heights)), layout="constrained")
     figure.subplots(2, 2, sharex=True, height_ratios=heights)
     for number, (axes, title, rows) in enumerate(zip(figure.axes, HOUSES.values(), houses, strict=True)):
         axes.margins(x=0.15)
@@ -84,7 +66,7 @@ def draw(results: dict[str, Any]) -> Figure:
         handles=[Patch(color=colour, label=f"{run} run") for run, colour in COLOURS.items()], frameon=False
     )
     figure.supxlabel(
-        "Single runs unless marked. Seconds are those of plain python; ~ is extrapolated from samples.",
+        "Single runs unless marked. Seconds are those of plain python.",
         fontsize=9,
     )
     return figure

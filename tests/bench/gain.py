@@ -1,9 +1,7 @@
-"""Times whole programs under `swarm python` and its peers, in the houses of `tests.bench.houses`.
+"""Times three programs in every house for the README's plot: under `python`, then twice under `swarm python`.
 
-Each pair gets a new house, so that a first run finds nothing prepared by an earlier run of its program. Short
-programs run beside plain `python`. Long ones are sized by the house's limit: the rate of their calls under
-plain Python on all machines at once, sampled before and after. Unless `python` is a peer, their time on the
-laptop alone is extrapolated from its part of those samples.
+Every time is that of a whole command. The programs share no package, so each first run has to send its own.
+An interrupted benchmark goes on after its last finished program.
 """
 
 from __future__ import annotations
@@ -12,34 +10,25 @@ import argparse
 import contextlib
 import hashlib
 import json
-import re
-import shlex
 import shutil
 import signal
 import statistics
 import subprocess
 import sys
 import time
-from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from tests.bench.gain_programs import DATA, FOLDERS, LONG, MULTIPLES, ON_DASK, SAMPLE, SHORT
-from tests.bench.houses import HOUSES, House
-from tests.mesh_processes import finished_well
+from tests.bench.gain_programs import CALLS, DATA, FOLDERS, PROGRAMS
+from tests.bench.houses import House, Run
 from tests.netns.household_cache import cached
 
-PROGRAMS = SHORT | LONG
-TABLE = {
-    "drawer": [*SHORT],
-    "hobby": [*SHORT, "long_bag", "grid", "evolution", "filter"],
-    "family": [*LONG],
-    "rack": ["long_bag"],
-    "away": [*SHORT],
-}
-"""The programs that a house runs by default."""
+TITLES = {"walks": "Random walks", "forest": "Cross-validation", "filter": "Photo filter"}
+SCALES = {"drawer": 1, "hobby": 1, "family": 0.5, "rack": 0.5}
+"""Slow laptops get fewer calls. That saves time, and only lowers the gain, since the start weighs more."""
 RUNS = ("first", "second")
+SWARM = "swarm python --timeline"
 
 
 def say(text: str) -> None:
@@ -49,21 +38,20 @@ def say(text: str) -> None:
 
 @contextlib.contextmanager
 def furnished(
-    name: str, programs: list[str], options: argparse.Namespace, release: str = ""
+    name: str, programs: Sequence[str], packages: Sequence[str] = (), **options: Any
 ) -> Iterator[House]:
-    """Give a running house with the programs and their data."""
+    """Give a running house with some programs, their data, and further packages."""
 
     def make_data(folder: Path) -> None:
         folder.mkdir()
         subprocess.run([house.client.python, "-c", DATA], cwd=folder, check=True)
 
     began = time.monotonic()
-    packages = ["pillow", "scikit-learn", *["distributed"] * ("dask" in options.peer)]
-    with House(name, packages, release, options.round_trip_ms) as house:
-        data = cached(f"gain-{hashlib.sha256(DATA.encode()).hexdigest()[:16]}", make_data)
+    with House(name, ["pillow", "scikit-learn", *packages], **options) as house:
         for program in programs:
             house.write(f"{program}.py", PROGRAMS[program])
             if program in FOLDERS:
+                data = cached(f"gain-{hashlib.sha256(DATA.encode()).hexdigest()[:16]}", make_data)
                 shutil.copytree(data / FOLDERS[program], house.work / FOLDERS[program])
         (house.work / "out").mkdir()
         house.start()
@@ -71,211 +59,92 @@ def furnished(
         yield house
 
 
-def sample(house: House, program: str, seconds: float) -> list[float]:
-    """Return the calls per second of each machine while all work at once, the laptop's last."""
-    house.lend_python(f"{program}.py", *filter(None, [FOLDERS.get(program)]))
-    words = ["venv/bin/python", "-c", SAMPLE, f"{program}.py", str(seconds)]
-    with house.full_speed():
-        processes = [host.spawn(*words, takes_input=True) for host in house.lab.hosts]
-        for process in processes:
-            assert process.stdout.readline(), process.stderr.read()
-    for process in processes:
-        print(file=process.stdin, flush=True)
-    return [float(finished_well(process)) for process in processes]
+def timed(house: House, line: str) -> Run:
+    """Run a line that has to succeed, without the files of earlier runs."""
+    shutil.rmtree(house.work / "out")
+    (house.work / "out").mkdir()
+    run = house.timed(line, 3600)
+    say(f"{house.name}, {line}: {run.seconds:.2f} s, {run.megabytes:.1f} MB\n{run.errors[-3000:]}".strip())
+    assert run.code == 0, line
+    return run
 
 
-def count_for(program: str, rates: list[float], seconds: float) -> int:
-    """Return the argument of a long program. For a minute, each call of `eight` takes 10 CPU seconds."""
-    rate, multiple = 800 / 60 if program == "eight" else sum(rates), MULTIPLES.get(program, 1)
-    return multiple * max(1, round(rate * seconds / multiple))
+def race(house: House, words: str, commands: dict[str, str]) -> dict[str, float]:
+    """Return the seconds of a program under some commands, which must all give the same output and files."""
+    seconds, outcomes = {}, set()
+    for name, command in commands.items():
+        run = timed(house, f"{command} {words}")
+        files = [(one.name, hashlib.sha256(one.read_bytes()).digest()) for one in house.work.glob("out/*")]
+        outcomes.add((run.output, *sorted(files)))
+        assert len(outcomes) == 1, f"{command} {words} gives another output or other files"
+        seconds[name] = round(run.seconds, 2)
+    return seconds
 
 
-@contextlib.contextmanager
-def dask_cluster(house: House) -> Iterator[str]:
-    """Give the command for joblib on a running Dask cluster, whose workers have the packages already."""
-    address, python = f"tcp://{house.client.address}:8786", ["venv/bin/python", "-m"]
-    quiet = {"DASK_LOGGING__DISTRIBUTED": "error"}
-    commands = [(house.client, ["distributed.cli.dask_scheduler"])]
-    worker = ["distributed.cli.dask_worker", address, "--nthreads=1", "--no-nanny", "--memory-limit=0"]
-    commands += [(host, worker) for host in house.lab.hosts]
-    with contextlib.ExitStack() as stack:
-        with house.full_speed():
-            for host, words in commands:
-                process = host.spawn(
-                    *python, *words, "--no-dashboard", f"--host={host.address}", environment=quiet
-                )
-                stack.callback(process.kill)
-            wait = (
-                f"import distributed; distributed.Client({address!r}).wait_for_workers({len(house) + 1}, 60)"
-            )
-            house.sh(shlex.join(["python", "-c", wait]))
-        yield shlex.join(["python", "-c", ON_DASK, address])
+class Progress:
+    """The `samples` of a benchmark by their titles, kept in a file so that it can be resumed."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self.samples: dict[str, list[Any]] = json.loads(path.read_text()) if path.exists() else {}
+        if self.samples:
+            say(f"resuming from {path}; delete it to start over")
+
+    def count(self, title: str) -> int:
+        """Return how many samples there are of something."""
+        return len(self.samples.get(title, []))
+
+    def add(self, title: str, sample: object) -> None:
+        """Store a sample."""
+        self.samples.setdefault(title, []).append(sample)
+        self._path.parent.mkdir(parents=True, exist_ok=True)
+        (draft := self._path.with_suffix(".part")).write_text(json.dumps(self.samples))
+        draft.replace(self._path)
 
 
-class Race:
-    """The runs of one program in one house.
-
-    Attributes:
-        pairs: for each, its runs by name, each with its `seconds`.
-        outcomes: the digests of the output and files of all runs; more than one is a fault.
-    """
-
-    def __init__(self, house: str, program: str, options: argparse.Namespace) -> None:
-        self.title, self.program, self._options = f"{house} {program}", program, options
-        self.pairs: list[dict[str, Any]] = []
-        self.outcomes: set[str] = set()
-        self.count, self.has_failed = 0, False
-        is_once = program in ("long_bag", "eight") or house == "away"
-        self._runs = RUNS[: options.runs or (1 if is_once else 2)]
-
-    def run_pair(self, house: House) -> None:
-        """Run this build, and the peers that share its house."""
-        options, pair = self._options, {}
-        self.pairs.append(pair)
-        if self.program in LONG:
-            before = sample(house, self.program, options.sample_seconds)
-            self.count = self.count or count_for(self.program, before, options.seconds)
-            say(f"{self.title}: {self.count} calls; the limit is {self.count / sum(before):.1f} s")
-        if self.program in SHORT or "python" in options.peer:
-            self._run(house, "python", "python")
-        self.run_all(house, f"swarm python {options.flags}")
-        if self.program in LONG:
-            after = sample(house, self.program, options.sample_seconds)
-            pair["limit"] = {"seconds": 2 * self.count / sum(before + after), "rates": [before, after]}
-            pair["extrapolated python"] = {"seconds": 2 * self.count / (before[-1] + after[-1])}
-        if self.program == "grid" and "dask" in options.peer:
-            with dask_cluster(house) as command:
-                self._run(house, "dask", command)
-
-    def run_all(self, house: House, command: str, peer: str = "") -> None:
-        """Add a first and perhaps a second run to the present pair."""
-        for name in self._runs:
-            self._run(house, f"{peer} {name}".strip(), command)
-
-    def _run(self, house: House, name: str, command: str) -> None:
-        shutil.rmtree(out := house.work / "out")
-        out.mkdir()
-        run = house.timed(f"timeout -s INT -k 10 400 {command} {self.program}.py {self.count}")
-        digest = hashlib.sha256(run.output.encode())
-        for path in sorted(out.iterdir()):
-            digest.update(path.name.encode() + path.read_bytes())
-        self.outcomes.add(digest.hexdigest())
-        self.pairs[-1][name] = run._asdict()
-        fault = f"FAILED ({run.code}) " if run.code else "OTHER OUTPUT " * (len(self.outcomes) > 1)
-        self.has_failed |= bool(fault)
-        told = run.errors[-2000:] if fault else "".join(run.errors.splitlines()[-1:])
-        say(f"{self.title}, {name}: {run.seconds:.2f} s, {run.megabytes:.1f} MB  {fault}{told}")
-
-    def medians(self) -> dict[str, dict[str, float]]:
-        """Return the figures of the first and second run, each the median over the pairs."""
-        medians = {}
-        for name in self._runs if self.pairs else ():
-            values = defaultdict(list)
-            for pair in self.pairs:
-                for figure, value in figures_of(pair, name).items():
-                    values[figure].append(value)
-            medians[name] = {figure: round(statistics.median(found), 3) for figure, found in values.items()}
-        return medians
-
-    def report(self) -> None:
-        """Print the medians so far."""
-        for name, figures in self.medians().items():
-            text = ", ".join([f"{figure} {value:.2f}" for figure, value in figures.items()])
-            say(f"= {self.title}, {name} of {len(self.pairs)}: {text}{' FAULTY' * self.has_failed}")
-
-
-def figures_of(pair: dict[str, Any], name: str) -> dict[str, float]:
-    """Return how one run compares with the others of its pair."""
-    times = {key: run["seconds"] for key, run in pair.items()}
-    own_s, alone = times[name], "python" if "python" in pair else "extrapolated python"
-    figures = {"seconds": own_s}
-    figures |= {
-        f"over {key}": own_s / times[key] for key in (alone, f"release {name}", "dask") if key in pair
+def row_of(program: str, pairs: list[dict[str, float]]) -> dict[str, Any]:
+    """Return what `tools/plot_gain.py` draws of a program in a house."""
+    medians = {
+        run: {
+            "seconds": statistics.median([one[run] for one in pairs]),
+            "over python": round(statistics.median([one[run] / one["python"] for one in pairs]), 3),
+        }
+        for run in RUNS
     }
-    if "limit" in pair:
-        figures["share of the limit"] = times["limit"] / own_s
-    else:
-        figures["seconds more"] = own_s - times[alone]
-    if printed := re.search(r"about ([\d.]+) times as fast", pair[name]["errors"]):
-        figures["error of the gain"] = abs(float(printed[1]) * own_s / times[alone] - 1)
-    return figures
+    return {"title": TITLES[program], "medians": medians, "pairs": pairs}
 
 
-def keep(name: str, programs: list[str], options: argparse.Namespace) -> None:
-    """Keep a house running until this process is ended."""
-    with furnished(name, programs, options, options.release) as house:
-        for program in [one for one in programs if one in LONG]:
-            rates = sample(house, program, options.sample_seconds)
-            count = count_for(program, rates, options.seconds)
-            say(f"{program}.py {count}: limit {count / sum(rates):.1f} s, alone {count / rates[-1]:.1f} s")
-        options.keep.mkdir(parents=True, exist_ok=True)
-        house.write_controls(options.keep.resolve())
-        say(f"in {options.keep}: sh LINE (on the laptop), n0 LINE (on a board), sync CHECKOUT, restart, stop")
-        signal.pause()
-
-
-def parse() -> argparse.Namespace:
-    """Return the options of the command line."""
+def main() -> None:
+    """Run the benchmark."""
     parser = argparse.ArgumentParser(description=__doc__)
     add = parser.add_argument
-    add("--house", nargs="+", choices=HOUSES, default=[*HOUSES])
-    add(
-        "--program",
-        nargs="+",
-        choices=[*PROGRAMS, "short"],
-        default=[],
-        help="by default those of each house",
-    )
-    add(
-        "--peer", nargs="+", choices=["python", "dask"], default=[], help="of long programs; Dask runs `grid`"
-    )
-    add("--release", default="", metavar="PYTHON", help="also run the swarm that this Python has")
-    add("--pairs", type=int, default=3)
-    add("--runs", type=int, choices=[1, 2], help="of swarm in each pair")
-    add("--seconds", type=float, default=60, help="of a long program at the limit")
-    add("--sample-seconds", type=float, default=3)
+    add("--house", nargs="+", choices=SCALES, default=[*SCALES])
+    add("--program", nargs="+", choices=TITLES, default=[*TITLES])
+    add("--pairs", type=int, default=1, help="each gets a new house")
+    add("--scale", type=float, default=1, help="multiplies the calls")
+    add("--release", default="", metavar="PYTHON", help="measure the swarm that this Python has")
     add("--round-trip-ms", type=float, default=0)
-    add("--flags", default="", help="of `swarm python`")
-    add("--json", type=Path, help="write all runs and the medians here; its other rows are kept")
-    add("--keep", type=Path, metavar="FOLDER", help="keep the first house up, with scripts for it in FOLDER")
-    return parser.parse_args()
-
-
-def main() -> int:
-    """Run the benchmark; return 1 if a run failed or gave another output."""
-
-    def record(race: Race) -> None:
-        race.report()
-        results[race.title] = {"calls": race.count, "medians": race.medians(), "pairs": race.pairs}
-        if options.json:
-            options.json.write_text(json.dumps({"results": results}, indent=1) + "\n")
-
+    add("--progress", type=Path, default=Path(".build/gain.json"), help="the runs so far")
+    add("--json", type=Path, help="gets the plot's data once every house has run every program")
+    given = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    options, results, everything = parse(), {}, []
-    if options.json and options.json.exists():
-        results.update(json.loads(options.json.read_text() or "{}").get("results", {}))
-    chosen = [one for word in options.program for one in (SHORT if word == "short" else [word])]
-    for name in options.house:
-        programs = chosen or TABLE[name]
-        if options.keep:
-            keep(name, programs, options)
-        races = [Race(name, program, options) for program in programs]
-        everything += races
-        for _ in range(options.pairs):
-            with furnished(name, programs, options) as house:
-                for race in races:
-                    race.run_pair(house)
-                    record(race)
-            if options.release:
-                with furnished(name, programs, options, options.release) as house:
-                    for race in races:
-                        race.run_all(house, "swarm python", "release")
-                        record(race)
-    say("\nMedians:")
-    for race in everything:
-        race.report()
-    return int(any(race.has_failed for race in everything))
+    progress = Progress(given.progress)
+    commands = {"python": "python", **dict.fromkeys(RUNS, "swarm python" if given.release else SWARM)}
+    options = {"release": given.release, "round_trip_ms": given.round_trip_ms}
+    for number, name in [(number, name) for number in range(given.pairs) for name in given.house]:
+        if programs := [one for one in given.program if progress.count(f"{name} {one}") <= number]:
+            with furnished(name, programs, **options) as house:
+                for program in programs:
+                    count = max(round(CALLS[program] * SCALES[name] * given.scale), 1)
+                    seconds = race(house, f"{program}.py {count}", commands)
+                    progress.add(f"{name} {program}", {"calls": count, **options, **seconds})
+    titles = [f"{name} {program}" for name in SCALES for program in TITLES]
+    rows = {one: row_of(one.split()[1], progress.samples[one]) for one in titles if progress.count(one)}
+    for title, row in rows.items():
+        say(f"= {title}, over python: {[row['medians'][run]['over python'] for run in RUNS]}")
+    if given.json and len(rows) == len(titles):
+        given.json.write_text(json.dumps({"results": rows}, indent=1) + "\n")
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

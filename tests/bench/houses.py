@@ -37,7 +37,6 @@ HOUSES = {
     "quarters": Layout(1, (0.25,) * 3, 1024, 40),  # of `tests.bench.four_cores`
     "family": Layout(0.4, (1,), 4096, 150),
     "rack": Layout(0.25, (0.25,) * 5, 1024, 900),
-    "away": Layout(1, (1,), 512, 40),  # the laptop knows a mesh, and no node answers
 }
 WORKERS = 4
 """Of each machine. They share its quota, so a minute here stands for 15 s on four real cores."""
@@ -117,9 +116,6 @@ class House(Household):
         self.lab.share(f"{self.layout.mbit}mbit")
         if self._round_trip_ms:
             self.lab.delay(self.client, self._round_trip_ms / 2000)
-        if self.name == "away":
-            self.command("stop")
-            self.power_off(self[0])
         self._limit(self.layout.laptop, self.layout.boards)
 
     def _limit(self, laptop: float, boards: Sequence[float]) -> None:

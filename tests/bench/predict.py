@@ -16,9 +16,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from tests.bench.gain import furnished, say
+from tests.bench.gain import furnished, say, timed
 from tests.bench.gain_programs import LONG, SAMPLE
-from tests.bench.houses import WORKERS, House, Run
+from tests.bench.houses import WORKERS, House
 
 SERIAL = (
     LONG["long_bag"].partition("if __name__")[0]
@@ -34,15 +34,6 @@ CPU_S = {"hobby": 25, "family": 16, "rack": 12}
 """The work of a program. Most of the benchmark's time goes into the slow laptops' runs without nodes."""
 ERROR_MAX = 0.25
 ALONE = "SWARM_HOME=$HOME/alone swarm"
-
-
-def timed(house: House, line: str) -> Run:
-    """Run a line that has to succeed, without the files of earlier runs."""
-    shutil.rmtree(house.work / "out")
-    (house.work / "out").mkdir()
-    run = house.timed(line, 3600)
-    assert run.code == 0, run.errors
-    return run
 
 
 def compared(house: House, program: str, scale: float) -> Iterator[dict[str, Any]]:
@@ -62,7 +53,7 @@ def compared(house: House, program: str, scale: float) -> Iterator[dict[str, Any
         title, error = f"{house.name} {program}, {name}", report[key] / run.seconds - 1
         say(
             f"= {title}: alone {alone.seconds:.1f} s, predicted {report[key]:.1f} s ({report['limit']}), "
-            f"measured {run.seconds:.1f} s, error {error:+.0%}\n  {run.errors.strip()}"
+            f"measured {run.seconds:.1f} s, error {error:+.0%}"
         )
         yield {
             "run": title,
@@ -80,11 +71,10 @@ def main() -> int:
     parser.add_argument("--program", nargs="+", choices=PROGRAMS, default=PROGRAMS)
     parser.add_argument("--scale", type=float, default=1, help="multiplies the work")
     parser.add_argument("--out", type=Path, help="a folder for the results and the records")
-    parser.set_defaults(peer=[], round_trip_ms=0)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     options, rows = parser.parse_args(), []
     for name in options.house:
-        with furnished(name, [one for one in options.program if one in LONG], options) as house:
+        with furnished(name, [one for one in options.program if one in LONG]) as house:
             house.write("serial.py", SERIAL)
             for program in options.program:
                 rows += compared(house, program, options.scale)
