@@ -8,6 +8,7 @@ from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Final
 
 from swarm.client.inference.settings import OF_THIS_COMPUTER, looks_secret
+from swarm.exec.ipc.submitter import enter_locale
 from swarm.exec.ipc.time_zones import zone_variables
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, LIBRARIES_VARIABLE
 
@@ -39,6 +40,16 @@ def files_as_submitted() -> dict[str, str]:
 def portable_variables(variables: Mapping[str, str] = os.environ) -> dict[str, str]:
     """Return the variables of this process or the given ones, except those that describe this computer."""
     return {name: text for name, text in variables.items() if not re.fullmatch(OF_THIS_COMPUTER, name)}
+
+
+def is_of_session(name: str) -> bool:
+    """Return whether a desktop, a terminal or a tool sets a variable, rather than the user."""
+    return bool(_OF_THE_SESSION.fullmatch(name))
+
+
+def take_locale(variables: dict[str, str]) -> None:
+    """In a task: give further commands the client's LANG and LC_ variables, if this node has the locales."""
+    enter_locale(variables)
 
 
 def is_secret(name: str, value: str) -> bool:
@@ -75,5 +86,5 @@ def settings_besides(passed: Collection[str]) -> list[str]:
     return sorted(
         name
         for name, text in portable_variables().items()
-        if text and name not in passed and not (_OF_THE_SESSION.fullmatch(name) or _PLACE.match(text))
+        if text and name not in passed and not (is_of_session(name) or _PLACE.match(text))
     )

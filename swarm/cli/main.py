@@ -40,6 +40,7 @@ SECTIONS: Final = {
         "python": ("swarm.cli.tools.python", "Run a Python program here, and let the mesh help its pools."),
         "submit": ("swarm.cli.submit.command", "Run a script, workflow or command."),
         "map": ("swarm.cli.submit.map", "Run a command for each of many files, numbers or lines."),
+        "make": ("swarm.cli.tools.make", "Run make here, and let the mesh help with its recipes."),
         "run": ("swarm.cli.run", "Run a command on selected nodes now."),
         "cron": ("swarm.cli.fleet.lasting", "Run commands on a schedule."),
         "service": ("swarm.cli.services", "Keep a command running, or start this node at boot."),

@@ -14,12 +14,14 @@ from typing import Any, Final, final
 
 from swarm.adapter.files import HeldWrites, Workspace, is_unlisted, reading
 from swarm.adapter.traces import FAILED, Doubt, Trace, absent_here, judge
+from swarm.errors import SwarmError
 from swarm.pools.acceptance.sample import MADE, OUTPUT_BYTES_MAX, REMOVED, Sample
 from swarm.pools.commit import TICK_S, changed_at
 from swarm.pools.comparison import Difference, Parts, differences, parts_of, repeated
 from swarm.pools.worker.task import Reply
 
 _FILE_BYTES: Final = 16 * 1024 * 1024
+_KEPT_BYTES_MAX: Final = 4 * _FILE_BYTES
 _LINES_MAX: Final = 200
 _RUNS_MAX: Final = 3
 _PRINTED_TIME: Final = re.compile(
@@ -57,6 +59,7 @@ class Check:
         )
         self._values: dict[tuple[int, int], list[Any]] = {}
         self._samples: list[Sample] = []
+        self._kept: dict[str, bytes] = {}
         self._first: Parts | None = None
 
     def keep_local(self, order: tuple[int, int], values: list[Any], sample: Sample) -> None:
@@ -65,6 +68,25 @@ class Check:
         self._samples.append(sample)
         with contextlib.suppress(Exception):
             self._values[order] = copy.deepcopy(values)
+        if sample.words and len(values) == 1:
+            with contextlib.suppress(SwarmError):
+                self._keep_files(sample)
+
+    def _keep_files(self, sample: Sample) -> None:
+        """Keep what its commands may have written: make may go on to rename, touch or delete that."""
+        room = _KEPT_BYTES_MAX - sum(map(len, self._kept.values()))
+        present = self._workspace.refresh()
+        changed = [name for name, one in present.items() if one.is_file and one != self._version.get(name)]
+        for name in dict.fromkeys([*self._local_changes(), *changed]):
+            path = self._root / name
+            with contextlib.suppress(OSError):
+                if (
+                    room > 0
+                    and path.is_file()
+                    and sample.began_at - TICK_S <= changed_at(path) <= sample.ended_at
+                ):
+                    self._kept[name] = _ends_of(path)
+                    room -= len(self._kept[name])
 
     def needs_new_process(self) -> bool:
         """Return whether the next run is the last."""
@@ -167,7 +189,9 @@ class Check:
             remote[name] = _ends_of(path)
             with contextlib.suppress(OSError):
                 if is_append:
-                    local[name] = _closest_lines(remote[name], _ends_of(self._root / name))
+                    local[name] = _closest_lines(remote[name], self._latest(name))
+                elif name in self._kept:
+                    local[name] = self._kept[name]
                 else:
                     local[name] = remote[name] if self._is_rewritten(name) else _ends_of(self._root / name)
         return local, remote
@@ -219,6 +243,10 @@ class Check:
             and f"{_stem(name)}-".startswith(starts)
             and (name not in present or began - TICK_S <= changed_at(self._root / name) <= ended)
         }
+
+    def _latest(self, name: str) -> bytes:
+        is_gone = name in self._kept and not (self._root / name).exists()
+        return self._kept[name] if is_gone else _ends_of(self._root / name)
 
     def _is_rewritten(self, name: str) -> bool:
         return (self._root / name).stat().st_mtime > max([one.ended_at for one in self._samples])

@@ -196,11 +196,28 @@ class Committer:
             raise Conflict(str(error)) from None
         except Refused as error:
             raise NeedsClient(str(error)) from None
+        _set_times(root, record, names - appended)
         self._updated |= updated
         self._transient |= footprint.transient
         for name, content in record.bytecode.items():
             (root / name).parent.mkdir(exist_ok=True)
             (root / name).write_bytes(content)
+
+
+def _set_times(root: Path, record: Record, saved: Set[str]) -> None:
+    """Date what a batch has changed as make needs it: exactly, in its order, and by this disk's clock."""
+    times, now_ns = {name: time_ns for name, time_ns in record.dated if name in saved}, 0
+    for age, names in enumerate(reversed(record.touched)):
+        for name in [one for one in names if one in saved or os.path.isdir(root / one)]:
+            with contextlib.suppress(OSError):
+                if not (now_ns or os.path.islink(root / name)):
+                    os.utime(root / name)
+                    now_ns = os.stat(root / name).st_mtime_ns
+                times[name] = now_ns - 1000 * age  # a float still tells microseconds apart
+    for name, time_ns in times.items():
+        with contextlib.suppress(OSError, OverflowError):  # the file is another user's, or the time too large
+            if not os.path.islink(root / name):
+                os.utime(root / name, ns=(time_ns, time_ns))
 
 
 def why_failed(error: BaseException) -> NeedsClient:

@@ -35,9 +35,17 @@ from swarm.adapter.comparison import (
 )
 from swarm.pools.machine_code import origins_of
 
-__all__ = ["Difference", "Parts", "differences", "parts_of", "repeated"]
+__all__ = ["Difference", "Parts", "Uncompared", "differences", "parts_of", "repeated"]
 
 _PLAIN: Final = frozenset([type(None), bool, int, float, complex])
+
+
+class Uncompared(Part):
+    """A part of a result that may differ."""
+
+    def differing(self, other: Part, rounding: Rounding, series: str) -> Sequence[Position]:
+        """Return no position."""
+        return []
 
 
 class _Numbers(Part):

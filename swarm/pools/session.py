@@ -130,6 +130,7 @@ def workspace_for(folder: Path) -> Workspace:
 def new_workspace(root: Path) -> Workspace:
     """Return a workspace with the paths of ``--with`` and the program's arguments; raises ConfigError."""
     workspace, first = Workspace(root, in_place=True, live=True), Path(options.root or root)
+    workspace.built_since = options.built_since
     for path in sorted(options.paths):
         if root == first and not Path(path).is_absolute():
             workspace.add(first / path, path)

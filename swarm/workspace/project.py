@@ -36,6 +36,7 @@ from swarm.workspace.manifest import (
     AHEAD,
     ENTRIES_MAX,
     HIDDEN,
+    IGNORED,
     ON_DEMAND,
     ON_OPEN,
     OUTSIDE,
@@ -86,6 +87,7 @@ class Workspace:
         returned: names that tasks have written, which are no secrets of this computer.
         has_edits: whether a call has appended to a file or changed one, which must not happen twice.
         is_for_one_task: whether its job is one script or command.
+        built_since: a `time.time`. Newer files are intermediates, and may leave although git ignores them.
         needs_tracing: whether a node that cannot serve added folders has to refuse the tasks.
     """
 
@@ -103,6 +105,7 @@ class Workspace:
         scan_bytes: int = UNASKED_BYTES_MAX,
     ) -> None:
         self.is_for_one_task = self.has_edits = self.needs_tracing = False
+        self.built_since: float | None = None
         self.root: Final = Path(root or ".").resolve()
         self.is_detached, self.is_in_place, self.is_whole, self.is_live = detached, in_place, whole, live
         self.selection: Final = Selection(flag, scan_bytes)
@@ -668,6 +671,7 @@ class Workspace:
         for name in self.returned.intersection(fresh) if self.returned else ():
             if name in entries and entries[name].is_file:
                 entries[name] = entries[name]._replace(state=ON_DEMAND)
+        entries.update(self._built(entries, fresh, self.built_since) if self.built_since else {})
         is_exact = True
         for name in [one for one in added if not self._is_alias(one, entries)]:
             path, seen = self._added[name], entries.get(name, Entry(0))
@@ -691,6 +695,18 @@ class Workspace:
                 raise ConfigError(f"a link and {self.root / name} would both be called {name!r}")
             entries[name] = link
         return is_exact
+
+    def _built(self, entries: dict[str, Entry], names: Iterable[str], since: float) -> dict[str, Entry]:
+        """Return the new files among some names, ready to be sent, that only git's rules keep here."""
+        found, own_rules = {}, self.ignore.without_git()
+        for name in names:
+            if (one := entries.get(name)) and one.state == IGNORED and one.is_file:
+                with contextlib.suppress(OSError):
+                    is_new = (self.root / name).lstat().st_ctime >= since and not is_within(name, "..")
+                    if is_new and not own_rules.covers(name):
+                        found[name] = one._replace(state=ON_DEMAND)
+        secrets = secrets_among(self.root, found) if found else {}
+        return {name: one for name, one in found.items() if name not in secrets}
 
     def _is_alias(self, name: str, entries: dict[str, Entry]) -> bool:
         """Return whether an added name leads through a listed link to another, so that the link can stay."""

@@ -102,7 +102,7 @@ def enter_submitter(variables: dict[str, str]) -> None:
         task_umask[0] = given.umask & 0o077  # the executor has to read its own files
         os.umask(task_umask[0])
     if given.locale is not None:
-        _enter_locale(given.locale)
+        enter_locale(given.locale)
 
 
 def submitter() -> Submitter:
@@ -125,7 +125,7 @@ def _locale_variables() -> dict[str, str]:
     return {name: os.environ[name] for name in sorted(names) if os.environ[name]}
 
 
-def _enter_locale(wanted: dict[str, str]) -> None:
+def enter_locale(wanted: dict[str, str]) -> None:
     """Take the locales that are installed: one that is not would make programs fall back to ASCII."""
     usable = {name: one for name, one in wanted.items() if is_home() or name == "LANGUAGE" or _has(one)}
     main = "LC_ALL" if "LC_ALL" in wanted else "LANG"

@@ -154,6 +154,10 @@ class Scheduler:
         """Handle that an iterator gives the results of a function in order."""
         self.function(name).is_ordered = True
 
+    def keep_local(self, name: str, _now: float) -> None:
+        """Handle, before its first chunk, that no node can run a function."""
+        self.function(name).is_local = True
+
     def on_timeout(self, wait: Wait, now: float) -> None:
         """Set when a wait really ends, and let the next free local worker take its calls back."""
         backlog, pieces = self.backlog, self.backlog.pieces_for(wait)

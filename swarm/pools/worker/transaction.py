@@ -8,10 +8,12 @@ from __future__ import annotations
 import contextlib
 import os
 import signal
+import stat
 import struct
 import sys
 import threading
-from collections.abc import Iterator
+import time
+from collections.abc import Iterator, Sequence
 from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
 from traceback import walk_stack
@@ -33,6 +35,8 @@ _READS_CODE: Final = (
     "zipimport",
 )
 _OWN_PACKAGES: Final = ("swarm", "msgpack", "cryptography", "_cffi_backend", "bcrypt")
+_TICK_NS: Final = 20_000_000
+"""By at most so much the times of files lag behind the clock."""
 _BITS: Final = 8 * struct.calcsize("P")
 
 
@@ -43,12 +47,16 @@ class Record(NamedTuple):
         ensured: the folders that it has made without caring whether they existed.
         bytecode: what `py_compile` has written into ``__pycache__``, which no workspace has.
         must_not_write: its node can vouch only for calls that compute.
+        touched: what it has given the present time, in groups of equal times and the oldest first.
+        dated: the nanoseconds of the files that it has given another time, as ``cp -p`` does.
     """
 
     footprint: Footprint
     ensured: frozenset[str]
     bytecode: dict[str, bytes]
     must_not_write: bool
+    touched: Sequence[list[str]] = ()
+    dated: Sequence[tuple[str, int]] = ()
 
     @property
     def size_bytes(self) -> int:
@@ -71,6 +79,7 @@ class Transaction:
     """Confines the batches of this executor, whose workspace is at `root`; for its main thread."""
 
     _footprint: Footprint
+    _began_ns: int
 
     def __init__(self, root: str) -> None:
         self.root: Final = os.path.normpath(os.path.join(root, confinement.path_to_top()))
@@ -101,7 +110,7 @@ class Transaction:
             raise UnfitNode("it has folders outside the project, and the node cannot observe files")
         self._check_word_size()
         confinement.begin(allows_network=not is_checked)
-        self._is_on = True
+        self._is_on, self._began_ns = True, time.time_ns() - _TICK_NS
         try:
             yield
         finally:
@@ -124,7 +133,19 @@ class Transaction:
             bytecode[path.relative_to(self.root).as_posix()] = path.read_bytes()
             path.unlink()
         ensured = [name for name, looks in footprint.folders.items() if looks <= self._ensured.get(name, -1)]
-        return Record(footprint, frozenset(ensured), bytecode, self._is_checked and not self._is_traced)
+        must_not_write = self._is_checked and not self._is_traced
+        return Record(footprint, frozenset(ensured), bytecode, must_not_write, *self._times())
+
+    def _times(self) -> tuple[list[list[str]], list[tuple[str, int]]]:
+        touched, dated = dict[int, list[str]](), list[tuple[str, int]]()
+        for name in self._footprint.seen.written:
+            with contextlib.suppress(OSError):
+                status = os.lstat(f"{self.root}/{name}")
+                if self._began_ns <= status.st_mtime_ns <= time.time_ns():
+                    touched.setdefault(status.st_mtime_ns, []).append(name)
+                elif stat.S_ISREG(status.st_mode):
+                    dated.append((name, status.st_mtime_ns))
+        return [names for _, names in sorted(touched.items())], dated
 
     @contextlib.contextmanager
     def without_effects(self) -> Iterator[None]:
