@@ -120,6 +120,8 @@ class Workload:
         setup_s: the CPU time that the client needs to connect and to take the snapshot.
         estimate_s: what the scheduler expects for that; 0 if it is right.
         expected_s: as that of `Account`. With it, the pool connects at once.
+        first_call_s: the local seconds that a worker's first call takes longer, as for a late import.
+        is_varying: whether results hold a time or the like, so that a check runs twice.
         package_bytes: the size of the installed packages, for the nodes that lack them.
         omitted_s: local time that is not simulated, but counts when the scheduler asks what pays.
     """
@@ -134,6 +136,8 @@ class Workload:
     setup_s: float = CONNECT_CPU_S
     estimate_s: float = 0.0
     expected_s: float = 0.0
+    first_call_s: float = 0.0
+    is_varying: bool = False
     package_bytes: int = 0
     omitted_s: float = 0.0
 
@@ -200,6 +204,7 @@ class _Node:
         self.tasks: list[Batch] = []
         self.started: set[Batch] = set()
         self.shared: set[tuple[str, int]] = set()
+        self.unused_count = machine.slots
         self.idle_count, self.is_importing, self.has_imported = 0, False, False
 
 
@@ -231,6 +236,7 @@ class PoolSimulation:
         processor = partial(Processor, speed=1.0, clock=lambda: self._now, after=self._after)
         self._client, self._input_count = processor(1), 0
         self._nodes = {one.name: _Node(one, processor(one.cores or one.slots)) for one in house.nodes}
+        self._unused_count, self._repeated = house.workers, set[Batch]()
         self._unread: deque[Chunk] = deque()
         self._chores: deque[tuple[float, Callable[[], object]]] = deque()
         self._off: set[str] = set()
@@ -390,6 +396,8 @@ class PoolSimulation:
             calls = range(calls.start, min(raising) + 1)
         self._outcome.effects += [(number, at, "") for at in calls]
         work_s, began_at = sum(workload.rounds[number][calls.start : calls.stop]), self._now + delay_s
+        if self._unused_count:
+            work_s, self._unused_count = work_s + workload.first_call_s, self._unused_count - 1
         wait_s, self._idle_count = work_s * self._stages[number].wait_share, self._idle_count - 1
         cpu_s = (work_s - wait_s) * self._house.core_share
 
@@ -472,6 +480,8 @@ class PoolSimulation:
                 ends = list(itertools.accumulate(times[calls.start : calls.stop], initial=work_s))
                 counts.append(min(bisect.bisect(ends, most_s), count) if chunk.is_independent else count)
                 work_s = ends[counts[-1]]
+        if batch.count and node.unused_count:
+            work_s, node.unused_count = work_s + self._workload.first_call_s, node.unused_count - 1
         wait_s = work_s * stage.wait_share + sum(counts) * stage.read_bytes / self._house.bytes_per_s
         reply = partial(self._after, wait_s, self._reply, node, batch, counts, self._now)
         node.processor.run(work_s * (1 - stage.wait_share) / node.machine.speed, reply, batch)
@@ -485,7 +495,8 @@ class PoolSimulation:
         node.idle_count += 1
         self._start_tasks(node)
         size_bytes = batch.count * self._stage_of(batch).size_bytes
-        self._apply(self._core.on_cost, batch, self._cost_s(size_bytes), size_bytes)
+        error = batch.number * 7 % 11 / 10 - 0.5  # the client measures several batches at once
+        self._apply(self._core.on_cost, batch, self._cost_s(size_bytes) * (1 + error), size_bytes)
         for (chunk, start, _), count in [] if batch.is_trial else zip(batch.calls, counts, strict=False):
             raises = workload.raising.intersection(calls := _calls(chunk, start, count))
             if raises or (start + count < chunk.size and workload.changing.intersection(calls)):
@@ -503,6 +514,9 @@ class PoolSimulation:
     def _compare(self, batch: Batch) -> None:
         if batch.node.kind == self._faults.wrong_kind:
             self._tell(self._core.on_failed, batch, core.UNFIT_KIND)
+        elif self._workload.is_varying and batch not in self._repeated:
+            self._repeated.add(batch)
+            self._tell(self._core.repeat, batch)
         else:
             self._tell(self._core.on_agreed, batch)
 

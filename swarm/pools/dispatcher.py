@@ -24,13 +24,13 @@ from swarm.pools import summary
 from swarm.pools.acceptance.shared_globals import SharedGlobals
 from swarm.pools.acceptance.timeouts import wait_awake
 from swarm.pools.calls import COMPARES_GLOBALS, IS_CHECK, is_lack
-from swarm.pools.core.account import CONNECT_CPU_S
 from swarm.pools.core.policy import BUDGET_S
 from swarm.pools.core.scheduler import CONNECT, DELIVER, RUN, Scheduler
 from swarm.pools.core.state import Chunk, Piece
 from swarm.pools.driver import drivers, retire
 from swarm.pools.options import ON_MESH, Placement, may_spread, options
 from swarm.pools.recording import timeline
+from swarm.pools.recording.client_costs import start_costs
 from swarm.pools.recording.recorder import recorder
 from swarm.pools.replay.order import number_calls, script_id
 from swarm.pools.work import Work
@@ -39,8 +39,6 @@ if TYPE_CHECKING:
     from swarm.pools.offload import Offload
     from swarm.pools.snapshot.standby import Standby
 
-_MODULE_CPU_S: Final = 0.001
-_MODULES_MIN: Final = 150
 _START_S: Final = 60.0
 _POLL_S: Final = 0.01
 _IMPORT_S: Final = 5.0
@@ -69,8 +67,8 @@ class Dispatcher:
         self.standby, self.placement, self.tasks_max = standby, placement, tasks_max
         self.scheduler = Scheduler(summary.account, workers, limit, *placement)
         self.scheduler.policy.interleaves = os.environ.get("SWARM_INTERLEAVE") == "1"
-        if not _has_connected():  # the snapshot imports the program's packages again
-            summary.account.setup_s = CONNECT_CPU_S + _MODULE_CPU_S * max(len(sys.modules) - _MODULES_MIN, 0)
+        if not _has_connected():
+            summary.account.expect_setup(*start_costs(), standby is not None)
         self.scheduler.is_serial = limit == 1 and not options.workers
         self.is_replayed = self.scheduler.is_matching = placement == ON_MESH and bool(script_id())
         if tasks_max:
@@ -98,7 +96,7 @@ class Dispatcher:
         self._thread = threading.Thread(target=self._run, name="swarm pool", daemon=True)
         drivers.add(self)
         timeline.mark(timeline.POOL)
-        recorder.on_pool(standby is not None)
+        recorder.on_pool(standby)
         self._thread.start()
         summary.reasons[summary.TOO_SHORT] = (
             "too few seconds of calls were waiting; --remote uses the nodes anyway"

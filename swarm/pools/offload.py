@@ -9,7 +9,7 @@ import pickle
 import threading
 import time
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from concurrent.futures import CancelledError
 from functools import partial
 from queue import SimpleQueue
@@ -32,6 +32,7 @@ from swarm.pools.driver import Driver
 from swarm.pools.options import ON_MESH
 from swarm.pools.package_budget import wait_until_affordable
 from swarm.pools.recording import timeline
+from swarm.pools.recording.recorder import recorder
 from swarm.pools.remote import Payload, Remote
 from swarm.pools.session import NODES_AGE_S, Session, current_session
 from swarm.pools.worker.output import has_handlers, show
@@ -42,9 +43,6 @@ if TYPE_CHECKING:
 
 _MATCH_AGAIN_S: Final = 0.1
 _AWAY_S: Final = 60.0
-_TASK_CPU_S: Final = 0.012
-_BYTES_PER_CPU_S: Final = 50e6
-"""What the session's threads and this computer's node spend, which no clock here can tell apart."""
 
 
 @final
@@ -58,6 +56,7 @@ class _Attempt:
         self.values: list[list[Any]] = []
         self.reply = Reply()
         self.cpu_s = self.given_at = 0.0
+        self.transport_s: Callable[[], float] = float
         self.traits: set[tuple[str, ...]] = set()
         self.future: Any = None
         self.writes: Any = None
@@ -243,6 +242,8 @@ class Offload:
             is_fresh = attempt.check is not None and attempt.check.needs_new_process()
             attempt.given_at = time.time()
             version = attempt.version = attempt.version or self._current_version()
+            if batch.count:  # a load may wait for packages, which have their own account
+                attempt.transport_s = self._session.meter.begin()
             with holding_writes() as attempt.writes:
                 attempt.future = self._remote.submit(self._session, batch, attempt.payload, version, is_fresh)
         except BaseException as error:
@@ -294,12 +295,8 @@ class Offload:
         except BaseException as error:
             self._on_error(batch, error, job)
             return
-        parts = [
-            *(attempt.payload.parts if attempt.payload else ()),
-            *[one for result in reply.results for one in result],
-        ]
-        size_bytes = sum(map(len, parts)) + reply.record.size_bytes
-        cpu_s = attempt.cpu_s + time.thread_time() + _TASK_CPU_S + size_bytes / _BYTES_PER_CPU_S
+        size_bytes, cpu_s = self._count_bytes(batch, attempt), attempt.cpu_s + time.thread_time()
+        cpu_s += attempt.transport_s()
         attempt.payload, attempt.future = attempt.check and attempt.payload, None
         pool.has_started.set()
         timeline.mark(timeline.RETURNED if batch.count else timeline.READY, batch.node.name)
@@ -314,6 +311,19 @@ class Offload:
             pool.post(pool.apply, self._scheduler.on_effects, batch)
         counts = list(map(len, attempt.values))
         pool.post(pool.apply, self._scheduler.on_reply, batch, counts, reply.seconds, reply.previous)
+
+    def _count_bytes(self, batch: Batch, attempt: _Attempt) -> int:
+        """Record what a batch has needed, and return how much of that has crossed the link."""
+        reply, seen = attempt.reply, attempt.reply.record.footprint.seen
+        versions = [(name, seen.versions.get(name, ())) for name in seen.read]
+        files: dict[Hashable, int] = {(name, one): one[1] for name, one in versions if len(one) > 1}
+        parts = attempt.payload.parts if attempt.payload else []
+        pickles: dict[Hashable, int] = {hash(one): len(one) for one in parts}
+        size_bytes: int = max(reply.record.size_bytes - sum(files.values()), 0)
+        size_bytes += sum([len(one) for result in reply.results for one in result])
+        if attempt.check is None or attempt.check.first.record is None:  # a repetition shares all with itself
+            recorder.on_batch(batch.count, files, pickles, size_bytes)
+        return size_bytes + self._session.meter.add_inputs(batch.node.name, files | pickles)
 
     def _screen(self, batch: Batch, attempt: _Attempt) -> None:
         """Raise NeedsClient if a reply shows an obstacle; also that of a trial, whose worker may stay."""

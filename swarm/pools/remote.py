@@ -20,6 +20,7 @@ from swarm.adapter.serialization import stricter_python
 from swarm.adapter.variables import files_as_submitted, is_secret, portable_variables
 from swarm.adapter.workers import Name, dump_named
 from swarm.pools.calls import NeedsClient, UnfitNode
+from swarm.pools.core.policy import remote_budget_s
 from swarm.pools.core.state import Batch, Chunk
 from swarm.pools.driver import Driver
 from swarm.pools.options import options
@@ -152,7 +153,7 @@ class Remote:
             is_checked=pool.placement.is_checked,
             is_serial=pool.scheduler.is_serial,
             is_trial=batch.is_trial,
-            budget_s=max(2 * (batch.due_at - batch.started_at), 1.5) if batch.count else 0.0,
+            budget_s=remote_budget_s(batch),
             tasks_max=pool.tasks_max,
             variables=self._variables,
             unchecked=" ".join(self._unchecked),

@@ -14,7 +14,7 @@ from typing import Any, Final, final
 import swarm
 from swarm.adapter import current_mesh, make_private
 from swarm.adapter.files import Workspace, folders_among, inherited_folders, is_home
-from swarm.adapter.nodes import WORKSPACE_LEVEL, feature_level, own_node_id, why_unavailable
+from swarm.adapter.nodes import WORKSPACE_LEVEL, feature_level, own_node_id, transport_clock, why_unavailable
 from swarm.adapter.reruns import cancel_earlier_runs, report_calls
 from swarm.adapter.variables import without_secrets
 from swarm.adapter.workers import own_modules
@@ -22,6 +22,7 @@ from swarm.errors import ConnectionLost, LocalProtocolError
 from swarm.pools.calls import NeedsClient
 from swarm.pools.driver import call_counts, stop_all
 from swarm.pools.options import may_spread, options
+from swarm.pools.recording.client_costs import BatchMeter
 from swarm.pools.recording.recorder import recorder
 from swarm.pools.summary import say
 
@@ -53,6 +54,7 @@ class Session:
 
     def __init__(self, mesh: swarm.Mesh) -> None:
         self.mesh: Final = mesh
+        self.meter: Final = BatchMeter(transport_clock(mesh))
         self.token: Final = os.urandom(8).hex()
         self.workers: dict[tuple[str, bytes], str] = {}
         self.endings: Final[set[Any]] = set()

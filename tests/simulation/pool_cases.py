@@ -8,7 +8,7 @@ from sims.pools import Faults, House, Machine, Outcome, PoolSimulation, Stage, W
 
 SHAPES = {
     "even": lambda rng, _: rng.uniform(0.9, 1.1),
-    "spread": lambda rng, _: rng.uniform(0.2, 1.8),
+    "resumed": lambda rng, place: rng.uniform(0.2, 1.8) if place > 0.1 else 0.001,
     "lognormal": lambda rng, _: rng.lognormvariate(0, 1),
     "pareto": lambda rng, _: rng.paretovariate(1.5),
     "rising": lambda _, place: 0.1 + place,
@@ -86,4 +86,5 @@ def drawn(seed: int) -> Case:
         house = replace(house, nodes=[replace(one, install_s=one.cpu_s) for one in nodes])
         workload = replace(workload, package_bytes=rng.choice([20, 150]) * 10**6)
     outages = [("n0", at := rng.uniform(0, seconds), at + rng.choice([3, 1e6]))] * (rng.random() < 0.15)
+    workload = replace(workload, first_call_s=rng.choice([0, 0.02, 0.3]), is_varying=rng.random() < 0.3)
     return Case(house, workload, Faults(outages), (f"{workers} on {cores}", shape, kind))

@@ -12,6 +12,7 @@ from swarm.pools.core import scheduler as core
 from swarm.pools.core.account import Account
 from swarm.pools.core.scheduler import Scheduler
 from swarm.pools.core.state import Chunk, Wait
+from tests.simulation import pool_cases
 
 SEEDS = range(int(os.environ.get("SWARM_POOL_SEEDS", "1000")))
 
@@ -110,6 +111,19 @@ def test_a_bag_of_calls_uses_the_house_and_the_gain_is_told(speeds, is_independe
     )
 
 
+def test_boards_whose_workers_share_a_core_start_together_and_help():
+    case = pool_cases.quarters(300, 0.13, 0)
+    outcome = case._replace(workload=replace(case.workload, is_varying=True)).run()
+    assert outcome.seconds < 0.72 * case.alone_s()
+    assert sorted(name for name, at in outcome.first_at.items() if at < 12) == ["a", "b", "c"]
+
+
+def test_long_tails_and_many_workers_lose_no_call():
+    for case in map(pool_cases.drawn, range(3, 105, 5)):
+        outcome = case.run()
+        assert Counter(one[:2] for one in outcome.effects) == outcome.delivered == all_calls(case.workload)
+
+
 def test_a_faster_node_replaces_the_workers_of_a_limited_pool():
     house = House(2, [Machine("fast", 2.5, 4), Machine("slow", 0.2, 4)])
     outcome = PoolSimulation(house, Workload([[0.26, 0.34, 0.3] * 200]), Faults(), limit=2).run()
@@ -169,6 +183,15 @@ def test_a_timeout_takes_its_call_back_and_starts_again(earlier_s, overtime_s):
     assert pool.overtime_s(pool.away, 2) == pytest.approx(overtime_s)
     pool.finish_local(2)
     assert pool.away.frontier == 1
+
+
+@pytest.mark.parametrize("is_doubled", [False, True])
+def test_the_invariants_notice_a_lost_or_doubled_call(is_doubled):
+    pool = Shared()
+    pool.core.check_invariants()
+    pool.batch.pieces *= 2 * is_doubled
+    with pytest.raises(AssertionError, match="I1"):
+        pool.core.check_invariants()
 
 
 def test_polling_leaves_a_call_on_its_node():

@@ -64,6 +64,13 @@ def _completed(record: dict[str, Any]) -> dict[str, Any]:
         )
     if not Path("/proc/self/io").exists():
         notes.append("This system does not count the bytes of files that local calls read and write.")
+    if names := ", ".join(record.get("opaque_types", [])):
+        notes.append(f"Data inside objects of these types could not be counted here: {names}.")
+    if names := ", ".join(map(repr, record.get("unnamed_reads", []))):
+        notes.append(
+            f"It is unknown which files {names} reads, so they count for each call even if calls share them. "
+            "A run with a node measures that."
+        )
     return {
         "name": record["name"] + time.strftime(" (%Y-%m-%d %H:%M)", time.localtime(record["ended_at"])),
         "seconds": float(record["seconds"]),

@@ -127,6 +127,18 @@ class Reach:
             or (name in _names(one.__code__).others and id(module) in at_hand)
         }
 
+    def values(self) -> list[Any]:
+        """Return those of the program's globals, class attributes and closures that the code names."""
+        found: list[Any] = []
+        for one in self.functions:
+            found += map(one.__globals__.get, _names(one.__code__).variables)
+            found += [*dict(closure_of(one)).values(), one.__defaults__, one.__kwdefaults__]
+        for one in self._seen.values():
+            is_class = issubclass(type(one), type) and module_name(one.__module__) in self._modules
+            if is_class or (type(one) is ModuleType and module_name(one.__name__) in self._modules):
+                found += map(vars(one).get, self._attributes)
+        return [one for one in found if one is not None]
+
     def uses(self, variable: Variable) -> bool:
         """Return whether any of the code has the name of a variable, also to set it."""
         return any([_mentions(one.__code__, {variable[2] or variable[1]}) for one in self.functions])

@@ -22,6 +22,8 @@ from pathlib import Path
 from traceback import walk_stack
 from typing import Any, Final, final
 
+from swarm.pools.recording.audit import listen
+
 MADE, WRITTEN, REMOVED = range(3)
 OUTPUT_BYTES_MAX: Final = 1024 * 1024
 _TEE_S: Final = 5.0
@@ -71,7 +73,7 @@ class Sample:
 @contextlib.contextmanager
 def sampling(is_first: bool) -> Iterator[Sample]:
     """Give the sample of a block, which is complete when that has ended."""
-    _install_hook()
+    listen([*_PATH_COUNTS, "os.system", "subprocess.Popen"], _on_event)
     sample, system = Sample(is_first), os.system
 
     @functools.wraps(system)
@@ -145,14 +147,9 @@ class _Observer:
             self._before[path] = _version(path)
 
 
-@functools.cache
-def _install_hook() -> None:
-    def hook(event: str, args: tuple[Any, ...]) -> None:
-        if _observers and (event in _PATH_COUNTS or event in ("os.system", "subprocess.Popen")):
-            with contextlib.suppress(Exception):  # the call reports its bad arguments itself
-                _observers[-1].on_event(event, args, sys._getframe(1))
-
-    sys.addaudithook(hook)
+def _on_event(event: str, args: tuple[Any, ...], caller: Any) -> None:
+    if _observers:
+        _observers[-1].on_event(event, args, caller)
 
 
 def _version(path: str) -> object:

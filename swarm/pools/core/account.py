@@ -10,6 +10,7 @@ from swarm.pools.core.estimates import Costs
 ROUND_MIN_S: Final = 0.25
 """Nodes cannot shorten a round that takes less."""
 CONNECT_CPU_S: Final = 0.6
+"""On a reference computer. A client scales it by its measured speed."""
 _BUSY_SHARE: Final = 0.1
 """Calls that compute for less of their time are not slowed by other threads."""
 _SAMPLE_MIN: Final = 5
@@ -37,6 +38,7 @@ class Account:
         expected_s: what an earlier run says that all rounds take this computer alone; 0 if unknown.
         spent_s, packages_s: this computer's CPU time for offloading, and besides that for packages.
         setup_s: what it will cost to connect and to take the first snapshot.
+        connect_s, import_s: the first of those, and the CPU time of the program's imports.
         is_estimated: whether enough calls ran here to tell what the others would have taken.
     """
 
@@ -47,10 +49,18 @@ class Account:
         self.local_s = self.remote_s = self.rounds_s = self.spent_s = self._saved_s = 0.0
         self.packages_s = self._cpu_s = self._alone_s = self.expected_s = 0.0
         self.setup_s, self.is_estimated = CONNECT_CPU_S, True
+        self.connect_s, self.import_s = CONNECT_CPU_S, 0.0
+
+    def expect_setup(self, connect_s: float, import_s: float, has_snapshot: bool) -> None:
+        """Set the costs of the start. A snapshot imports the program's packages again."""
+        self.connect_s, self.import_s = connect_s, import_s
+        self.setup_s = connect_s + import_s * has_snapshot
 
     def add_setup(self, cpu_s: float, has_snapshot: bool) -> None:
         """Add the start of a pool's offloading. Other processes take the snapshot, so that is estimated."""
-        self.spent_s += cpu_s + has_snapshot * (self.setup_s - CONNECT_CPU_S / 2) / (3 if self.spent_s else 1)
+        self.spent_s += cpu_s + has_snapshot * (self.setup_s - self.connect_s / 2) / (
+            3 if self.spent_s else 1
+        )
 
     def add_round(self, seconds: float, workers: int, tallies: dict[str, Tally]) -> None:
         """Add a round that could have kept so many local workers busy."""

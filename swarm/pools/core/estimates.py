@@ -6,21 +6,25 @@ import math
 from collections import defaultdict
 from typing import Final, final
 
-_MEASURED_S: Final = 0.3
-"""Shorter samples of a node mostly measure cold caches."""
+_RUN_SAMPLES: Final = 5
+"""Fewer follow single long calls, and more lag behind calls that grow or shrink in the course of a map."""
+_COST_SAMPLES: Final = 2.5
+"""Overheads change faster, as workers start and nodes join the link."""
+_FIRST_WEIGHT: Final = 0.1
+"""Of a first call, which may have imported packages."""
 
 
 @final
 class Mean:
-    """An amount for each call, 0 before the first. Each sample multiplies the earlier weights by `decay`."""
+    """An amount for each call, 0 before the first. It is a moving average of about so many `samples`."""
 
-    def __init__(self, decay: float) -> None:
+    def __init__(self, samples: float = math.inf) -> None:
         self.count, self.value = 0, 0.0
-        self._decay, self._weight, self._sum = decay, 0.0, 0.0
+        self._decay, self._weight, self._sum = 1 - 1 / samples, 0.0, 0.0
 
     def add(self, count: int, amount: float) -> None:
         """Add the total of some calls."""
-        decay = self._decay if self.count > 1 else 0.1  # the first call may have imported packages
+        decay = self._decay if self.count > 1 else _FIRST_WEIGHT
         self.count += count
         self._weight, self._sum = decay * self._weight + count, decay * self._sum + max(amount, 1e-9)
         self.value = self._sum / self._weight
@@ -31,7 +35,7 @@ class Overhead:
     """Seconds for each batch, which is the least that one has cost, and further seconds for each call."""
 
     def __init__(self) -> None:
-        self._least_s, self.per_call = math.inf, Mean(0.6)
+        self._least_s, self.per_call = math.inf, Mean(_COST_SAMPLES)
 
     def add(self, count: int, seconds: float, is_overlapped: bool = False) -> None:
         """Add a batch. If it `is_overlapped`, another one has hidden its fixed cost."""
@@ -57,13 +61,9 @@ class NodeCosts:
     """
 
     def __init__(self) -> None:
-        self.run, self.reference, self.overhead = Mean(0.8), Mean(0.8), Overhead()
-        self.total_s = self.retry_at = 0.0
+        self.run, self.reference, self.overhead = Mean(_RUN_SAMPLES), Mean(_RUN_SAMPLES), Overhead()
+        self.retry_at = 0.0
         self.punctuality = 1.0
-
-    def is_measured(self) -> bool:
-        """Return whether decisions can rest on the samples."""
-        return self.total_s >= _MEASURED_S
 
 
 @final
@@ -78,7 +78,7 @@ class Costs:
     """
 
     def __init__(self) -> None:
-        self.local, self.client, self.size_bytes = Mean(0.8), Overhead(), Mean(0.6)
+        self.local, self.client, self.size_bytes = Mean(_RUN_SAMPLES), Overhead(), Mean(_COST_SAMPLES)
         self.nodes: defaultdict[str, NodeCosts] = defaultdict(NodeCosts)
         self.longest_s, self.shortest_s = 0.0, math.inf
 

@@ -1,6 +1,7 @@
 """What pays: when to connect, how many calls a worker gets, and when a batch is taken back.
 
 Nothing here changes the backlog, and no answer of the program depends on it. Times are in seconds.
+``python -m tests.bench.pool_policy NAME`` shows what halving and doubling a constant does.
 """
 
 from __future__ import annotations
@@ -11,36 +12,77 @@ from typing import Final, final
 from swarm.pools.core.account import ROUND_MIN_S, Account
 from swarm.pools.core.state import RUNNING, Backlog, Batch, Function, Node, Piece
 
-PIECE_S: Final = 0.5
-"""How long a piece should take a local worker."""
-BUDGET_S: Final = 4 * PIECE_S
-"""After so long a local worker hands back independent calls."""
 TICK_S: Final = 0.25
-_BATCH_MAX_S: Final = 5.0
-_BATCH_BYTES: Final = 4 * 1024 * 1024
-_SHORT_S: Final = 0.05
-"""About what a task costs: the least work for a batch, and the most that waits in the real pool's pipe."""
-_PREFETCH_MAX: Final = 256
-_CHUNK_MIN_S: Final = 0.001
-_GROWTH: Final = 32
+"""Between plans. It delays connecting by half as much, and each plan wakes a thread of the program."""
+
+# Connecting. These weigh the mean gain against the loss of a run that nodes cannot help.
 _WORTH_S: Final = 3.0
+"""With less work a program never touches the mesh, even if many cores could afford that."""
 _SETUP_SHARE: Final = 0.06
+"""Of the run, for connecting. More gains on average, but is lost whole if no node helps."""
+_ATTEMPT_SHARE: Final = 0.05
+"""Of the run, for all that has not paid yet. It bounds that loss likewise."""
 _LONG_RUN_S: Final = 60.0
 """Such a run is likely to repay its packages, and may spend twice as much on them."""
-_SETTLED_S: Final = 0.5
+_LOAD_MIN: Final = 0.5
+"""Calls that wait leave cores free for connecting, but nodes still need their time to start."""
+_CHUNK_MIN_S: Final = 0.001
+"""About what it takes to pickle a chunk for a node, and to load and deliver its result."""
+
+# Local workers
+PIECE_S: Final = 0.5
+"""How long a piece should take. Nodes cannot have its calls, but each piece costs a round trip."""
+BUDGET_S: Final = 2.0
+"""After so long a worker hands back independent calls, which have turned out longer than expected."""
+_LOCAL_PARTS: Final = 3
+"""A piece lasts at most the remaining time over this, so that all workers end together."""
+_SHORT_S: Final = 0.05
+"""A few times what a task costs: the least work for a batch, and the most that waits in the real pool."""
 _LONG_S: Final = 2.0
 """A shorter silence of the real pool may be the start of its workers."""
-_ATTEMPT_SHARE: Final = 0.05
+_PREFETCH_CALLS: Final = 4
+"""Finished calls for each piece sent ahead. Quick first calls must not tie the long ones to the client."""
+_PREFETCH_MAX: Final = 256
+"""Bounds that for calls that take no time."""
+_TAIL_PIECES: Final = 4
+"""The last so many pieces of each worker are not sent ahead, since a node may be free sooner."""
+
+# Batches
+_REMOTE_PARTS: Final = 4
+"""As `_LOCAL_PARTS`. A slot has two batches, which thus end in time even at half the expected speed."""
+_BATCH_MIN_S: Final = 1.0
+"""Batches shrink no further while they fit, since each costs the client the same."""
+_BATCH_MAX_S: Final = 5.0
+"""By then a batch's cost is small, and a longer one loses more when it is taken back."""
+_BATCH_BYTES: Final = 4 * 1024 * 1024
+"""About a second of Wi-Fi, for which the other nodes wait. It also bounds the client's memory."""
+_GROWTH: Final = 32
+"""A batch has at most so many calls for each that its node has run, since those may have been short."""
 _COST_SHARE: Final = 0.4
-_FASTER: Final = 1.2
+"""Of the time that a batch saves, for sending it. It still pays if every second one is lost."""
+_MARGIN: Final = 0.1
+"""Of the remaining time, by which a batch should be early. A late one is lost whole."""
+_FASTER: Final = 0.2
+"""By so much a node must be faster to replace another worker, or calls would move on noise."""
+_DOUBT: Final = 6
+"""Over the number of samples, it adds to that: a few short calls make any node look fast."""
 _SAMPLES_MAX: Final = 32
+"""By then the doubt is below `_FASTER`, and further samples only cost the client time."""
+
+# Late batches
 _LATE_SHARE: Final = 0.3
-_LINGER_S: Final = 120.0
-"""For so long a pool that has ended goes on warming a worker for later ones."""
+"""Of its time, for which a due batch is still awaited. Half of all batches are a little late."""
+_PUNCTUALITY_POWER: Final = 2
+"""A node that is often late is awaited less: the wait grows, and so does the chance of a rerun after it."""
+_OVERRUN: Final = 2
+"""After so many times its estimate a batch hands back the calls that it has not begun."""
 _OVERDUE: Final = 4
 _OVERDUE_MIN_S: Final = 5.0
+"""After so many estimates and seconds it may hang, and must not hold up the results behind it."""
+_LINGER_S: Final = 120.0
+"""For so long a pool that has ended goes on warming a worker for later ones."""
 _TIMEOUT_SHARE: Final = 0.25
-"""A batch may wait behind another one, and both may be late."""
+"""Of the program's timeout. A batch may wait behind another one, and both may be late."""
 _AHEAD_MAX: Final = 16
 """So many calls of each local worker may overtake an ordered iterator's next: twice a slow board's lag."""
 
@@ -87,7 +129,6 @@ class Policy:
         return self.interleaves or (
             waiting_s > 0
             and round_s + waiting_s >= ROUND_MIN_S
-            and round_s + account.rounds_s >= _SETTLED_S
             and waiting_s + account.rounds_s >= _WORTH_S
             and account.setup_s * self._load() <= _SETUP_SHARE * self._run_s(now) * account.cores
             and self._can_afford_attempt(now)
@@ -120,12 +161,14 @@ class Policy:
     def prefetch_count(self, function: Function, count: int) -> int:
         """Return how many pieces of so many calls may wait in the real pool, so that it is never idle."""
         backlog, piece_s = self._backlog, function.costs.local.value * count
-        if backlog.nodes and (backlog.limit or function.queue.count < 4 * count * backlog.workers):
+        if backlog.nodes and (backlog.limit or function.queue.count < _TAIL_PIECES * count * backlog.workers):
             return 0
         if not piece_s or piece_s > _LONG_S or function.is_remote or 0 < backlog.limit < backlog.workers:
             return 0
         return min(
-            1 + int(backlog.workers * _SHORT_S / piece_s), _PREFETCH_MAX, 1 + function.costs.local.count // 4
+            1 + int(backlog.workers * _SHORT_S / piece_s),
+            _PREFETCH_MAX,
+            1 + int(function.costs.local.count / _PREFETCH_CALLS),
         )
 
     def local_count(self, piece: Piece, now: float) -> int:
@@ -135,7 +178,9 @@ class Policy:
             return piece.count
         if not known.count or self.interleaves:
             return 1
-        target_s = min(PIECE_S, max(self.finish_s(now) / 3, _SHORT_S)) if self._backlog.nodes else PIECE_S
+        target_s = (
+            min(PIECE_S, max(self.finish_s(now) / _LOCAL_PARTS, _SHORT_S)) if self._backlog.nodes else PIECE_S
+        )
         return max(int(max(target_s, piece.chunk.piece_min_s) / known.value), 1)
 
     def has_budget(self, piece: Piece) -> bool:
@@ -172,15 +217,13 @@ class Policy:
             return 2 * is_idle
         if not own.run.count:
             # Slots share memory, a heat budget or even a core, so a single one would look too fast.
-            return int(
-                is_idle and (function.is_remote or not node.running or self._repays_batch(function, now))
-            )
-        most = max(min(_GROWTH * own.run.count, int(_BATCH_BYTES / max(costs.size_bytes.value, 1))), 1)
+            return int(is_idle and (function.is_remote or not node.running or local_s >= _SHORT_S))
+        most = max(min(int(_GROWTH * own.run.count), int(_BATCH_BYTES / max(costs.size_bytes.value, 1))), 1)
         finish_s = self.finish_s(now) + self._unseen_s(now)
-        target_s = min(max(finish_s / 4, 2 * PIECE_S), _BATCH_MAX_S)
+        target_s = min(max(finish_s / _REMOTE_PARTS, _BATCH_MIN_S), _BATCH_MAX_S)
         if _keeps_order(function):
             target_s = PIECE_S
-            is_slow = call_s > _lead_max_s(local_s) and own.is_measured()
+            is_slow = call_s > _lead_max_s(local_s) and own.run.count > 1
             if not function.is_remote and (is_slow or (not is_idle and call_s > _SHORT_S)):
                 return 0
         most = max(int(min(float(most), _TIMEOUT_SHARE * function.timeout_s / call_s)), 1)
@@ -188,17 +231,17 @@ class Policy:
             share = function.queue.count / (2 * sum([one.slots for one in self._backlog.nodes.values()]))
             return min(most, math.ceil(share), math.ceil(target_s / call_s)) if is_idle or share >= 1 else 0
         lead_s = self.free_at(node, now) - now + own.overhead.of(0)
-        # A slow node needs longer batches to be worth the client's time.
-        target_s = max(target_s, min(20 * costs.client.of(0) * call_s / (local_s or call_s), _BATCH_MAX_S))
         target_s = PIECE_S if self._backlog.limit else target_s  # a lost batch has kept a worker idle
-        count = min(int(min(target_s, 0.9 * finish_s - lead_s) / call_s), most, function.queue.count)
+        count = min(
+            int(min(target_s, (1 - _MARGIN) * finish_s - lead_s) / call_s), most, function.queue.count
+        )
         if count < 1:  # a single call is compared with the time at which the last one would end here
-            rate, margin = self._rate(function, now), 1.1 if call_s > local_s else 1.0
+            rate, margin = self._rate(function, now), 1 + _MARGIN if call_s > local_s else 1.0
             count = int(margin * (lead_s + call_s) <= finish_s + local_s - (1 / rate if rate else 0.0))
         saved_s = count * local_s * min(self._account.cores / self._backlog.workers, 1.0)
         if count and costs.client.of(count) <= _COST_SHARE * saved_s:
             return count
-        is_due = not own.is_measured() or (now >= own.retry_at and self._can_afford_attempt(now))
+        is_due = now >= own.retry_at and self._can_afford_attempt(now)
         return min(most, math.ceil(_SHORT_S / (local_s or 1))) if is_due and not node.running else 0
 
     def is_within_limit(self, function: Function, node: Node, now: float) -> bool:
@@ -208,13 +251,14 @@ class Policy:
             return False
         if function.is_remote or count < backlog.limit - backlog.workers:
             return True
-        return self._speed(function, node, now) > _FASTER + _doubt(function, node)
+        is_late = any([not (one.pieces or one.is_trial) for one in node.running])
+        return not is_late and self._speed(function, node, now) > 1 + _FASTER + _doubt(function, node)
 
     def needs_sample(self, function: Function, node: Node, now: float) -> bool:
         """Return whether it is still open if a node is faster than a local worker."""
         if not (count := function.costs.nodes[node.name].run.count):
             return True
-        is_open = 1 < self._speed(function, node, now) <= _FASTER + _doubt(function, node)
+        is_open = 1 < self._speed(function, node, now) <= 1 + _FASTER + _doubt(function, node)
         return is_open and count < _SAMPLES_MAX and self._backlog.limit <= self._backlog.workers
 
     def awaited_until(self, batch: Batch, idle_count: int, now: float) -> float:
@@ -230,7 +274,7 @@ class Policy:
             spans.append((began, began + check.count * local_s))
         ends = [due + _LATE_SHARE * min(due - began, rerun_s) for began, due in spans]
         # Without any, it only waits for earlier calls of its chunk.
-        worth_s = rerun_s * function.costs.nodes[batch.node.name].punctuality ** 2
+        worth_s = rerun_s * function.costs.nodes[batch.node.name].punctuality ** _PUNCTUALITY_POWER
         if 0 < self._backlog.limit <= self._backlog.workers and batch.state == RUNNING:
             worth_s = math.inf  # its node has taken the place of a slower local worker
         return now if max(ends, default=now) - now > worth_s else min(ends, default=math.inf)
@@ -242,7 +286,7 @@ class Policy:
             return False
         local_s = max(self.local_s(function, now), function.costs.longest_s)
         expected_s = max(batch.due_at - batch.started_at or _OVERDUE * local_s, local_s)
-        is_late = now - batch.started_at > min(2 * expected_s + PIECE_S, _lead_max_s(local_s))
+        is_late = now - batch.started_at > min(_OVERRUN * expected_s + PIECE_S, _lead_max_s(local_s))
         return is_late and any(
             [one.chunk.number > batch.pieces[0].chunk.number for one in self._backlog.local]
         )
@@ -265,8 +309,10 @@ class Policy:
         own_s = costs.call_s(batch.node.name) or (now - batch.started_at) / batch.count
         return any(
             [
-                0 < _FASTER * costs.call_s(node.name) < min(own_s, _FASTER * self.local_s(function, now))
-                and _FASTER * costs.batch_s(node.name, batch.count) < abs(batch.due_at - now)
+                0
+                < (1 + _FASTER) * costs.call_s(node.name)
+                < min(own_s, (1 + _FASTER) * self.local_s(function, now))
+                and (1 + _FASTER) * costs.batch_s(node.name, batch.count) < abs(batch.due_at - now)
                 for node in self._backlog.nodes_for(function, now)
                 if len(node.running) < node.slots
             ]
@@ -283,9 +329,6 @@ class Policy:
         expected_s = max(batch.due_at - batch.started_at or _OVERDUE * local_s, local_s)
         return now > batch.started_at + _OVERDUE * expected_s + max(batch.node.start_s, _OVERDUE_MIN_S)
 
-    def _repays_batch(self, function: Function, now: float) -> bool:
-        return self.local_s(function, now) >= _SHORT_S
-
     def _is_long(self, function: Function, now: float) -> bool:
         """Return whether a chunk takes longer than this computer needs to send it."""
         size = function.queue.pieces[0].chunk.size if function.queue.pieces else 1
@@ -297,7 +340,7 @@ class Policy:
         share = (
             backlog.cpu_s / backlog.run_s * backlog.workers / self._account.cores if backlog.run_s else 1.0
         )
-        return min(max(share, 0.5), 1.0)
+        return min(max(share, _LOAD_MIN), 1.0)
 
     def _speed(self, function: Function, node: Node, now: float) -> float:
         local_s = self.local_s(function, now)
@@ -328,7 +371,7 @@ class Policy:
 
 def remote_budget_s(batch: Batch) -> float:
     """Return after how long a node hands back the remaining calls of a batch; 0 if it only loads them."""
-    return max(2 * (batch.due_at - batch.started_at), 1.5) if batch.count else 0.0
+    return max(_OVERRUN * (batch.due_at - batch.started_at), BUDGET_S) if batch.count else 0.0
 
 
 def _keeps_order(function: Function) -> bool:
@@ -342,4 +385,4 @@ def _lead_max_s(local_s: float) -> float:
 
 def _doubt(function: Function, node: Node) -> float:
     """Return by how much a node's speed may be overrated, since calls differ in length."""
-    return 6 / max(min(function.costs.nodes[node.name].run.count, function.costs.local.count), 1)
+    return _DOUBT / max(min(function.costs.nodes[node.name].run.count, function.costs.local.count), 1)

@@ -642,7 +642,7 @@ class Scheduler:
             nodes = sorted(backlog.nodes_for(function, now), key=lambda one: function.costs.call_s(one.name))
             for depth in (1, 2):  # the second batch of a slot hides the round trip
                 for node in nodes:
-                    while len(node.running) < depth * node.slots and function.queue.count:
+                    while len(node.running) < _places(function, node, depth) and function.queue.count:
                         if not self._offer(function, node, now):
                             break
 
@@ -756,7 +756,6 @@ class Scheduler:
         if costs.local.count:
             own.reference.add(count, count * costs.local.value)
         own.overhead.add(count, seconds - run_s, batch.is_overlapped)
-        own.total_s += 0.0 if batch.is_trial else seconds
         own.retry_at = now + min(3 * seconds + 1, _RETRY_MAX_S)
 
     def _notice_sleep(self, now: float) -> None:
@@ -860,6 +859,14 @@ class Scheduler:
             workers = min(self.backlog.workers, self._chunk_count - self._round_start)
             self._account.add_round(now - self.backlog.round_at, workers, self._tallies)
             self._tallies.clear()
+
+
+def _places(function: Function, node: Node, depth: int) -> int:
+    """Return how many batches a node may have. A check that runs again must not queue: all wait for it."""
+    check = function.checks.get(node.kind)
+    if check is None or check.node is not node:
+        return depth * node.slots
+    return node.slots - (check.state == HELD and not check.pending_count)
 
 
 def _leaves_gap(chunk: Chunk, later: Chunk) -> bool:

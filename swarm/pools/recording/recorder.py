@@ -11,16 +11,17 @@ import os
 import sys
 import threading
 import time
+import weakref
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Hashable, Mapping
 from typing import Any, Final, final
 
 from swarm.pools.core.account import ROUND_MIN_S
-from swarm.pools.core.estimates import Mean, NodeCosts
+from swarm.pools.core.estimates import NodeCosts
 from swarm.pools.core.scheduler import Scheduler
 from swarm.pools.core.state import Batch, Chunk, Piece
 from swarm.pools.options import options
-from swarm.pools.recording.sizes import object_sizes
+from swarm.pools.recording.inputs import Traffic
 from swarm.pools.recording.store import runs_folder, save_record
 from swarm.pools.summary import NOT_READY, account, reasons
 from swarm.pools.usage import Usage
@@ -30,6 +31,7 @@ ROUNDS_MAX: Final = 48
 SAMPLES_MIN: Final = 3
 """Fewer calls say nothing about the speed of their node."""
 _BUCKETS_MAX: Final = 128
+_NAMES_MAX: Final = 5
 _LOCK_S: Final = 2.0
 _SIZES_AFTER_S: Final = 0.1
 _WAIT_SHARE_MAX: Final = 0.5
@@ -84,16 +86,16 @@ class _Times:
 class _Round:
     """The round in progress."""
 
-    def __init__(self, pool: int) -> None:
+    def __init__(self, pool: int, standby: Callable[[], Any]) -> None:
         self.began_at, self.began_cpu_s = time.monotonic(), _own_cpu_s()
         self.pool, self.times, self.sizes_at = pool, _Times(), self.began_at + _SIZES_AFTER_S
         self.workers = self.limit = self.chunk_size = self.chunk_count = self.open_max = 0
         self.is_independent, self.is_helped, self.is_inline, self.has_source = True, False, False, False
         self.work_s: defaultdict[str, float] = defaultdict(float)
-        self.means: defaultdict[str, Mean] = defaultdict(lambda: Mean(1.0))
+        self.traffic, self.standby, self.has_snapshot = Traffic(), standby, standby() is not None
         self.node_times: defaultdict[str, _Times] = defaultdict(_Times)  # only in a submitted script
         self.kept_here: set[str] = set()
-        self.sampled_s = self.waited_s = self.shared_bytes = 0.0
+        self.sampled_s = self.waited_s = 0.0
 
     def add_calls(self, piece: Piece, count: int, seconds: float, node: str | None = None) -> None:
         times = self.times if node is None else self.node_times[node]
@@ -103,15 +105,11 @@ class _Round:
             self.kept_here.add(piece.function.name)
 
     def add_sizes(self, piece: Piece, values: list[Any]) -> None:
-        """Sample a call. What it shares with a waiting one is sent to each node once."""
-        work, later = piece.chunk.calls, piece.function.queue.pieces
-        own = object_sizes(work.items[piece.start])
-        other = object_sizes(later[-1].chunk.calls.items[-1]) if later else {}
-        shared = sum([size for key, size in own.items() if key in other])
-        if later or "values" not in self.means:
-            result = sum(object_sizes(values[:1]).values())
-            self.means["values"].add(1, sum(own.values()) - shared + result)
-            self.shared_bytes = shared + sum(object_sizes(work.function).values())
+        """Sample the sizes of a call, at doubling intervals."""
+        if (now := time.monotonic()) >= self.sizes_at:
+            self.sizes_at, standby = 2 * now - self.began_at, self.standby()
+            with contextlib.suppress(Exception):  # the program's objects may be anything
+                self.traffic.add_values(piece, values, standby and standby.initargs[-1])
 
     def merge_nodes(self) -> dict[str, tuple[int, float]]:
         """Add the nodes' calls to `times` as if all were equally fast; return the total of each."""
@@ -124,9 +122,7 @@ class _Round:
 
     def to_json(self, seconds: float) -> dict[str, Any]:
         nodes = {"nodes": self.merge_nodes()} if self.node_times else {}
-        name, runs, means = max(self.work_s, key=self.work_s.__getitem__), self.times.runs(), self.means
-        read = means["read" if "read" in means else "read with imports"].value
-        size = account.costs[name].size_bytes.value or read + means["written"].value + means["values"].value
+        name, runs = max(self.work_s, key=self.work_s.__getitem__), self.times.runs()
         # A program that submits a call whenever one ends has a limit of its own.
         window = self.open_max if 2 * self.open_max < self.chunk_count and not self.has_source else 0
         own_s = 0.0 if self.is_inline else max(_own_cpu_s() - self.began_cpu_s, 0.0)
@@ -140,9 +136,7 @@ class _Round:
             "chunk_size": self.chunk_size,
             "is_independent": self.is_independent,
             "is_local": name in self.kept_here,
-            "size_bytes": round(size),
-            "read_bytes": round(min(read, size)),
-            "shared_bytes": round(self.shared_bytes),
+            **self.traffic.to_json(self.has_snapshot),
             "wait_share": round(self.waited_s / (self.sampled_s or 1.0), 3),
             "main_s": round(min(own_s, seconds), 4),
             "alone_s": 0.0 if self.is_helped else round(seconds, 4),
@@ -162,13 +156,17 @@ class Recorder:
         self._rounds: list[tuple[float, dict[str, Any]]] = []  # each with its seconds of work
         self._nodes: dict[str, dict[str, Any]] = {}
         self._packages: set[str] = set()
+        self._opaque: set[str] = set()
+        self._with_unnamed_reads: set[str] = set()
+        self._standby: Callable[[], Any] = lambda: None
         self._pool_count = self._module_count = self._added_count = self._done_count = 0
         self._ended_at = self._first_at = self._short_s = self._cpu_s = self._queued_s = 0.0
         self._has_failed = self._has_snapshot = self._has_replayed = False
 
-    def on_pool(self, has_snapshot: bool) -> None:
-        """Handle the start of a pool; those of joblib take no snapshot."""
-        self._has_snapshot |= has_snapshot
+    def on_pool(self, standby: object) -> None:
+        """Handle the start of a pool, given its `Standby`; None for joblib, which takes no snapshot."""
+        self._has_snapshot |= standby is not None
+        self._standby = weakref.ref(standby) if standby else lambda: None
         self._pool_count += 1
         if NOT_READY not in reasons and len(sys.modules) != self._module_count:  # else the client is loaded
             self._module_count = len(sys.modules)
@@ -193,6 +191,13 @@ class Recorder:
         """Handle a sample of so many local calls."""
         self._guarded(self._on_usage, usage, count, run_s)
 
+    def on_batch(
+        self, count: int, files: Mapping[Hashable, int], pickles: Mapping[Hashable, int], result_bytes: int
+    ) -> None:
+        """Handle the sizes of a batch; see `Traffic.add_batch`."""
+        if (current := self._round) is not None and count:
+            self._guarded(current.traffic.add_batch, count, files, pickles, result_bytes)
+
     def save(self, seconds: float) -> None:
         """Store the record of a program that has run for so long, if the home can be written."""
         self._guarded(self._save, seconds)
@@ -213,7 +218,8 @@ class Recorder:
             "serial_s": round(max(seconds - (self._ended_at - self._first_at), 0.0), 4),
             "short_s": round(self._short_s, 4),
             "core_share": self._core_share(),
-            "setup_s": round(account.setup_s, 3),
+            "setup_s": round(account.connect_s + account.import_s, 3),
+            "connect_s": round(account.connect_s, 3),
             "has_snapshot": self._has_snapshot,
             "is_remote": options.remote,
             "is_checked": not options.unchecked,
@@ -226,6 +232,8 @@ class Recorder:
             "seconds": round(seconds, 3),
             "unfinished": max(self._added_count - self._done_count, 0),
             "has_replayed": self._has_replayed,
+            "opaque_types": sorted(self._opaque)[:_NAMES_MAX],
+            "unnamed_reads": sorted(self._with_unnamed_reads)[:_NAMES_MAX],
             "cores": account.cores,
             "nodes": list(self._nodes.values()),
             "modules": sorted(self._packages - sys.stdlib_module_names - {"swarm"}),
@@ -259,16 +267,14 @@ class Recorder:
             save_record(os.path.join(options.root, folder), self.to_json(seconds))
 
     def _on_usage(self, usage: Usage, count: int, run_s: float) -> None:
-        cpu_s, queued_s, read, written, packages, process = usage
         if (current := self._round) is not None and count:
-            self._cpu_s, self._queued_s = self._cpu_s + cpu_s, self._queued_s + queued_s
+            self._cpu_s, self._queued_s = self._cpu_s + usage.cpu_s, self._queued_s + usage.queued_s
             current.sampled_s += run_s
-            current.waited_s += max(run_s - cpu_s - queued_s, 0.0)
-            current.means["read with imports" if packages else "read"].add(count, read)
-            current.means["written"].add(count, written)
-            current.is_inline |= process == os.getpid()
+            current.waited_s += max(run_s - usage.cpu_s - usage.queued_s, 0.0)
+            current.traffic.add_usage(usage, count)
+            current.is_inline |= usage.process == os.getpid()
             if not (current.is_inline and NOT_READY in reasons):
-                self._packages.update(packages)
+                self._packages.update(usage.packages)
 
     def _on_idle(self, scheduler: Scheduler) -> None:
         self._busy.discard(scheduler)
@@ -281,7 +287,7 @@ class Recorder:
         return max(round(self._cpu_s / (self._cpu_s + self._queued_s), 3), 0.01) if self._cpu_s else 1.0
 
     def _on_chunks(self, scheduler: Scheduler, chunks: list[Chunk]) -> None:
-        current = self._round = self._round or _Round(self._pool_count)
+        current = self._round = self._round or _Round(self._pool_count, self._standby)
         if scheduler not in self._busy:
             self._busy.add(scheduler)
             limits = [one.backlog.limit for one in self._busy]
@@ -299,10 +305,7 @@ class Recorder:
         self._done_count += count
         if (current := self._round) is not None:
             current.add_calls(piece, count, run_s)
-            if (now := time.monotonic()) >= current.sizes_at:
-                current.sizes_at = 2 * now - current.began_at
-                with contextlib.suppress(Exception):  # the program's objects may be anything
-                    current.add_sizes(piece, values)
+            current.add_sizes(piece, values)
 
     def _on_committed(self, batch: Batch) -> None:
         count = sum([piece.count for piece in batch.pieces])
@@ -317,6 +320,8 @@ class Recorder:
                 self._has_replayed |= batch.record is not None
             for piece in batch.pieces:
                 current.add_calls(piece, piece.count, piece.count * call_s, node)
+            if batch.function.is_remote:
+                current.add_sizes(batch.pieces[0], [])
 
     def _end_round(self) -> None:
         current, self._round, now = self._round, None, time.monotonic()
@@ -330,6 +335,9 @@ class Recorder:
             self._first_at = self._ended_at = current.began_at
         new = current.to_json(seconds) | {"serial_s": round(max(current.began_at - self._ended_at, 0.0), 4)}
         self._ended_at = now
+        self._opaque |= current.traffic.opaque
+        if current.traffic.has_unnamed_reads(sum(new["counts"])):
+            self._with_unnamed_reads.add(new["function"].partition(":")[2])
         for name, costs in list(account.costs[new["function"]].nodes.items()):
             if name in self._nodes and _speed(costs) and (waits := new["wait_share"]) < _WAIT_SHARE_MAX:
                 speed = (1 - waits) / max(1 / _speed(costs) - waits, 0.01)

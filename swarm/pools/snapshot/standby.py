@@ -16,6 +16,7 @@ from multiprocessing.connection import wait
 from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.pools.calls import NeedsClient, initializer_errors, is_lack
+from swarm.pools.usage import initializing
 
 if TYPE_CHECKING:
     from swarm.adapter.workers import Name
@@ -122,7 +123,8 @@ def stand_by(posts: Any, start: Any, end: Any, is_forked: bool, initializer: Any
             return
     try:
         if initializer is not None:
-            initializer(*initargs)
+            with initializing():
+                initializer(*initargs)
     except Exception as error:
         if not is_lack(error):
             raise

@@ -27,6 +27,34 @@ if __name__ == "__main__":
     with multiprocessing.Pool(2) as pool:
         print(len(pool.map(call, [f"{at:02}" + sys.argv[1] * 1000 for at in range(20)], 1)))
 """
+SHARING = """
+import functools, multiprocessing, pathlib, subprocess, time, numpy
+def read(name="data"): return pathlib.Path(name).read_bytes()
+def mapped(): return numpy.memmap("data", mode="r")
+def pause(_): time.sleep(0.06)
+TABLE, load, keep_map = read(), functools.cache(read), functools.cache(mapped)
+class Model: weights = read()
+def one_file(n): pause(read())
+def own_file(n): pause(read(f"{n}.bin"))
+def in_child(n): pause(subprocess.run(["md5sum", "data"], capture_output=True))
+def a_global(n): pause(TABLE)
+def of_class(n): pause(Model.weights)
+def cached(n): pause(load())
+def new_map(n): pause(mapped()[n])
+def kept_map(n): pause(keep_map()[n])
+def global_map(n): pause(MAP[n])
+def initialized(n): pause(n)
+def given(n): pause(n)
+def run(function, *setup):
+    with multiprocessing.get_context("fork").Pool(2, *setup) as pool:
+        pool.map(function, range(12), 1)
+for function in one_file, own_file, in_child, a_global, of_class, cached, new_map, kept_map:
+    run(function)
+run(initialized, load)
+run(given, len, [TABLE])
+MAP = mapped()
+run(global_map)
+"""
 SESSION = """
 import swarm, time
 def call(n): time.sleep(0.1)
@@ -80,8 +108,8 @@ def test_a_run_without_a_mesh_is_recorded_without_its_arguments(home):
     workload = tomllib.loads(Path("study/workload.toml").read_text())
     (calls,) = workload["rounds"]
     assert (sum(calls["counts"]), calls["workers"]) == (20, 2)
-    assert calls["read_bytes"] == pytest.approx(300_000, 0.02)
-    assert calls["size_bytes"] == pytest.approx(430_000, 0.03)
+    assert calls["shared_bytes"] == pytest.approx(300_000, 0.1)
+    assert calls["size_bytes"] == pytest.approx(130_000, 0.03)
     assert min(calls["calls_s"]) >= 0.1
     assert calls["wait_share"] > 0
     assert workload["serial_s"] >= 0.5
@@ -89,6 +117,22 @@ def test_a_run_without_a_mesh_is_recorded_without_its_arguments(home):
     assert swarm("sim", "predict", "job.py").stdout.startswith("job.py")
     record.write_text("[")
     assert str(record) in swarm("sim", "predict", code=2).stderr
+
+
+def test_shared_data_counts_once_however_it_reaches_the_calls(home):
+    pytest.importorskip("numpy")
+    Path("job.py").write_text(SHARING)
+    for number in range(12):
+        Path(f"{number}.bin").write_bytes(bytes(300_000))
+    swarm("python", "job.py")
+    notes = " ".join(predict()["notes"])
+    found = {
+        one["function"].partition(":")[2]: (round(one["shared_bytes"] / 3e5), round(one["read_bytes"] / 3e5))
+        for one in tomllib.loads(Path("study/workload.toml").read_text())["rounds"]
+    }
+    assert [found.pop("own_file"), found.pop("in_child")] == [(0, 1)] * 2
+    assert (len(found), set(found.values())) == (9, {(1, 0)}), found
+    assert ("in_child" in notes, "own_file" in notes) == (True, False)
 
 
 def test_a_read_only_home_does_not_disturb_the_program(home):
@@ -106,7 +150,8 @@ def test_a_run_on_nodes_has_them_and_all_calls(mesh):
     assert [one["name"] for one in predict()["machines"]] == ["this computer", "pi1"]
     (calls,) = tomllib.loads(Path("study/workload.toml").read_text())["rounds"]
     assert sum(calls["counts"]) == 20
-    assert calls["size_bytes"] > 100_000
+    assert calls["size_bytes"] == pytest.approx(103_000, 0.05)
+    assert calls["shared_bytes"] == pytest.approx(300_000, 0.1)
 
 
 def test_a_map_has_its_times_files_and_nodes(mesh):

@@ -1,5 +1,6 @@
 """The records of programs stay small, and keep their totals."""
 
+import itertools
 import json
 import os
 import pickle
@@ -13,6 +14,7 @@ from swarm.pools.core.account import Account
 from swarm.pools.core.scheduler import Scheduler
 from swarm.pools.core.state import Chunk, Piece
 from swarm.pools.recording import recorder as recording
+from swarm.pools.recording.client_costs import BatchMeter
 from swarm.pools.recording.sizes import object_sizes
 from swarm.pools.recording.store import RECORDS_MAX, record_paths, runs_folder, save_record
 
@@ -63,6 +65,23 @@ def test_sizes_run_no_code_of_the_program():
     seen, cycle = [], [Watched()]
     cycle.append(cycle)
     assert (len(object_sizes(cycle)) >= 2, seen) == (True, [])
+
+
+def test_a_value_with_hidden_data_is_named():
+    opaque, image = set(), pytest.importorskip("PIL.Image").new("L", (9, 9))
+    object_sizes([image, 1.5, None, {"a": Path()}, range(3)], opaque)
+    assert opaque == {"ImagingCore"}
+
+
+def test_batches_under_way_share_the_measured_time():
+    meter = BatchMeter(itertools.count(0, 0.005).__next__)  # each message costs as much
+    ends = [meter.begin() for _ in range(12)]
+    assert [end() for end in ends] == pytest.approx([0.01] * 12, 0.1)
+
+
+def test_an_input_crosses_the_link_once_for_each_node():
+    meter = BatchMeter(float)
+    assert [meter.add_inputs(node, {"model": 100, at: 1}) for at, node in enumerate("aab")] == [101, 1, 101]
 
 
 def test_only_the_latest_records_are_kept(tmp_path):
