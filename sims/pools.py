@@ -203,7 +203,7 @@ class _Node:
         self.machine, self.processor = machine, processor
         self.tasks: list[Batch] = []
         self.started: set[Batch] = set()
-        self.shared: set[tuple[str, int]] = set()
+        self.shared: Counter[str] = Counter()
         self.unused_count = machine.slots
         self.idle_count, self.is_importing, self.has_imported = 0, False, False
 
@@ -438,9 +438,9 @@ class PoolSimulation:
 
     def _send(self, batch: Batch) -> None:
         stage, shared = self._stage_of(batch), self._nodes[batch.node.name].shared
-        key = stage.function, stage.shared_bytes
-        size_bytes = batch.count * stage.size_bytes + stage.shared_bytes * (key not in shared)
-        shared.add(key)
+        size_bytes = max(stage.shared_bytes - shared[stage.function], 0)
+        shared[stage.function] += size_bytes
+        size_bytes += batch.count * stage.size_bytes
 
         def arrive() -> None:
             if batch.state != ENDED:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -84,4 +85,9 @@ class JobModel:
             )
         bounds["link"] = outcome.counts.get("moved_bytes", 0) / machines.bytes_per_s
         parts = split(max(outcome.jobs[0].makespan_s() * factor - client_s, 0.0), bounds)
-        return Prediction(parts | {"serial": client_s + max(start_s - START_S, 0.0)})
+        cores = [(name, one.cores) for one in machines.hosts for name in one.host_names()]
+        loads_s: defaultdict[str, float] = defaultdict(float)
+        for task in outcome.tasks:
+            name, available = cores[task.host]
+            loads_s[name] += (task.end_s - task.begin_s) * factor * graph.cpus[task.task] / (available or 1)
+        return Prediction(parts | {"serial": client_s + max(start_s - START_S, 0.0)}, dict(loads_s))

@@ -6,13 +6,12 @@ import itertools
 import math
 import re
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Any, Final
 
+from sims.scenario.boards import BOARDS
 from sims.scenario.mesh import HostGroup
 from swarm.core.errors import ConfigError
 
-BOARDS: Final = {"zero2": (0.06, 4), "pi3": (0.08, 4), "pi4": (0.2, 4), "pi5": (0.45, 4)}
-"""The speed of a core in the unit of `swarm nodes`, and the cores. The speeds are estimates."""
 ESTIMATE: Final = "estimated-speed"
 ADDED: Final = "added"
 """Tags of hosts. One that was added has none of the program's packages."""
@@ -20,6 +19,14 @@ HOSTS_MAX: Final = 64
 CORES_MAX: Final = 256
 ROUND_TRIP_MAX_S: Final = 2
 BYTES_PER_S: Final = 12.5e6
+_WORKERS_TAG: Final = "workers="
+_RANGES: Final[dict[str, tuple[float, float]]] = {
+    "speed": (0.01, 100),
+    "cores": (1, CORES_MAX),
+    "workers": (1, CORES_MAX),
+    "idle_watts": (0, 10_000),
+    "busy_watts": (0, 10_000),
+}
 _NUMBER: Final = r"(\d{1,9}(?:\.\d*)?|\.\d+)"
 
 
@@ -78,18 +85,31 @@ class Machines:
             if host.name == kind:
                 return count, host
         if board := BOARDS.get(kind := kind.lower().replace(" ", "")):
-            speed = float(f"{board[0] / self.speed:.2g}")
-            return count, HostGroup(name=kind, speed=speed, cores=board[1], tags=(ESTIMATE,))
-        fields = [re.fullmatch(f"(speed|cores)={_NUMBER}", one) for one in kind.split(",")]
-        values = {one[1]: float(one[2]) for one in fields if one}
+            speed = float(f"{board.speed / self.speed:.2g}")
+            return count, HostGroup(name=kind, speed=speed, cores=board.cores, board=kind, tags=(ESTIMATE,))
+        fields = [re.fullmatch(f"({'|'.join(_RANGES)})={_NUMBER}", one) for one in kind.split(",")]
+        values: dict[str, Any] = {one[1]: float(one[2]) for one in fields if one}
         if len(values) < len(fields):
             raise ConfigError(
                 f"--add {text!r}: unknown machine; use {', '.join(BOARDS)}, the name of a node, "
-                "or a speed and cores, as in 2xspeed=0.5,cores=4"
+                f"or some of {', '.join(_RANGES)}, as in 2xspeed=0.5,cores=4"
             )
-        check_range(f"--add {text!r}: speed", speed := values.get("speed", 1.0), 0.01, 100)
-        check_range(f"--add {text!r}: cores", cores := values.get("cores", 1.0), 1, CORES_MAX)
-        return count, HostGroup(name="new", speed=speed, cores=cores)
+        for key, value in values.items():
+            check_range(f"--add {text!r}: {key}", value, *_RANGES[key])
+        if values.get("idle_watts", 0) > values.get("busy_watts", 0):
+            raise ConfigError(f"--add {text!r}: give busy_watts, and at least as many as idle_watts")
+        tags = (f"{_WORKERS_TAG}{math.ceil(values.pop('workers'))}",) if "workers" in values else ()
+        return count, HostGroup(name="new", tags=tags, **values)
+
+
+def workers_of(host: HostGroup) -> int:
+    """Return how many workers of a pool share the cores of a host; ConfigError for a faulty tag."""
+    for tag in host.tags:
+        if tag.startswith(_WORKERS_TAG):
+            if (count := tag.removeprefix(_WORKERS_TAG)) not in map(str, range(1, CORES_MAX + 1)):
+                raise ConfigError(f"the tag {tag!r} of {host.name!r} needs a number from 1 to {CORES_MAX}")
+            return int(count)
+    return math.ceil(host.cores)
 
 
 def _copies(count: int, host: HostGroup, present: list[HostGroup]) -> list[HostGroup]:

@@ -10,8 +10,9 @@ from dataclasses import dataclass, fields, replace
 from typing import Final, NamedTuple
 
 from sims.pools import Faults, House, Machine, Outcome, PoolSimulation, Stage, Workload, time_alone
-from sims.prediction.machines import ADDED, Machines, check_range
+from sims.prediction.machines import ADDED, Machines, check_range, workers_of
 from sims.prediction.result import Prediction, split
+from sims.scenario.mesh import HostGroup
 from swarm.core.errors import ConfigError
 from swarm.packages.pacing import PACKED_PER_S
 from swarm.pools.core.account import CONNECT_CPU_S
@@ -21,6 +22,8 @@ _ROUND_S: Final = 5.0
 _CALLS_MAX: Final = 10_000
 _CALLS_PER_SLOT: Final = 40
 """A larger program is simulated at this scale; see `_scaled`."""
+_WORKER_SHARE: Final = 0.1
+"""What a forked worker needs to start, over `Program.connect_s`."""
 _COMPILING: Final = 3.0
 """How many times longer an import takes without cached bytecode."""
 
@@ -88,7 +91,8 @@ class Program:
         short_s: how many of all serial seconds are rounds that were too short for nodes.
         core_share: how much of a core a computing local worker gets.
         setup_s: the CPU seconds for loading swarm and the program's modules.
-        has_snapshot: whether the client loads them once more, too.
+        connect_s: swarm's part of that.
+        has_snapshot: whether the client loads the modules once more, too.
         package_bytes: the size of its installed packages.
         is_remote, is_checked: `--remote`, and the opposite of `--unchecked`.
         is_submitted: whether it runs in the mesh, where the first host takes calls as any node does.
@@ -98,6 +102,7 @@ class Program:
     short_s: float = 0.0
     core_share: float = 1.0
     setup_s: float = CONNECT_CPU_S
+    connect_s: float = CONNECT_CPU_S
     has_snapshot: bool = True
     package_bytes: int = 0
     is_remote: bool = False
@@ -105,7 +110,11 @@ class Program:
     is_submitted: bool = False
 
     def __post_init__(self) -> None:
-        _check_numbers(self, core_share=(0.01, 1), setup_s=(0, 600))
+        _check_numbers(self, core_share=(0.01, 1), setup_s=(0, 600), connect_s=(0.001, 600))
+
+    def import_s(self) -> float:
+        """Return the CPU seconds for loading the program's modules."""
+        return max(self.setup_s - self.connect_s, 0.0)
 
 
 def _check_numbers(record: Round | Program, **ranges: tuple[float, float]) -> None:
@@ -160,30 +169,51 @@ class PoolModel:
                 bounds = {"short": seconds}  # the scheduler has not even connected
             for cause, part_s in split(max(seconds + one.extra_s, one.main_s), bounds).items():
                 parts[cause] += part_s * one.repeat
+        loads_s = self._loads_s(first, outcome, scaled)
         if not any([one.install_s for one in house.nodes]):
-            return Prediction(dict(parts))
+            return Prediction(dict(parts), loads_s)
         first_s = sum(self._simulate(house, passes, scaled, program.package_bytes).rounds_s)
-        return Prediction(dict(parts), max(first_s - sum(times), 0.0))
+        return Prediction(dict(parts), loads_s, max(first_s - sum(times), 0.0))
+
+    def _loads_s(self, first: HostGroup, outcome: Outcome, scaled: list[_Scaled]) -> dict[str, float]:
+        """Return `Prediction.loads_s`. Serial parts keep one core of the `first` host busy."""
+        program, own = self.program, first.host_names()[0]
+        cpu_s = program.serial_s + sum([one.serial_s for one in self.rounds])
+        for one in self.rounds:
+            if one.is_local or not scaled:
+                cpu_s += one.work_s() * one.repeat * (1 - one.wait_share) * program.core_share
+        loads_s = defaultdict(float, {own: cpu_s / (first.cores or 1)})
+        weights = [1.0] * len(scaled) + [one.weight - 1 for one in scaled if one.weight > 1]
+        for weight, loads in zip(weights, outcome.loads_s, strict=True):
+            for name, busy_s in loads.items():
+                loads_s[name or own] += weight * busy_s
+        return dict(loads_s)
 
     def _house(self, machines: Machines) -> House:
         program = self.program
-        compile_s = _COMPILING * max(program.setup_s - CONNECT_CPU_S, 0.0)
+        compile_s = _COMPILING * program.import_s()
         install_s = program.package_bytes and program.package_bytes / PACKED_PER_S + compile_s
         nodes = [
             Machine(
                 name,
                 host.speed / program.core_share,
-                math.ceil(host.cores),
+                workers_of(host),
                 start_s=program.setup_s / host.speed,
                 install_s=install_s / host.speed * (ADDED in host.tags),
                 cpu_s=1 / host.speed,
+                cores=math.ceil(host.cores),
+                worker_s=_WORKER_SHARE * program.connect_s / host.speed,
             )
             for host in machines.hosts[0 if program.is_submitted else 1 :]
             for name in host.host_names()
             if host.cores
         ]
         cores = math.ceil(machines.hosts[0].cores) or 1
-        return House(cores, nodes, machines.bytes_per_s, machines.round_trip_s, program.core_share)
+        house = House(cores, nodes, machines.bytes_per_s, machines.round_trip_s, program.core_share)
+        slowness = program.connect_s / CONNECT_CPU_S
+        return replace(
+            house, batch_cpu_s=house.batch_cpu_s * slowness, bytes_per_cpu_s=house.bytes_per_cpu_s / slowness
+        )
 
     def _simulate(
         self, house: House, passes: list[_Scaled], scaled: list[_Scaled], package_bytes: int
@@ -191,7 +221,7 @@ class PoolModel:
         workload = Workload(
             [one.calls for one in passes],
             stages=[one.stage for one in passes],
-            setup_s=self.program.setup_s if self.program.has_snapshot else CONNECT_CPU_S,
+            setup_s=self.program.setup_s if self.program.has_snapshot else self.program.connect_s,
             package_bytes=package_bytes,
             omitted_s=sum([sum(one.calls) * (one.weight - 1) / one.stage.workers for one in scaled]),
         )

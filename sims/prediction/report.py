@@ -9,7 +9,7 @@ from typing import Any
 from sims.plotting.canvas import colour_of, show_dollars
 from sims.prediction.job import JobModel
 from sims.prediction.machines import ESTIMATE, Machines
-from sims.prediction.result import LIMITS
+from sims.prediction.result import LIMITS, Prediction
 from sims.prediction.study import Study
 from sims.scenario.model import graph_of
 from swarm.formats.terminal import printable, seconds_text
@@ -37,6 +37,7 @@ def report_of(study: Study, machines: Machines, has_series: bool) -> dict[str, A
         "first_run_s": result.seconds + result.packages_s,
         "limit": result.limit,
         "parts_s": result.parts_s,
+        "energy": _energy(machines, result),
         "machines": [
             {"name": name, "cores": one.cores, "speed": one.speed, "is_estimate": ESTIMATE in one.tags}
             for one in machines.hosts
@@ -61,6 +62,22 @@ def report_of(study: Study, machines: Machines, has_series: bool) -> dict[str, A
     }
 
 
+def _energy(machines: Machines, result: Prediction) -> dict[str, Any]:
+    """Return the watt-hours of the hosts whose watts are known. All are on for the whole time."""
+    hosts = {name: one for one in machines.hosts for name in one.host_names()}
+    known = {
+        name: one.energy_wh(result.seconds, result.loads_s.get(name, 0.0) * one.cores)
+        for name, one in hosts.items()
+        if one.watts()[1]
+    }
+    return {
+        "wh": sum(known.values()) if known else None,
+        "hosts_wh": known,
+        "is_estimate": any([one.has_estimated_watts() for one in machines.hosts]),
+        "hosts_without_watts": [name for name in hosts if name not in known],
+    }
+
+
 def report_lines(report: dict[str, Any]) -> list[str]:
     """Return a report as lines for people."""
     seconds, before, rows = report["seconds"], report["before"], []
@@ -79,9 +96,15 @@ def report_lines(report: dict[str, Any]) -> list[str]:
     for at, (cause, part_s) in enumerate(sorted(report["parts_s"].items(), key=lambda one: -one[1])):
         if part_s > 0.1 * seconds:
             rows.append(("" if at else "Limited by", f"{part_s / seconds:.0%} {LIMITS[cause]}"))
+    if (energy := report["energy"])["wh"] is not None:
+        text = (
+            f"{energy['wh']:{'.2g' if energy['wh'] < 10 else ',.0f'}} Wh"
+            + " (estimate)" * energy["is_estimate"]
+        )
+        others = _listed(energy["hosts_without_watts"])
+        rows.append(("Energy", f"{text}, without {others}, whose watts are unknown" if others else text))
     for at, (kind, group) in enumerate(itertools.groupby(report["machines"], _kind)):
-        names = [one["name"] for one in group]
-        listed = ", ".join(names if len(names) < 4 else [names[0], "...", names[-1]])
+        listed = _listed([one["name"] for one in group])
         rows.append(("" if at else "Machines", f"{listed}: {kind}"))
     rows.append(("Link", _link(report) + " (assumed; set it with --link)" * report["link"]["is_assumed"]))
     lines = [report["name"], *[f"{label:12}{text}" for label, text in rows], *report["notes"]]
@@ -118,6 +141,10 @@ def draw_report(figure: Any, report: dict[str, Any]) -> None:
 def _kind(machine: dict[str, Any]) -> str:
     text = f"{_counted(machine['cores'], 'core')} of speed {machine['speed']:.2g}"
     return f"{text} (estimate)" if machine["is_estimate"] else text
+
+
+def _listed(names: list[str]) -> str:
+    return ", ".join(names if len(names) < 4 else [names[0], "...", names[-1]])
 
 
 def _link(report: dict[str, Any]) -> str:

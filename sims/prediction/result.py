@@ -23,10 +23,12 @@ class Prediction:
 
     Attributes:
         parts_s: the seconds that each key of `LIMITS` accounts for.
+        loads_s: by host, its work as seconds in which all its cores are busy.
         packages_s: what a first run takes longer, because added machines lack the packages.
     """
 
     parts_s: dict[str, float]
+    loads_s: dict[str, float]
     packages_s: float = 0.0
 
     @property

@@ -30,7 +30,7 @@ from swarm.formats.documents import parse_toml
 from swarm.formats.text import read_text
 
 SCENARIO: Final = "scenario.toml"
-_HOST_KEYS: Final = ["name", "count", "cores", "speed", "tags"]
+_HOST_KEYS: Final = ["name", "count", "cores", "speed", "tags", "board", "idle_watts", "busy_watts"]
 _SPEED_TAG: Final = "benchmark="
 """In files, the first host has `Machines.speed` as a tag."""
 

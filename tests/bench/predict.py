@@ -1,7 +1,8 @@
-"""Compares `swarm sim predict` with measured runs in the houses of `tests.bench.houses`, in about 11 minutes.
+"""Compares `swarm sim predict` with measured runs in a house of `tests.bench.houses`, in about 6 minutes.
 
 Each program runs on the house's laptop without a mesh. The prediction gets that record, and the quotas and
-link of the house. Then the program runs with the nodes, twice if the first run has to send packages.
+link of the house. Then the program runs twice with the nodes. The programs were chosen before any was
+measured, and no other benchmark uses them. Do not tune the model on them.
 """
 
 from __future__ import annotations
@@ -16,33 +17,91 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from tests.bench.gain import furnished, say, timed
-from tests.bench.gain_programs import LONG, SAMPLE
-from tests.bench.houses import WORKERS, House
+from tests.bench.gain import say
+from tests.bench.houses import WORKERS, House, Run
 
-SERIAL = (
-    LONG["long_bag"].partition("if __name__")[0]
-    + """if __name__ == '__main__':
-    count = int(sys.argv[1]) // 3
-    print(sum(map(call, range(count))))
-    with Pool() as pool:
-        print(sum(pool.map(call, range(2 * count))))
+PROGRAMS = {
+    # A global that all calls share, and an ordered iterator.
+    "spelling": """import difflib, multiprocessing, sys
+WORDS = open('words.txt').read().split()
+def call(n): return difflib.get_close_matches(WORDS[n][::-1], WORDS[n % 4 :: 4], 2)
+if __name__ == '__main__':
+    with multiprocessing.Pool() as pool: print(*pool.imap(call, range(int(sys.argv[1]))))
+""",
+    # Calls of very different lengths, as futures.
+    "queens": """import concurrent.futures, random, sys
+def solve(size, rows):
+    free = [c for c in range(size) if all(abs(c - o) not in (0, len(rows) - r) for r, o in enumerate(rows))]
+    return len(rows) == size or sum(solve(size, [*rows, c]) for c in free)
+def call(n): return solve([9, 9, 10, 9, 8, 10, 9, 11][n % 8], [random.Random(n).randrange(8)])
+if __name__ == '__main__':
+    with concurrent.futures.ProcessPoolExecutor(4) as pool:
+        print(sum(pool.map(call, range(int(sys.argv[1])))))
+""",
+    # One file that every call reads.
+    "genome": """import collections, multiprocessing, sys
+def call(n):
+    text = open('genome.txt').read()
+    return collections.Counter(text[at : at + 6] for at in range(n, len(text), 12)).most_common(3)
+if __name__ == '__main__':
+    with multiprocessing.Pool() as pool: print(pool.map(call, range(int(sys.argv[1]))))
+""",
+    # Three rounds, with a serial part after each.
+    "islands": """import math, multiprocessing, random, sys
+def call(n, start=0.0):
+    draw, cost = random.Random(n), lambda x: x * x / 50 - math.cos(3 * x)
+    for step in range(1, 60_000):
+        other = start + draw.random() - 0.5
+        start = other if cost(other) - cost(start) < -math.log(1 - draw.random()) * 99 / step else start
+    return round(start, 6)
+if __name__ == '__main__':
+    best, count = 9.0, int(sys.argv[1])
+    with multiprocessing.Pool() as pool:
+        for _ in range(3):
+            best = min(pool.starmap(call, [(n, best) for n in range(count * 3 // 10)]))
+            for n in range(count // 30): best = call(n, best)
+    print(best)
+""",
+    # A memory map, joblib, and packages that the boards lack at first.
+    "neighbours": """import sys, joblib, numpy
+def call(n):
+    points = numpy.load('points.npy', mmap_mode='r')
+    return [int(abs(points - points[20 * n + at]).sum(1).argsort(kind='stable')[1]) for at in range(20)]
+if __name__ == '__main__':
+    print(joblib.Parallel(4)(joblib.delayed(call)(n) for n in range(int(sys.argv[1]))))
+""",
+}
+DATA = """import random, numpy
+draw = random.Random(0)
+open('words.txt', 'w').write(' '.join(''.join(draw.choices('etaoinshrdlucmfw', k=9)) for _ in range(60_000)))
+open('genome.txt', 'w').write(''.join(draw.choices('ACGT', k=4_000_000)))
+numpy.save('points.npy', numpy.random.default_rng(0).integers(0, 999, (40_000, 16), 'int32'))
 """
-)
-PROGRAMS = ["long_bag", "filter", "serial"]
-CPU_S = {"hobby": 25, "family": 16, "rack": 12}
-"""The work of a program. Most of the benchmark's time goes into the slow laptops' runs without nodes."""
+RATE = """import runpy, sys, time
+call, began = runpy.run_path(sys.argv[1])['call'], time.process_time()
+print(len(list(map(call, range(8)))) / (time.process_time() - began))
+"""
+SEND = "import joblib, numpy\njoblib.Parallel(4)(joblib.delayed(numpy.ones)(1) for _ in range(99))"
+ALONE_S = 22
 ERROR_MAX = 0.25
 ALONE = "SWARM_HOME=$HOME/alone swarm"
 
 
+def timed(house: House, line: str) -> Run:
+    """Run a line that has to succeed."""
+    run = house.timed(line, 3600)
+    assert run.code == 0, run.errors
+    return run
+
+
 def compared(house: House, program: str, scale: float) -> Iterator[dict[str, Any]]:
     """Yield a row for each run with nodes."""
+    house.write(f"{program}.py", PROGRAMS[program])
     with house.full_speed():
-        rate = float(timed(house, f"cd ..; echo | python -c {shlex.quote(SAMPLE)} {program}.py 1").output)
-    command = f"python {program}.py {round(rate * CPU_S[house.name] * scale)}"
+        rate = float(timed(house, f"python -c {shlex.quote(RATE)} {program}.py").output)
+    command = f"python {program}.py {round(rate * ALONE_S * house.layout.laptop * scale)}"
     alone = timed(house, f"{ALONE} {command}")
-    added = " ".join([f"--add cores={WORKERS},speed={quota / WORKERS}" for quota in house.layout.boards])
+    added = " ".join([f"--add speed={quota},workers={WORKERS}" for quota in house.layout.boards])
     with house.full_speed():
         line = f"{ALONE} sim predict --json {added} --link {house.layout.mbit}Mbit"
         report = json.loads(timed(house, line).output)

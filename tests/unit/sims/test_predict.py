@@ -39,6 +39,8 @@ def predicted(added="3xspeed=1", program=None, **fields):
         ({"added": "speed=1", "program": Program(core_share=0.5)}, 200 / 3, "cores"),
         ({"program": Program(is_remote=True, is_checked=False, is_submitted=True)}, 50, "cores"),
         ({"program": Program(is_remote=True), "added": "speed=0.25"}, 800, "cores"),
+        ({"added": "3xspeed=0.2,workers=4"}, 125, "cores"),
+        ({"shared_bytes": 6_250_000}, 50, "cores"),
         ({"repeat": 100}, 5000, "cores"),
         ({"counts": (10**9,), "calls_s": (0.001,)}, 250_000, "cores"),
         ({"calls_s": (7200,)}, 720_000, "cores"),
@@ -162,6 +164,16 @@ def test_written_files_run_again_after_editing(tmp_path, predict, kind):
         assert main(["run", str(tmp_path / "scenario.toml")]) == 0
 
 
+@pytest.mark.parametrize("kind", ["pool", "job"])
+def test_energy_is_idle_watts_for_the_whole_time_and_busy_watts_for_the_work(tmp_path, predict, kind):
+    assert predict(written(tmp_path, kind))["energy"]["wh"] is None
+    report = predict(tmp_path, "--add", "idle_watts=36,busy_watts=108", "--out", tmp_path / "out")
+    assert report["energy"]["wh"] == pytest.approx(report["seconds"] / 100 + 2, 0.05)
+    assert (report["energy"]["is_estimate"], report["energy"]["hosts_without_watts"]) == (False, ["laptop"])
+    assert predict(tmp_path / "out")["energy"] == report["energy"]
+    assert " Wh (estimate)" in "".join(report_lines(predict(tmp_path, "--add", "pi5")))
+
+
 def test_boards_are_estimates_relative_to_the_laptop_and_are_plotted(tmp_path, predict):
     pytest.importorskip("matplotlib")
     report = predict(written(tmp_path, "pool"), "--add", "2xPi4", "--plot", tmp_path / "a.svg")
@@ -179,7 +191,17 @@ def test_boards_are_estimates_relative_to_the_laptop_and_are_plotted(tmp_path, p
     [
         *[
             ["--add", one]
-            for one in ("4xpi9", "0xpi5", "999xpi5", "speed=0", "speed=nan", "cores=1,cores=2", "")
+            for one in (
+                "4xpi9",
+                "0xpi5",
+                "999xpi5",
+                "speed=0",
+                "speed=nan",
+                "cores=1,cores=2",
+                "",
+                "workers=0",
+                "idle_watts=3",
+            )
         ],
         *[["--link", one] for one in ("40", "40Mb", "fast")],
         ["--remove", "nobody"],
