@@ -17,8 +17,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from tests.bench.gain import say
-from tests.bench.houses import WORKERS, House, Run
+from tests.bench.gain import say, timed
+from tests.bench.houses import HOUSES, WORKERS, House
 
 PROGRAMS = {
     # A global that all calls share, and an ordered iterator.
@@ -87,13 +87,6 @@ ERROR_MAX = 0.25
 ALONE = "SWARM_HOME=$HOME/alone swarm"
 
 
-def timed(house: House, line: str) -> Run:
-    """Run a line that has to succeed."""
-    run = house.timed(line, 3600)
-    assert run.code == 0, run.errors
-    return run
-
-
 def compared(house: House, program: str, scale: float) -> Iterator[dict[str, Any]]:
     """Yield a row for each run with nodes."""
     house.write(f"{program}.py", PROGRAMS[program])
@@ -106,7 +99,10 @@ def compared(house: House, program: str, scale: float) -> Iterator[dict[str, Any
         line = f"{ALONE} sim predict --json {added} --link {house.layout.mbit}Mbit"
         report = json.loads(timed(house, line).output)
     assert report["before"]["machines"] == 1
-    for name, key in [("first", "first_run_s"), ("second", "seconds")][: 1 + (program == "filter")]:
+    for name, key in [("first", "first_run_s"), ("second", "seconds")]:
+        if name == "second" and "numpy" in PROGRAMS[program]:  # so short a run may not have sent its packages
+            with house.full_speed():
+                timed(house, "swarm python --remote send.py")
         run = timed(house, f"swarm {command}")
         assert run.output == alone.output
         title, error = f"{house.name} {program}, {name}", report[key] / run.seconds - 1
@@ -126,15 +122,19 @@ def compared(house: House, program: str, scale: float) -> Iterator[dict[str, Any
 def main() -> int:
     """Run the benchmark; return 1 if a prediction is off by more than a quarter."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--house", nargs="+", choices=CPU_S, default=[*CPU_S])
+    parser.add_argument("--house", nargs="+", choices=HOUSES, default=["quarters"])
     parser.add_argument("--program", nargs="+", choices=PROGRAMS, default=PROGRAMS)
     parser.add_argument("--scale", type=float, default=1, help="multiplies the work")
     parser.add_argument("--out", type=Path, help="a folder for the results and the records")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     options, rows = parser.parse_args(), []
     for name in options.house:
-        with furnished(name, [one for one in options.program if one in LONG]) as house:
-            house.write("serial.py", SERIAL)
+        with House(name, ["joblib", "numpy"]) as house:
+            (house.work / "out").mkdir()
+            house.start()
+            house.write("send.py", SEND)
+            with house.full_speed():
+                timed(house, f"python -c {shlex.quote(DATA)}")
             for program in options.program:
                 rows += compared(house, program, options.scale)
             if options.out:

@@ -11,7 +11,7 @@ from typing import Final, final
 
 from swarm.pools.core.account import CONNECT_CPU_S
 
-_PROBE_S: Final = 0.00025
+_PROBE_S: Final = 0.00018
 _MODULE_CPU_S: Final = 0.001
 """What `_probe_s` and a module of scikit-learn take on the computer that connects in `CONNECT_CPU_S`."""
 _MODULES_MIN: Final = 150

@@ -30,7 +30,7 @@ def object_sizes(value: object, opaque: set[str] | None = None) -> dict[int, flo
         sizes[id(one)] = weight * (_SMALL_BYTES if (size := _own_bytes(one)) is None else size)
         if size is None and opaque is not None and _is_opaque(one):
             opaque.add(type(one).__name__)
-        if len(sizes) + len(waiting) < _OBJECTS_MAX:
+        if size is None and len(sizes) + len(waiting) < _OBJECTS_MAX:
             parts = one if type(one) in (list, tuple) else gc.get_referents(one)
             some = parts[:: len(parts) // _PARTS_MAX | 1]  # an odd step meets both keys and values
             waiting += [(part, weight * len(parts) / len(some)) for part in some]
