@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import itertools
 import re
+from collections import Counter
 from typing import NamedTuple
 
+from tests.differential.faults import CTRL_C
 from tests.differential.pipelines import CONFLICT, UNORDERED
 from tests.differential.runners import COMMANDS
 
@@ -50,6 +52,9 @@ def _lines(program, output):
 def _differences(program, local, ran):
     found = [f"exit code {ran.code}, not {local.code}"] * (ran.code != local.code)
     wanted, got = _lines(program, local.output), _lines(program, ran.output)
+    if program.command == "make" and program.fault == CTRL_C:  # the second make skips what the first has made
+        got = [line for line in got if not line.startswith(b"make")]
+        wanted = sorted((Counter(wanted) & Counter(got)).elements())
     odd = [pair for pair in itertools.zip_longest(got, wanted) if pair[0] != pair[1]]
     found += [
         f"output has {len(got)} lines for {len(wanted)}: {one!r:.200}, not {other!r:.200}"
