@@ -3,20 +3,25 @@
 from __future__ import annotations
 
 import posixpath
+from collections.abc import Callable, Sequence
 
 from swarm.exec.runtime.calls.child_processes import enter_call
 from swarm.exec.runtime.client_requests import ask_client, call_watcher, is_traced
 from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.listing_order import audited_caller
 from swarm.exec.runtime.python_path import path_with_own_python
+from swarm.exec.runtime.templates.handover import handover
+from swarm.exec.runtime.templates.messages import Lookups
 from swarm.exec.runtime.this_task import is_last
 from swarm.exec.runtime.workspace.windows_defaults import use_windows_text, windows_encoding
+from swarm.serialization.modules.leading_imports import LeadingImports
 from swarm.serialization.program_image import Image, ImageWriter, Name, Pickled, dump_named, own_modules
 from swarm.workspace.observations import Observations, unobserved
 
 __all__ = [
     "Image",
     "ImageWriter",
+    "LeadingImports",
     "Name",
     "Observations",
     "Pickled",
@@ -31,6 +36,8 @@ __all__ = [
     "paths_for_client",
     "paths_for_task",
     "retire_executor",
+    "share_imports",
+    "shared_lookups",
     "take_misses",
     "take_observations",
     "use_windows_text",
@@ -43,6 +50,24 @@ _had_ip_socket = [False]
 def enter_image(image: Image) -> None:
     """Let `pickle` and `multiprocessing` find an image's definitions for the rest of the running task."""
     enter_call(image.namespaces)
+
+
+def share_imports(modules: Sequence[str], *setup: Callable[[], object], stays: bool = False) -> None:
+    """Begin a pool's first task again in a fork of a process that has imported some modules, if possible.
+
+    It returns in that fork, when the task calls it again, or else here. No code of the user may have run.
+
+    Args:
+        modules: the `LeadingImports` of what the task loads next.
+        setup: the picklable functions by which the task has patched Python. They must bear repeating.
+        stays: only have the modules imported, for later executors.
+    """
+    handover.share_imports(modules, *setup, stays=stays)
+
+
+def shared_lookups() -> Lookups:
+    """Return what the imports of :func:`share_imports` have looked for; nothing if this is no such fork."""
+    return handover.inherited.lookups
 
 
 def retire_executor() -> None:

@@ -6,6 +6,7 @@ What this module's functions and classes are called stands in pickles: they keep
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import shutil
 import tempfile
@@ -19,7 +20,6 @@ from fsspec.implementations.local import LocalFileSystem
 
 from swarm.localfiles import FileInfo, SharedPath
 
-_PROCESS: Final = uuid.uuid4().hex
 _copies: Final[dict[SharedPath, Path]] = {}
 
 
@@ -36,9 +36,9 @@ class ClientFileSystem(AbstractFileSystem):
     root_marker = "/"
     cachable = False
 
-    def __init__(self, shared: SharedPath, origin: str = _PROCESS, once: str = "") -> None:
+    def __init__(self, shared: SharedPath, origin: str = "", once: str = "") -> None:
         super().__init__()
-        self.shared, self.origin, self._once, self._opened = shared, origin, once, 0
+        self.shared, self.origin, self._once, self._opened = shared, origin or _own_origin(), once, 0
 
     def __reduce__(self) -> Any:
         return _arrive, (self.shared, self.origin)
@@ -149,8 +149,14 @@ def local_copy(shared: SharedPath) -> str:
     return os.fspath(_copies[shared])
 
 
+@functools.cache
+def _own_origin() -> str:
+    """It is not drawn at the import, which the executors of a node share."""
+    return uuid.uuid4().hex
+
+
 def _arrive(shared: SharedPath, origin: str) -> Any:
-    return LocalFileSystem() if origin == _PROCESS else ClientFileSystem(shared, origin)
+    return LocalFileSystem() if origin == _own_origin() else ClientFileSystem(shared, origin)
 
 
 def _details(name: str, info: FileInfo) -> dict[str, Any]:

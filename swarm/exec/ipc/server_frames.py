@@ -21,6 +21,10 @@ PREPARE: Final = 7
 """[modules] to the server: load these and what every executor needs; [] from it when that is done"""
 TERMINATE: Final = 8
 """[generation] to the server: send SIGTERM to this executor, and let it run if it stands still"""
+REPLACED: Final = 9
+"""[generation, process id] from the server: the fork of a template is this executor from now on"""
+TEMPLATES: Final = 10
+"""[process ids] from the server: the templates that there are now; to the server: end these"""
 
 DESCRIPTOR_COUNT: Final = 5
 """With a SPAWN: channel, standard output, standard error, shared page, permits."""

@@ -29,6 +29,9 @@ PRIORITY_VARIABLE: Final = "SWARM_EXECUTOR_PRIORITY"
 """``normal`` leaves executors their priority, for machines that do nothing else and for tests on busy ones:
 at idle priority they stand still while others use every core."""
 
+POOL_VARIABLE: Final = "SWARM_POOL"
+"""In the environment of a pool's batches: tells apart those that must not share an executor."""
+
 CUDA_VARIABLE: Final = "CUDA_VISIBLE_DEVICES"
 
 STORE_MAX_VARIABLE: Final = "SWARM_STORE_BYTES_MAX"

@@ -38,7 +38,18 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import short
 from swarm.core.resources import whole_cores
 from swarm.exec.ipc.node_requests import announce_stop
-from swarm.exec.ipc.server_frames import ENDED, FREEZE, HOLD, KILL, PREPARE, SPAWN, TERMINATE, THROTTLE
+from swarm.exec.ipc.server_frames import (
+    ENDED,
+    FREEZE,
+    HOLD,
+    KILL,
+    PREPARE,
+    REPLACED,
+    SPAWN,
+    TEMPLATES,
+    TERMINATE,
+    THROTTLE,
+)
 from swarm.exec.ipc.withdrawal import withdraw
 from swarm.exec.isolation.killing import kill_marked, reason_of_end
 from swarm.exec.isolation.limits import ISOLATED, NONE, Limits, output_offence
@@ -436,6 +447,7 @@ class ExecutorPool:
         finally:
             trio.lowlevel.notify_closing(control)
             control.close()  # whatever happened: this ends the server and all it started
+            self._watchdog.templates = []
         await self._wait_for_server()
         if not is_unused:
             await self._end_orphans()
@@ -468,13 +480,23 @@ class ExecutorPool:
             if not data:
                 return
             for frame in reader.feed(data):
-                if frame[0] == ENDED:
-                    self._on_ended(frame)
-                elif frame[0] == SPAWN:
-                    for descriptor in self._in_flight.popleft():
-                        os.close(descriptor)
-                elif frame[0] == PREPARE:
-                    self.prepared.set()
+                self._on_server_frame(frame)
+
+    def _on_server_frame(self, frame: list[Any]) -> None:
+        if frame[0] == ENDED:
+            self._on_ended(frame)
+        elif frame[0] == SPAWN:
+            for descriptor in self._in_flight.popleft():
+                os.close(descriptor)
+        elif frame[0] == PREPARE:
+            self.prepared.set()
+        elif frame[0] == TEMPLATES:
+            self._watchdog.templates = frame[1]
+        elif frame[0] == REPLACED:
+            for link in self._links.values():
+                if link.generation == frame[1]:
+                    link.successor = frame[2]
+                    link.pid = link.pid and link.successor  # else READY is still on its way
 
     async def _send_orders(self, control: socket.socket) -> None:
         while True:
@@ -548,7 +570,7 @@ class ExecutorPool:
         if frames[0][0] == READY:
             pid = frames[0][1]
             assert isinstance(pid, int), "READY names a process"
-            link.pid = pid
+            link.pid = link.successor or pid
             if link.executor not in self._hibernations:
                 self._on_ready(link.executor, pid)
             frames = frames[1:]
@@ -603,6 +625,8 @@ class ExecutorPool:
 
     def _stop_task(self, executor: int, handle: int, reason: str, seen_s: float, fault: int) -> None:
         """The task `handle` broke a limit: kill its executor; `_end` tells why. 0 is any task, or none."""
+        if executor < 0:
+            self._order([TEMPLATES, [-executor]], [])
         link = self._links.get(executor)
         if link is None:
             return

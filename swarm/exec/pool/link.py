@@ -105,6 +105,7 @@ class ExecutorLink:
         is_terminated: it was sent SIGTERM for that.
         process: its task, if that is a process.
         members: what the pool knew of the mesh when it was given that.
+        successor: the process that has replaced the one that was started, 0 for none.
         is_own: see `SpawnExecutor`.
         is_hibernating: its process lives on without it, so its end is not told.
     """
@@ -115,7 +116,7 @@ class ExecutorLink:
         self.executor = executor
         self.generation = generation
         self.home = home
-        self.pid = 0
+        self.pid = self.successor = 0
         self.kill_reason = ""
         self.is_open = True
         self.scope = trio.CancelScope()

@@ -278,6 +278,9 @@ class Watchdog:
         stop: is told whom to stop.
         hold: is told after each look who stands still, and who does not.
         writers: judges those who write into lasting folders.
+
+    Attributes:
+        templates: their process ids. Each counts as an idle executor, whose number is minus that id.
     """
 
     def __init__(
@@ -304,6 +307,7 @@ class Watchdog:
         self._thawed = trio.Event()
         self._thawed.set()
         self.look_count = 0
+        self.templates: list[int] = []
 
     def wake(self) -> None:
         """A task was given to an executor; to be called when `is_asleep`."""
@@ -362,7 +366,7 @@ class Watchdog:
     def _targets(self) -> list[_Target]:
         """Return the tasks that run now, and the executors that have none."""
         now = time.monotonic()
-        found: list[_Target] = []
+        found = [_Target(-pid, pid, self._scratch, 0, Asked(0, 1.0, 0), 0, 0.0) for pid in self.templates]
         runs: dict[int, _Run] = {}
         for place in self._executors():
             handle, asked, before_bytes, since = place.running()

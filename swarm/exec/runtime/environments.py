@@ -31,8 +31,9 @@ from swarm.exec.ipc.environment import (
 )
 from swarm.exec.ipc.submitter import enter_submitter
 from swarm.exec.ipc.time_zones import enter_zone
+from swarm.exec.ipc.variables import POOL_VARIABLE
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
-from swarm.exec.runtime import programs
+from swarm.exec.runtime import listing_order, programs
 from swarm.exec.runtime.checkpointing import frames
 from swarm.exec.runtime.client_requests import ticket
 from swarm.exec.runtime.data.relocated import given_text
@@ -40,7 +41,8 @@ from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.packages.env_cache import EnvironmentFailed, MadeFolders, remove_unmarked
 from swarm.exec.runtime.packages.pip_packages import build_failure, collect_wheels
 from swarm.exec.runtime.packages.task_packages import TaskPackages
-from swarm.exec.runtime.preload import unload_shadowed, want_workspaces
+from swarm.exec.runtime.preload import unload_shadowed, want_pools, want_workspaces
+from swarm.packages.catalog import PLUGINS_VARIABLE
 from swarm.serialization import serialize
 from swarm.serialization.folders.archives import unpack_files
 from swarm.wire.facts import digest_of
@@ -123,8 +125,17 @@ class ExecutorEnvironment:
         self._keep_for_scripts(key, archives)
         return count
 
-    def is_outdated(self, stem: str) -> bool:
-        """Return whether the task of some stem needs a new executor."""
+    def patches(self) -> list[Callable[[], object]] | None:
+        """Return what patches another Python as this one was patched, None if nothing can."""
+        tree = self.tree
+        if os.environ.get(PLUGINS_VARIABLE) or (tree and (tree.header.is_of_windows or tree.is_locked())):
+            return None
+        return [partial(listing_order.install, "")] if tree else []
+
+    def is_outdated(self, stem: str, packed: bytes) -> bool:
+        """Return whether the task of some stem and environment needs a new executor."""
+        if not self._entered and POOL_VARIABLE.encode() in packed and want_pools():
+            return True  # all slots of a pool start together, and each would import the same
         is_reserved = self.tree is not None and not stem.startswith(self.tree.only_job)
         return is_reserved or self.packages.is_outdated(stem)
 

@@ -9,6 +9,9 @@ group is adopted and killed as well where the system allows it.
 When the socket closes, the node has ended, in whatever way: every executor and everything it started is
 killed, and the server ends. The node also closes it when there has been no executor for a while.
 
+It is also the parent of the templates, whose forks replace executors (`swarm.exec.runtime.templates`).
+Isolated nodes have none: each executor has a sandbox of its own, outside which no package may run.
+
 On macOS a fork executes a new interpreter before it becomes an executor. Apple's frameworks, which tasks
 reach through name lookups, proxy settings, Accelerate and Metal, may crash in a fork that has not done so.
 
@@ -27,7 +30,8 @@ import socket
 import sys
 import time
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
@@ -38,7 +42,9 @@ from swarm.exec.ipc.server_frames import (
     HOLD,
     KILL,
     PREPARE,
+    REPLACED,
     SPAWN,
+    TEMPLATES,
     TERMINATE,
     THROTTLE,
 )
@@ -46,12 +52,16 @@ from swarm.exec.ipc.variables import PRIORITY_VARIABLE
 from swarm.exec.isolation import priority
 from swarm.exec.isolation.freezing import Freezer, signal_trees
 from swarm.exec.isolation.killing import kill_children
-from swarm.exec.isolation.limits import VARIABLE, Fence, Limits
+from swarm.exec.isolation.limits import ISOLATED, VARIABLE, Fence, Limits
+from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.isolation.usage import is_ending
 from swarm.exec.runtime.external_executors import keep_commands
 from swarm.exec.runtime.preload import preload_if_wanted
 from swarm.exec.runtime.programs import keep_node_home
 from swarm.exec.runtime.runner import run_executor
+from swarm.exec.runtime.templates.handover import handover
+from swarm.exec.runtime.templates.messages import Place, Request, Settings, receive, send, socket_pair
+from swarm.exec.runtime.templates.registry import Registry, Status
 from swarm.exec.runtime.this_task import keep_guest_home
 from swarm.serialization import serialize
 from swarm.wire.executor_frames import ExecutorFrameReader, pack_executor_frame
@@ -92,13 +102,18 @@ class ForkServer:
         self._descriptors: deque[int] = deque()
         self._is_prepared = self._is_session_low = False
         self._is_dedicated = os.environ.get(PRIORITY_VARIABLE) == "normal"
-        self._freezer = Freezer(lambda: list(self._executors))
+        self._freezer = Freezer(lambda: [*self._executors, *self._templates.pids()])
+        self._pid, self._templates, self._told = os.getpid(), Registry(self._start_template), list[int]()
+        has_templates = sys.platform == "linux" and fence.limits.sandbox != ISOLATED
+        self._lines = list(socket_pair()) if has_templates else []
+        """where it hears its descendants, and where they speak"""
 
     def serve(self) -> None:
         """Work until the node ends, then kill everything."""
         reader = ExecutorFrameReader()
         while True:
-            ready, _, _ = select.select([self._control, self._wakeup], [], [], self._freezer.wait_s())
+            heard = [self._control, self._wakeup, *self._lines[:1]]
+            ready, _, _ = select.select(heard, [], [], self._freezer.wait_s())
             if self._wakeup in ready:
                 self._wakeup.recv(4096)
                 self._reap()
@@ -108,6 +123,11 @@ class ForkServer:
                     break
                 for frame in reader.feed(data):
                     self._obey(frame)
+            if self._lines and self._lines[0] in ready:
+                self._hear_descendant()
+            if self._told != (templates := sorted(self._templates.pids())):
+                self._told = templates
+                self._tell([TEMPLATES, templates])
             self._freezer.turn()
         self._kill_all()
 
@@ -124,7 +144,10 @@ class ForkServer:
 
     def _obey(self, frame: list[Any]) -> None:
         if frame[0] == SPAWN:
-            self._spawn(*frame[1:7])
+            self._spawn(Place(*frame[1:7]))
+        elif frame[0] == TEMPLATES:
+            for pid in frame[1]:
+                self._templates.end(pid)
         elif frame[0] == PREPARE:
             self._prepare(frame[1])
             self._tell([PREPARE])
@@ -150,29 +173,43 @@ class ForkServer:
             with contextlib.suppress(OSError):
                 os.kill(pid, signal.SIGTERM)
 
-    def _spawn(self, executor: int, generation: int, store: str, home: str, group: str, is_own: bool) -> None:
+    def _hear_descendant(self) -> None:
+        message, descriptors = receive(self._lines[0])
+        if not descriptors:
+            return
+        self._descriptors.append(descriptors[0])  # so that a new template closes it
+        with socket.socket(fileno=descriptors[0]) as line:
+            if isinstance(message, Request):
+                self._templates.serve(message, line)
+            else:
+                send(line, self._replace(*message))
+        self._descriptors.pop()
+
+    def _replace(self, generation: int, successor: int) -> bool:
+        """Kill an executor in favour of a template's fork; False if either is ending anyway."""
+        pid = next((pid for pid, one in self._executors.items() if one == generation), 0)
+        if not pid or pid in self._killed or is_ending(pid) or is_ending(successor):
+            return False
+        self._executors[successor] = self._executors.pop(pid)
+        self._tell([REPLACED, generation, successor])
+        _kill_group(pid)
+        return True
+
+    def _spawn(self, place: Place) -> None:
         descriptors = [self._descriptors.popleft() for _ in range(DESCRIPTOR_COUNT)]
         self._tell([SPAWN])
         self._prepare()
-        preload_if_wanted()
-        is_own = is_own and not self._is_dedicated
-        if not (is_own or self._is_dedicated or self._is_session_low):  # no sooner: it slows this process too
-            self._is_session_low = priority.lower_session_priority()
-        server = os.getpid()
+        place = place._replace(is_own=place.is_own and not self._is_dedicated)
         try:
-            pid = os.fork()
+            pid = self._fork(place.is_own, partial(self._be_executor, place, descriptors))
+            self._executors[pid] = place.generation
         except OSError as error:
-            self._tell([ENDED, generation, 0, f"could not be started: {error}"])
-            pid = -1
-        if pid == 0:
-            self._become_executor(server, descriptors, executor, store, home, group, is_own)
+            self._tell([ENDED, place.generation, 0, f"could not be started: {error}"])
         for descriptor in descriptors:
             os.close(descriptor)
-        if pid > 0:
-            if not is_own:  # the leader of a group cannot begin a session
-                with contextlib.suppress(OSError):
-                    os.setpgid(pid, pid)
-            self._executors[pid] = generation
+
+    def _start_template(self, settings: Settings, requests: socket.socket, status: Status) -> int:
+        return self._fork(settings.is_own, partial(self._be_template, settings, requests, status))
 
     def _prepare(self, modules: Sequence[str] = ()) -> None:
         """Load what nearly every executor needs, once, so that they share its memory."""
@@ -185,17 +222,16 @@ class ForkServer:
         gc.collect()
         gc.freeze()
 
-    def _become_executor(
-        self,
-        server: int,
-        descriptors: list[int],
-        executor: int,
-        store: str,
-        home: str,
-        group: str,
-        is_own: bool,
-    ) -> None:
-        """Turn this fresh copy of the server into an executor; never returns."""
+    def _fork(self, is_own: bool, work: Callable[[], None]) -> int:
+        """Return the id of a child that does some work and then ends; raises OSError."""
+        preload_if_wanted()
+        if not (is_own or self._is_dedicated or self._is_session_low):  # no sooner: it slows this process too
+            self._is_session_low = priority.lower_session_priority()
+        if pid := os.fork():
+            if not is_own:  # the leader of a group cannot begin a session
+                with contextlib.suppress(OSError):
+                    os.setpgid(pid, pid)
+            return pid
         code = 1
         try:
             signal.set_wakeup_fd(-1)
@@ -203,24 +239,44 @@ class ForkServer:
             for number in (signal.SIGCHLD, signal.SIGTERM, signal.SIGHUP):
                 signal.signal(number, signal.SIG_DFL)
             self._set_priority(is_own)
-            priority.die_with_parent()
-            for own in (self._control, self._wakeup, self._alarm):
+            for own in (self._control, self._wakeup, self._alarm, *self._lines[:1]):
                 own.close()
+            self._templates.close()
             for descriptor in self._descriptors:
                 os.close(descriptor)
-            if os.getppid() == server:  # else the server ended before it could be our bane
-                if group:
-                    with contextlib.suppress(OSError):  # then the watchdog does alone
-                        Path(group, "cgroup.procs").write_text("0", encoding="ascii")
-                if sys.platform == "darwin":
-                    self._execute(descriptors, executor, store, home)
-                gc.enable()
-                run_executor(descriptors, executor, store, home, self._fence)
+            self._die_with_server()
+            gc.enable()
+            work()
             code = 0
         except BaseException:
             sys.excepthook(*sys.exc_info())
         finally:
             os._exit(code)
+
+    def _die_with_server(self) -> None:
+        priority.die_with_parent()
+        if os.getppid() != self._pid:  # it has ended already
+            os._exit(0)
+
+    def _be_template(self, settings: Settings, requests: socket.socket, status: Status) -> None:
+        from swarm.exec.runtime.templates.template import Template  # most servers start none
+
+        leave_group = partial(self._set_priority, settings.is_own)
+        if given := Template(settings, requests, status, self._lines[1], leave_group).serve():
+            self._die_with_server()
+            self._lines.clear()
+            remove_folder(Path(given[0].home))
+            self._be_executor(*given)
+
+    def _be_executor(self, place: Place, descriptors: list[int]) -> None:
+        if place.group:
+            with contextlib.suppress(OSError):  # then the watchdog does alone
+                Path(place.group, "cgroup.procs").write_text("0", encoding="ascii")
+        if sys.platform == "darwin":
+            self._execute(descriptors, place.executor, place.store, place.home)
+        if self._lines:
+            handover.open(self._lines[1], place, descriptors)
+        run_executor(descriptors, place.executor, place.store, place.home, self._fence)
 
     def _set_priority(self, is_own: bool) -> None:
         """Give a new executor its process group and its priority."""
@@ -244,11 +300,12 @@ class ForkServer:
         ended: list[tuple[int, int, str]] = []
         while (child := _next_ended()) is not None:
             pid, status = child
+            self._templates.forget(pid)
             generation = self._executors.pop(pid, None)
             if generation is not None:
                 ended.append((generation, status, self._killed.pop(pid, "")))
         if ended:
-            kill_children(self._executors)  # what left its group
+            kill_children({*self._executors, *self._templates.pids()})  # what left its group
         for generation, status, words in ended:
             self._tell([ENDED, generation, status, words])
 

@@ -40,6 +40,7 @@ from swarm.exec.runtime.resolve_result import FOLDED, TellItem, unfold
 from swarm.exec.runtime.staging import Staged
 from swarm.serialization.buffers import Piece
 from swarm.serialization.labels import Labelled, in_order
+from swarm.serialization.modules.leading_imports import SIZE_MAX, LeadingImports
 from swarm.serialization.namespaces import Namespaces, code_observers
 from swarm.serialization.serialize import PROTOCOL, InputId, dump_pieces, function_name, load_call
 from swarm.serialization.shared_parts import part_of
@@ -269,6 +270,20 @@ class PythonRunner:
                 f"{WARNING}files that {name!r} leaves in its folder on the node are deleted; "
                 f"to keep one, return swarm.stage({path!r}), or write to a swarm.localfiles.share()"
             )
+
+
+def imports_of(function: TaskInput, payload: bytes, inputs: list[TaskInput]) -> list[str]:
+    """Return the `LeadingImports` of a task; raises AttemptFailed if its function is lost."""
+
+    def input_of(which: InputId) -> bytes:
+        if not isinstance(which, int) or which < 0:  # a file, a group or a part of the function
+            return pickle.dumps(None)
+        return inputs[which].read(SIZE_MAX) if inputs[which].encoding == ENCODING_PICKLE else b""
+
+    imports = LeadingImports(input_of=input_of)
+    imports.read(function.read(SIZE_MAX))
+    imports.read(payload)
+    return imports.entries()
 
 
 def _end_fork(error: BaseException) -> NoReturn:

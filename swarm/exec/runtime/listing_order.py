@@ -66,6 +66,8 @@ class _Ordered:
                     f"{path or '.'}/././."
                 )  # by this `swarm.workspace.confinement` knows it
         found = self.__wrapped__(path)
+        if not self._orders:
+            return found
         try:
             status = os.stat("." if path is None else path)
             with open(f"{self._orders}/{status.st_dev}-{status.st_ino}", "rb", buffering=0) as file:
@@ -86,11 +88,14 @@ def audited_caller(event: str, frame: FrameType) -> FrameType:
 
 
 def install(orders: str) -> None:
-    """Follow the orders in a folder from now on."""
+    """Follow the orders in a folder from now on, none for an empty name."""
     # Python 3.13 copies `os.scandir` into a class when it imports `glob`.
     classes = [one for one in getattr(sys.modules.get("glob"), "__dict__", {}).values() if type(one) is type]
     for name in ("listdir", "scandir"):
         function = getattr(os, name)
+        if isinstance(function, _Ordered):  # by a template, whose packages may have kept it
+            vars(function).update(_orders=orders)
+            continue
         ordered = _Ordered(function, orders)
         if function in os.supports_fd:
             os.supports_fd.add(ordered)

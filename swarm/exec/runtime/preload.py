@@ -2,7 +2,7 @@
 
 Importing the client costs an executor a third of a second and 8 MB more than sharing it. Once one executor
 has needed it, the fork server imports it, and those forked later share its pages. Nodes whose tasks never
-connect do not pay. The same holds for the code of workspaces.
+connect do not pay. The same holds for the code of workspaces, and for that of pools.
 """
 
 from __future__ import annotations
@@ -20,12 +20,20 @@ from typing import Final
 from swarm.serialization import serialize
 
 MODULES: Final = ("swarm.client.mesh", "swarm.processes")
-_GROUPS: Final = (MODULES, ("swarm.exec.runtime.workspace.task_tree",))
+_WORKSPACES: Final = ("swarm.exec.runtime.workspace.task_tree",)
+_POOLS: Final = (
+    *_WORKSPACES,
+    *("swarm.pools.worker.task", "swarm.exec.runtime.packages.virtual", "swarm.workspace.confinement"),
+)
+_GROUPS: Final = (MODULES, _WORKSPACES, _POOLS)
 
 _is_wanted: Final[list[mmap.mmap]] = []
 """A byte for each group, which the fork server shares with its executors."""
 _packages: Final[set[str]] = set()
 """The top-level modules that preloading brought in."""
+_tried: Final[set[str]] = set()
+_of_tasks: Final[set[str]] = set()
+"""The modules that a template has imported from the tasks' own environment."""
 
 
 def want_client() -> None:
@@ -40,11 +48,19 @@ def want_workspaces() -> None:
         _is_wanted[0][1] = 1
 
 
+def want_pools() -> bool:
+    """Do the same for the code of pools; return whether only a new executor would have it."""
+    if _is_wanted:
+        _is_wanted[0][2] = 1
+    return bool(_is_wanted) and not _tried.issuperset(_POOLS)
+
+
 def preload_if_wanted() -> None:
     """Import what executors have asked for; the fork server calls this before each fork."""
     if not _is_wanted:
         _is_wanted.append(mmap.mmap(-1, len(_GROUPS)))
     wanted = [name for at, names in enumerate(_GROUPS) if _is_wanted[0][at] for name in names]
+    _tried.update(wanted)
     if all([name in sys.modules for name in wanted]):
         return
     before = set(sys.modules)
@@ -62,6 +78,16 @@ def note_preloaded(package: str) -> None:
     _packages.add(package)
 
 
+def note_imported(modules: Iterable[str]) -> None:
+    """Take that a template has imported some modules for tasks, so that they stay."""
+    _of_tasks.update(modules)
+
+
+def preloaded() -> frozenset[str]:
+    """Return the packages of which tasks may bring another version."""
+    return frozenset(_packages)
+
+
 def unload_shadowed(folders: Sequence[Path], names: Iterable[str] = ()) -> None:
     """Forget the preloaded packages in these folders or of these names, so that tasks import their own."""
     if _packages:
@@ -69,5 +95,6 @@ def unload_shadowed(folders: Sequence[Path], names: Iterable[str] = ()) -> None:
         for name in _packages:
             if (found := PathFinder.find_spec(name, places)) and found.origin:  # a plain folder hides nothing
                 shadowed.add(name)
+        shadowed -= _of_tasks
         for name in [name for name in list(sys.modules) if name.partition(".")[0] in shadowed]:
             del sys.modules[name]

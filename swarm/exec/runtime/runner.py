@@ -26,7 +26,7 @@ from swarm.core.errors import DecodeError
 from swarm.exec.ipc.outbox import UNCOUNTED, Outbox, RawStreams, TaskStream, TaskText, offer_stack
 from swarm.exec.ipc.permits import Permits
 from swarm.exec.ipc.submitter import submitter
-from swarm.exec.ipc.variables import TRUSTED_KEYS_VARIABLE
+from swarm.exec.ipc.variables import POOL_VARIABLE, TRUSTED_KEYS_VARIABLE
 from swarm.exec.ipc.withdrawal import begin_command
 from swarm.exec.isolation import priority
 from swarm.exec.isolation.limits import Fence
@@ -46,12 +46,13 @@ from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.environments import ExecutorEnvironment
 from swarm.exec.runtime.external_executors import OwnExecutors
 from swarm.exec.runtime.failures import AttemptFailed, failure_of
-from swarm.exec.runtime.functions import PythonRunner
+from swarm.exec.runtime.functions import PythonRunner, imports_of
 from swarm.exec.runtime.preload import note_preloaded
 from swarm.exec.runtime.programs import Settle, helper_pids, run_program, run_script
 from swarm.exec.runtime.progress_reporting import Teller
 from swarm.exec.runtime.ranges import run_items
-from swarm.exec.runtime.this_task import enter_task, is_last
+from swarm.exec.runtime.templates.handover import Offer, handover
+from swarm.exec.runtime.this_task import UNITS_FIELD, enter_task, is_last
 from swarm.exec.runtime.unfinished.stopping import stoppable
 from swarm.wire.executor_frames import (
     CPU_SHARE,
@@ -135,7 +136,7 @@ class Runner:
         self._texts = (TaskText(self._streams[0]), TaskText(self._streams[1]))
         self._temporary = str(home / TEMPORARY)
         self._leftovers = Leftovers(fence, home / TEMPORARY)
-        self._has_high_peak = False
+        self._has_high_peak, self._is_first = False, True
         self._raw = RawStreams()
         self._flush_c_streams = priority.c_stream_flusher()
         self._results_due = 0.0
@@ -151,10 +152,16 @@ class Runner:
         self._home.mkdir(parents=True, exist_ok=True)
         os.chdir(self._home)
         self._take_over_streams()
-        self._outbox.put(pack_executor_frame([READY, os.getpid()]))
-        self._outbox.flush()
-        while (frame := self._next_frame()) is not None:
+        if permitted := handover.inherited.handle:
+            self._frames.extend(self._reader.feed(handover.inherited.received))
+        else:
+            self._outbox.put(pack_executor_frame([READY, os.getpid()]))
+            self._outbox.flush()
+        while (frame := self._next_frame(permitted)) is not None:
             now = self._run(frame)
+            if self._is_first:
+                self._is_first, permitted = False, 0
+                handover.close()
             if now >= self._results_due:
                 self._outbox.flush()
             is_due = frame[9] or frame[11] or now >= self._leftovers.glance_due
@@ -173,9 +180,8 @@ class Runner:
             return False
         return leftovers.is_too_much(disk_bytes)
 
-    def _next_frame(self) -> list[Any] | None:
+    def _next_frame(self, permitted: int) -> list[Any] | None:
         """Return the frame of the task to run next, skipping recalled ones; None when the node hung up."""
-        permitted = 0
         while True:
             while self._frames:
                 frame = self._frames.popleft()
@@ -186,7 +192,7 @@ class Runner:
                 elif frame[4] is not None:  # tasks behind it may name its function without the bytes
                     frame[4] = self._function = TaskInput(frame[4], self._store)
                     self._functions.note(frame[4])
-                if frame[12] and not permitted and self._environment.is_outdated(frame[8]):
+                if frame[12] and not permitted and self._environment.is_outdated(frame[8], frame[12]):
                     self._outbox.flush()
                     return None
                 permitted = permitted or self._permits.take() or self._wait_for_permit()
@@ -207,6 +213,8 @@ class Runner:
             if self._frames:  # a thread has read them while it waited for an answer
                 return True
             data = self._receive()
+            if handover.received is not None:
+                handover.received += data
             self._frames.extend(self._reader.feed(data))
             return bool(data)
         return False
@@ -258,6 +266,8 @@ class Runner:
         self._outbox.flush()
         answer: list[Any] = []
         while not answer and (data := self._channel.recv(RECEIVE_SIZE)):
+            if handover.received is not None:
+                handover.received += data
             for frame in self._reader.feed(data):
                 if frame[0] == question[0]:
                     answer = frame
@@ -352,6 +362,8 @@ class Runner:
             begin_command(self._home)
         if frame[10] != self._threads.cpus and frame[2] != KIND_SCRIPT:  # which asks for no cores
             self._threads.follow(frame[10])
+        if self._is_first:
+            self._offer_handover(frame, inputs)
         if (frame[9] or frame[11]) and self._fence.is_on:
             return self._outputs_within_limits(frame, inputs)
         if frame[2] == KIND_PYTHON:
@@ -359,6 +371,18 @@ class Runner:
                 return run_items(self._python, frame, inputs, OutputWriter(self._store, frame[8]), self._work)
             return self._python.run(frame, inputs, self._work, None)
         return self._outputs_of_other(frame, inputs, None)
+
+    def _offer_handover(self, frame: list[Any], inputs: list[TaskInput]) -> None:
+        """Let a fork of a template take the first task, unless imports count towards limits of its own."""
+        has_limits = frame[9] or frame[11] or frame[10] % 1 or any(frame[UNITS_FIELD : UNITS_FIELD + 1])
+        if frame[2] == KIND_PYTHON and not has_limits and handover.received is not None:
+            if (patches := self._environment.patches()) is not None:
+                packages = self._environment.packages
+                handover.offer = Offer(
+                    frame[1], packages.prefix(), patches, packages.fetch, self._outbox.flush
+                )
+        if POOL_VARIABLE not in os.environ:  # a pool's worker first takes on the settings of its program
+            handover.share_imports(imports_of(frame[4], frame[5], inputs) if handover.offer else [])
 
     def _failure_of(self, error: BaseException, frame: list[Any]) -> Failure:
         if isinstance(error, AttemptFailed):

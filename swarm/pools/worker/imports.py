@@ -6,6 +6,8 @@ import os
 import sys
 from typing import Final, final
 
+from swarm.adapter.workers import shared_lookups
+
 _OF_NODE: Final = frozenset([*sys.stdlib_module_names, "swarm", "sitecustomize", "usercustomize"])
 _LIBRARY: Final = f"{os.path.dirname(os.__file__)}/"
 """It has modules that `sys.stdlib_module_names` omits, such as the settings of this build of Python."""
@@ -18,6 +20,8 @@ class Imports:
     def __init__(self) -> None:
         self._absent, self._loaded, self._count = set[str](), frozenset[str](), 0
         sys.meta_path.append(self)
+        for name in shared_lookups().missing - sys.modules.keys():
+            self.find_spec(name)
 
     def find_spec(self, name: str, _path: object = None, _target: object = None, /) -> None:
         """Note the name of a module that no other finder has."""

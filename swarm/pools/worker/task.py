@@ -91,6 +91,7 @@ class Reply(NamedTuple):
         changes: of the program's globals.
         is_first, is_changed: whether it was its worker's first of the function, and may have changed it.
         locale: of its worker and the programs that it starts.
+        imports: in the first reply of an executor, that argument of :func:`import_ahead`.
     """
 
     results: Sequence[tuple[bytes, ...]] = ()
@@ -109,6 +110,7 @@ class Reply(NamedTuple):
     is_first: bool = False
     is_changed: bool = False
     locale: str = ""
+    imports: Sequence[str] = ()
 
 
 class _Raised(NeedsClient):
@@ -153,6 +155,11 @@ class _Worker:
         process: Any = multiprocessing.current_process()
         process.name, process._identity = f"MeshPoolWorker-{number}", (number,)
 
+    def share_imports(self, variables: dict[str, str], imports: Sequence[str], stays: bool = False) -> None:
+        os.environ.update(variables)
+        self._variables = variables
+        workers.share_imports(imports, functools.partial(match_sum, self._state.minor), stays=stays)
+
     def prepare(
         self, order: Order, layers: Sequence[Any], capture: Capture, transaction: Transaction
     ) -> None:
@@ -183,6 +190,8 @@ class _Worker:
 
     def run(self, order: Order, pieces: list[tuple[Any, ...]], parts: Sequence[bytes]) -> Reply:
         apply_filters(self._state)
+        for path in () if self.task_count else workers.shared_lookups().paths:
+            os.access(path, os.F_OK)  # the client may have what a package has looked for
         if order.budget_s and self._initializers:
             self._initialize()
         first = self._load(pieces[0], parts)
@@ -315,6 +324,19 @@ def _tools() -> tuple[Capture, Transaction, PackageWatch, Leftovers]:
     return Capture(), transaction, PackageWatch(), Leftovers(transaction.root)
 
 
+def _imports_of(layers: Sequence[Any], piece: tuple[Any, ...], parts: Sequence[bytes]) -> list[str]:
+    """Return the `LeadingImports` of a worker's first batch."""
+
+    def of_settings(modules: list[str], *_: object) -> list[str]:
+        return [f"~{one}" for one in modules if not one.endswith(".__main__")]  # as `import_all`
+
+    imports = workers.LeadingImports({(Settings.__module__, Settings.__name__): of_settings})
+    if not any([type(one) is tuple for one in imports.read_layers(map(_content, layers))]):  # an initializer
+        for segments, _ in filter(None, (piece[3], piece[2])):
+            imports.read(b"".join([parts[one] if isinstance(one, int) else one for one in segments]))
+    return imports.entries()
+
+
 def _locale() -> str:
     """Return the locale that is asked for, and the one in effect, which differs if the node lacks that."""
     asked = sorted([one for one in os.environ.items() if one[0].startswith(("LANG", "LC_"))])
@@ -339,6 +361,16 @@ def run_batch(*_arguments: Any) -> object:
     return _Refusal()
 
 
+def import_ahead(state: bytes, variables: dict[str, str], imports: Sequence[str]) -> None:
+    """Be a task that has its node import what workers will, given the arguments of their first batch.
+
+    Workers gain if their `Reply.imports` begin with `imports`. Others are not affected.
+    """
+    if not _workers:
+        workers.retire_executor()
+        _Worker(state, 0).share_imports(variables, imports, stays=True)
+
+
 def run_order(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: bytes, *parts: Any) -> Reply:
     """Be the task of a batch, given its `Order`, its pieces, the `ProcessState`, and layers and pickles.
 
@@ -347,9 +379,13 @@ def run_order(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: byt
     bytes, or a position behind the layers.
     """
     order, (capture, transaction, packages, leftovers), worker = Order(*fields), _tools(), None
+    imports, is_new = list[str](), not _workers
     try:
         worker = _workers.pop(order.pool) if order.pool in _workers else _Worker(state, order.worker_number)
         _workers[order.pool] = worker
+        if is_new:
+            imports = _imports_of(parts[: order.layer_count], pieces[0], parts[order.layer_count :])
+            worker.share_imports(order.variables, imports)
         if len(_workers) > _POOLS_MAX:
             del _workers[next(iter(_workers))]
         if not set(order.discarded).isdisjoint(worker.changed_by):
@@ -390,7 +426,7 @@ def run_order(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: byt
     provenance = (
         _history().end(order.pool, record.footprint, worker.has_initialized) if order.recorded else None
     )
-    return reply._replace(output=output, record=record, provenance=provenance)
+    return reply._replace(output=output, record=record, provenance=provenance, imports=imports)
 
 
 def _unfit(error: BaseException, worker: _Worker | None) -> UnfitNode:

@@ -103,9 +103,16 @@ class ImportHook:
     Args:
         prefix: of the virtual environment.
         is_exempt: returns whether the import of a module that is in progress must do without the client.
+        ask: takes the place of the pipes; given a verb and a text, it returns the reason for a refusal.
     """
 
-    def __init__(self, prefix: str, is_exempt: Callable[[str], bool] = lambda _name: False) -> None:
+    def __init__(
+        self,
+        prefix: str,
+        is_exempt: Callable[[str], bool] = lambda _name: False,
+        ask: Callable[[str, str], str] | None = None,
+    ) -> None:
+        self._ask = ask or self._ask_executor
         self.settings = read_marshalled(prefix, SETTINGS)
         self._prefix, self._site, self._is_exempt = prefix, f"{prefix}/{SITE}", is_exempt
         self._pending: dict[str, list[str]] = dict(self.settings["pending"])
@@ -155,6 +162,14 @@ class ImportHook:
         else:
             return None
         return spec
+
+    def fetch(self, verb: str, text: str) -> bool:
+        """Pass on another hook's request for packages; return whether they are installed now."""
+        name = text.partition(" ")[0]
+        names = {"import": self.settings["pending"].get(name), "distribution": [name]}.get(verb)
+        if not names or name in self.settings["editable"]:
+            return False
+        return not self._ask(verb, text) and all(map(self._has_arrived, names))
 
     def _kept_spec(self, name: str) -> ModuleSpec | None:
         """Return the node's version of a module, if one that only the node has is being imported."""
@@ -224,7 +239,7 @@ class ImportHook:
         watched.__code__ = watched.__code__.replace(co_filename="<swarm importlib._bootstrap>")
         setattr(loader, step, watched)
 
-    def _ask(self, verb: str, text: str) -> str:
+    def _ask_executor(self, verb: str, text: str) -> str:
         """Send a request, and return the reason if it is refused."""
         name, depth = f"{os.getpid()}.{os.urandom(6).hex()}", 0
         line = f"{name} {verb} {text}".encode(errors="replace")[: _LINE_SIZE_MAX - 1] + b"\n"

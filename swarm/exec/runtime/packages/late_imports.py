@@ -55,6 +55,13 @@ def ask_for(topic: str, fields: list[object], label: str) -> bytes:
     return answer
 
 
+def is_for_client(_module: str) -> bool:
+    """Return whether the import in progress is part of loading the way to the client."""
+    frames = [frame for frame, _ in traceback.walk_stack(sys._getframe())]  # noqa: SLF001 - documented
+    loading = [str(one.f_globals.get("__name__")) for one in frames if one.f_code.co_name == "<module>"]
+    return any([one.startswith(_OF_THE_WAY) for one in loading])
+
+
 @final
 class LateImports:
     """Serves one executor from a thread; OSError if its pipe cannot be made.
@@ -129,12 +136,7 @@ class LateImports:
             carried = [*call_namespaces().modules, *[kind.__module__ for kind in call_namespaces().classes]]
             if any([name.partition(".")[0] == module for name in carried]):
                 return True
-        loading = [
-            name for name, frame in zip(names, frames, strict=True) if frame.f_code.co_name == "<module>"
-        ]
-        return threading.current_thread() is self._thread or any(
-            [one.startswith(_OF_THE_WAY) for one in loading]
-        )
+        return threading.current_thread() is self._thread or is_for_client(module)
 
     def _serve(self, descriptor: int) -> None:
         with contextlib.suppress(OSError), os.fdopen(descriptor, "rb") as requests:  # a task may close it

@@ -104,6 +104,14 @@ class TaskPackages:
                 with contextlib.suppress(Exception):  # the hook has warned, and the task may do without
                     importlib.import_module(self._plugins.pop(0))
 
+    def prefix(self) -> str:
+        """Return that of the virtual environment that is active, "" for none."""
+        return "" if self._late is None else sys.prefix
+
+    def fetch(self, verb: str, text: str) -> bool:
+        """Do `ImportHook.fetch`."""
+        return self._late is not None and self._late.hook.fetch(verb, text)
+
     def is_outdated(self, stem: str) -> bool:
         """Return whether a task needs a fresh executor, because this one's imports suit only another job."""
         is_tied = bool(self._why_incomplete) or (self._late is not None and self._late.is_tied)

@@ -296,6 +296,10 @@ class TaskTree:
         finally:
             self._call("reset", False)
 
+    def is_locked(self) -> bool:
+        """Return whether hooks in Python stand in for a tracer that this node cannot have."""
+        return bool(self._why_unwatched)
+
     def is_tracing(self) -> bool:
         """Return whether the system calls of programs are seen."""
         return self._unfiltered is not None and not self._why_unwatched

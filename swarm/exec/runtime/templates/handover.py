@@ -1,0 +1,169 @@
+"""The executor's side: it gives its first task to a fork of a template, unless that would change anything."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import pickle
+import socket
+import sys
+import tempfile
+from collections.abc import Callable, Sequence
+from importlib.machinery import PathFinder
+from pathlib import Path
+from typing import Final, NamedTuple, final
+
+from swarm.exec.runtime.templates.messages import (
+    Fetch,
+    Lookups,
+    Place,
+    Request,
+    Settings,
+    receive,
+    send,
+    socket_pair,
+)
+from swarm.serialization.modules.leading_imports import is_installed_folder, project_folders
+from swarm.workspace.paths import UNOBSERVED
+
+_OF_THE_EXECUTOR: Final = ("TMPDIR", "PYTHONPATH")
+_REQUESTS_MAX: Final = 4
+"""A template may be outdated, and the next one may end at a module that it cannot share."""
+
+
+class Inherited(NamedTuple):
+    """What the fork of a template starts with.
+
+    Attributes:
+        handle: of the task whose permit its predecessor has taken, 0 in any other executor.
+        received: all that the node has sent to that.
+        variables: those that the imports have set, or removed (None).
+    """
+
+    handle: int = 0
+    received: bytes = b""
+    variables: tuple[tuple[str, str | None], ...] = ()
+    lookups: Lookups = Lookups()
+
+
+class Offer(NamedTuple):
+    """A first task that can still begin again.
+
+    Attributes:
+        prefix, setup: see `Settings`.
+        fetch: answers a `Fetch`.
+        flush: sends the node all that the executor has to say.
+    """
+
+    handle: int
+    prefix: str
+    setup: list[Callable[[], object]]
+    fetch: Callable[[str, str], bool]
+    flush: Callable[[], None]
+
+
+@final
+class Handover:
+    """That of this process.
+
+    Attributes:
+        received: gathers what the node sends while a handover is possible, else None.
+        offer: is set by the executor when the task's environment is ready.
+        obstacle: why it has not come about.
+    """
+
+    def __init__(self) -> None:
+        self.inherited = Inherited()
+        self.received: bytearray | None = None
+        self.offer: Offer | None = None
+        self.obstacle = ""
+
+    def open(self, server: socket.socket, place: Place, descriptors: Sequence[int]) -> None:
+        """Allow a handover, given the socket to the fork server and the descriptors of a new executor."""
+        channel, _, _, page, permits = descriptors
+        self._server, self._place, self._of_node = server, place, dict(os.environ)
+        self._descriptors, self.received = [channel, 1, 2, os.dup(page), permits], bytearray()
+
+    def close(self) -> None:
+        """Come before any code of the user runs, where the imports would have begun."""
+        if self.received is not None:
+            self._server.close()
+            os.close(self._descriptors[3])
+        self.received = self.offer = None
+        for name, value in self.inherited.variables:
+            if value is None:
+                os.environ.pop(name, None)
+            else:
+                os.environ[name] = value
+        self.inherited = Inherited(lookups=self.inherited.lookups)
+
+    def share_imports(
+        self, modules: Sequence[str], *setup: Callable[[], object], stays: bool = False
+    ) -> None:
+        """Do `swarm.adapter.workers.share_imports`."""
+        is_needed = not all(map(sys.modules.__contains__, modules))
+        if is_needed and self.offer and (settings := self._settings(self.offer, setup)):
+            with contextlib.suppress(OSError):  # out of descriptors or memory
+                for _ in range(_REQUESTS_MAX):
+                    if self._ask(self.offer, Request(settings, tuple(modules)), stays):
+                        break
+        self.close()
+        for path in self.inherited.lookups.paths:  # for the record of this executor's tracer
+            os.access(path, os.F_OK)
+
+    def _settings(self, offer: Offer, setup: Sequence[Callable[[], object]]) -> Settings | None:
+        changed = [name for name, _ in os.environ.items() - self._of_node.items()]
+        private = sorted([one for one in changed if one in _OF_THE_EXECUTOR or one.startswith("SWARM_")])
+        variables = sorted([one for one in os.environ.items() if one[0] not in private])
+        for home in {self._place.home, os.path.realpath(self._place.home)}:
+            if any([home in value for _, value in variables]):
+                self.obstacle = "a variable names a file of the project"
+                return None
+        path, patches = filter(is_installed_folder, sys.path), pickle.dumps([*offer.setup, *setup])
+        return Settings(
+            tuple(variables), tuple(private), tuple(path), offer.prefix, patches, self._place.is_own
+        )
+
+    def _ask(self, offer: Offer, request: Request, stays: bool) -> bool:
+        """Return False if the template has ended. After a handover, this process is killed instead."""
+        line, theirs = socket_pair()
+        with line:
+            with theirs:
+                send(self._server, request, [theirs.fileno()])
+            while isinstance(answer := receive(line)[0], Fetch):
+                send(line, offer.fetch(*answer))
+            if answer is None:
+                return False
+            self.obstacle = answer if isinstance(answer, str) else _found_here(answer)
+            if self.obstacle or stays:
+                return True
+            offer.flush()
+            with tempfile.TemporaryFile(dir=self._place.home) as file:
+                file.write(self.received or b"")
+                file.seek(0)
+                send(line, (self._place, offer.handle), [*self._descriptors, file.fileno()])
+            receive(line)
+        return False
+
+
+def _found_here(lookups: Lookups) -> str:
+    """Return what the imports would have found in this executor and not in the template, "" for nothing."""
+    modules = (lookups.modules | lookups.preloaded) - {"swarm"}
+    for folder in filter(os.path.lexists, project_folders()):
+        is_listed = Path(folder).is_dir()  # else it is an archive
+        names = os.listdir(folder + UNOBSERVED) if is_listed else modules  # noqa: PTH208 - it drops dots
+        for module in modules.intersection([one.partition(".")[0] for one in names]):
+            spec = PathFinder.find_spec(module, [folder])
+            if spec and (spec.origin or module in lookups.missing):
+                return f"the project has a module {module}"
+        for name in [one for one in names if one.endswith((".dist-info", ".egg-info"))]:
+            if any([_letters(name).startswith(_letters(one)) for one in lookups.distributions]):
+                return f"the project has {name}"
+    return next((f"{one} exists" for one in lookups.paths if os.path.lexists(one)), "")
+
+
+def _letters(name: str) -> str:
+    return "".join(filter(str.isalnum, name.lower()))
+
+
+handover: Final = Handover()
