@@ -242,7 +242,13 @@ class Check:
             if one.is_file
             and f"{_stem(name)}-".startswith(starts)
             and (name not in present or began - TICK_S <= changed_at(self._root / name) <= ended)
+            and not self._is_stream(name)
         }
+
+    def _is_stream(self, name: str) -> bool:
+        with contextlib.suppress(OSError):
+            return any([(self._root / name).stat().st_ino in one.streams for one in self._samples])
+        return False
 
     def _latest(self, name: str) -> bytes:
         is_gone = name in self._kept and not (self._root / name).exists()

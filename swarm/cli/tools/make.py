@@ -13,7 +13,7 @@ import tempfile
 import threading
 import time
 from pathlib import Path
-from typing import Any, Final, final
+from typing import TYPE_CHECKING, Any, Final, final
 
 import click
 
@@ -24,11 +24,15 @@ from swarm.pools import summary
 from swarm.pools.commands.shim import MAKE_OPTION, guarding, install, variables_of
 from swarm.pools.options import options, usable_cores
 
+if TYPE_CHECKING:
+    from swarm.pools.commands.pool import CommandPool
+
 _JOBS: Final = 256
 """For a bare -j: more than the slots of a household, and few enough shells to keep waiting."""
 _OPTION: Final = re.compile(r"(-[bBdeikLmnpqrRsStvw]*([CEfIjoW])|--(jobs|directory)(?:=|$))(.*)", re.DOTALL)
 _OF_PYTHON: Final = ("remote", "unchecked", "paths", "variables", "timeline")
 _IDLE_CORES: Final = 0.05
+_POLL_S: Final = 0.05
 _FORWARD_S: Final = 0.5
 """A signal for the whole group has reached the driver too, and a second one would cut its clean-up short."""
 _FILES_MAX: Final = 10_240
@@ -73,6 +77,8 @@ def make_command(
         command, root = _driver(list(words), programs), Path.cwd()
     else:
         command, root = _make(list(words), environment)
+    if Path("/dev/fd/7").exists():
+        summary.say("running on this computer only: the file descriptor 7 is in use; add 7>&- to close it")
     if root != Path.cwd():
         settings["paths"] = [str(Path(one).absolute()).removeprefix(f"{root}/") for one in settings["paths"]]
     vars(options).update(settings, root=str(root), environ=environment, built_since=time.time())
@@ -176,20 +182,8 @@ def _run(command: list[str], programs: list[str], folder: Path) -> int:
         resource.setrlimit(resource.RLIMIT_NOFILE, (max(soft, min(_FILES_MAX, hard)), hard))
     os.chdir(options.root)
     pool = CommandPool(folder, driver.pid, not programs, _Load(driver.pid).is_idle)
-
-    def interrupt(number: int) -> None:
-        pool.interrupt(number)
-        time.sleep(_FORWARD_S)
-        if number not in (signal.SIGINT, signal.SIGQUIT) or not _is_in_foreground():
-            driver.send_signal(number)
-
-    for number in (signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGHUP):
-        if signal.getsignal(number) != signal.SIG_IGN:
-            signal.signal(
-                number, lambda one, _: threading.Thread(target=interrupt, args=[one], daemon=True).start()
-            )
     with guarding(folder, driver.pid):
-        code = driver.wait()
+        code = _wait(driver, pool)
     pool.close()
     seconds, account = time.monotonic() - began, summary.account
     # Commands that only wait would have run side by side without swarm.
@@ -203,6 +197,25 @@ def _run(command: list[str], programs: list[str], folder: Path) -> int:
             f"all on this computer: {command[0]} started no {' or '.join(programs)} that a node could run"
         )
     return code
+
+
+def _wait(driver: subprocess.Popen[bytes], pool: CommandPool) -> int:
+    """Serve a driver and pass signals on; return its exit code, or minus the signal that has ended it."""
+    received: list[int] = []
+    for one in (signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(one) != signal.SIG_IGN:
+            signal.signal(one, lambda number, _: received.append(number))
+    pool.start()
+    (waiter := threading.Thread(target=driver.wait, daemon=True)).start()
+    number = 0
+    while waiter.is_alive() or received:
+        waiter.join(_POLL_S)
+        if received:
+            pool.interrupt(number := received.pop())
+            waiter.join(_FORWARD_S)
+            if number not in (signal.SIGINT, signal.SIGQUIT) or not _is_in_foreground():
+                driver.send_signal(number)
+    return driver.returncode and (-number or driver.returncode)
 
 
 def _is_in_foreground() -> bool:

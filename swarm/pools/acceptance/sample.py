@@ -58,6 +58,7 @@ class Sample:
         statuses: the name and the exit status of each program that they have started themselves.
         words: of the commands.
         files: `MADE`, `WRITTEN` or `REMOVED`, by absolute path.
+        streams: the inodes of the files to which its own output goes.
         began_at, ended_at: by `time.time`.
     """
 
@@ -67,6 +68,7 @@ class Sample:
         self.statuses: list[tuple[str, int]] = []
         self.words: set[str] = set()
         self.files: dict[str, int] = {}
+        self.streams: list[int] = []
         self.began_at = self.ended_at = time.time()
 
 

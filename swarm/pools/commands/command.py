@@ -168,6 +168,7 @@ def run_as_check(path: str) -> None:
     os.set_inheritable(7, False)
     with open(f"{path}.down", "rb", 0) as down, open(7, "wb") as up:
         with sampling(is_first=False) as sample:
+            sample.streams = [os.fstat(number).st_ino for number in (1, 2)]
             process = subprocess.Popen(words, env=variables, stdout=subprocess.PIPE, close_fds=False)
             signal.signal(signal.SIGINT, signal.SIG_IGN)  # the terminal sends it to both
             for number in (signal.SIGTERM, signal.SIGHUP):

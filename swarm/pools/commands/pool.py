@@ -13,6 +13,7 @@ import re
 import sys
 import threading
 import time
+import zlib
 from collections import deque
 from collections.abc import Callable
 from functools import partial
@@ -22,7 +23,7 @@ from typing import Any, Final, final
 from swarm.pools import summary
 from swarm.pools.calls import IS_CHECK, MAP
 from swarm.pools.commands.command import Command, Outcome, run_as_check, run_on_node
-from swarm.pools.commands.shim import SHELLS, Shim
+from swarm.pools.commands.shim import SHELLS, Shim, uninstall
 from swarm.pools.dispatcher import Dispatcher
 from swarm.pools.options import options, usable_cores
 from swarm.pools.work import Done, Work
@@ -38,7 +39,11 @@ _BRIEF: Final = re.compile(
     r"|touch|true"
 )
 """Sending their files would take longer than running them."""
-_COMPILER: Final = re.compile(r"(.*-)?(g?cc|[cg]\+\+|clang(\+\+)?)(-[\d.]+)?")
+_COMPILER: Final = re.compile(r"\b(g?cc|[cg]\+\+|clang(\+\+)?)(-[\d.]+)?( -[\w-]+)* -c")
+_CODE: Final = re.compile(r"(?!.*\.\w+['\"]?$).*[(){}$|;\\\[^*]", re.DOTALL)
+"""An argument that is no file, but a program of awk, jq or the like."""
+_THREADS_MAX: Final = 384
+"""With two descriptors each, their numbers still suit `select`. Further shims wait unread."""
 _TICK_S: Final = 1.0
 _STALL_S: Final = 10.0
 """Enough for nodes to start. Commands that are idle for longer may be waiting for one in the queue."""
@@ -46,22 +51,32 @@ _WIDENING: Final = 4
 
 
 def group_of(words: list[str]) -> str:
-    """Return the programs, scripts and options of a command, "" if it is brief or a recursive make.
+    """Return the name that a command shares with others of its rule, "" if it is brief or a recursive make.
 
-    A group is to the dispatcher what a function is: it has its own costs, checks and obstacles.
+    A group is to the dispatcher what a function is: it has its own costs, checks and obstacles. Its name is a
+    digest of the inline code and variables, a colon, and the programs with their scripts and options.
     """
     is_line = any([os.path.basename(one) in SHELLS for one in words[:2]])
     at = next((at for at, one in enumerate(words[:-1]) if re.fullmatch(r"-[a-z]*c[a-z]*", one)), 0)
     if is_line and at:
         line = next((one for one in words[at:] if one[:1] != "-" and one != "pipefail"), "")
+        words = [*_QUOTED.findall(line), *re.findall(r"\$\{?\w+", line)]
     else:
         line = " ".join([one for one in words if re.fullmatch(r"[\w./=+-]+", one)])
     if re.search(r"(?<![\w.-])g?make(?![\w./-])", line):
         return ""
+    paths = " ".join([one for one in re.findall(r"[\w./-]+", line) if "." in one or "/" in one])
+    code = set(
+        re.findall(
+            r"[A-Za-z]+|[^\w\s./-]", " ".join([one for one in words if one[0:1] != "\\" and _CODE.match(one)])
+        )
+    )
+    digest = zlib.crc32(ascii(sorted(code - set(re.findall(r"[A-Za-z]+", paths)))).encode())
     line = _QUOTED.sub(lambda one: one[0][1:-1] if _MAY_BE_PROGRAM.fullmatch(one[0]) else "", line)
     steps = [one for one in _STEP.findall(line) if not _BRIEF.fullmatch(one[0])]
     names = [[name, *re.findall(r"(?<= )(?:-[A-Za-z]|--[a-z-]+)", rest)] for name, rest in steps]
-    return ", ".join(dict.fromkeys([" ".join(dict.fromkeys(one)) for one in names]))
+    shown = ", ".join(dict.fromkeys([" ".join(dict.fromkeys(one)) for one in names]))
+    return shown and f"{digest}:{shown}"
 
 
 @final
@@ -79,6 +94,7 @@ class CommandPool:
         self._folder, self._driver, self._is_make, self._is_idle = folder, driver, is_make, is_idle
         self._cores = self._slots = usable_cores()
         self._lock = threading.RLock()
+        self._threads, self._offered = threading.Semaphore(_THREADS_MAX), set[int]()
         self._waiting: set[Shim] = set()
         self._ready: deque[tuple[Shim, bool, Done]] = deque()
         self._running: dict[Shim, tuple[float, bool, Done]] = {}
@@ -87,6 +103,9 @@ class CommandPool:
         self._is_refilled = self._has_source = False
         self._dispatcher = Dispatcher(None, options.placement(), self._cores, 0, 0)
         self._dispatcher.on_tick = self._tick
+
+    def start(self) -> None:
+        """Begin to answer the shims."""
         threading.Thread(target=self._accept, name="swarm shims", daemon=True).start()
 
     def interrupt(self, number: int) -> None:
@@ -94,18 +113,25 @@ class CommandPool:
         self._dispatcher.stop()
         with self._lock:
             for shim in self._waiting:
-                shim.send_signal(number)
+                with contextlib.suppress(OSError):
+                    os.kill(shim.pid, number)
                 shim.answer(f"exit {128 + number}")
             self._waiting.clear()
 
     def close(self) -> None:
         """End, and let the commands run that the driver has left behind."""
+        uninstall(self._folder)
         for shim in list(self._running):
             self._end(shim)
         self._dispatcher.stop()
         with self._lock:
             while self._waiting:
                 self._waiting.pop().release()
+        deadline = time.monotonic() + _STALL_S  # a shim that was killed may never be reaped
+        while time.monotonic() < deadline and any(
+            map(_exists, {int(one.stem) for one in self._folder.glob("*.up")} - self._offered)
+        ):
+            time.sleep(0.01)
 
     def _accept(self) -> None:
         with (
@@ -113,12 +139,14 @@ class CommandPool:
             open(os.open(self._folder / "requests", os.O_RDWR)) as lines,
         ):
             for line in lines:
+                self._threads.acquire()
                 threading.Thread(target=self._serve, args=(int(line),), name="shim", daemon=True).start()
 
     def _serve(self, pid: int) -> None:
         with contextlib.suppress(OSError), contextlib.closing(Shim(self._folder, pid, self._is_make)) as shim:
             try:
                 self._offer(shim)
+                self._offered.add(pid)
                 with contextlib.suppress(EOFError, pickle.UnpicklingError):
                     self._end(shim, pickle.load(shim.up) if shim.up.peek(1)[:1] == pickle.PROTO else None)
                 shim.answer("")
@@ -127,6 +155,8 @@ class CommandPool:
                 with self._lock:
                     self._waiting.discard(shim)
                 self._end(shim)
+        self._offered.discard(pid)
+        self._threads.release()
 
     def _offer(self, shim: Shim) -> None:
         dispatcher, group = self._dispatcher, group_of(shim.words)
@@ -137,20 +167,19 @@ class CommandPool:
                 return
             self._waiting.add(shim)
             self._is_refilled, self._unreplaced_count = bool(dispatcher.scheduler.done_count), 0
-        if _COMPILER.fullmatch(group.partition(" ")[0]) and " -c" in group:
+        if _COMPILER.search(group):
             summary.say("nodes with another compiler cannot help here; for C and C++, see `swarm cc --help`")
-        name = f"command:{group}"
         # make gives its input to one recipe at a time, which is not worth an obstacle for the whole group.
         if has_input and self._is_make and sys.platform == "linux":
-            name = f"input:{group}"
-            dispatcher.apply(dispatcher.scheduler.keep_local, name)
+            group = f"input {group}"
+            dispatcher.apply(dispatcher.scheduler.keep_local, group)
         folder = os.path.relpath(os.path.realpath(shim.folder), dispatcher.folder)
         command = Command(shim.words, folder, shim.variables, shim.umask, has_input)
         work = Work(
             MAP, run_on_node, [command], partial(self._deliver, shim), partial(self._run_locally, shim)
         )
         work.claim = partial(self._waiting.__contains__, shim)
-        dispatcher.add(name, [work])
+        dispatcher.add(group, [work])
 
     def _run_locally(self, shim: Shim, arguments: tuple[Any, ...], done: Done) -> None:
         self._ready.append((shim, bool(arguments[-1] & IS_CHECK), done))
@@ -203,7 +232,7 @@ class CommandPool:
         if now < self._ticked_at + _TICK_S:
             return
         self._ticked_at, backlog, slots = now, scheduler.backlog, self._slots
-        for shim in [one for one in list(self._running) if not one.send_signal(0)]:
+        for shim in [one for one in list(self._running) if not _exists(one.pid)]:
             self._end(shim)  # a child that it has left keeps its pipe open
         # The driver would have started them all, so commands that sleep or download get further slots.
         is_alone = summary.NO_MESH in summary.reasons or (backlog.nodes and not backlog.batches)
@@ -216,6 +245,13 @@ class CommandPool:
             self._slots, summary.account.is_estimated = slots, False
             dispatcher.apply(scheduler.on_workers_replaced, slots - self._cores)
             self._start_ready()
+
+
+def _exists(pid: int) -> bool:
+    with contextlib.suppress(OSError):
+        os.kill(pid, 0)
+        return True
+    return False
 
 
 def _check_words(shim: Shim) -> list[str] | None:

@@ -27,8 +27,8 @@ from typing import Final, final
 MAKE_OPTION: Final = "--eval=GNUMAKEFLAGS=$(SWARM_HOOK)"
 """make expands that variable after the last Makefile, when `SHELL` and `.SHELLFLAGS` are settled."""
 SHELLS: Final = ("sh", "bash", "dash", "ash")
-_SCRIPT: Final = r"""{ set +aefuvxC; } 2>/dev/null
-swarm_at=%(folder)s/$$ swarm_line= swarm_newline='
+_SCRIPT: Final = r"""{ set +vx; } 2>/dev/null
+swarm_at=%(folder)s/$$ swarm_line= swarm_exec=exec swarm_newline='
 '
 if [ ! -e /dev/fd/7 ] && %(mkfifo)s -m 600 "$swarm_at.up" "$swarm_at.down" 2>/dev/null; then
     echo $$ >>%(folder)s/requests
@@ -43,7 +43,7 @@ if [ ! -e /dev/fd/7 ] && %(mkfifo)s -m 600 "$swarm_at.up" "$swarm_at.down" 2>/de
 fi 8<&0 9>&1
 eval "$swarm_line"
 %(leave)s
-exec "$@"
+eval "$swarm_exec" '"$@"'
 """
 _SIMPLE_LINE: Final = re.compile(r"""(?:[^#;"*?\[\]&|<>(){}$`^~!'\\\n]|'[^']*'|\\.)++""", re.DOTALL)
 _BUILT_IN: Final = re.compile(
@@ -67,9 +67,9 @@ def install(folder: Path, programs: list[str], variables: dict[str, str]) -> dic
     if not programs:
         # Recipes may write `$(SHELL)` into files, so the flags change instead: `sh shim sh -c LINE`.
         (folder / "shim").write_text(_SCRIPT % fields)
-        prefix = (
-            f"$$(if $$(filter {' '.join(SHELLS)},$$(notdir $$(lastword $$(SHELL)))),{folder}/shim $$(SHELL) )"
-        )
+        name = "$$(firstword $$(filter -%c,$$(SHELL)) $$(filter-out env,$$(notdir $$(SHELL))))"
+        can_read = f"$$(and $$(filter {' '.join(SHELLS)},{name}),$$(realpath {folder}/shim))"
+        prefix = f"$$(if {can_read},{folder}/shim $$(SHELL) )"
         hook = f"$(eval override .SHELLFLAGS = {prefix}$(value .SHELLFLAGS))"
         return {"SWARM_HOOK": f"$(if $(findstring {folder},$(value .SHELLFLAGS)),,{hook})"}
     (shims := folder / "bin").mkdir()
@@ -81,6 +81,12 @@ def install(folder: Path, programs: list[str], variables: dict[str, str]) -> dic
         (shims / name).chmod(0o700)
     shells = next(({"PARALLEL_SHELL": str(shims / one)} for one in programs if one in SHELLS), {})
     return shells | {"PATH": f"{shims}:{variables.get('PATH', os.defpath)}"}
+
+
+def uninstall(folder: Path) -> None:
+    """Let what a driver has left running start its further commands directly."""
+    shutil.rmtree(folder / "bin", ignore_errors=True)
+    (folder / "shim").unlink(missing_ok=True)
 
 
 @contextlib.contextmanager
@@ -127,7 +133,12 @@ class Shim:
             fields = os.fsdecode(data := data + more).split("\0")
         self.umask, self.folder, self._parent, end = int(umask, 8), fields[0], fields[1], 3 + int(fields[2])
         self.words, self.variables = fields[3:end], variables_of(pid) or _parsed(fields[end:])
-        self._run = 'exec "$@"'
+        # bash exports its present options, which are the shim's.
+        given = [
+            f"{name}={self.variables[name]}" for name in ("SHELLOPTS", "BASHOPTS") if name in self.variables
+        ]
+        self._exec = " ".join(["exec", *["/usr/bin/env"] * bool(given), *map(_quoted, given)])
+        self._run = f'{self._exec} "$@"'
         # What a command starts in turn runs in its slot.
         if is_recipe:
             self.variables["SWARM_HOOK"], self._unhook = "", "SWARM_HOOK="
@@ -171,20 +182,15 @@ class Shim:
             return stat.S_ISFIFO(own.st_mode) and not os.path.samestat(own, others)
         return False
 
-    def send_signal(self, number: int) -> bool:
-        """Signal its process; return whether that exists."""
-        with contextlib.suppress(OSError):
-            os.kill(self.pid, number)
-            return True
-        return False
-
     def run(self, words: list[str] | None = None) -> None:
         """Let it become its command, or another one."""
         self.answer(f"{self._unhook}; " + (f"exec {' '.join(map(_quoted, words))}" if words else self._run))
 
     def release(self) -> None:
         """Let it become its command, which has no slot and may offer commands itself."""
-        self.answer(f"exec 7>&-; {self._run * self._is_recipe}")
+        self.answer(
+            f"exec 7>&-; {self._run}" if self._is_recipe else f"exec 7>&-; swarm_exec={_quoted(self._exec)}"
+        )
 
     def finish(self, output: bytes, errors: bytes, code: int = 0) -> None:
         """Let it print something and exit, in place of its command."""

@@ -60,7 +60,7 @@ class Project:
 
     def run(self, line):
         with self.started(line) as process:
-            output, errors = process.communicate(timeout=40)
+            output, errors = process.communicate(timeout=150)
         assert "Traceback" not in errors, errors
         paths = [one for one in self.folder.rglob("*") if one.is_file()]
         files = {one: (one.read_bytes(), one.stat().st_mode) for one in paths}
@@ -91,8 +91,8 @@ def away(errors):
 
 def test_stages_pass_ignored_files_and_leave_nothing_to_do(project):
     makefile = """
-        SHELL = /usr/bin/env bash
-        .SHELLFLAGS = -eu -o pipefail -c
+        SHELL = /usr/bin/env bash -o pipefail
+        .SHELLFLAGS = -eu -c
         .SECONDARY:
         export PATH := $(CURDIR)/bin:$(PATH)
         unexport DROPPED
@@ -163,7 +163,8 @@ def test_local_recipes_start_as_under_make(project, arguments):
             printenv odd.name
             : nothing
             A=1 printenv A
-            echo "$$0 $$# $(shell seq 2) $(MAKEFILE_LIST) $$LC_CTYPE"; grep SigIgn /proc/self/status
+            echo "$$0 $$# $(shell seq 2) $(MAKEFILE_LIST) $$LC_CTYPE"
+            grep SigIgn /proc/self/status | tail -c 8
             sleep 600 >/dev/null 2>&1 &
         input: ; sort -r
         python: private SHELL = {sys.executable}
@@ -184,8 +185,8 @@ def test_recipes_that_wait_for_each_other_all_start_without_a_mesh(project):
 @pytest.mark.parametrize(
     ("program", "line"),
     [
-        ("sort", "ls data/* | {} xargs -P6 -I@ sh -c 'sort @; cat @ | sort | sort -r'"),
-        ("bash", "f() {{ sort $1 | tee $1.a; }}; export -f f; {} parallel --will-cite -j6 f ::: data/*"),
+        ("sort", "ls data/* | {} xargs -P6 -I@ sh -c 'sort @ > @.a; cat @ | sort | sort -r'"),
+        ("bash", "f() {{ sort $1 | tee $1.a; }}; export -f f; {} parallel --will-cite -j6 f ::: data/*; :"),
     ],
 )
 def test_other_drivers_offer_a_named_program(project, program, line):
@@ -193,6 +194,21 @@ def test_other_drivers_offer_a_named_program(project, program, line):
         pytest.skip("needs GNU parallel")
     errors = project.compare("", line, f"--remote --program {program}")
     assert "1 node did" in errors, errors
+
+
+@pytest.mark.parametrize(("line", "options"), [("{} -j", ""), ("{} make", "--program bash")])
+def test_exported_options_of_bash_still_stop_a_recipe(project, line, options):
+    makefile = "SHELL = bash\nexport SHELLOPTS = errexit:pipefail:nounset\nall: ; expr 0 | cat; touch wrong"
+    project.compare(makefile, line, options, code=2)
+
+
+def test_commands_that_a_driver_leaves_waiting_still_run(project):
+    script = (
+        "for n in 0 1 2 3 4 5; do sort data/$n & done; until [ $(ls $TMPDIR/*/*.up | wc -l) = 6 ]; do :; done"
+    )
+    project.write("", **{"bin/sort": "#!/bin/sh\nuntil [ -e go ]; do sleep 0.1; done; echo $1"})
+    line = f"TMPDIR=$PWD PATH=bin:$PATH {SWARM} --program sort sh -c '{script}'; touch go"
+    assert project.run(line)[0][1] == [f"data/{n}" for n in range(6)]
 
 
 def test_a_command_that_reads_its_input_gets_it(project):
@@ -256,4 +272,12 @@ def test_only_a_bare_j_gets_a_count(given, passed, jobs):
     ],
 )
 def test_commands_are_grouped_without_their_files(line, group):
-    assert group_of(["bash", "-eu", "-o", "pipefail", "-c", line]) == group
+    assert group_of(["bash", "-eu", "-o", "pipefail", "-c", line]).partition(":")[2] == group
+
+
+def test_each_inline_program_is_checked_for_itself():
+    lines = [
+        f"awk '{{print {code}, \"{name}\"}}' in/{name}" for code in ("NR", "NF") for name in ("ann", "bob")
+    ]
+    groups = [group_of(["sh", "-c", line]) for line in lines]
+    assert groups[0] == groups[1] != groups[2] == groups[3]
