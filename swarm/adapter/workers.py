@@ -15,6 +15,7 @@ from swarm.exec.runtime.templates.messages import Lookups
 from swarm.exec.runtime.this_task import is_last
 from swarm.exec.runtime.workspace.windows_defaults import use_windows_text, windows_encoding
 from swarm.serialization.modules.leading_imports import LeadingImports
+from swarm.serialization.modules.local_modules import later_modules
 from swarm.serialization.program_image import Image, ImageWriter, Name, Pickled, dump_named, own_modules
 from swarm.workspace.observations import Observations, unobserved
 
@@ -31,6 +32,7 @@ __all__ = [
     "dump_named",
     "enter_image",
     "files_open_to_write",
+    "later_modules",
     "own_modules",
     "path_with_own_python",
     "paths_for_client",

@@ -15,6 +15,7 @@ from __future__ import annotations
 import importlib
 import os
 import sys
+import time
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
@@ -33,6 +34,7 @@ from swarm.exec.ipc.submitter import enter_submitter
 from swarm.exec.ipc.time_zones import enter_zone
 from swarm.exec.ipc.variables import POOL_VARIABLE
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
+from swarm.exec.isolation.usage import cpu_seconds
 from swarm.exec.runtime import listing_order, programs
 from swarm.exec.runtime.checkpointing import frames
 from swarm.exec.runtime.client_requests import ticket
@@ -56,6 +58,8 @@ if TYPE_CHECKING:
 __all__ = ["ExecutorEnvironment", "collect_wheels"]  # clients of all releases name the latter here
 
 _LIBRARY: Final = str(Path(os.__file__).parent)
+_REPEATED_MAX_S: Final = 1.0
+"""The fork of a template makes the working directory again, which must take less CPU than imports do."""
 
 
 class ExecutorEnvironment:
@@ -83,7 +87,7 @@ class ExecutorEnvironment:
         self._made = MadeFolders(store.parent / ENVIRONMENTS)
         self._entered = b""
         self.packages: Final = TaskPackages(home, self._made, store, fetch)
-        self._input_count = 0
+        self._input_count, self._unpacking_s = 0, 0.0
         self._last: tuple[bytes, str, list[object]] = (b"", "", [])  # environment, job and its inputs
 
     def enter(self, packed: bytes, inputs: list[TaskInput]) -> list[TaskInput]:
@@ -126,8 +130,10 @@ class ExecutorEnvironment:
         return count
 
     def patches(self) -> list[Callable[[], object]] | None:
-        """Return what patches another Python as this one was patched, None if nothing can."""
+        """Return what patches another Python as this one was patched, None if none is to take over."""
         tree = self.tree
+        if self._unpacking_s + (cpu_seconds([tree.watcher]) if tree else 0.0) > _REPEATED_MAX_S:
+            return None
         if os.environ.get(PLUGINS_VARIABLE) or (tree and (tree.header.is_of_windows or tree.is_locked())):
             return None
         return [partial(listing_order.install, "")] if tree else []
@@ -196,9 +202,10 @@ class ExecutorEnvironment:
         remaining = iter(archives)
         importable: list[Path] = []
         if description.working_dir:
-            working = self._home / "working_dir"
+            working, began_s = self._home / "working_dir", time.thread_time()
             with next(remaining).open() as archive:
                 unpack_files(archive, working)
+            self._unpacking_s = time.thread_time() - began_s
             importable.append(working)
         for digest in description.modules:
             with next(remaining).open() as archive:

@@ -83,11 +83,6 @@ def note_imported(modules: Iterable[str]) -> None:
     _of_tasks.update(modules)
 
 
-def preloaded() -> frozenset[str]:
-    """Return the packages of which tasks may bring another version."""
-    return frozenset(_packages)
-
-
 def unload_shadowed(folders: Sequence[Path], names: Iterable[str] = ()) -> None:
     """Forget the preloaded packages in these folders or of these names, so that tasks import their own."""
     if _packages:
@@ -96,5 +91,7 @@ def unload_shadowed(folders: Sequence[Path], names: Iterable[str] = ()) -> None:
             if (found := PathFinder.find_spec(name, places)) and found.origin:  # a plain folder hides nothing
                 shadowed.add(name)
         shadowed -= _of_tasks
-        for name in [name for name in list(sys.modules) if name.partition(".")[0] in shadowed]:
+        for name in (
+            [name for name in list(sys.modules) if name.partition(".")[0] in shadowed] if shadowed else ()
+        ):
             del sys.modules[name]

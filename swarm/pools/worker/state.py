@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 from types import FunctionType, ModuleType
 from typing import Any, Final, final
 
-from swarm.adapter.workers import shared_lookups
+from swarm.adapter.workers import later_modules, shared_lookups
 from swarm.pools.calls import NeedsRerun
 from swarm.pools.sharing import digest_of
 
@@ -62,7 +62,7 @@ class PackageWatch:
 
     def __init__(self) -> None:
         self._others = {thread.ident for thread in threading.enumerate()} - {threading.get_ident()}
-        self._ours = sys.modules.keys() - shared_lookups().modules
+        self._ours = shared_lookups().preloaded.union(later_modules())
         self._unchecked, self._lacked = set[str](), set[str]()
         sys.addaudithook(self._on_event)
 

@@ -280,7 +280,8 @@ class _Worker:
     def _modules(self) -> list[Any]:
         if self._own_modules[0] != len(sys.modules):
             files = [
-                (one, getattr(one, "__dict__", {}).get("__file__")) for one in list(sys.modules.values())
+                (one, getattr(one, "__dict__", {}).get("__file__"))
+                for one in workers.later_modules().values()
             ]
             self._own_modules = (
                 len(sys.modules),

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import itertools
 import os
 import site
 import sys
@@ -32,12 +33,35 @@ _EVERYWHERE: Final = ("cloudpickle", "msgpack")
 _PACKAGE_FOLDERS: Final = frozenset(["site-packages", "dist-packages"])
 
 
+_mark: Final = [""]
+
+
+def set_aside_loaded() -> None:
+    """Have :func:`later_modules` leave out all modules that are loaded now; none may be the project's.
+
+    A fork that looks at a module copies its pages, which is 7 MB for those of scikit-learn.
+    """
+    LOCAL_MODULES.names()
+    _mark[0], sys.modules[__name__] = __name__, sys.modules.pop(__name__)
+    LOCAL_MODULES.look()
+
+
+def later_modules() -> dict[str, ModuleType]:
+    """Return a copy of `sys.modules`, without those that were set aside."""
+    if _mark[0]:
+        with contextlib.suppress(RuntimeError, KeyError):  # another thread is importing
+            names = list(itertools.takewhile(_mark[0].__ne__, reversed(sys.modules)))
+            return {name: sys.modules[name] for name in [_mark[0], *reversed(names)]}
+    return sys.modules.copy()  # listing its items may collect garbage, and so switch threads
+
+
 @final
 class LocalModules:
     """The modules of this process that are not installed; each is looked at once."""
 
     def __init__(self) -> None:
         self._looked_at: set[str] = set()
+        self._count = 0
         self._local = {"__main__", "__mp_main__"}  # the script, also in a spawned process
         self._names: list[bytes] = [b"__main__", *_MOVED]
         self._folders: tuple[str, ...] = ()
@@ -47,10 +71,14 @@ class LocalModules:
 
     def names(self) -> list[bytes]:
         """Return how they are called in pickles, after looking at the modules that are new."""
-        if len(sys.modules) != len(self._looked_at) or _newest_module() not in self._looked_at:
-            with self._lock:
-                self._look()
+        if len(sys.modules) != self._count or _newest_module() not in self._looked_at:
+            self.look()
         return self._names
+
+    def look(self) -> None:
+        """Look at the modules that are new."""
+        with self._lock:
+            self._look()
 
     def take_as_installed(self, folder: Path) -> None:
         """Count modules of a folder that are loaded from now on as installed."""
@@ -71,7 +99,7 @@ class LocalModules:
         folders = self._folders = self._folders or _installed_folders()
         names = self._names[:]
         resolved: dict[str, str] = {}
-        modules = sys.modules.copy()  # listing its items may collect garbage, and so switch threads
+        count, modules = len(sys.modules), later_modules()
         for name, module in modules.items():
             if name in self._looked_at:
                 continue
@@ -82,7 +110,7 @@ class LocalModules:
             elif name == STORES_MODULE:
                 names.append(name.encode())
         self._names = names
-        self._looked_at = set(modules)  # last, since `names` reads it without the lock
+        self._looked_at, self._count = set(modules), count  # last, since `names` reads them without the lock
 
 
 LOCAL_MODULES: Final = LocalModules()

@@ -25,6 +25,7 @@ from swarm.exec.worker.function_table import RecentFunctions
 from swarm.serialization import sent_modules
 from swarm.serialization.caching.fingerprint import is_importable, is_outside_script, script_fingerprint
 from swarm.serialization.caching.witness import witness_of
+from swarm.serialization.modules.local_modules import later_modules
 from swarm.serialization.namespaces import Namespaces, put_back
 from swarm.serialization.serialize import load_function_and_levels, split_folder
 from swarm.serialization.shared_parts import WithParts
@@ -187,9 +188,9 @@ def _take_modules(folders: list[Path]) -> dict[str, ModuleType]:
         return {}
     prefixes = tuple([f"{folder}/" for folder in folders])
     packages: dict[str, bool] = {}
-    for name, module in sys.modules.copy().items():
+    for name, module in later_modules().items():
         file = getattr(module, "__dict__", {}).get("__file__")  # an attribute would wake lazy modules
         if isinstance(file, str) and file.startswith(prefixes):
             top = name.partition(".")[0]
             packages[top] = packages.get(top, True) and file.endswith((".py", ".pyc"))
-    return {name: sys.modules.pop(name) for name in list(sys.modules) if packages.get(name.partition(".")[0])}
+    return {name: sys.modules.pop(name) for name in later_modules() if packages.get(name.partition(".")[0])}

@@ -27,8 +27,9 @@ from swarm.serialization.modules.leading_imports import is_installed_folder, pro
 from swarm.workspace.paths import UNOBSERVED
 
 _OF_THE_EXECUTOR: Final = ("TMPDIR", "PYTHONPATH")
-_REQUESTS_MAX: Final = 4
-"""A template may be outdated, and the next one may end at a module that it cannot share."""
+_REQUESTS_MAX: Final = 6
+"""A template may be outdated, and the next one may end at a module that it cannot share. Either may
+get the request again while it is ending."""
 
 
 class Inherited(NamedTuple):
@@ -148,7 +149,7 @@ class Handover:
 
 def _found_here(lookups: Lookups) -> str:
     """Return what the imports would have found in this executor and not in the template, "" for nothing."""
-    modules = (lookups.modules | lookups.preloaded) - {"swarm"}
+    modules = (lookups.modules | lookups.preloaded) - {"swarm", "__main__", "sitecustomize", "usercustomize"}
     for folder in filter(os.path.lexists, project_folders()):
         is_listed = Path(folder).is_dir()  # else it is an archive
         names = os.listdir(folder + UNOBSERVED) if is_listed else modules  # noqa: PTH208 - it drops dots

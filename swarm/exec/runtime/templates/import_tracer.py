@@ -1,7 +1,8 @@
 """Follows the system calls of a template while it imports, and kills it before one that is not allowed.
 
 Imports may read the installation, write bytecode, and look for files that do not exist. The tracer stops at
-every call, since the template's forks could not get rid of a seccomp filter. Source: ptrace(2).
+every call, since the template's forks could not get rid of a seccomp filter. Nine in ten calls only find and
+read installed modules, and for those the template has it pause. Source: ptrace(2).
 """
 
 # ruff: noqa: PTH119 - pathlib would cost more than the stops
@@ -14,10 +15,12 @@ import signal
 import socket
 import struct
 from collections.abc import Iterator
-from typing import Final, NoReturn, final
+from importlib.machinery import FileFinder, SourceFileLoader
+from typing import Any, Final, NoReturn, final
 
 from swarm.exec.isolation import priority
 from swarm.exec.isolation.freezing import signal_thread
+from swarm.exec.isolation.usage import is_ending
 from swarm.exec.runtime.templates.registry import Status
 from swarm.workspace import opens
 from swarm.workspace.tracer_process import fork_server, receive, send
@@ -29,7 +32,7 @@ ENTROPY, DIRECTORY, SCAN = signal.SIGVTALRM, signal.SIGXCPU, signal.SIGIO
 """Tell the template that it has drawn random bytes, asked for its current directory, or looked at `PROJECT`.
 Only it can see who has done so."""
 
-_END: Final = "/dev/null/end"
+_END, _PAUSE = "/dev/null/end", "/dev/null/pause"
 _OF_THE_KERNEL: Final = ("/proc/", "/sys/")
 _WRITABLE: Final = ("/dev/null", "/dev/shm/sem.")  # noqa: S108 - joblib tries out a semaphore
 _PROBES: Final = ("ldconfig", "lscpu", "uname")
@@ -37,10 +40,12 @@ _PROBES: Final = ("ldconfig", "lscpu", "uname")
 _NOT_INHERITED: Final = ("alarm", "setitimer", "timer_create", "umask", "fchdir", "setsid", "setpgid")
 """Calls that are harmless for a task, but whose effect a new executor would lack."""
 _LIMIT_S: Final = 900
-_SYSCALL, _SEIZE, _LISTEN, _GET_SYSCALL_INFO = 24, 0x4206, 0x4208, 0x420E
+_CONT, _DETACH, _SYSCALL = 7, 17, 24
+_SEIZE, _INTERRUPT, _LISTEN, _GET_SYSCALL_INFO = 0x4206, 0x4207, 0x4208, 0x420E
 _OPTIONS: Final = 0x1 | 0x2 | 0x4 | 0x8 | 0x10
 """TRACESYSGOOD, TRACEFORK, TRACEVFORK, TRACECLONE and TRACEEXEC."""
 _AT_CALL, _EVENT_STOP, _ALL_THREADS, _FOR_HASHES = signal.SIGTRAP | 0x80, 128, 0x40000000, 4
+_ENTRY: Final = 1
 _INFO: Final = struct.Struct("=B3xI8xQQ6Q")
 
 
@@ -60,7 +65,11 @@ def traced(roots: tuple[str, ...], status: Status, used: set[str], absent: set[s
         opens.allow_tracer(pid)
         send(line, None)
         receive(line)
-        yield
+        with (
+            _pausing(FileFinder, "find_spec", roots, used),
+            _pausing(SourceFileLoader, "get_code", roots, used),
+        ):
+            yield
         os.access(_END, os.F_OK)
         inside, outside = receive(line)
     os.waitpid(pid, 0)
@@ -68,12 +77,32 @@ def traced(roots: tuple[str, ...], status: Status, used: set[str], absent: set[s
     absent.update(outside)
 
 
+@contextlib.contextmanager
+def _pausing(kind: type, name: str, roots: tuple[str, ...], used: set[str]) -> Iterator[None]:
+    """Have a method of the import system run untraced where the `path` of its object is installed."""
+    method = getattr(kind, name)
+
+    def untraced(self: Any, *arguments: object, **keywords: object) -> object:
+        if not f"{self.path}/".startswith(roots):
+            return method(self, *arguments, **keywords)
+        used.add(str(self.path))
+        os.access(_PAUSE, os.F_OK)
+        try:
+            return method(self, *arguments, **keywords)
+        finally:
+            signal.raise_signal(signal.SIGWINCH)  # which only the tracer notices
+
+    setattr(kind, name, untraced)
+    yield
+    setattr(kind, name, method)
+
+
 @final
 class _Tracer:
     def __init__(self, roots: tuple[str, ...], status: Status) -> None:
         self._roots, self._status, self._template = roots, status, os.getpid()
         self._used, self._absent, self._probes = set[str](), set[str](), set[int]()
-        self._passed, self._has_ended = set[int](), False
+        self._passed, self._next = set[int](), _SYSCALL
         self._ptrace = ctypes.PyDLL(None).ptrace
         self._ptrace.argtypes = (ctypes.c_int, ctypes.c_int, ctypes.c_void_p, ctypes.c_void_p)
 
@@ -83,44 +112,42 @@ class _Tracer:
         signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGALRM])
         signal.alarm(_LIMIT_S)
         receive(line)
-        interrupt, detach = 0x4207, 17
-        if self._ptrace(_SEIZE, self._template, 0, _OPTIONS) or self._ptrace(interrupt, self._template, 0, 0):
+        if self._ptrace(_SEIZE, self._template, 0, _OPTIONS) or self._ptrace(
+            _INTERRUPT, self._template, 0, 0
+        ):
             self._refuse("ptrace is refused")
         send(line, None)
-        self._follow()
-        self._ptrace(detach, self._template, 0, 0)
+        try:
+            self._follow()
+        except OSError as error:
+            self._refuse(f"it cannot be traced: {error}")
         send(line, (self._used, self._absent))
 
     def _follow(self) -> None:
-        ptrace, info, inside = self._ptrace, ctypes.create_string_buffer(_INFO.size), set[int]()
-        while True:
+        info = ctypes.create_string_buffer(_INFO.size)
+        while self._next != _DETACH:
             pid, status = os.waitpid(-1, _ALL_THREADS)
-            event, number = status >> 16, status >> 8 & 0xFF
-            if not os.WIFSTOPPED(status):
-                inside.discard(pid)
-            elif event == _EVENT_STOP and number != signal.SIGTRAP:  # it stays stopped until SIGCONT
-                ptrace(_LISTEN, pid, 0, 0)
-            elif number != _AT_CALL:
-                ptrace(_SYSCALL, pid, 0, 0 if event else number)
-            else:
-                if pid in inside:
-                    inside.remove(pid)
-                elif pid not in self._probes and ptrace(_GET_SYSCALL_INFO, pid, _INFO.size, info) > 0:
+            event, number, self._next = status >> 16, status >> 8 & 0xFF, _SYSCALL
+            if event == _EVENT_STOP and number != signal.SIGTRAP:  # it stays stopped until SIGCONT
+                self._next = _LISTEN
+            elif number == _AT_CALL and pid not in self._probes:
+                if self._ptrace(_GET_SYSCALL_INFO, pid, _INFO.size, info) > 0:
                     step, machine, _, call, *arguments = _INFO.unpack(info)
-                    if step == 1:
-                        inside.add(pid)
-                        if call not in self._passed:
-                            self._judge(pid, machine, call, arguments)
-                if self._has_ended:
-                    return
-                ptrace(_SYSCALL, pid, 0, 0)
+                    if step == _ENTRY and call not in self._passed:
+                        self._judge(pid, machine, call, arguments)
+                elif not is_ending(pid):
+                    self._refuse("ptrace does not show system calls")
+            self._ptrace(self._next, pid, 0, 0 if event or number == _AT_CALL else number)
 
     def _judge(self, pid: int, machine: int, number: int, arguments: list[int]) -> None:
         call = opens.call_of(machine, number)
         name = harmless(machine)[number] if call is None else call.name
         if call is not None and call.path >= 0:
-            path = os.fsdecode(opens.given_path(pid, machine, call, arguments))
-            if not opens.only_reads(call, arguments):
+            address = arguments[call.path]  # Rust tries out `statx` without one
+            path = os.fsdecode(opens.given_path(pid, machine, call, arguments)) if address else ""
+            if path in (_END, _PAUSE):
+                self._next = _DETACH if path == _END else _CONT
+            elif not opens.only_reads(call, arguments):
                 self._judge_effect(pid, path, call.action)
             elif path and path not in self._used:
                 self._judge_read(path, call.action)
@@ -128,17 +155,19 @@ class _Tracer:
             request = opens.Request(pid, machine, 0, call, arguments, b"")
             if request.reaches_network() or request.new_socket() or request.makes_local_datagram_socket():
                 self._refuse("it uses the network")
-        elif name in ("write", "writev"):
+        else:
+            self._judge_other(name, number, None if call is None else call.action, arguments)
+
+    def _judge_other(self, name: str, number: int, action: int | None, arguments: list[int]) -> None:
+        if name in ("write", "writev"):
             if arguments[0] in (1, 2):
                 self._refuse("it prints")
         elif name == "getrandom":
             if not arguments[2] & _FOR_HASHES:
                 self._tell(ENTROPY)
-        elif call is not None and call.action == opens.WHERE:
+        elif action == opens.WHERE:
             self._tell(DIRECTORY)
-        elif name in _NOT_INHERITED or not (
-            call is None or call.action == opens.LIST or name in ("fcntl", "clone")
-        ):
+        elif name in _NOT_INHERITED or not (action in (None, opens.LIST) or name in ("fcntl", "clone")):
             self._refuse(f"it uses the system call {name or number}")
         else:
             self._passed.add(number)
@@ -155,8 +184,6 @@ class _Tracer:
         if f"{path}/".startswith(self._roots):
             if not path.endswith(".pyc") or "/__pycache__/" not in path:
                 self._used.add(path)
-        elif path == _END:
-            self._has_ended = True
         elif path in (PROJECT, "/dev/random", "/dev/urandom"):
             self._tell(SCAN if path == PROJECT else ENTROPY)
         elif path[0] != "/" or path.startswith(PROJECT):

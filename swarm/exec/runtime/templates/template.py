@@ -14,6 +14,7 @@ import stat
 import sys
 import time
 from collections.abc import Callable
+from importlib.machinery import FileFinder
 from pathlib import Path
 from typing import Any, Final, final
 
@@ -34,8 +35,8 @@ from swarm.exec.runtime.templates.messages import (
     socket_pair,
 )
 from swarm.exec.runtime.templates.registry import REFUSAL_S, Status
-from swarm.serialization import serialize
 from swarm.serialization.modules.leading_imports import carry_out
+from swarm.serialization.modules.local_modules import set_aside_loaded
 from swarm.workspace.observer import installation
 
 IDLE_S: Final = 60.0
@@ -75,7 +76,7 @@ class Template:
         self._count, self._absent, self._forks = 0, set[str](), list[int]()
         self._versions: dict[str, object] = {}
         self._hook: Any = None
-        self._executor = requests
+        self._executor, self._found = requests, Lookups()
 
     def serve(self) -> tuple[Place, list[int]] | None:
         """Return None when the template is to end. In a fork, return the executor's place and descriptors."""
@@ -87,11 +88,11 @@ class Template:
             with socket.socket(fileno=descriptors[0]) as self._executor:
                 if len(modules) > self._count:
                     self._import(modules)
-                send(self._executor, lookups := self._lookups())
+                send(self._executor, self._found)
                 answer, descriptors = receive(self._executor)
                 if answer is not None and self._fork(answer[0]):
                     with os.fdopen(descriptors.pop(), "rb") as received:
-                        handover.inherited = Inherited(answer[1], received.read(), self._leave(), lookups)
+                        handover.inherited = Inherited(answer[1], received.read(), self._leave(), self._found)
                     return answer[0], descriptors
                 for descriptor in descriptors:
                     os.close(descriptor)
@@ -113,6 +114,7 @@ class Template:
         priority.set_process_name("swarm-template")
         priority.forbid_core_dumps()
         os.chdir("/")
+        os.dup2(1, 2)  # which is /dev/null
         sys.stdout, sys.stderr = _Stream(1, "stdout"), _Stream(2, "stderr")
         if self._settings.prefix:
             from swarm.exec.runtime.packages import import_hook, late_imports, virtual
@@ -125,6 +127,7 @@ class Template:
         _set_variables(dict(self._settings.variables))
         for patch in pickle.loads(self._settings.setup):
             patch()
+        self._preloaded = frozenset([one for one in sys.modules if "." not in one]) - sys.stdlib_module_names
 
     def _leave(self) -> tuple[tuple[str, str | None], ...]:
         """In a fork, which enters its environment as any executor; return what the imports did to that."""
@@ -153,7 +156,7 @@ class Template:
                 for position in range(self._count, len(modules)):
                     if modules[position].lstrip("~") not in sys.modules:
                         self._status.begin(position)
-                        carry_out(modules[position])
+                        _with_room(modules[position])
                         self._checks.check()
         except BaseException as error:  # the executor meets it again, and tells its task
             self._refuse(f"it raises {error!r}")
@@ -163,9 +166,12 @@ class Template:
             if (version and stat.S_ISREG(version[0])) or not (prefix and path.startswith(prefix)):
                 self._versions[path] = version
         preload.note_imported(self._checks.modules & sys.modules.keys())
-        serialize.prepare()
+        set_aside_loaded()
+        for folder, finder in list(sys.path_importer_cache.items()):
+            if isinstance(finder, FileFinder):  # each fork would write to it
+                del sys.path_importer_cache[folder]
         getattr(ctypes.CDLL(None), "malloc_trim", int)(0)
-        self._count = len(modules)
+        self._count, self._found = len(modules), self._lookups()
         self._status.begin(self._count)
         self._status.explain("", 0.0)
 
@@ -173,7 +179,7 @@ class Template:
         asked, distributions = self._checks.modules, frozenset(self._checks.distributions)
         tops = frozenset([name.partition(".")[0] for name in asked])
         missing = frozenset([one for one in asked if not _has_file(one)])
-        return Lookups(tops, preload.preloaded(), missing, distributions, frozenset(self._absent))
+        return Lookups(tops, self._preloaded, missing, distributions, frozenset(self._absent))
 
     def _fork(self, place: Place) -> bool:
         """Return True in a new process that has become the server's child and the executor of a place."""
@@ -235,6 +241,14 @@ class _Stream(io.TextIOWrapper):
             ):
                 return current.write(text)
         return super().write(text)
+
+
+def _with_room(entry: str) -> None:
+    carry_out(entry)
+
+
+# Python maps and unmaps a piece of its stack whenever calls cross its end: 11,000 stops for scikit-learn.
+_with_room.__code__ = _with_room.__code__.replace(co_stacksize=2**15)
 
 
 def _set_variables(variables: dict[str, str]) -> None:

@@ -283,7 +283,7 @@ def _is_mutable(value: object) -> bool:
 def import_all(modules: Iterable[str]) -> None:
     """Import those of some modules that can be; another process has them, perhaps by other means."""
     for name in modules:
-        if name.endswith(".__main__"):  # it would run
+        if name in sys.modules or name.endswith(".__main__"):  # the latter would run
             continue
         with contextlib.suppress(Exception):
             importlib.import_module(name)
