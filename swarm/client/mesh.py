@@ -284,7 +284,7 @@ class Mesh:
         *,
         name: str = "",
         keep: Iterable[Hashable] = (),
-        on_error: str = "fail",
+        on_error: str = "",
         priority: int = 0,
         id: str | None = None,  # noqa: A002 - what the command line calls it
         **defaults: Any,
@@ -296,7 +296,8 @@ class Mesh:
                 the path of a JSON or TOML file; see `swarm.client.jobs.graphs`.
             name: of the job, for people; by default that of the graph or its file.
             keep: nodes whose results are wanted besides those of the sinks.
-            on_error: "fail" ends the job at the first failed task, "continue" only what needs it.
+            on_error: "fail" ends the job at the first failed task, "continue" only what needs it. The
+                default is "fail", but "continue" for commands in the workspace.
             priority: higher goes first.
             id: any word. The same work under the same word is one job, however often and through whichever
                 node it is submitted, also with ``swarm submit --id``, and after it has ended or was
@@ -315,7 +316,12 @@ class Mesh:
         job.builder.is_named, self.following.may_leave = id is not None, True
         if id is None and not self._jobs.script:  # else its id follows from its content, on any mesh
             self.allow_groups(job)
-        kept = add_graph(job, graph, keep, defaults)
+        if self.environment:
+            from swarm.client.steps.live_graph import add_live_graph  # most programs have no workspace
+
+            kept = add_live_graph(self, job, graph, keep, defaults, on_error)
+        else:
+            kept = add_graph(job, graph, keep, defaults)
         job.table.pin([future.index for future in kept.values()])  # the job outlives its handle
         if id is not None:
             name_work(job, id, keep)

@@ -91,7 +91,7 @@ class TaskFailed(TaskError):
         failure_code: "node_lost" when the task was pinned to a node, as those of `swarm run` are, and that
             node was lost, restarted or interrupted it; the task may or may not have run.
             "staging_failed" when none of the files that it wrote were saved, as on a full disk, and
-            "commit_failed" when only some may be. Otherwise "".
+            "commit_failed" when only some may be; "missing_edge" for a graph that lacks one. Otherwise "".
     """
 
     failure_code: str = ""

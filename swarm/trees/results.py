@@ -246,6 +246,11 @@ class ResultWriter:
         return True
 
 
+def has_appended(log: SaveLog, target: Path, key: str) -> bool:
+    """Return whether a commit under some key has added the bytes that a task appended to a file."""
+    return log.has(f"{os.path.realpath(target)}\0", key)
+
+
 def _merge_mode(target: Path, mode: int, original: Original) -> None:
     """Let a task that appends to a file restrict it or make it executable, and no other undo that."""
     if original.size and not original.mtime_ns:  # without a workspace, its copy had another mode

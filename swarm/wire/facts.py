@@ -2,7 +2,7 @@
 
 ``[task, attempt, node, inputs_digest, duration_s, outputs | nil, error | nil]`` with outputs a list of
 ``[digest, size, encoding, data | nil, unstarted]`` and error ``[kind, type, message, traceback, pickled,
-status]``, of which `unstarted` and `status` are left out where they are empty. ``ended_at, slot`` may follow,
+status, records]``; an empty `unstarted`, `status` or `records` is left out. ``ended_at, slot`` may follow,
 and then ``fetch_began_s, fetch_ended_s``, and then ``evidence``. A fact is never changed and never fenced:
 anybody may report it at any time (docs/internals/protocol.md).
 """
@@ -19,6 +19,7 @@ from swarm.core.work import WORK
 from swarm.wire.codec import Body
 from swarm.wire.messages import ERROR_TASK
 
+MISSING_EDGE: Final = "MissingEdge"
 NO_ROOM_TO_WAIT: Final = "NoRoomToWait"
 """The type name of a failure that `Failure.is_refused_wait` recognises."""
 WORK_REFUSED: Final = "WorkRefused"
@@ -77,13 +78,22 @@ class Failure(Record):
         pickled: the pickled exception, b"" when it cannot be pickled.
         status: how the program ended that the attempt ran: its exit code in digits, or the name of the signal
             that killed it; "" when there was none.
+        records: what the failed step of a graph has used (`swarm.workspace.steps.records`), else b"".
     """
 
-    __slots__ = ("kind", "message", "pickled", "status", "traceback", "type_name")
+    __slots__ = ("kind", "message", "pickled", "records", "status", "traceback", "type_name")
 
     def __init__(
-        self, kind: int, type_name: str, message: str, traceback: str, pickled: bytes, status: str = ""
+        self,
+        kind: int,
+        type_name: str,
+        message: str,
+        traceback: str,
+        pickled: bytes,
+        status: str = "",
+        records: bytes = b"",
     ) -> None:
+        self.records: Final = records
         self.kind: Final = kind
         self.type_name: Final = type_name
         self.message: Final = message
@@ -92,7 +102,15 @@ class Failure(Record):
         self.status: Final = status
 
     def fields(self) -> tuple[object, ...]:
-        return (self.kind, self.type_name, self.message, self.traceback, self.pickled, self.status)
+        return (
+            self.kind,
+            self.type_name,
+            self.message,
+            self.traceback,
+            self.pickled,
+            self.status,
+            self.records,
+        )
 
     def is_refused_wait(self) -> bool:
         """Return whether the task was stopped because its node had no room for one more that waits."""
@@ -128,8 +146,10 @@ class Failure(Record):
     def to_wire(self) -> list[object]:
         """Return the layout described at the top of this module."""
         row: list[object] = [self.kind, self.type_name, self.message, self.traceback, self.pickled]
-        if self.status:
+        if self.status or self.records:
             row.append(self.status)
+        if self.records:
+            row.append(self.records)
         return row
 
 
@@ -325,7 +345,9 @@ def failure_untrusted(fields: list[object]) -> Failure:
     kind = body.take_int()
     type_name, message, traceback = body.take_text(), body.take_text(), body.take_text()
     pickled = body.take_bytes()
-    return Failure(kind, type_name, message, traceback, pickled, body.take_text() if body.has_more() else "")
+    status = body.take_text() if body.has_more() else ""
+    records = body.take_bytes() if body.has_more() else b""
+    return Failure(kind, type_name, message, traceback, pickled, status, records)
 
 
 def _output_untrusted(item: object) -> Output:

@@ -56,6 +56,8 @@ AVOID: Final = "avoid"
 """In the meta of part 0: the ids of the nodes on the submitter's machine, if others are preferred."""
 HOME: Final = "home"
 """Likewise the ids of those nodes, if the submitter waits for the job."""
+STEPS: Final = "steps"
+"""Likewise True for a graph in the workspace (`swarm.client.steps.building`)."""
 RECORD: Final = "record"
 """In a program's payload: its last output says what it has used (`swarm.exec.runtime.reuse.task_record`).
 It is the last key, so a leader need not decode the payload."""

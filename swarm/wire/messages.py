@@ -376,6 +376,10 @@ ENCODING_MEMBER: Final = 10
 """of data in a part only: where in a pack the bytes of a small input are (`swarm.wire.slices`)"""
 ENCODING_SNAPSHOT: Final = 11
 """of the output of a submitted script or command, which is always inline: a head (`swarm.wire.snapshots`)"""
+ENCODING_LAYER: Final = 12
+"""the changes that steps of a graph have made to its workspace (`swarm.workspace.steps.layers`)"""
+ENCODING_STEP: Final = 13
+"""the last output of such a step: what it has used (`swarm.workspace.steps.records`)"""
 
 ENCODINGS: Final = (
     ENCODING_RAW,
@@ -384,6 +388,8 @@ ENCODINGS: Final = (
     ENCODING_BUFFERS,
     ENCODING_SLICES,
     ENCODING_SLICE,
+    ENCODING_LAYER,
+    ENCODING_STEP,
 )
 
 # What went wrong with an attempt

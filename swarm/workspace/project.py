@@ -242,10 +242,19 @@ class Workspace:
         self._links[name] = Entry(stat.S_IFLNK | 0o777, data=os.fsencode(target))
 
     def scan(
-        self, words: Sequence[str], variables: Iterable[str] = (), without: Collection[str] = ()
+        self,
+        words: Sequence[str],
+        variables: Iterable[str] = (),
+        without: Collection[str] = (),
+        hides_made: bool = True,
     ) -> None:
-        """Send ahead what a command line and its scripts mention, except the paths in `without`."""
+        """Send ahead what a command line and its scripts mention, except the paths in `without`.
+
+        With `hides_made`, tasks do not see the folders that those create with a plain ``mkdir``.
+        """
         mentions = mentions_of(words, variables)
+        if not hides_made:
+            mentions.made.clear()
         self.selection.add_mentioned(mentions, [*without, *self._left_out])
         for root in self._roots():
             for path in [one for one in self.selection.withheld if f"{one}/".startswith(f"{root}/")]:
@@ -295,6 +304,17 @@ class Workspace:
                     entries[name] = self._kept(name, entries[name]._replace(state=AHEAD))
                 self._entries = entries
             return True
+
+    def version_with(self, names: Iterable[str]) -> dict[str, Entry]:
+        """Return the present version with further files sent ahead, for one job of a live workspace."""
+        with self._lock:
+            entries = self.refresh().copy()
+            sizes = {
+                name: one.size for name in names if (one := entries.get(name)) and one.size and not one.state
+            }
+            for name in smallest_first(sizes, AHEAD_BYTES_MAX):
+                entries[name] = self._kept(name, entries[name]._replace(state=AHEAD))
+            return entries
 
     def environment(self, given: dict[str, Any] | None = None) -> dict[str, Any]:
         """Return an environment whose tasks run in this workspace."""

@@ -31,6 +31,8 @@ from swarm.wire.facts import Completion, Output, digest_of
 from swarm.wire.lent_calls import LentCalls
 from swarm.workspace import packs
 from swarm.workspace.manifest import Entry, Header, Manifest, manifest_untrusted
+from swarm.workspace.steps.layers import layer_untrusted
+from swarm.workspace.steps.records import StepRecord, step_records_untrusted
 from tests.fuzz.mutation import MSGPACK
 from tests.fuzz.target import empty_folder, reader, saved
 
@@ -139,6 +141,15 @@ def _task_record(data):
     assert all(one.change() for one in sorted({*record.node_files}))
 
 
+def _step_records(data):
+    assert all(len(one.order) == 2 for one in step_records_untrusted(zlib.compress(data)))
+
+
+def _layer(data):
+    changes = layer_untrusted(b"content" + data + len(data).to_bytes(8, "little"))
+    assert all(len(one.read()) == one.size for one in changes)
+
+
 def _manifest(data):
     entries = manifest_untrusted(zlib.compress(data)).entries
     for path in map(Path, entries):
@@ -208,6 +219,16 @@ TASK_RECORD = pack(
 
 PROJECT_TARGETS = [
     reader("task-record", _task_record, [TASK_RECORD], (DecodeError,), MSGPACK),
+    reader(
+        "step-records",
+        _step_records,
+        [pack([list(StepRecord((1, 0), (0,), "a", "a"))])],
+        (DecodeError,),
+        MSGPACK,
+    ),
+    reader(
+        "layer", _layer, [pack([[[0, 0], "a", 0, 0o644, 0, 7, b"digest", [], 0]])], (DecodeError,), MSGPACK
+    ),
     reader("manifest", _manifest, [MANIFEST], (DecodeError,), MSGPACK),
     reader("layout", _layout, [LAYOUT], (DecodeError, TypeError, ValueError), MSGPACK),
     reader("pack-delta", _delta, [DELTA], (ValueError,)),

@@ -12,12 +12,13 @@ from sims import load_graph
 from sims.scenario.churn import read_churn
 from sims.workload.arrivals import read_arrivals
 from swarm.cli.rain.start import read_hosts
-from swarm.cli.submit import map_tables, map_template
+from swarm.cli.submit import map_tables
 from swarm.cli.submit.map_items import Item
 from swarm.compat.spark.csv_rows import Csv
 from swarm.compat.spark.json_rows import Json
 from swarm.core.errors import ConfigError, GraphError
 from swarm.datasets import Block, DatasetError
+from swarm.exec.placeholders import template as map_template
 from swarm.pregel import PregelError, edge_lists
 from swarm.pregel.columns import Reading
 from swarm.tools import mpi_request

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import shlex
 import time
 from collections import deque
@@ -22,6 +23,9 @@ from swarm.client.management.results import CREATED, FILE, STDOUT, VALUE, Result
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
     from swarm.client.mesh import Mesh
+    from swarm.client.steps.results import StepResults
+    from swarm.workspace.steps.edges import MissingEdge
+    from swarm.workspace.steps.records import StepRecord
 
 LISTING_S: Final = 0.001
 """The most that listing one task costs a leader. A longer wait for its answer has other causes."""
@@ -49,6 +53,7 @@ class Delivery:
         printed: indexes of the tasks whose standard output is printed already.
         values: for JSON, each result with its value.
         lost: how many tasks had results that could not be fetched.
+        runs, missing_edges: of a graph in the workspace, after :meth:`deliver_steps`.
     """
 
     save: Path | None
@@ -68,6 +73,9 @@ class Delivery:
     printed: Container[int] = ()
     values: list[list[tuple[Result, object]]] = field(default_factory=list)
     lost: int = 0
+    runs: list[StepRecord] = field(default_factory=list)
+    missing_edges: list[MissingEdge] = field(default_factory=list)
+    _steps: StepResults | None = None
     _saved: set[int] = field(default_factory=set)
     _folder: ResultFolder | None = None
     _tree: ResultTree | None = None
@@ -97,6 +105,10 @@ class Delivery:
             tasks = list_results(opened, job.job, say=complain)[1]
             pause_s = max(pause_s, PAUSE_FACTOR * min(time.monotonic() - begun, done * LISTING_S))
             self.expect(tasks)
+            if self.is_tree and (steps := [one[-1] for one in tasks if one[-1].step]):
+                for step in steps:  # they are saved together, once their edges are checked
+                    self._step_results(opened).source_of(step.step[0])
+                self.deliver_steps(opened, job.job, "cancelled", tasks if is_last else ())
             for listed in (
                 self._fetched_ahead(opened, tasks) if self.save or self.output or self.folders else ()
             ):
@@ -109,6 +121,29 @@ class Delivery:
         """Choose the default folder if these tasks have created files that have no other place."""
         if not self.folders and any(map(_has_files, tasks)):
             self._use_default()
+
+    def _step_results(self, opened: Mesh) -> StepResults:
+        from swarm.client.steps.results import StepResults
+
+        self._steps = self._steps or StepResults(opened)
+        return self._steps
+
+    def deliver_steps(self, opened: Mesh, job: bytes, state: str, tasks: Iterable[list[Result]]) -> None:
+        """Save the files of a graph's steps in a tree, unless it lacks an edge; raises SwarmError."""
+        if not (steps := [one[-1] for one in tasks if one[-1].step]):
+            return
+        results = self._step_results(opened)
+        self.runs = [run for one in steps for run in results.records(one)]
+        self.missing_edges = [] if state == "done" else results.missing_edges(job, steps)
+        for edge in self.missing_edges:
+            complain(f"missing edge: {edge}")
+        if self.save is not None and self.is_tree and not self.missing_edges:
+            origins = self.origins or steps[0].origins
+            # Its own folder may have files of an earlier try, and edits there are known by their versions.
+            is_own = str(self.save.resolve()) in origins
+            tree = ResultTree(self.save, (), math.inf if is_own else self.submitted_at)
+            for archive in results.archives(steps, self.save):
+                tree.save(replace(archive, origins=origins))
 
     def deliver(self, opened: Mesh, tasks: Iterable[list[Result]]) -> None:
         """Fetch, save and print results. One that the mesh has lost is reported, and the others go on.
@@ -143,12 +178,23 @@ class Delivery:
             if is_printed and results[-1].is_printed:
                 for piece in results[-1].content():
                     write_stream(1, piece)
+            elif is_printed and results[-1].step:
+                write_stream(1, self._shown_of_step(opened, results))
             elif is_printed:
                 write_stream(1, shown(results, len(self.submitted) == 1, not is_saved))
         except BrokenPipeError:
             if not is_saved:
                 raise
             self.is_quiet = True  # `| head` has seen enough, but the files are still wanted
+
+    def _shown_of_step(self, opened: Mesh, results: list[Result]) -> bytes:
+        runs = self._step_results(opened).records(results[-1])
+        is_alone = len({one.step for one in self.runs[:1] + self.runs[-1:]}) == 1
+        if self.missing_edges or not (runs[0].is_shown or is_alone):
+            return runs[0].printed * (not self.missing_edges)
+        if results[0].role == STDOUT:
+            return results[0].data or b""
+        return runs[0].printed + shown(results[:-1], len(self.submitted) == 1, False)
 
     def _fetched_ahead(self, opened: Mesh, tasks: Iterable[list[Result]]) -> Iterator[list[Result]]:
         """Yield the tasks, fetching the next ones that are to be saved: a busy board is slow to answer."""
@@ -203,7 +249,11 @@ class Delivery:
 
     def _is_to_save(self, results: list[Result]) -> bool:
         is_wanted = self.save or self.output or (self.folders and _has_files(results))
-        return bool(is_wanted) and results[0].order not in self._saved
+        return (
+            bool(is_wanted)
+            and not (self.is_tree and results[-1].step)
+            and results[0].order not in self._saved
+        )
 
     def _save(self, results: list[Result]) -> None:
         rest = results
@@ -262,14 +312,16 @@ class Delivery:
         for pairs in self.values:
             first = pairs[0][0]
             key, names = self.submitted.get(first.order, (first.name, ()))
-            named = {names[one.output] if names else one.key(): value for one, value in pairs}
+            named = {
+                names[one.output] if one.output < len(names) else one.key(): value for one, value in pairs
+            }
             is_named = len(pairs) > 1 and (bool(names) or pairs[-1][0].role == CREATED)
-            found[key] = named if is_named else pairs[-1][1]
+            found[first.name if pairs[-1][0].step else key] = named if is_named else pairs[-1][1]
         return found
 
     def _flat_name(self, result: Result) -> str:
         key, names = self.submitted.get(result.order, (result.name, ()))
-        return f"{key}-{names[result.output]}" if len(names) > 1 else key
+        return f"{key}-{names[result.output]}" if len(names) > max(result.output, 1) else key
 
 
 def default_folder(job: bytes) -> Path:

@@ -10,7 +10,7 @@ import click
 from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.detached.destinations import remember_destination
 from swarm.cli.jobs.detached.missed_data import report_missed
-from swarm.cli.jobs.retrying.submissions import submission_of
+from swarm.cli.jobs.retrying.submissions import running_update, submission_of
 from swarm.cli.jobs.stale_reads import report_stale_reads
 from swarm.cli.jobs.unfinished.failed import save_failed_files
 from swarm.cli.jobs.unfinished.partial import drop_partial_files
@@ -99,6 +99,7 @@ def show_end(
     tasks = list_results(opened, job.job, say=complain)[1]
     delivery.expect(tasks)
     try:
+        delivery.deliver_steps(opened, job.job, job.state, tasks)
         delivery.deliver(opened, tasks)
     except (SwarmError, TimeoutError, KeyboardInterrupt):
         complain(f"job {name} has ended and keeps its results; `swarm results {name} --save DIR` saves them")
@@ -118,9 +119,11 @@ def show_end(
         report["usage"] = row.get("usage")
         report.update({"missed": missed} if missed else {})
         report.update({"stale": stale} if stale else {})
+        report.update(_report_of_steps(delivery))
         saved = {} if delivery.save is None else {"saved": str(delivery.save)}
         print_json({**report, "results": to_json(delivery.values_by_task()), **saved, **(more or {})})
     if not delivery.as_json or job.state != "done":
+        _show_steps(delivery)
         _show_review(row.get("usage") or {})
         _show_summary(job, name, delivery, tasks, bool(missed))
         if started is None:
@@ -132,6 +135,27 @@ def show_end(
                 f"after a fix, `swarm retry --update {name}` goes on, and reuses the work that still counts"
             )
     return 0 if job.state == "done" and not (failed or delivery.lost or missed or stale) else 1
+
+
+def _report_of_steps(delivery: Delivery) -> dict[str, object]:
+    ran = [one.name for one in delivery.runs if not one.is_reused]
+    edges = [{"steps": [one.user.name, one.writer.name], "file": one.file} for one in delivery.missing_edges]
+    return (
+        {"ran": ran, "reused": len(delivery.runs) - len(ran), "missing_edges": edges} if delivery.runs else {}
+    )
+
+
+def _show_steps(delivery: Delivery) -> None:
+    from swarm.trees.walk import listed
+
+    runs, ran = delivery.runs, [one.name for one in delivery.runs if not one.is_reused]
+    if runs and (len(ran) < len(runs) or running_update()):
+        complain(
+            f"reused {len(runs) - len(ran):,} of {counted(len(runs), 'step')}"
+            + f"; ran {listed(ran)}" * bool(ran)
+        )
+    if len(runs) > 1 and (untraced := [one.name for one in runs if not one.of_node]):
+        complain(f"warning: what {listed(untraced)} read was not traced, so a missing edge may go unnoticed")
 
 
 def _show_review(usage: dict[str, Any]) -> None:
@@ -151,8 +175,16 @@ def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, hint: str) 
     rows = [
         row for row in job_details(asker(opened), short(job.job))["tasks_detail"] if row["state"] == "failed"
     ]
+    from swarm.exec.ipc.step_orders import CHECK_NAME, MERGE_NAME
     from swarm.serialization.modules.package_versions import PYTHONS_DIFFER
+    from swarm.wire.facts import MISSING_EDGE
 
+    # Other lines say why those tasks of a graph have failed.
+    rows = [
+        row
+        for row in rows
+        if row["name"] not in (CHECK_NAME, MERGE_NAME) or (row["node"] and MISSING_EDGE not in row["error"])
+    ]
     rows.sort(key=lambda row: not row["node"])  # those that never ran are consequences
     by_error: dict[str, list[dict[str, Any]]] = {}
     for row in rows:
@@ -184,14 +216,16 @@ def _show_summary(job: ClientJob, name: str, delivery: Delivery, tasks: Listing,
     }.get(job.state, job.state)
     why = f": {printable(job.reason)}" if job.reason and job.state != "done" and not failed else ""
     counts = f"{done} of {counted(total, 'task')} succeeded" + (f", {failed} failed" if failed else "")
-    if not any(result.size for task in tasks for result in task):
+    if delivery.missing_edges and delivery.is_tree:
+        where = "no files were saved, since they may be stale"
+    elif not any(result.size for task in tasks for result in task):
         where = f"`swarm logs {name}` shows its output"
     elif places := delivery.places():
         where = f"its results are in {' and '.join(places)}"
     else:
         where = f"`swarm results {name} --save DIR` saves its results"
     complain(f"job {name} {state} ({counts}){why}")
-    if job.state != "done" and not lacks_data and can_retry_help(job):
+    if job.state != "done" and not (lacks_data or delivery.missing_edges) and can_retry_help(job):
         complain(f"`swarm retry {name}{delivery.options()}` runs the tasks that did not succeed")
     complain(where)
 

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Final, final
 from swarm.cli.jobs.map_output import MapOutput
 from swarm.cli.shared import complain
 from swarm.client.management.queries import ASK_TIMEOUT_S
+from swarm.wire.job_part import STEPS
 
 if TYPE_CHECKING:
     from swarm.cli.jobs.terminal import OutputTaker
@@ -48,7 +49,9 @@ class Follower:
     ) -> None:
         self._job = job
         self.map_output: Final = MapOutput(job, on_output)
-        self._on_output: OutputTaker = self.map_output.take if job.is_map() else on_output
+        self._on_output: OutputTaker = (
+            self.map_output.take if job.is_map() or STEPS in job.meta else on_output
+        )
         self._on_step = on_step
         self._stdout = stdout
         self._events: SimpleQueue[Callable[[], None] | None] = SimpleQueue()

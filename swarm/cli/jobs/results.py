@@ -98,13 +98,10 @@ def results_command(
             if refusal.code != 1 or (code := _save_lasting(opened, identity, with_ended=True)) is None:
                 raise
             return code
-        tasks = list(listing)
-        if task is not None:
-            named = [results for results in tasks if results[0].name == task]
-            rows = [] if named else job_details(asker(opened), identity, task, complain)["tasks_detail"]
-            tasks = named or [one for one in tasks if one[0].order in [row["task"] for row in rows]]
+        tasks = list(listing) if task is None else _of_task(opened, identity, task, list(listing))
         delivery.default = default_folder(tasks[0][0].job) if out_dir and tasks else None
         delivery.prepare()
+        delivery.deliver_steps(opened, listing.jobs()[0][0], state if task is None else "done", tasks)
         delivery.deliver(opened, tasks)
         unfinished = None if state == "done" else _save_unfinished(opened, identity, task, delivery)
         if state == "done" and tasks and save is not None and not delivery.lost:
@@ -116,9 +113,18 @@ def results_command(
         rows = [described(result, value) for pairs in delivery.values for result, value in pairs]
         more = {"unfinished": str(unfinished)} if unfinished else {}
         print_json({"job": identity, "state": state, "results": rows, **more})
-    elif tasks or not unfinished:
+    elif (tasks or not unfinished) and not delivery.missing_edges:
         _show_summary(identity, state, task, tasks, delivery)
-    return 1 if delivery.lost or missed or listing.why_cut else 0
+    return 1 if delivery.lost or missed or listing.why_cut or delivery.missing_edges else 0
+
+
+def _of_task(opened: Mesh, identity: str, task: str, tasks: list[list[Result]]) -> list[list[Result]]:
+    """Return the results of a task, or of all items of a step that fans out."""
+    named = [
+        one for one in tasks if one[0].name == task or (one[-1].step and one[0].name.startswith(f"{task}["))
+    ]
+    rows = [] if named else job_details(asker(opened), identity, task, complain)["tasks_detail"]
+    return named or [one for one in tasks if one[0].order in [row["task"] for row in rows]]
 
 
 def _save_lasting(opened: Mesh, name: str, with_ended: bool = False) -> int | None:

@@ -69,12 +69,20 @@ class _SubmitCommand(JobCommand):
     help="Wait for standard input, or ignore it (default: send piped input).",
 )
 @click.option("--spread", is_flag=True, help="Run the process pools of a script on all nodes.")
+@click.option(
+    "--workspace", is_flag=True, help="Run a workflow as if in the current folder, and save files in place."
+)
+@click.option(
+    "--unchecked",
+    is_flag=True,
+    help="With --workspace, do not compare the first results of other nodes with this computer's.",
+)
 @job_options
 def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None, **given: Any) -> int:
     """Run a script (.py), a workflow (.json, .toml) or, with --command, a program in the mesh.
 
-    A script or command sees the current folder. Other folders, and hidden, ignored and private files, need
-    --with.
+    A script or command sees the current folder, and so does a workflow with --workspace. Other folders, and
+    hidden, ignored and private files, need --with.
 
     A script's output is printed here. Output of the tasks it submits goes to standard error, prefixed with
     the task name. Files that a script or command writes into its folder are saved in a new folder, or in
@@ -93,14 +101,20 @@ def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None,
         is_command or not (given["is_module"] or words[0].lower().endswith(SCRIPT_ENDINGS))
     ):
         raise click.UsageError("--spread needs a Python script, or -m MODULE")
+    if (given["workspace"] or given["unchecked"]) and (
+        is_command or not words[0].lower().endswith(WORKFLOW_ENDINGS)
+    ):
+        raise click.UsageError(
+            "--workspace and --unchecked are for workflows; to save other files in place, use --save . --tree"
+        )
     if is_command:
         return launch(_command(words, options, given, stdin), given)
     is_script = given["is_module"] or words[0].lower().endswith(SCRIPT_ENDINGS)
     if stdin and not is_script:
         raise click.UsageError("--stdin needs a script or --command")
-    if given["shared"] and (given["working_dir"] or not is_script):
+    if given["shared"] and (given["working_dir"] or not (is_script or given["workspace"])):
         raise click.UsageError(
-            "leave out --with: a workflow, or a script with --working-dir, gets that folder"
+            "--with does not go with --working-dir, and for a workflow it needs --workspace"
         )
     if given["checkpoint"] is not None and not is_script:
         raise click.UsageError(
@@ -108,7 +122,7 @@ def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None,
         )
     if is_script:
         return launch(_script(words, options, given, stdin), given)
-    return launch(_workflow(words, options), given)
+    return launch(_workflow(words, options, given), given)
 
 
 def _command(
@@ -284,8 +298,8 @@ def _with_files(work: Work, workspace: Workspace | None) -> Work:
     return replace(work, was_sent=lambda _task, name, path: files.get(name) == absolute(path))
 
 
-def _workflow(words: tuple[str, ...], options: dict[str, Any]) -> Work:
-    from swarm.client.jobs.graphs import add_graph, read_graph
+def _workflow(words: tuple[str, ...], options: dict[str, Any], given: dict[str, Any]) -> Work:
+    from swarm.cli.submit.workflow import workflow_work
 
     if not words[0].lower().endswith(WORKFLOW_ENDINGS):
         raise click.UsageError(
@@ -293,5 +307,4 @@ def _workflow(words: tuple[str, ...], options: dict[str, Any]) -> Work:
         )
     if len(words) > 1:
         raise click.UsageError(f"a workflow takes no arguments: leave out {words[1]!r}")
-    read_graph(words[0])
-    return Work("", lambda job: add_graph(job, words[0], (), options))
+    return workflow_work(words[0], options, given)

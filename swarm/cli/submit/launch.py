@@ -57,6 +57,7 @@ class Work:
         on_error: as for `swarm.client.jobs.graphs.new_job`.
         is_script: its one task is a script, whose output is always shown.
         is_map: the standard output of its tasks is printed in their order while it runs.
+        has_steps: it is a graph in the workspace.
         hint: a likely cure, said if tasks fail.
         folders, outputs: after `fill`, they return those of `Delivery`.
         was_sent: as for `Delivery`.
@@ -71,6 +72,7 @@ class Work:
     on_error: str = ""
     is_script: bool = False
     is_map: bool = False
+    has_steps: bool = False
     hint: str = ""
     folders: Callable[[], Collection[str]] = tuple
     outputs: Callable[[], Collection[str] | None] = lambda: None
@@ -94,7 +96,7 @@ def launch(work: Work, given: dict[str, Any]) -> int:
     started, submitted_at = time.monotonic(), time.time()
     with connect(given["home"], given["mesh"], "swarm submit") as opened:
         follow_settings(opened, work.words, given)
-        submitter = follow_submitter(opened, given, work.is_map)
+        submitter = follow_submitter(opened, given, work.is_map or work.has_steps)
         job = new_job(
             opened,
             given["name"] or work.name,
@@ -149,12 +151,19 @@ def launch(work: Work, given: dict[str, Any]) -> int:
 
 def _fill(opened: Mesh, job: ClientJob, work: Work, given: dict[str, Any]) -> tuple[Kept, Submission | None]:
     """Add the tasks to a job; under `swarm retry --update`, without those that are reused."""
+    from swarm.core.errors import SwarmError
+    from swarm.wire.levels import LEVEL_0_7
+
+    if work.has_steps and opened.engine.session.mesh_level < LEVEL_0_7:
+        raise SwarmError("a workflow with --workspace needs swarm 0.7 on all nodes; run `swarm upgrade`")
     if update := running_update():  # else the same code would get other packages
         opened.following.may_leave |= update.earlier.takes_extras
+        if work.has_steps:
+            update.find_steps(opened, current_submission(opened, work.workspace, given["shared"]), given)
     with opened.engine.bunch():  # else each task wakes the session's thread
         kept = work.fill(job)
     submission = current_submission(opened, work.workspace, given["shared"])
-    if update:
+    if update and not work.has_steps:
         update.reuse(opened, job, submission, given)
     return kept, submission
 

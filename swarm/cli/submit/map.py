@@ -19,8 +19,6 @@ from swarm.cli.shared import complain
 from swarm.cli.submit.input_files import absolute, has_piped_input
 from swarm.cli.submit.launch import launch
 from swarm.cli.submit.map_items import (
-    Item,
-    Row,
     cell_item,
     common_folder,
     file_items,
@@ -30,10 +28,10 @@ from swarm.cli.submit.map_items import (
 )
 from swarm.cli.submit.map_tables import check_count, read_lines, read_table
 from swarm.cli.submit.map_tasks import MapTasks
-from swarm.cli.submit.map_template import Template, check_syntax, split_sources
 from swarm.cli.submit.options import JobCommand, job_options, task_options
 from swarm.cli.windows_words import local_paths, with_slashes
 from swarm.client.shrinking import ShrunkList
+from swarm.exec.placeholders.template import Item, Row, Template, check_syntax, split_sources
 
 _COMMAND: Final = "swarm.map.command"
 _INSTEAD: Final = {

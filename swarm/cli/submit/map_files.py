@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, final
 
-from swarm.cli.submit.map_items import CACHED_MAX, Item, Row, is_below
-from swarm.cli.submit.map_template import Template
+from swarm.cli.submit.map_items import CACHED_MAX, is_below
+from swarm.exec.placeholders.template import Item, Row, Template
 
 if TYPE_CHECKING:
     from swarm.trees.selection import Selection

@@ -15,8 +15,8 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.cli.submit.input_files import SMALL_BYTES_MAX, absolute
-from swarm.cli.submit.map_items import CACHED_MAX, Item, Row, is_below
-from swarm.cli.submit.map_template import Template
+from swarm.cli.submit.map_items import CACHED_MAX, is_below
+from swarm.exec.placeholders.template import Item, Row, Template
 from swarm.trees.walk import walk
 
 SMALL_COUNT_MAX: Final = 200

@@ -8,7 +8,7 @@ import posixpath
 import re
 from collections.abc import Iterable, Sequence
 from pathlib import Path
-from typing import Final, NamedTuple, TypeAlias, final
+from typing import Final, final
 
 import click
 
@@ -16,6 +16,7 @@ from swarm.cli.jobs.retrying.submissions import running_update
 from swarm.cli.shared import complain
 from swarm.cli.submit.input_files import absolute
 from swarm.cli.submit.map_tables import check_count
+from swarm.exec.placeholders.template import Item, Row
 
 NAME_SIZE_MAX: Final = 120
 CACHED_MAX: Final = 4096
@@ -27,36 +28,6 @@ _RANGE: Final = re.compile(
 )
 _folder: Final = functools.lru_cache(16)(Path)  # items share their origin
 _THOUSANDS: Final = re.compile(r"(?<!\d)[1-9]\d{0,2},0\d\d(?!\d)")
-
-
-class Item(NamedTuple):
-    """One value of a task.
-
-    Attributes:
-        text: replaces a placeholder; of a file, its path in the task's folder.
-        origin: the folder of this computer that this path starts from, None for a number or line.
-        given: the path that it was given by, if that has been shortened.
-        is_withheld: it spells a file that stays on this computer.
-    """
-
-    text: str
-    origin: Path | None = None
-    given: str = ""
-    is_withheld: bool = False
-
-    @property
-    def place(self) -> str:
-        """The path of its file in the task's folder, without ``./`` and the like."""
-        return posixpath.normpath(self.text)
-
-    @property
-    def file(self) -> Path:
-        """Where its file is on this computer."""
-        assert self.origin is not None, "only a file has a path"
-        return self.origin / self.place
-
-
-Row: TypeAlias = tuple[Item, ...]
 
 
 def file_items(names: Sequence[str], keeps_paths: bool = False) -> list[Item]:

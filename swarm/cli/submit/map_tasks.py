@@ -22,8 +22,8 @@ from swarm.cli.submit.input_files import (
 from swarm.cli.submit.launch import Kept, Work
 from swarm.cli.submit.map_files import NamedFiles
 from swarm.cli.submit.map_folders import NamedFolders
-from swarm.cli.submit.map_items import CACHED_MAX, Item, Row, ShortenedPaths, task_names
-from swarm.cli.submit.map_template import Template
+from swarm.cli.submit.map_items import CACHED_MAX, ShortenedPaths, task_names
+from swarm.exec.placeholders.template import Item, Row, Template
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob

@@ -165,7 +165,7 @@ class Engine:
                 self._loans.is_near = is_own_address(opened.address)
                 self._forget_why()
                 self.session.on_connected()
-                self._notify()
+                self.notify()
                 if is_first:
                     is_first = False
                     task_status.started()
@@ -185,7 +185,7 @@ class Engine:
             self.session.fail(self._error)
             self._wake_lock.release()
             self._work.close()
-            self._notify()
+            self.notify()
             with trio.CancelScope(shield=True):
                 if self._successor is not None:
                     await self._successor.link.aclose()
@@ -524,7 +524,7 @@ class Engine:
                     self._collect()
                 if not self._is_writer_idle or self.session.has_outgoing():
                     self._work.ring()
-                self._notify()
+                self.notify()
         except SwarmError:
             scope.cancel()
 
@@ -570,7 +570,7 @@ class Engine:
             if followed is not None:
                 refusal = StorageError(f"node {self.session.node_name} cannot keep an argument: {error}")
                 followed.fail(error if isinstance(error, ConfigError) else refusal)
-            self._notify()
+            self.notify()
 
     async def _put(self, job: JobId, upload: Upload) -> None:
         await put_upload(self._transport.objects, self._address, job, upload)
@@ -710,13 +710,14 @@ class Engine:
         except (ValueError, OverflowError, TypeError) as error:
             self._jobs.pop(job.job, None)
             job.fail(ConfigError(f"a task of this job cannot be sent: {error}"))
-            self._notify()
+            self.notify()
             return None
         if backlog is not None and part is not None:
             backlog.add(part, now)
         return part
 
-    def _notify(self) -> None:
+    def notify(self) -> None:
+        """Wake all that wait for news of a job (trio thread)."""
         changed, self._changed = self._changed, trio.Event()
         changed.set()
 

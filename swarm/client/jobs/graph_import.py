@@ -50,6 +50,7 @@ WORKFLOW_KEYS: Final = (
     "shell",
     "write",
     "variants",
+    *("for_files", "for_each", "batches"),
     "cpus",
     "memory",
     "disk",
@@ -105,12 +106,15 @@ class GraphTask:
     is_sink: bool
 
 
-def order_graph(graph: networkx.DiGraph[Any], tasks_max: int = TASKS_MAX) -> list[GraphTask]:
+def order_graph(
+    graph: networkx.DiGraph[Any], tasks_max: int = TASKS_MAX, is_stable: bool = False
+) -> list[GraphTask]:
     """Return the nodes of a graph, every node after those it waits for.
 
     Args:
         graph: edges point from a task to the ones that wait for it.
         tasks_max: the most nodes a job may have.
+        is_stable: keep the order of insertion as a script would, instead of going stage by stage.
 
     Raises:
         GraphError: undirected, parallel edges, empty, too large, or a cycle (its nodes are named).
@@ -126,7 +130,12 @@ def order_graph(graph: networkx.DiGraph[Any], tasks_max: int = TASKS_MAX) -> lis
             f"many is {last!r}; split the graph into several jobs"
         )
     try:
-        order = list(networkx.topological_sort(graph))
+        inserted = {node: at for at, node in enumerate(graph if is_stable else ())}
+        order = list(
+            networkx.lexicographical_topological_sort(graph, inserted.__getitem__)
+            if is_stable
+            else networkx.topological_sort(graph)
+        )
     except networkx.NetworkXUnfeasible:
         cycle = [edge[0] for edge in networkx.find_cycle(graph)]
         raise GraphError(f"the graph has a cycle: {_path_text(cycle)}; remove one of these edges") from None
@@ -142,8 +151,10 @@ def order_graph(graph: networkx.DiGraph[Any], tasks_max: int = TASKS_MAX) -> lis
     ]
 
 
-def graph_of_document(document: object) -> networkx.DiGraph[Any]:
+def graph_of_document(document: object, has_workspace: bool = False) -> networkx.DiGraph[Any]:
     """Return the graph that a parsed JSON or TOML file describes, attributes checked.
+
+    In the workspace, a command that is one string is for the shell.
 
     Raises:
         GraphError: not one of the forms above, or a task with a wrong attribute or an unknown dependency.
@@ -152,12 +163,21 @@ def graph_of_document(document: object) -> networkx.DiGraph[Any]:
         raise GraphError(f"a graph file holds an object, this one {_kind_text(document)}")
     if "format" in document:
         return _graph_of_swarm_graph(document)
+    for key in ("tasks", "nodes") if has_workspace else ():
+        if isinstance(document.get(key), (list, tuple)):
+            document = {**document, key: list(map(with_shell, document[key]))}
     if "tasks" in document:
         _refuse_unknown_key("the workflow", document, DOCUMENT_KEYS)
         return _with_graph_keys(_graph_of_workflow(document["tasks"], ()), document)
     if "nodes" in document:
         return _graph_of_node_link(document)
     raise GraphError("a graph file has 'tasks' (a workflow) or 'nodes' and 'links' (networkx node-link)")
+
+
+def with_shell(task: Any) -> Any:
+    """Return the attributes of a task with ``shell`` as the default for a command that is one string."""
+    is_line = isinstance(task, Mapping) and isinstance(task.get("command"), str)
+    return {"shell": True, **task} if is_line else task
 
 
 def _graph_of_node_link(document: Mapping[str, object]) -> networkx.DiGraph[Any]:

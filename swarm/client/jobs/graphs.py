@@ -22,6 +22,7 @@ import sys
 import time
 import traceback
 from collections.abc import Hashable, Iterable, Iterator, Mapping
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -48,6 +49,7 @@ if TYPE_CHECKING:
 
     from swarm.client.jobs.futures import Future
     from swarm.client.jobs.graph_import import GraphTask
+    from swarm.client.steps.building import Steps
 
 PRIORITY_MAX: Final = 1_000_000_000
 
@@ -93,7 +95,9 @@ def new_job(
     return ClientJob(os.urandom(JOB_ID_SIZE), meta, owner)
 
 
-def read_graph(source: object) -> tuple[list[GraphTask], Path, networkx.DiGraph[Any]]:
+def read_graph(
+    source: object, has_workspace: bool = False
+) -> tuple[list[GraphTask], Path, networkx.DiGraph[Any]]:
     """Return (tasks in order, the folder that relative paths mean, the graph) of a DiGraph, mapping or file.
 
     Raises:
@@ -110,23 +114,27 @@ def read_graph(source: object) -> tuple[list[GraphTask], Path, networkx.DiGraph[
     if isinstance(source, (str, os.PathLike)):
         path = Path(source)
         try:
-            graph = graph_of_document(document)
-            return order_graph(graph), path.resolve().parent, graph
+            graph = graph_of_document(document, has_workspace)
+            return order_graph(graph, is_stable=has_workspace), path.resolve().parent, graph
         except GraphError as error:
             raise GraphError(f"{path}: {error}") from None
     if isinstance(source, Mapping):
-        graph = graph_of_document(source)
+        graph = graph_of_document(source, has_workspace)
     elif isinstance(source, networkx.DiGraph):
         graph = source
     elif isinstance(source, networkx.Graph):
         raise GraphError(f"a {type(source).__name__} is no task graph: use a networkx.DiGraph")
     else:
         raise GraphError(f"a graph is a networkx.DiGraph, a mapping or a file, not {source!r}")
-    return order_graph(graph), folder, graph
+    return order_graph(graph, is_stable=has_workspace), folder, graph
 
 
 def add_graph(
-    job: ClientJob, source: object, keep: Iterable[Hashable], defaults: Mapping[str, Any]
+    job: ClientJob,
+    source: object,
+    keep: Iterable[Hashable],
+    defaults: Mapping[str, Any],
+    steps: Steps | None = None,
 ) -> dict[Hashable, Future[Any]]:
     """Add every node of a graph to an empty job and return the futures of its sinks and of `keep`.
 
@@ -136,13 +144,14 @@ def add_graph(
             the path of a JSON or TOML file.
         keep: further nodes whose results are wanted.
         defaults: options of nodes that do not say theirs.
+        steps: adds the nodes if they run in the workspace.
 
     Raises:
         GraphError: the graph is wrong, or keeps a node that it does not have; nothing is submitted.
         ConfigError: a faulty option or file.
         SerializationError: something in it cannot travel.
     """
-    tasks, folder, graph = read_graph(source)
+    tasks, folder, graph = read_graph(source, has_workspace=steps is not None)
     if graph.graph.get("environment"):
         defaults = {"environment": _anchored(graph.graph["environment"], folder), **defaults}
     wanted = dict.fromkeys(keep)
@@ -151,18 +160,22 @@ def add_graph(
     builder = job.builder
     batch: Batch = {}
     with _works_of(graph) as works:
-        for graph_task in tasks:
+        each: Iterable[Call | Program] = _built(tasks, graph, folder, defaults, works, steps is not None)
+        if steps is not None:
+            steps.begin(tasks, each := list(each), works)
+        for graph_task, built in zip(tasks, each, strict=True):
             key = graph_task.key
             needs = [tasks[position].key for position in graph_task.needs]
-            try:
-                built = _build(graph_task, needs, graph, folder, defaults, works)
-            except (ConfigError, GraphError) as error:
-                raise type(error)(f"task {key!r}: {error}") from None
             is_replay = {"inputs", "duration_s"} <= graph_task.attributes.keys()
             waits = [] if is_replay else needs
-            builder.may_slice = not (is_replay or graph_task.is_sink or key in wanted)
+            is_kept = graph_task.is_sink or key in wanted
+            builder.may_slice = not (is_replay or is_kept or steps)
             try:
-                future = builder.add_task(built, tuple([(builder.nodes[need], 0) for need in waits]), batch)
+                future = (
+                    steps.add(graph_task, built, needs, is_kept)
+                    if steps
+                    else builder.add_task(built, tuple([(builder.nodes[need], 0) for need in waits]), batch)
+                )
             except TypeError as error:  # the arguments do not fit the function
                 raise GraphError(f"task {key!r}: {error}") from None
             builder.nodes[key] = future.task
@@ -171,7 +184,7 @@ def add_graph(
             work = graph_task.attributes.get("task")
             if isinstance(work, (Call, Program)) and work in works:
                 work.future = future  # where it is an argument of other nodes, it stands for this one
-            if graph_task.is_sink or key in wanted:
+            if is_kept:
                 futures[key] = future
                 wanted.pop(key, None)
     if wanted:
@@ -179,6 +192,8 @@ def add_graph(
     job.meta.update({name: graph.graph[name] for name in ("on_error",) if name in graph.graph})
     if not job.meta.get("name"):
         job.meta["name"] = checked_text(_name_of(source, graph), "the job's name")
+    if steps is not None:
+        steps.finish()
     job.is_complete = True
     return futures
 
@@ -208,6 +223,37 @@ def _name_of(source: object, graph: networkx.DiGraph[Any]) -> str:
     """Return what a graph is called by itself, else by its file."""
     by_default = Path(source).name if isinstance(source, (str, os.PathLike)) else "graph"
     return str(graph.graph.get("name") or by_default)
+
+
+@contextlib.contextmanager
+def naming_task(key: Hashable) -> Iterator[None]:
+    """Begin the GraphError or ConfigError of a block with the node that it is about."""
+    try:
+        yield
+    except (ConfigError, GraphError) as error:
+        raise type(error)(f"task {key!r}: {error}") from None
+
+
+def _built(
+    tasks: list[GraphTask],
+    graph: networkx.DiGraph[Any],
+    folder: Path,
+    defaults: Mapping[str, Any],
+    works: Mapping[Call | Program, Hashable],
+    has_workspace: bool,
+) -> Iterator[Call | Program]:
+    from swarm.client.jobs.graph_import import with_shell
+
+    for task in tasks:
+        attributes = task.attributes
+        with naming_task(task.key):
+            if not has_workspace and attributes.keys() & {"for_each", "for_files"}:
+                raise GraphError(
+                    "only a command in the workspace can fan out; add --workspace, or workspace=True"
+                )
+            own = replace(task, attributes=with_shell(attributes)) if has_workspace else task
+            built = _build(own, [tasks[at].key for at in task.needs], graph, folder, defaults, works)
+        yield built
 
 
 def _build(
@@ -256,7 +302,7 @@ def _of_object(
     work = graph_task.attributes["task"]
     placed: dict[Hashable, bool] = {}
     if isinstance(work, (Call, Program)):
-        placed, known = _nodes_used(work, works), set(needs)
+        placed, known = nodes_used(work, works), set(needs)
         unknown = [node for node in placed if node not in known]
         if unknown:
             raise GraphError(
@@ -386,21 +432,23 @@ def _placed(value: object) -> object:
     return value
 
 
-def _nodes_used(work: Call | Program, works: Mapping[Call | Program, Hashable]) -> dict[Hashable, bool]:
-    """Return the nodes whose results are among the arguments of a node's work."""
+def nodes_used(work: Call | Program, works: Mapping[Call | Program, Hashable]) -> dict[Hashable, bool]:
+    """Return the nodes whose results are among the arguments of a node's work; True for a first output."""
     found: dict[Hashable, bool] = {}
     seen: set[Call | Program] = set()
     stack = arguments_of(work)
     while stack:
         item = stack.pop()
         if isinstance(item, ResultOf):
-            found[item.node] = True
+            found[item.node] = found.get(item.node) or item.output in ("", "stdout")
         elif isinstance(item, (Call, Program)) and item in works:
             found[works[item]] = True
         elif isinstance(item, (Call, Program)):
             if item not in seen:
                 seen.add(item)
                 stack.extend(arguments_of(item))
+        elif isinstance(item, OutputOf) and item.position and item.work in works:
+            found.setdefault(works[item.work], False)
         elif isinstance(item, OutputOf):
             stack.append(item.work)
         elif isinstance(item, Group):

@@ -133,6 +133,8 @@ class ClientJob(FutureSource):
         is_graph: whether a program has submitted it whole, and may or may not wait for it.
         is_named: whether its id follows from its content.
         writes: what merges the files of its functions, and its short id; None until one may write.
+        before_end: if set, all outcomes are held back until the job has ended. It is then given the final
+            state, and a function to call in the session's thread with an error for all futures, or None.
         checkpoint_part: the number of the part with its last checkpoint, -1 for none.
         on_checkpoint: called with the scope of each checkpoint, in the session's thread.
     """
@@ -169,6 +171,9 @@ class ClientJob(FutureSource):
         self.standstill: Final = self.builder.standstill
         self.left_out: Final = LeftOut()
         self.error: SwarmError | None = None
+        self.before_end: Callable[[str, Callable[[SwarmError | None], None]], object] | None = None
+        self._held: list[tuple[str, list[object], list[object], str, bool]] = []
+        self._is_ending = False
         self.checkpoint_part = -1
         self.on_checkpoint: list[Callable[[Scope], object]] = []
         self._forgotten_count = 0
@@ -342,6 +347,12 @@ class ClientJob(FutureSource):
         Raises:
             DecodeError: the layout is wrong; what was before the wrong row is applied.
         """
+        if self.before_end is not None:
+            self._held.append((state, counts, completions, reason, is_whole))
+            if state in FINAL_STATES and not self._is_ending:
+                self._is_ending = True
+                self.before_end(state, self._release)
+            state, completions = "running", []
         if not self.is_quiet():
             self.left_out.tell(may_wait=not completions and state == "running")  # else the program may end
         for row in completions:
@@ -361,6 +372,15 @@ class ClientJob(FutureSource):
         elif state == "done" and self._is_whole_coming:
             self.end(TaskCancelled("the job is done and this result is not kept any more"))
         self.notify()
+
+    def _release(self, error: SwarmError | None) -> None:
+        held, self._held, self.before_end = self._held, [], None
+        if error is not None:
+            self.failures[-1], self.state, self.reason = error, "failed", str(error)
+            self.end(error)
+            self.notify()
+        for update in held if error is None else ():
+            self.on_update(*update)
 
     def is_map(self) -> bool:
         """Return whether it was submitted as by `swarm map`."""

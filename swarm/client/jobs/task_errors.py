@@ -21,7 +21,7 @@ from swarm.core.errors import (
 )
 from swarm.serialization.modules.package_versions import differing_pythons, differing_versions
 from swarm.serialization.serialize import load_exception
-from swarm.wire.facts import Failure
+from swarm.wire.facts import MISSING_EDGE, Failure
 from swarm.wire.messages import (
     ERROR_CANCELLED,
     ERROR_DEPENDENCY,
@@ -99,6 +99,7 @@ def error_of(failure: Failure, name: str, node: str) -> TaskError:
         error = AttemptsExhausted(text, name, node, failure.traceback)
     else:
         error = TaskFailed(text, name, node, failure.traceback)
+        error.failure_code = "missing_edge" if failure.type_name == MISSING_EDGE else error.failure_code
     if cause is None and failure.kind == ERROR_TASK:
         cause = _named_error(failure.type_name, failure.message)
     if failure.status.isdecimal() and failure.status.isascii():

@@ -16,6 +16,7 @@ from swarm.client.management.stdout import logged_stdout
 from swarm.client.shrinking import Shrunk
 from swarm.core.errors import SwarmError
 from swarm.wire.levels import LEVEL_0_7
+from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_LAYER, ENCODING_RAW, ENCODING_STEP
 
 if TYPE_CHECKING:
     from swarm.client.management.session import Session
@@ -42,7 +43,8 @@ class Result:
         data: None while it has not been fetched.
         is_printed: it is what a script or a single command printed.
         origins: the submitter's folders that the job's files came from.
-        pieces: fetches and yields its bytes, if they are in a snapshot.
+        pieces: fetches and yields its bytes, if they are in a snapshot or a layer.
+        step: for the files of a graph's step, its layer and its records as the mesh has them.
     """
 
     job: bytes
@@ -58,6 +60,7 @@ class Result:
     is_printed: bool = False
     origins: tuple[str, ...] = ()
     pieces: Callable[[], Iterator[bytes]] | None = None
+    step: tuple[Result, ...] = ()
 
     def key(self) -> str:
         """Return what it is called among the outputs of its task."""
@@ -155,7 +158,11 @@ class _JobResults:
                 for row, data in zip(rows.restored(), contents, strict=True)
                 if (order := self._order_of(row[0])) is not None
             )
-            yield from (list(own) for _, own in groupby(results, lambda result: result.task))
+            for own in (list(some) for _, some in groupby(results, lambda result: result.task)):
+                if own[-1].encoding not in (ENCODING_LAYER, ENCODING_STEP):
+                    yield own
+                elif own[-1].encoding == ENCODING_STEP and own[-1].size:  # else no step has run in it
+                    yield [*own[:-2], _files_of_step(self._opened, *own[-2:])]
 
 
 @final
@@ -220,6 +227,18 @@ def list_results(
     return state, Listing(list(jobs.values()), printed if printed and printed.size else None, why_cut)
 
 
+def _files_of_step(opened: Session, layer: Result, records: Result) -> Result:
+    def pieces() -> Iterator[bytes]:
+        from swarm.workspace.steps.layers import as_archive, combined, layer_untrusted
+
+        return as_archive(combined(layer_untrusted(layer.fetched(opened).data or b"")))
+
+    encoding, data = (ENCODING_DIRECTORY, None) if layer.size else (ENCODING_RAW, b"")
+    return replace(
+        layer, role=CREATED, path="", encoding=encoding, data=data, pieces=pieces, step=(layer, records)
+    )
+
+
 def open_snapshot(opened: Session, job: bytes, head: bytes) -> SnapshotReader:
     """Open a snapshot of a job; it raises Refused if a segment is out of reach, and DecodeError."""
     from swarm.serialization.folders.snapshots import SnapshotReader
@@ -230,7 +249,7 @@ def open_snapshot(opened: Session, job: bytes, head: bytes) -> SnapshotReader:
 
 def _in_snapshot(opened: Session, output: Result, role: str) -> Result:
     """Return the files or the standard output in an output that is the head of a snapshot."""
-    from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_RAW, INLINE_SIZE_MAX
+    from swarm.wire.messages import INLINE_SIZE_MAX
     from swarm.wire.snapshots import Head
 
     def pieces() -> Iterator[bytes]:
@@ -249,7 +268,6 @@ def _in_snapshot(opened: Session, output: Result, role: str) -> Result:
 def _printed_by(opened: Session, listed: _JobResults, say: Say) -> tuple[Result, str]:
     """Return the standard output of the attempt that counted, and why some of it is missing."""
     from swarm.core.ids import short
-    from swarm.wire.messages import ENCODING_RAW
     from swarm.wire.snapshots import Head
 
     job, is_kept = listed.answer["job"], "keeps_stdout" in listed.answer
@@ -280,6 +298,8 @@ def _printed_by(opened: Session, listed: _JobResults, say: Say) -> tuple[Result,
 
 def _described(row: dict[str, Any]) -> tuple[int, int, str, str, str, int, int]:
     role, path = sys.intern(row.get("role", VALUE)), row.get("path", "")  # a leader of 0.1.0 tells neither
+    if row["encoding"] in (ENCODING_LAYER, ENCODING_STEP):
+        path = row["digest"].hex()  # a step whose result was lost may give another
     return row["task"], row["output"], row["name"], role, path, row["size"], row["encoding"]
 
 

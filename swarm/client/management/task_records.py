@@ -22,7 +22,7 @@ class FinishedTask(NamedTuple):
     Attributes:
         is_lost: whether no node has those any more.
         record: None if it has left none.
-        payload, environment: as in its `TaskSpec`; empty unless it is a program.
+        payload, environment: as in its `TaskSpec`; the payload is empty unless it is a program.
         inputs: the objects that it has got, by position.
     """
 

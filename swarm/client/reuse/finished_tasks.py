@@ -30,6 +30,7 @@ from swarm.wire.messages import ENCODING_RAW, KIND_DATA, KIND_PROGRAM
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
+    from swarm.exec.runtime.reuse.task_record import TaskRecord
 
 _NOTHING: Final = Data(b"", ENCODING_RAW).payload()
 _which: Final = functools.lru_cache(256)(shutil.which)
@@ -131,7 +132,15 @@ def _change_of(task: FinishedTask, spec: TaskSpec, files: FileChanges, present: 
     """Return why a finished task cannot stand for a new one with its command, apart from its node's files."""
     if task.is_lost or (record := task.record) is None:
         return "their results are lost" if task.is_lost else "they have no record of what they read"
-    before, now = _description(task.environment), _description(spec.options.environment)
+    if why := change_of_settings(record, task.environment, spec.options.environment, present):
+        return why
+    name = files.first(record, bool(_description(spec.options.environment).workspace))
+    return name and f"{name!r} has changed"
+
+
+def change_of_settings(record: TaskRecord, earlier: bytes, environment: bytes, present: Present) -> str:
+    """Return why a run in an `earlier` environment does not count in another, apart from files; else ""."""
+    before, now = _description(earlier), _description(environment)
     names = {name for name, _ in before.variables.items() ^ now.variables.items()}
     variables = sorted([name for name in names if not name.startswith("SWARM_")])
     has_other_packages = (
@@ -157,10 +166,7 @@ def _change_of(task: FinishedTask, spec: TaskSpec, files: FileChanges, present: 
             [*record.sought, *map(glob.escape, record.sought)]
         ),
     }
-    if why := next(filter(changes.get, changes), ""):
-        return why
-    name = files.first(record, bool(now.workspace))
-    return name and f"{name!r} has changed"
+    return next(filter(changes.get, changes), "")
 
 
 @functools.lru_cache(16)

@@ -117,7 +117,7 @@ def packed_environment(environment: Mapping[str, Any] | None, holder: object = s
     if text not in _known:
         own = _pack(environment)
         if lower := environment.get("inherit"):  # an executor passes the packed one of its mesh
-            own = _on_top_of(lower if isinstance(lower, bytes) else _read_entered(entered_folder()), own)
+            own = on_top_of(lower if isinstance(lower, bytes) else _read_entered(entered_folder()), own)
         _known[text] = own
     if holder is sys and "workspace" in environment and _holders.get(_known[text]):
         return _known[text]  # it watches folders, so it goes with the executor that has made it
@@ -279,7 +279,7 @@ def inherited_environment() -> bytes:
     return _read_entered(os.environ.get(INHERITED_VARIABLE, ""))
 
 
-def _on_top_of(lower: bytes, upper: bytes) -> bytes:
+def on_top_of(lower: bytes, upper: bytes) -> bytes:
     """Return an environment that has what `upper` names, and the rest of `lower`; b"" if that is nothing."""
     base, own = described(lower or upper), described(upper)
     archives: list[Data] = []

@@ -6,6 +6,7 @@ import importlib
 import io
 import re
 import sys
+import tempfile
 from collections import Counter
 from collections.abc import Callable
 from typing import IO, Final, TypeAlias
@@ -21,7 +22,8 @@ from swarm.exec.runtime.this_task import this_task
 from swarm.trees.originals import DELETED, read_originals
 from swarm.wire.evidence import UNPACKED, Doubt, Evidence
 from swarm.wire.facts import Output, digest_of
-from swarm.wire.messages import ENCODING_DIRECTORY
+from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_LAYER
+from swarm.workspace.steps.layers import as_archive, combined, layer_untrusted
 from swarm.workspace.tracing.judge import MISSING, judge, unstarted
 from swarm.workspace.tracing.trace import Trace
 
@@ -67,8 +69,9 @@ def run_with_evidence(
     try:
         outputs = run(noting)
     except AttemptFailed as error:
-        # A failure with a type is swarm's own, such as a file that cannot arrive.
-        if (last_trace[0].is_complete or is_home()) and not error.failure.type_name:
+        # A failure with a type is swarm's own, such as a file that cannot arrive, or an exception.
+        is_of_work = not error.failure.type_name or (error.failure.traceback and not error.failure.status)
+        if (last_trace[0].is_complete or is_home()) and is_of_work:
             tell(evidence_of(last_trace[0], has_workspace, lambda: _excerpts("", io.BytesIO(printed))))
         raise
     if last_trace[0].is_complete or is_home():
@@ -127,6 +130,12 @@ def sample_of(outputs: list[Output], writer: OutputWriter) -> Sample:
         with writer.path_of(index).open("rb") if output.data is None else io.BytesIO(output.data) as file:
             if output.encoding == ENCODING_DIRECTORY:
                 sample |= _sample_of_files(file)
+            elif output.encoding == ENCODING_LAYER:
+                changes = layer_untrusted(writer.path_of(index) if output.data is None else output.data)
+                with tempfile.TemporaryFile() as archive:
+                    archive.writelines(as_archive(combined(changes)))
+                    archive.seek(0)
+                    sample |= _sample_of_files(archive)
             elif not index:
                 sample |= _excerpts("", file)
     return sample

@@ -29,11 +29,11 @@ _OWN_FOLDERS: Final = tuple([str(Path(__file__).parents[2] / name) for name in _
 
 
 class AttemptFailed(Exception):
-    """An attempt ended without outputs; `failure` says why."""
+    """An attempt ended without outputs; `failure` says why, and is to get `records`."""
 
     def __init__(self, failure: Failure) -> None:
         super().__init__(failure.message)
-        self.failure = failure
+        self.failure, self.records = failure, b""
 
 
 def failure_of(

@@ -80,6 +80,7 @@ from swarm.exec.runtime.unfinished.task_files import TaskFiles
 from swarm.exec.runtime.workspace.input_status import restore, statuses_in
 from swarm.exec.runtime.workspace.program_files import TreeFiles
 from swarm.exec.runtime.workspace.remaining_doubts import doubts_for_archive, with_unstarted
+from swarm.exec.runtime.workspace.undeclared_files import undeclared_files
 from swarm.serialization.modules.package_versions import python_of_script
 from swarm.trees.changes import SELECTION_VARIABLE
 from swarm.wire.codec import unpack_untrusted
@@ -92,6 +93,7 @@ from swarm.workspace.tracing.judge import unstarted
 from swarm.workspace.tracing.trace import Trace
 
 if TYPE_CHECKING:
+    from swarm.exec.runtime.steps.step_task import StepTask
     from swarm.exec.runtime.workspace.plain_commands import PlainCommands
     from swarm.exec.runtime.workspace.task_tree import TaskTree
     from swarm.workspace.observations import Observations
@@ -136,37 +138,31 @@ def run_program(
     writer: OutputWriter,
     stream: Stream,
     settle: Settle | None = None,
+    step: StepTask | None = None,
 ) -> list[Output]:
     """Run the program that `payload` describes in `folder`, an existing empty one, and return its outputs.
+
+    A graph's `step` is told what the program has done, and finds the changed files in that folder.
 
     Raises:
         AttemptFailed: it could not be started, ended badly, or did not make its outputs.
     """
     order = _ProgramOrder(_own_variant(map_of(payload)), output_count)
     statuses = statuses_in(_tree[0].folder, order.writable) if _tree and order.created is not None else {}
-    scratch, folder = folder, _place_for(folder, [*order.inputs, *order.outputs])
+    scratch, folder = folder, _place_for(folder, [*order.inputs, *(() if step else order.outputs)])
     files = _put_inputs(order, inputs, folder)
     restore(statuses)
-    argv = [_word(item, files, folder) for item in order.argv]
-    if order.is_python:
-        argv = [sys.executable, *argv[1:]]
-    for path in order.outputs:
-        with making(path):
-            inside(folder, path).parent.mkdir(parents=True, exist_ok=True)
-    stdin = (
-        None if order.stdin is None else (InputFiles(inputs, scratch) if _tree else files).place(order.stdin)
-    )
+    argv = _prepared(order, files, folder)
+    stdin = _stdin_of(order, InputFiles(inputs, scratch) if _tree else files)
     stdout = None if order.stdout is None else scratch.with_name(f"{scratch.name}{_STDOUT_SUFFIX}")
     _link_beside(folder, order.outputs, order.created is not None)
     label = f"program {order.label!r}"
-    if stdin is not None and stdin.is_dir():
-        raise wrong(f"the stdin of {label} is a directory; give it one file")
     # Copying the variables costs a third of what it takes to start a short program.
     environment = {**os.environ, **order.environment} if order.environment else None
     created = _track_files(
         scratch,
         writer.store,
-        None if order.created is None else with_scripts(folder, argv),
+        None if order.created is None and not step else with_scripts(folder, argv),
         files.as_sent,
         order.is_compared,
     )
@@ -177,6 +173,9 @@ def run_program(
         if created is not None:
             stream = ending.enter_context(created.stdout.kept(stream)) if order.has_snapshots else stream
             ending.enter_context(created.kept_if_stopped(or_failed=bool(_tree or _beside)))
+        else:
+            own = [*order.inputs, *order.outputs, order.environment.get(CHECKPOINT_VARIABLE, "")]
+            ending.enter_context(undeclared_files(current_tree(), folder, [*filter(None, own)]))
         with ExitStack() as stack:
             if any([SLOT_MARK in word for word in argv]):
                 slot = stack.enter_context(held_slot(writer.store.parent / ENVIRONMENTS))
@@ -188,15 +187,34 @@ def run_program(
             run.files, run.home = created, scratch.parent
             if created is not None:
                 run.cpu_share = stack.enter_context(closing(CpuShare(run.pid(), scratch.parent)))
+            stack.callback(lambda: step.observe(environment, run.trace, run.seen) if step else None)
             run.finish(settle, _PIECE_SIZE if created is None else FAILED_STDOUT_SIZE_MAX)
-        written = files.written()
-        if written:
+        if written := files.written():
             raise wrong(f"{label} wrote into its input {written!r}, which is read-only; name it in write=[…]")
+        writer.expect([folder / path for path in order.outputs], all_stay=step is not None)
         outputs = _collect(order, label, output_count - order.has_record, folder, stdout, writer)
         outputs += [_record(run, folder, environment, len(outputs), writer)] if order.has_record else []
         if created is not None and order.created is not None and 0 <= order.created < output_count:
             outputs[order.created] = created.keep(order.created, label, writer, stream)
+        if step and created:
+            step.originals = created.created.gather(stream)
         return with_unstarted(outputs, run.trace)
+
+
+def _stdin_of(order: _ProgramOrder, files: InputFiles) -> Path | None:
+    stdin = None if order.stdin is None else files.place(order.stdin)
+    if stdin is not None and stdin.is_dir():
+        raise wrong(f"the stdin of program {order.label!r} is a directory; give it one file")
+    return stdin
+
+
+def _prepared(order: _ProgramOrder, files: InputFiles, folder: Path) -> list[str]:
+    """Return a program's words, after making the files among them and the folders of its outputs."""
+    argv = [_word(item, files, folder) for item in order.argv]
+    for path in order.outputs:
+        with making(path):
+            inside(folder, path).parent.mkdir(parents=True, exist_ok=True)
+    return [sys.executable, *argv[1:]] if order.is_python else argv
 
 
 def _record(
@@ -556,7 +574,6 @@ def _collect(
     writer: OutputWriter,
 ) -> list[Output]:
     paths = {index: path for path, index in order.outputs.items()}
-    writer.expect([folder / path for path in order.outputs])
     outputs: list[Output] = []
     for index in range(output_count):
         if index == order.stdout and stdout is not None:

@@ -25,6 +25,7 @@ from typing import Any, Final
 from swarm.core.errors import DecodeError
 from swarm.exec.ipc.outbox import UNCOUNTED, Outbox, RawStreams, TaskStream, TaskText, offer_stack
 from swarm.exec.ipc.permits import Permits
+from swarm.exec.ipc.step_orders import STEP_MARK
 from swarm.exec.ipc.submitter import submitter
 from swarm.exec.ipc.variables import POOL_VARIABLE, TRUSTED_KEYS_VARIABLE
 from swarm.exec.ipc.withdrawal import begin_command
@@ -48,7 +49,7 @@ from swarm.exec.runtime.external_executors import OwnExecutors
 from swarm.exec.runtime.failures import AttemptFailed, failure_of
 from swarm.exec.runtime.functions import PythonRunner, imports_of
 from swarm.exec.runtime.preload import note_preloaded
-from swarm.exec.runtime.programs import Settle, helper_pids, run_program, run_script
+from swarm.exec.runtime.programs import Settle, Stream, helper_pids, run_program, run_script
 from swarm.exec.runtime.progress_reporting import Teller
 from swarm.exec.runtime.ranges import run_items
 from swarm.exec.runtime.templates.handover import Offer, handover
@@ -352,8 +353,8 @@ class Runner:
             self._work.is_entered = False
             self._environment.packages.begin(frame[8])
             self._begin(frame)
-            if self._environment.tree is not None and frame[2] == KIND_PYTHON:
-                return self._environment.tree.run_function(lambda: self._outputs(frame, inputs))
+            if self._environment.tree is not None:
+                return self._environment.tree.run_task(lambda: self._outputs(frame, inputs))
         return self._outputs(frame, inputs)
 
     def _outputs(self, frame: list[Any], inputs: list[TaskInput]) -> list[object]:
@@ -366,7 +367,7 @@ class Runner:
             self._offer_handover(frame, inputs)
         if (frame[9] or frame[11]) and self._fence.is_on:
             return self._outputs_within_limits(frame, inputs)
-        if frame[2] == KIND_PYTHON:
+        if frame[2] == KIND_PYTHON and not (frame[12] and frame[5].endswith(STEP_MARK)):
             if frame[5][:1] == MARK:
                 return run_items(self._python, frame, inputs, OutputWriter(self._store, frame[8]), self._work)
             return self._python.run(frame, inputs, self._work, None)
@@ -386,8 +387,11 @@ class Runner:
 
     def _failure_of(self, error: BaseException, frame: list[Any]) -> Failure:
         if isinstance(error, AttemptFailed):
-            return self._fence.explained(
+            one = self._fence.explained(
                 self._environment.packages.explained(error.failure), frame[9], frame[11]
+            )
+            return Failure(
+                one.kind, one.type_name, one.message, one.traceback, one.pickled, one.status, error.records
             )
         if not isinstance(error, OSError):  # a fault of swarm, or an end that somebody asked for
             return failure_of(error, ERROR_EXECUTOR_DIED, "the executor could not run the task: ")
@@ -424,7 +428,7 @@ class Runner:
         mapped_bytes = sum([given.mapped_bytes() for given in inputs]) if frame[9] else 0
         try:
             with self._fence.around(frame[2], frame[9] + mapped_bytes, frame[11]):
-                if frame[2] == KIND_PYTHON:
+                if frame[2] == KIND_PYTHON and not frame[5].endswith(STEP_MARK):
                     return self._python.run(frame, inputs, self._work, reckoning.settle)
                 return self._outputs_of_other(frame, inputs, reckoning.settle)
         finally:
@@ -434,7 +438,7 @@ class Runner:
     def _outputs_of_other(
         self, frame: list[Any], inputs: list[TaskInput], settle: Settle | None
     ) -> list[object]:
-        """Run a task that is no call of a function."""
+        """Run a task that is no plain call of a function."""
         kind, payload, output_count, stem = frame[2], frame[5], frame[7], frame[8]
         writer, tree = OutputWriter(self._store, stem), self._environment.tree
         self._work.is_entered = False
@@ -447,13 +451,14 @@ class Runner:
                 from swarm.exec.runtime.calls.comparisons import run_comparison  # few jobs have any
 
                 outputs = run_comparison(payload, inputs, folder)
-            elif kind == KIND_PROGRAM and submitter().is_reviewed:
-                from swarm.exec.runtime.evidence import run_with_evidence  # only maps need it
+            elif tree is not None and payload.endswith(STEP_MARK):
+                from swarm.exec.runtime.steps.step_task import StepTask  # only graphs need it
 
-                command = partial(run_program, payload, inputs, output_count, folder, writer, settle=settle)
-                outputs = run_with_evidence(command, writer, self._say, self._tell_evidence)
+                step = StepTask(frame, inputs, tree, self._python, folder, writer, settle)
+                outputs = self._reviewed(step.run, writer, step.logging_to(self._say))
             elif kind == KIND_PROGRAM:
-                outputs = run_program(payload, inputs, output_count, folder, writer, self._say, settle)
+                command = partial(run_program, payload, inputs, output_count, folder, writer, settle=settle)
+                outputs = self._reviewed(command, writer, self._say)
             elif kind == KIND_FOREIGN:
                 outputs = self._own.run(payload, inputs, output_count, folder, writer, self._say)
             else:
@@ -473,6 +478,15 @@ class Runner:
         finally:
             remove_folder(folder)
         return self._outputs_of_other(frame, inputs, settle)
+
+    def _reviewed(
+        self, run: Callable[[Stream], list[Output]], writer: OutputWriter, stream: Stream
+    ) -> list[Output]:
+        if not submitter().is_reviewed:
+            return run(stream)
+        from swarm.exec.runtime.evidence import run_with_evidence  # only maps and graphs need it
+
+        return run_with_evidence(run, writer, stream, self._tell_evidence)
 
     def _tell_evidence(self, evidence: bytes) -> None:
         self._outbox.put(pack_executor_frame([EVIDENCE, self._outbox.handle, evidence]))

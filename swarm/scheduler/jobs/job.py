@@ -56,7 +56,7 @@ from swarm.scheduler.records.failure_details import FailureDetails
 from swarm.scheduler.records.job_facts import Holding
 from swarm.wire.checkpoint import Checkpoint, Scope
 from swarm.wire.facts import Completion, Failure, Output
-from swarm.wire.job_part import HOME, JobPart, TaskOptions, TaskSpec, data_output_untrusted
+from swarm.wire.job_part import HOME, STEPS, JobPart, TaskOptions, TaskSpec, data_output_untrusted
 from swarm.wire.messages import ENCODING_GROUP, ERROR_CANCELLED, KIND_DATA, KIND_GROUP
 from swarm.wire.snapshots import PAYLOAD_KEY
 
@@ -162,7 +162,7 @@ class Job:
         self.order: Final = order
         self.name, self.submitter, self.account = "", "", ""
         self.parent, self.parent_priority = b"", 0
-        self.is_session, self.fails_whole, self.is_in_order = False, True, False
+        self.is_session, self.fails_whole, self.is_in_order, self.has_steps = False, True, False, False
         self.life = NO_LIFE
         self.retry_of, self.shift, self.owner = b"", 0, b""
         self.caller: AttemptKey | None = None
@@ -467,7 +467,7 @@ class Job:
         self.submitter = submitter[:200] if isinstance(submitter, str) else ""
         self.account, self.parent = account_of(self.submitter), parent_of(meta)
         self.is_session = meta.get("session") is True
-        self.is_in_order = meta.get("in_order") is True
+        self.is_in_order, self.has_steps = meta.get("in_order") is True, meta.get(STEPS) is True
         self.life, self.caller = life_of(meta), caller_of(meta)
         self.fails_whole = meta.get("on_error", "continue" if self.is_session else "fail") == "fail"
         owner, home = meta.get("owner"), meta.get(HOME)
@@ -901,6 +901,10 @@ class Job:
     def is_map(self) -> bool:
         """Return whether it was submitted as by `swarm map`."""
         return self.is_in_order and not self.is_session
+
+    def has_commands(self) -> bool:
+        """Return whether `swarm.scheduler.placement.maps` places its programs."""
+        return self.has_steps or self.is_map()
 
     def state(self) -> str:
         """Return what people are told: "running" or the verdict."""

@@ -26,7 +26,7 @@ from swarm.scheduler.leader.paging import Cursor
 from swarm.scheduler.records.core import JobRecords
 from swarm.wire.codec import pack
 from swarm.wire.facts import Completion, Output, digest_of
-from swarm.wire.job_part import JobPart, TaskSpec, data_payload, has_record, options_untrusted
+from swarm.wire.job_part import STEPS, JobPart, TaskSpec, data_payload, has_record, options_untrusted
 from swarm.wire.messages import ENCODING_MEMBER, ENCODING_RAW, KIND_DATA, KIND_PROGRAM
 from swarm.wire.snapshots import PAYLOAD_KEY
 
@@ -178,7 +178,8 @@ def again(job: Job, records: JobRecords, cursor: Cursor, first: int, may_split: 
         "on_error": "fail" if job.fails_whole else "continue",
         "priority": job.priority,
         **{
-            key: job.meta.get(key) for key in ["keep_s", "origins", "allows_missing", "in_order", PAYLOAD_KEY]
+            key: job.meta.get(key)
+            for key in ["keep_s", "origins", "allows_missing", "in_order", STEPS, PAYLOAD_KEY]
         },
         "total": job.counts()[0],
         "again": plan.runs,
@@ -202,7 +203,7 @@ def finished_tasks(job: Job, records: JobRecords, first: object) -> dict[str, ob
     """Return a page of the tasks with results, from task `first` on, for `swarm retry --update`.
 
     ``records`` has [task, whether a result is lost, the output with its record or -1, that record if it is
-    small, payload, environment, inputs]; the last three only of programs. ``next`` begins the next page.
+    small, payload, environment, inputs]; payload and inputs only of programs. ``next`` is the next page.
     """
     rows: list[object] = []
     answer: dict[str, object] = {"records": rows}
@@ -223,11 +224,11 @@ def finished_tasks(job: Job, records: JobRecords, first: object) -> dict[str, ob
             number,
             outputs[number].data if number >= 0 else None,
             b"",
-            b"",
+            spec.options.environment,
             [],
         ]
-        if spec.kind == KIND_PROGRAM:
-            row[4], row[5], row[6] = spec.payload, spec.options.environment, _inputs_of(job, spec)
+        if spec.kind == KIND_PROGRAM and not job.has_steps:
+            row[4], row[6] = spec.payload, _inputs_of(job, spec)
         rows.append(row)
         size += len(pack(row))
     job.tasks.repack(mark)

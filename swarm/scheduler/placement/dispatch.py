@@ -198,7 +198,7 @@ class Dispatcher:
         worker = self.workers.get(completion.node)
         speed = 1.0 if worker is None else worker.speed
         outputs = completion.outputs or []
-        if job.is_map() and worker is not None:
+        if job.has_commands() and worker is not None:
             self.maps.times_of(job, self.now).note_success(task, worker, completion, self.now)
         self.planner.note_run(job, task, completion.duration_s * speed)
         other = self.estimates.observe_run(task, completion.node, speed, completion.duration_s, outputs)
@@ -231,7 +231,7 @@ class Dispatcher:
             for node, attempts in shares.finish(now).items():
                 self.retract(node, attempts)
             for job in jobs:
-                if job.is_map():
+                if job.has_commands():
                     self._effects.extend(self.maps.take_over(job, self._listed, now))
             self.planner.wake_at = min(self.planner.wake_at, self.maps.wake_at)
         self.planner.finish(now)
@@ -317,7 +317,9 @@ class Dispatcher:
                 break
             if self._is_put_off(job, task, workers, now) or planner.holds(course, task, now):
                 continue
-            if job.is_map() and self.maps.covers(job, task, workers, self.batching.covers(job, task), now):
+            if job.has_commands() and self.maps.covers(
+                job, task, workers, self.batching.covers(job, task), now
+            ):
                 if not self._place_command(job, task, workers, now):
                     break
                 placed += 1
@@ -541,7 +543,7 @@ class Dispatcher:
         saved = self.checkpoints[job.job].get(task.index) if may_resume else None
         self._describe_groups(job, task, worker.node)
         order = make_assignment(job, task, attempt, worker.node, is_lent, saved)
-        if job.home and job.is_map():
+        if job.home and job.has_commands():
             prefer_peers(job, task, worker, order)
         row = order.to_wire()
         if _carries_data(order) and weight_of(row) > BYTES_MAX:
@@ -573,7 +575,8 @@ class Dispatcher:
     def _run_ahead(self, job: Job, task: Task, worker: Worker) -> None:
         # What is made again may come out otherwise, and must not meet what was built on it before. Where
         # runs have differed, a node may have an earlier result, and would take it for the awaited one.
-        while not worker.quarantine and task.lost is None and not job.unsure:
+        # The run of a step may not count, which only its review can tell.
+        while not worker.quarantine and task.lost is None and not job.unsure and not job.has_steps:
             follower = choose_ahead(job, task, worker, self._config)
             if follower is None or follower.spec.options.resources:
                 break  # units would be held for it before it can start

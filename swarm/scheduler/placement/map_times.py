@@ -1,6 +1,7 @@
 """How long the commands of one map take on each node, and on the way there and back.
 
 Its tasks are named after their items, so what other jobs have measured under those names says nothing.
+The steps of a graph differ by *stage*: the name without its item and its numbers.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from typing import Final, final
 
 from swarm.core.ids import AttemptKey, NodeId
 from swarm.core.resources import whole_cores
-from swarm.scheduler.jobs.estimates import FAMILY_WEIGHT, WEIGHT, Mean
+from swarm.scheduler.jobs.estimates import FAMILY_WEIGHT, WEIGHT, Mean, family_of
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.node_choice import missing_bytes
@@ -27,6 +28,7 @@ GUESS_MAX_S: Final = 300.0
 """Until a task has ended, one is taken to need twice the time so far, within these bounds."""
 OVERDUE: Final = 1.25
 """A run that has taken so many times its estimate is taken to be half done."""
+STAGES_MAX: Final = 1024
 BENCHMARK_RUNS: Final = 0.3
 SHARE_RUNS: Final = 3.0
 """For how many runs a node's speed counts: by its benchmark alone, and with a measured share of a core."""
@@ -35,6 +37,10 @@ SHARE_RUNS: Final = 3.0
 def size_of(job: Job, task: Task) -> float:
     """Return what a task's run time is taken to be proportional to: its input bytes, and some more."""
     return float(LARGE_BYTES + missing_bytes(job, task, b""))
+
+
+def _stage_of(task: Task) -> str:
+    return family_of(task.spec.name.partition("[")[0])
 
 
 @final
@@ -82,14 +88,34 @@ class MapTimes:
         self.computes = False
         self.takers: Final[dict[int, tuple[NodeId, float]]] = {}
         self.look_at = 0.0
+        self._stages: Final[dict[str, Mean]] = {}  # seconds at speed 1
+
+    def units_of(self, task: Task) -> float:
+        """Return what a task's run time is taken to be proportional to."""
+        if not self.job.has_steps:
+            return size_of(self.job, task)
+        stage = self._stages.get(_stage_of(task))
+        return max(self.runs.units.value, GUESS_MIN_S) if stage is None else stage.value
+
+    def is_measured(self, task: Task) -> bool:
+        """Return whether a task like this one has ended."""
+        if self.job.has_steps and len(self._stages) < STAGES_MAX:
+            return _stage_of(task) in self._stages
+        return len(self.by_node) > 0
 
     def note_success(self, task: Task, worker: Worker, completion: Completion, now: float) -> None:
         """Learn from a run. Its download shared the link with the others, as the next one will."""
         size, node, took_s = size_of(self.job, task), worker.node, max(completion.duration_s, 0.001)
-        is_cold = node not in self.by_node
-        self.by_node.setdefault(node, Rate(WEIGHT)).add(took_s, size, is_cold)
-        self.runs.add(took_s, size, is_cold)
-        self._work.add(took_s * worker.command_speed(now), size, is_cold)
+        is_cold, stage = node not in self.by_node, _stage_of(task) if self.job.has_steps else ""
+        if not self.job.has_steps or (
+            completion.outputs and completion.outputs[-1].size
+        ):  # else it had no items
+            if self.job.has_steps and (stage in self._stages or len(self._stages) < STAGES_MAX):
+                self._stages.setdefault(stage, Mean(FAMILY_WEIGHT)).add(took_s * self.speed(worker, now))
+            units = self.units_of(task)
+            self.by_node.setdefault(node, Rate(WEIGHT)).add(took_s, units, is_cold)
+            self.runs.add(took_s, units, is_cold)
+            self._work.add(took_s * worker.command_speed(now), units, is_cold)
         self._result_bytes.add(float(sum([output.size for output in completion.outputs or []])))
         fetch_s = completion.fetch_began_s - completion.fetch_ended_s
         if fetch_s > 0 and size > 2 * LARGE_BYTES:
@@ -157,7 +183,7 @@ class MapTimes:
         return sorted(slots)
 
     def _left_s(self, worker: Worker, task: Task, given: Given, now: float) -> float:
-        run_s, ran_s = self.run_s(worker, size_of(self.job, task), now), now - given.began_at
+        run_s, ran_s = self.run_s(worker, self.units_of(task), now), now - given.began_at
         if given.began_at < 0:
             return run_s
         if self.computes and not given.is_computing and ran_s > SILENT_S and worker.node not in self.by_node:

@@ -1,4 +1,4 @@
-"""Placing the commands of a map by finishing time, in their order.
+"""Placing the commands of a map, or the ready steps of a graph, by finishing time and in their order.
 
 A node with room gets the next task, unless the other nodes would finish all that are left before it could
 return this one. When none is left, an idle node takes over the one that holds up the end: the slow node is
@@ -89,7 +89,7 @@ class Maps:
             if size_of(job, task) >= 2 * LARGE_BYTES:
                 if not job.home:
                     return False  # its inputs are spread over the nodes, and a plan follows them
-            elif is_batched or (times.by_node and times.runs.seconds.value < TINY_S):
+            elif is_batched or (times.is_measured(task) and times.runs.seconds.value < TINY_S):
                 return False
         is_spread = False
         for worker in workers:
@@ -100,7 +100,8 @@ class Maps:
 
     def choose(self, job: Job, task: Task, workers: list[Worker], now: float) -> Worker | None:
         """Return the node that is to get a task now, None if it waits; sets `Task.why`."""
-        times, size, options = self.times_of(job, now), size_of(job, task), task.spec.options
+        times, options = self.times_of(job, now), task.spec.options
+        size = times.units_of(task)
         taker, until = times.takers.get(task.index, (b"", 0.0))
         if now < until:
             workers = [one for one in workers if one.node == taker and one.could_run(options)] or workers
@@ -111,7 +112,9 @@ class Maps:
         best_s, best_order, task.why = math.inf, math.inf, 0
         for worker in workers:
             run_s = times.run_s(worker, size, now)
-            may_queue = run_s < 3 * QUEUE_S or new_task_count(job) > 2 * job.slots
+            may_queue = times.is_measured(task) and (
+                run_s < 3 * QUEUE_S or new_task_count(job) > 2 * job.slots
+            )
             depth = (
                 min(2 + int(QUEUE_S / run_s), DEPTH_MAX) if may_queue and worker.node in times.by_node else 0
             )
@@ -136,8 +139,8 @@ class Maps:
     ) -> bool:
         """Return whether the other nodes can return all ready tasks within some time; note which is first."""
         job, options = times.job, task.spec.options
-        size = size_of(job, task)
-        usual, most = times.runs.units.value or size, 0.0
+        size = times.units_of(task)
+        usual, most = size if job.has_steps else times.runs.units.value or size, 0.0
         for worker in workers:
             most += worker.slots * (1.0 + within_s / times.run_s(worker, usual, now))
         if most < new_task_count(job):
@@ -222,7 +225,7 @@ class Maps:
             is_tried = worker.node in times.by_node or now < worker.cpu_share_until
             if worker.host == slow.host or not (is_tried or worker.speed > 2 * slow.speed):
                 continue
-            run_s = times.run_s(worker, size_of(job, task), now)
+            run_s = times.run_s(worker, times.units_of(task), now)
             if given.is_computing:  # it may be late because it is long, and would then be long anywhere
                 ratio = slow.command_speed(now) / worker.command_speed(now)
                 run_s = (now - given.began_at + left_s) * ratio if ratio < ALIKE else math.inf
@@ -234,6 +237,7 @@ class Maps:
 
 
 def _is_plain(job: Job, task: Task, now: float) -> bool:
-    """Return whether a task is a command that nothing depends on, and that has had no trouble."""
-    is_command = task.spec.kind == KIND_PROGRAM and not (task.dependents or task.spec.options.pin)
+    """Return whether a task is a step or a command that nothing depends on, and has had no trouble."""
+    is_command = task.spec.kind == KIND_PROGRAM and not task.spec.options.pin
+    is_command = is_command and (job.has_steps or not task.dependents)
     return is_command and can_be_planned(job, task, now, True)

@@ -28,6 +28,7 @@ class FailureDetails:
         """Return a failure as it is to be kept."""
         if self._bytes < DETAILS_BYTES_MAX:
             self._bytes += len(failure.message) + len(failure.traceback) + len(failure.pickled)
+            self._bytes += len(failure.records)
             return failure
         message = failure.message[:LINE_SIZE_MAX]
         return Failure(failure.kind, failure.type_name, message, LEFT_OUT, b"", failure.status)

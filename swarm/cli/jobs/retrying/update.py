@@ -16,7 +16,7 @@ from swarm.cli.jobs.retrying.submissions import UPDATE, Submission, submission_o
 from swarm.cli.shared import complain
 from swarm.cli.text import counted
 from swarm.client.management.control import resuming
-from swarm.client.management.results import list_results
+from swarm.client.management.results import Listing, list_results
 from swarm.client.reuse.finished_tasks import Present, plan_reuse
 from swarm.core.errors import ConfigError, SwarmError
 from swarm.core.ids import JOB_ID_SIZE, parse_short, short
@@ -37,6 +37,7 @@ class Update:
     Attributes:
         earlier: how that was submitted.
         keep_after: the value of ``--keep-newer``.
+        steps: after :meth:`find_steps`, those that a graph has finished.
 
     Raises:
         SwarmError: this computer does not know its command line.
@@ -89,14 +90,7 @@ class Update:
             complain(f"job {short(job.job)} runs the script as it is now{start}")
             return
         results = list_results(opened, self._job, say=complain)[1]
-        present = Present(
-            Path(given["working_dir"] or "").resolve(),
-            [one.resolve() for one in (given["save"], given["output"]) if one],
-            now.packages != self.earlier.packages,
-            now.included != self.earlier.included,
-            {one.pattern.partition("\0")[0].rpartition("/")[2] for one in misses_of(opened, results)},
-        )
-        plan = plan_reuse(opened, results, specs, present)
+        plan = plan_reuse(opened, results, specs, self._present(opened, results, now, given))
         job.builder.replace_pending(plan.replacements)
         job.meta["reused"] = [number for pair in plan.reused.items() for number in pair]
         line = f"job {short(job.job)} reused {len(plan.reused):,} of {counted(total, 'task')}"
@@ -112,6 +106,26 @@ class Update:
             complain(
                 f"tasks that run again have appended to {listed(sorted(plan.appended))}, and those lines stay"
             )
+
+    def find_steps(self, opened: Mesh, now: Submission, given: dict[str, Any]) -> None:
+        """Do for a graph in the workspace, before it has tasks, what :meth:`reuse` does for other jobs."""
+        from swarm.client.packages.status import status
+        from swarm.client.reuse.finished_steps import FinishedSteps
+
+        results = list_results(opened, self._job, say=complain)[1]
+        with status(lambda: "fetching the finished steps"):
+            self.steps = FinishedSteps(opened, results, self._present(opened, results, now, given))
+        if self.steps.appended:
+            complain(f"steps have appended to {listed(sorted(self.steps.appended))}, and those lines stay")
+
+    def _present(self, opened: Mesh, results: Listing, now: Submission, given: dict[str, Any]) -> Present:
+        return Present(
+            Path(given["working_dir"] or "").resolve(),
+            [one.resolve() for one in (given["save"], given["output"]) if one],
+            now.packages != self.earlier.packages,
+            now.included != self.earlier.included,
+            {one.pattern.partition("\0")[0].rpartition("/")[2] for one in misses_of(opened, results)},
+        )
 
     def _edited_since(self, opened: Mesh, root: Path) -> list[str]:
         """Return the files of the script's checkpoint that have also changed here."""

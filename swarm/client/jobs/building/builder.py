@@ -94,6 +94,10 @@ _GLOBAL: Final = 0x93
 _FRESH_S: Final = 0.01
 _UNRUN: Final = (KIND_DATA, KIND_GROUP)
 
+Extension = Callable[[bytes, Inputs, bytes], tuple[bytes, int]]
+"""Makes a task the step of a graph, whose job only one thread builds. Given the payload, the inputs and the
+environment, it adds inputs, and returns another payload and the number of further outputs."""
+
 
 class _PlainCall:
     """A call whose arguments name no code. For a moment, the next such calls need what it has needed."""
@@ -169,6 +173,7 @@ class JobBuilder:
         self._searched: Data | None = None
         self._variables: dict[str, str] = {}
         self._last_call: _PlainCall | None = None
+        self._extend: Extension | None = None
         self.may_slice = self.is_checkpointed
         self._owner = owner
         self._meta: Final = meta
@@ -417,13 +422,22 @@ class JobBuilder:
         return options.validation is None and self.is_plain() and self.mesh_level() >= LEVEL_0_3
 
     def add_task(
-        self, task: Call | Program, needs: tuple[tuple[int, int], ...] = (), batch: Batch | None = None
+        self,
+        task: Call | Program,
+        needs: tuple[tuple[int, int], ...] = (),
+        batch: Batch | None = None,
+        extend: Extension | None = None,
     ) -> Future[Any]:
         """Add a task that was built before, the tasks among its arguments first, each once."""
-        for inner in inner_tasks(task, [self._owner, *self._older]):
-            batch = {} if batch is None else batch
-            _ = self._add_built(inner, (), batch)
-        return self._add_built(task, needs, batch)
+        outer, self._extend = self._extend, None
+        try:
+            for inner in inner_tasks(task, [self._owner, *self._older]):
+                batch = {} if batch is None else batch
+                _ = self._add_built(inner, (), batch)
+            self._extend = extend
+            return self._add_built(task, needs, batch)
+        finally:
+            self._extend = outer
 
     def add_script(
         self, name: str, payload: Mapping[str, object], options: TaskOptions, stdin: Data | None = None
@@ -764,12 +778,8 @@ class JobBuilder:
             self._variables, self._last_completed = variables, (None, options)
         given, completed = self._last_completed
         if options is not given or offered != self._offered:
-            completed, self._offered = options, offered  # the caches below hash all options
-            if self.environment and not options.environment:
-                completed = changed(completed, environment=self.environment)
-            completed = self._with_settings(completed)
-            completed = self._with_catalog(completed)
-            completed = self._placed(completed)
+            self._offered = offered
+            completed = self._completed(options)  # its caches hash all options
             self._last_completed = (options, completed)
         options = completed
         manifest, fixed = None, self._fixed_inputs.get(options.environment)
@@ -778,6 +788,10 @@ class JobBuilder:
             manifest = self._job_environments().manifest_for(options.environment)
         flat: list[int] = []
         pending = PendingTask(kind, name, -1, payload, flat, len(names) or 1, options, None)
+        if self._extend is not None:
+            inputs = inputs or Inputs(self)
+            pending.payload, further = self._extend(payload, inputs, options.environment)
+            pending.output_count += further
         with self._lock:
             if function is not None:
                 pending.function = self._function_task(function)
@@ -802,6 +816,11 @@ class JobBuilder:
         if adopted is None and self.is_full():
             self._wait_for_room()
         return future
+
+    def _completed(self, options: TaskOptions) -> TaskOptions:
+        if self.environment and not options.environment:
+            options = changed(options, environment=self.environment)
+        return self._placed(self._with_catalog(self._with_settings(options)))
 
     def _number(self, inputs: Inputs, task: PendingTask) -> bool:
         """Give a task its inputs, appending the data and groups among them; return whether it has a group."""
@@ -843,6 +862,7 @@ class JobBuilder:
         if (
             workspace is not None
             and workspace.is_in_place
+            and self._extend is None
             and (task.kind == KIND_PYTHON or workspace.is_live)
         ):
             sources: list[int] = []

@@ -105,13 +105,15 @@ class OutputWriter:
         """The folder of the node's objects."""
         return self._store
 
-    def expect(self, places: Sequence[Path]) -> None:
+    def expect(self, places: Sequence[Path], all_stay: bool = False) -> None:
         """Take the places of all outputs before any is kept: a file that several have is not moved away."""
-        counts = Counter([Path(os.path.realpath(place)) for place in places] if len(places) > 1 else [])
+        counts = Counter(
+            [Path(os.path.realpath(place)) for place in places] if len(places) > 1 or all_stay else []
+        )
         self._staying = {
             place
             for place, count in counts.items()
-            if count > 1 or not counts.keys().isdisjoint(place.parents)
+            if all_stay or count > 1 or not counts.keys().isdisjoint(place.parents)
         }
 
     def keep(self, index: int, encoding: int, data: bytes) -> Output:

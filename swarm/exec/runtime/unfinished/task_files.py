@@ -57,7 +57,7 @@ class TaskFiles:
     """
 
     def __init__(self, created: TreeFiles, home: Path, store: Path) -> None:
-        self._created, self._home, self._store = created, home, store
+        self.created, self._home, self._store = created, home, store
         self.around_stop: Callable[[], contextlib.AbstractContextManager[None]] = contextlib.nullcontext
         self._packer: threading.Thread | None = None
         self.printed = b""
@@ -83,7 +83,7 @@ class TaskFiles:
                     with contextlib.suppress(AttemptFailed, OSError, ValueError):  # the first failure matters
                         writer = OutputWriter(self._store, f".failed-{os.getpid()}")
                         self.leave(
-                            self._created.keep(0, "", self._writer_for(writer), lambda *_: None),
+                            self.created.keep(0, "", self._writer_for(writer), lambda *_: None),
                             writer.path_of(0),
                             FAILED,
                         )
@@ -94,7 +94,7 @@ class TaskFiles:
         self, index: int, label: str, writer: OutputWriter, stream: Callable[[int, bytes], None]
     ) -> Output:
         """Do `TreeFiles.keep` for a task that has succeeded, but may be stopped before it can say so."""
-        output = self._created.keep(index, label, self._writer_for(writer), stream)
+        output = self.created.keep(index, label, self._writer_for(writer), stream)
         if stopping.is_requested[0]:
             self.leave(output, writer.path_of(index), FAILED)
         return output
@@ -126,7 +126,7 @@ class TaskFiles:
     def written(self) -> Iterator[dict[str, Written | None]]:
         """Give what the task has changed so far; raises AttemptFailed and OSError."""
         with tempfile.TemporaryDirectory(prefix=".tails-", dir=self._home) as tails:
-            yield self._created.written(Path(tails))
+            yield self.created.written(Path(tails))
 
     def serve(self) -> None:
         """Begin a snapshot if the node asks for one, or one is due."""

@@ -11,7 +11,7 @@ from swarm.exec.runtime.calls.outside_writes import OutsideWrites
 from swarm.exec.runtime.data.files import keep_place
 from swarm.exec.runtime.data.task_data import OutputWriter
 from swarm.trees.changes import Written
-from swarm.trees.originals import pack_originals
+from swarm.trees.originals import Original, pack_originals
 from swarm.wire.facts import Output
 from swarm.wire.messages import ENCODING_RAW
 
@@ -36,6 +36,7 @@ class TreeFiles:
         self.doubts: Callable[[], dict[str, str]] = dict
         self.has_stayed_inside: Callable[[], bool] = bool
         self._tree, self._scratch = tree, scratch
+        self._originals: dict[str, Original] | None = None
         self._outside = OutsideWrites(scratch, arguments)
         tree.named = list(self._outside.places)
 
@@ -43,14 +44,20 @@ class TreeFiles:
         """Return what the running task has changed so far; see `swarm.workspace.writes.written_so_far`."""
         return self._tree.written(tails)
 
+    def gather(self, stream: Callable[[int, bytes], None]) -> dict[str, Original]:
+        """Move what the task has changed into `scratch`, once, and return the versions that it had."""
+        if self._originals is None:
+            warnings = self._outside.collect(self.has_stayed_inside())
+            self._originals = self._tree.gather(self._scratch, warnings.append)
+            for warning in warnings:
+                stream(2, f"swarm: {warning}\n".encode(errors="replace"))
+        return self._originals
+
     def keep(
         self, index: int, label: str, writer: OutputWriter, stream: Callable[[int, bytes], None]
     ) -> Output:
         """Return what the task has changed as output `index`, empty for nothing; raises AttemptFailed."""
-        warnings = self._outside.collect(self.has_stayed_inside())
-        originals = self._tree.gather(self._scratch, warnings.append)
-        for warning in warnings:
-            stream(2, f"swarm: {warning}\n".encode(errors="replace"))
+        originals = self.gather(stream)
         if not originals and not any(self._scratch.iterdir()):
             return writer.keep(index, ENCODING_RAW, b"")
         return keep_place(

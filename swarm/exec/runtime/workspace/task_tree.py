@@ -34,7 +34,7 @@ from swarm.exec.runtime.workspace import locked_opens, windows_defaults
 from swarm.exec.runtime.workspace.open_files import open_to_write
 from swarm.exec.runtime.workspace.watcher import Watcher
 from swarm.trees.changes import Written
-from swarm.trees.layout import FOLDERS_VARIABLE
+from swarm.trees.layout import FOLDERS_VARIABLE, is_within
 from swarm.trees.originals import Original
 from swarm.trees.walk import listed, walk
 from swarm.wire.facts import CANNOT_FETCH, Failure, digest_of
@@ -226,11 +226,20 @@ class TaskTree:
             self._call("reset", False)
             raise
         if self.is_managed or not self.header.is_in_place:
-            return str(self._call("reset", self.header.is_whole, False))
+            return str(min(self._call("reset", self.header.is_whole, False), default=""))
+        self.return_changes([])
+        return ""
+
+    def return_changes(self, without: list[str]) -> None:
+        """Gather what the task has written for the client, except at some paths."""
         originals = self.gather(self._returned, _warn)
+        for path in [self._returned / one for one in without]:
+            remove_folder(path) if path.is_dir() and not path.is_symlink() else path.unlink(missing_ok=True)
+        originals = {
+            name: one for name, one in originals.items() if not any([is_within(name, at) for at in without])
+        }
         if originals or self._returned.exists():
             self._originals, was_asked[0] = originals, True  # which ends a range behind this call
-        return ""
 
     def _has_news(self) -> bool:
         # What is written into a `working_dir` stays, and the warning about it is not worth a walk.
@@ -248,14 +257,15 @@ class TaskTree:
                     self._return_count += 1
                     self._upload(originals, True, self._return_count)
 
-    def run_function(self, run: Callable[[], T]) -> T:
-        """Run a function's task, and give the client what it wrote before its outcome is told."""
+    def run_task(self, run: Callable[[], T]) -> T:
+        """Run a task, and give the client what it wrote before its outcome is told."""
         is_done = False
         try:
             outputs, is_done = run(), True
         except AttemptFailed as error:
-            self.printed(error.failure.message.encode(errors="replace"))
-            self.check()
+            if frames[0][2] == KIND_PYTHON:
+                self.printed(error.failure.message.encode(errors="replace"))
+                self.check()
             raise
         finally:
             if self._originals is not None:
@@ -307,6 +317,14 @@ class TaskTree:
     def start(self, spawn: Callable[[], T]) -> T:
         """Return what a function does that starts a process, which inherits this thread's filter."""
         return spawn()
+
+    def overlay(self, method: str, *arguments: object) -> Any:
+        """Call a method of the `swarm.workspace.steps.overlay.Overlay` of a graph's job."""
+        return self._call("overlay", method, *arguments)
+
+    def undo_changes(self) -> list[str]:
+        """Restore the tree, and return the visible files that the task had written."""
+        return list(self._call("reset", False))
 
     def adopt(self) -> None:
         """Let what was put into the tree count as given to the task."""

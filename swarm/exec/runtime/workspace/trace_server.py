@@ -53,6 +53,7 @@ class TraceServer:
         self._spared = [os.getpid()]
         self._scratch: Path | None = None  # of the executor, once it has run a command
         self._temporary: set[str] = set()
+        self._is_call = False  # whether the executor itself does the recorded work
         self._effect, self._sites = "", dict[str, int]()
 
     def serve(self, calls: socket.socket) -> None:
@@ -79,7 +80,9 @@ class TraceServer:
         own = self._sites.pop("own", -1)
         return own if all([(own - other) % 4096 for other in self._sites.values()]) else -1
 
-    def begin_command(self, home: str, folder: str, search_path: list[str], siblings: list[int]) -> None:
+    def begin_command(
+        self, home: str, folder: str, search_path: list[str], siblings: list[int], is_command: bool = True
+    ) -> None:
         """Begin a record; see `Recorder.begin`. The siblings are the executor's other children."""
         self._scratch = self._scratch or Path(home).resolve()
         if folder.startswith(f"{home}/"):
@@ -88,12 +91,13 @@ class TraceServer:
         self._temporary.clear()
         self._observer = self._observer_for(folder)
         self._observer.records_all = True
-        self._tracer.recorder.begin(str(self._scratch), folder, search_path, True)
+        self._tracer.recorder.begin(str(self._scratch), folder, search_path, is_command)
+        self._is_call = not is_command
 
     def end_command(self) -> tuple[Trace, Observations]:
         """Return the record of the command, whose own process has ended."""
         assert self._observer is not None, "`begin_command` comes first"
-        trace = self._tracer.recorder.end()
+        trace, self._is_call = self._tracer.recorder.end(), False
         if any(
             [one.status is None for one in trace.children]
         ):  # what they do from now on would be in no record
@@ -160,6 +164,7 @@ class TraceServer:
 
     def _note(self, request: Request | None) -> None:
         is_of_executor = request is not None and self._tracer.recorder.is_of_executor(request.pid)
+        is_of_executor &= not self._is_call
         if self._scratch is not None and not (is_of_executor or self._effect):
             if effect := effect_of(request, self._scratch):
                 before_effect(self._scratch)

@@ -17,6 +17,7 @@ import signal
 import socket
 import threading
 import time
+from collections import ChainMap
 from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
@@ -71,6 +72,7 @@ from swarm.workspace.writes import Writes, written_so_far
 
 if TYPE_CHECKING:
     from swarm.workspace.confinement import Confinement
+    from swarm.workspace.steps.overlay import Overlay
     from swarm.workspace.surroundings import Surroundings
 
 _STOP_INTERVAL_S: Final = 0.05
@@ -108,6 +110,7 @@ class Watcher(TraceServer):
         self._view: ClientView | None = None
         self._home: NodeHome | None = None  # where `~` is not meant for the node
         self._content: ContentCache | None = None
+        self._overlay: Overlay | None = None
         self._events, self._alarm = events, alarm
         own = (root.with_name("environment"), root.with_name("returned"), store, store.parent / ENVIRONMENTS)
         self._own = tuple([f"{form}/" for one in own for form in {one, one.resolve()}])
@@ -173,8 +176,16 @@ class Watcher(TraceServer):
             self._content.close()
         reserve, node = partial(self._reserve, job, log), os.environ.get(NODE_VARIABLE, "")
         self._content = ContentCache(self._manifest, packs, log, self._ask, reserve, self._ask_peer, node)
+        self._overlay = None
         self._tree.update(self._manifest.entries, self._content)
         return self._events.is_complete
+
+    def overlay(self, method: str, *arguments: object) -> object:
+        """Call a method of the job's `Overlay`."""
+        from swarm.workspace.steps.overlay import Overlay  # only graphs need it
+
+        self._overlay = self._overlay or Overlay(self._tree, self._manifest)
+        return getattr(self._overlay, method)(*arguments)
 
     def newer(self, job: str, task: int) -> bytes:
         """Return the client's answer to `VERSION`."""
@@ -305,7 +316,8 @@ class Watcher(TraceServer):
         for path in untraced:  # as in `locked_opens.MISSES`
             self._observer.note(Request.of_python(LIST if path[-1] == "/" else LOOK, os.path.normpath(path)))
         header = self._manifest.header
-        patterns = list(self._observer.lacking(self._node_home, self._tree.entries))
+        known = ChainMap(self._tree.entries, self._manifest.entries)  # with what earlier steps have removed
+        patterns = list(self._observer.lacking(self._node_home, known))
         self.forget_observations()
         for root in [header.layout.top[:-1]] if header.layout.top else header.roots.splitlines()[:1]:
             patterns = [
@@ -320,8 +332,8 @@ class Watcher(TraceServer):
         self.reset(True)
         self.forget_observations()
 
-    def reset(self, keeps_changes: bool, may_return: bool = True) -> str:
-        """Undo or adopt all changes; return the name of a visible file among them, "" if there is none."""
+    def reset(self, keeps_changes: bool, may_return: bool = True) -> list[str]:
+        """Undo or adopt all changes; return the visible files among them."""
         changes, root = self._tree.take_changes(), self._tree.root
         files = [name for name in changes if "/." not in f"/{name}" and Path(root, name).is_file()]
         if keeps_changes:
@@ -331,7 +343,7 @@ class Watcher(TraceServer):
         self._take_untraced_appends()
         self._gate.appends.clear()
         self._gate.claims.clear()
-        return min(files, default="")
+        return files
 
     def gather(
         self, target: Path, goes_on: bool, open_files: OpenFiles
@@ -453,6 +465,8 @@ class Watcher(TraceServer):
             return -errno.EIO  # a thread of the refused task
         observer, had_news = self._observer, self._observer.has_news
         result = super()._judge(request)
+        if self._overlay is not None and request is not None and request.action == LIST:
+            self._overlay.note_listing(request.pid, request.path)
         if observer.has_news and not (had_news or observer.is_full):
             self._raise_alarm()
         return result

@@ -11,8 +11,8 @@ import pytest
 from swarm.cli.submit import map_tables
 from swarm.cli.submit.map_items import Item, file_items, range_items, task_names
 from swarm.cli.submit.map_tables import read_lines, read_table
-from swarm.cli.submit.map_template import Template, check_syntax, split_sources
 from swarm.core.errors import ConfigError
+from swarm.exec.placeholders.template import Template, check_syntax, split_sources
 from tests.shortcuts import command_for
 
 

@@ -11,7 +11,7 @@ import click
 import pytest
 
 from swarm.cli.submit.map_items import Item
-from swarm.cli.submit.map_template import Template
+from swarm.exec.placeholders.template import Template
 from tests.shortcuts import command_for
 
 SIGNS = [*"'\"\\$`*?[]{}()<>|&;#~!=, \t\né2a-", "$(echo RAN)", "`echo RAN`", "$HOME", "\nEOF\n", "{}", "\\\n"]

@@ -9,7 +9,6 @@ from functools import partial
 from pathlib import Path
 from typing import final
 
-from swarm.cli.shared import complain
 from swarm.client.management.results import Result
 from swarm.core.ids import short
 from swarm.trees.layout import PARENT
@@ -20,8 +19,8 @@ from swarm.workspace.tracing.builds import absent_here
 class KeptOriginals:
     """The folders ``swarm-JOB/originals`` in `root`, the directory that gets the results."""
 
-    def __init__(self, root: Path) -> None:
-        self._root, self._named = root, set[Path]()
+    def __init__(self, root: Path, say: Callable[[str], object]) -> None:
+        self._root, self._say, self._named = root, say, set[Path]()
 
     def keeper(self, result: Result, doubts: Mapping[str, str]) -> Callable[[Path], None] | None:
         """Return what keeps a file before a result destroys it, None if no doubt about the result stands."""
@@ -42,7 +41,7 @@ class KeptOriginals:
             shutil.copy2(path, place, follow_symlinks=False)
         if folder not in self._named:
             self._named.add(folder)
-            complain(
+            self._say(
                 f"warning: task {result.name!r} went on although {reason}; "
                 f"your files that such tasks deleted or replaced are kept in {folder}"
             )

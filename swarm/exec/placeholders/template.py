@@ -7,13 +7,13 @@ import itertools
 import posixpath
 import re
 from collections.abc import Callable, Sequence
-from typing import Final, final
+from pathlib import Path
+from typing import Final, NamedTuple, TypeAlias, final
 
 import click
 
-from swarm.cli.submit.map_items import Item, Row
-from swarm.cli.submit.map_scripts import BARE, HOLE, filled, parsed, scripts_in
 from swarm.exec.ipc.variables import SLOT_MARK
+from swarm.exec.placeholders.scripts import BARE, HOLE, filled, parsed, scripts_in
 
 VERBATIM: Final = "--verbatim passes it to the command as it is"
 
@@ -38,6 +38,36 @@ _UNSUPPORTED: Final = re.compile(
 _OPERATORS: Final = frozenset([">", ">>", "2>", "2>&1", "&>", "<", "|", "||", "&&", ";"])
 _TAKE_OPERATORS: Final = frozenset(["expr", "test", "[", "find", "tr"])
 _SOURCES: Final = (":::+", "::::", "::::+")
+
+
+class Item(NamedTuple):
+    """One value of a task.
+
+    Attributes:
+        text: replaces a placeholder; of a file, its path in the task's folder.
+        origin: the folder of this computer that this path starts from, None for a number or line.
+        given: the path that it was given by, if that has been shortened.
+        is_withheld: it spells a file that stays on this computer.
+    """
+
+    text: str
+    origin: Path | None = None
+    given: str = ""
+    is_withheld: bool = False
+
+    @property
+    def place(self) -> str:
+        """The path of its file in the task's folder, without ``./`` and the like."""
+        return posixpath.normpath(self.text)
+
+    @property
+    def file(self) -> Path:
+        """Where its file is on this computer."""
+        assert self.origin is not None, "only a file has a path"
+        return self.origin / self.place
+
+
+Row: TypeAlias = tuple[Item, ...]
 
 
 def split_sources(words: Sequence[str]) -> tuple[list[str], list[list[str]]]:

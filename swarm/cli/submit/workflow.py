@@ -1,0 +1,45 @@
+"""`swarm submit` for a workflow, with or without the workspace."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from swarm.cli.jobs.retrying.submissions import running_update
+from swarm.cli.submit.input_files import use_workspace, workspace_for
+from swarm.cli.submit.launch import Kept, Work
+from swarm.client.jobs.graphs import add_graph, read_graph
+
+if TYPE_CHECKING:
+    from swarm.client.jobs.job import ClientJob
+
+
+def workflow_work(path: str, options: dict[str, Any], given: dict[str, Any]) -> Work:
+    """Return what is submitted; raises GraphError and ConfigError for a faulty file."""
+    tasks = read_graph(path, given["workspace"])[0]
+    if not given["workspace"]:
+        return Work("", lambda job: add_graph(job, path, (), options))
+    from swarm.client.specs.environments import packed_environment
+    from swarm.client.steps.building import Steps
+    from swarm.client.steps.scanning import files_of, words_of
+
+    if given["working_dir"]:
+        raise click.UsageError("--workspace sends the current folder; leave out --working-dir")
+    if not (given["save"] or given["output"]):
+        given["save"], given["is_tree"] = Path(), True
+    words = words_of(tasks) or [path]
+    workspace, shared = workspace_for(words, given, in_place=True)
+    for one in shared:
+        workspace.add(one)
+    workspace.scan(words, given["env"], hides_made=False)
+    workspace.send_ahead(files_of(tasks) if workspace.is_detached else ())
+    use_workspace(workspace, options)
+    environment = options.pop("environment")
+
+    def fill(job: ClientJob) -> Kept:
+        job.builder.environment, update = packed_environment(environment), running_update()
+        return add_graph(job, path, (), options, Steps(job, workspace, None, update and update.steps.offer))
+
+    return Work("", fill, "continue", has_steps=True, workspace=workspace, words=words)

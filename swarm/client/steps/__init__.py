@@ -1,0 +1,1 @@
+"""Graphs in the workspace: building their tasks, and saving their files."""

@@ -1,0 +1,192 @@
+"""From the nodes of a graph to the tasks of steps, whose files pass along its edges as ordinary results.
+
+A step's inputs are the layers of its ancestors. Where those become many, a task merges them into one. So the
+leader has a bounded number of inputs for each edge, and knows nothing of files. A last task checks the edges.
+"""
+
+from __future__ import annotations
+
+import functools
+from collections import Counter
+from collections.abc import Callable, Hashable, Mapping
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, final
+
+from swarm.client.jobs.building.nested_tasks import inner_tasks
+from swarm.client.jobs.graphs import naming_task, nodes_used
+from swarm.client.specs.environments import on_top_of, with_variables
+from swarm.client.specs.options import at_level, changed, make_options
+from swarm.client.specs.parts import Data, Inputs
+from swarm.client.specs.tasks import Call, Program, SliceNames, program
+from swarm.client.steps.fan_out import fan_out
+from swarm.core.errors import GraphError
+from swarm.exec.ipc.environment import described
+from swarm.exec.ipc.step_orders import CHECK, CHECK_NAME, CONCATENATE, MERGE, MERGE_NAME, RUN, StepOrder
+from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE
+from swarm.wire.job_part import STEPS, TaskOptions
+from swarm.wire.levels import LEVEL_0_7
+
+if TYPE_CHECKING:
+    from swarm.client.jobs.futures import Future
+    from swarm.client.jobs.graph_import import GraphTask
+    from swarm.client.jobs.job import ClientJob
+    from swarm.client.specs.pickling.snapshots import Batch
+    from swarm.workspace.project import Workspace
+
+LAYERS_MAX: Final = 32
+"""That a step passes on. With fewer, nodes copy files more often; with more, the leader has more inputs."""
+
+Sources: TypeAlias = tuple[tuple[int, int], ...]
+EarlierRuns: TypeAlias = Callable[[str, bytes], Data | None]
+"""Returns those of a task, or of all tasks of a step, given that name and the present environment."""
+
+
+class _Node(NamedTuple):
+    """What children get of a node: its step's number, the layers, and any result that they wait for."""
+
+    numbers: tuple[int, ...]
+    inherited: Sources
+    own: Sources = ()
+    awaited: Sources = ()
+
+
+@final
+class Steps:
+    """Adds the nodes of one graph to a job, whose default environment has the workspace.
+
+    Args:
+        variables: for all steps.
+        earlier_runs: under `swarm retry --update`.
+    """
+
+    def __init__(
+        self,
+        job: ClientJob,
+        workspace: Workspace,
+        variables: Mapping[str, str] | None = None,
+        earlier_runs: EarlierRuns | None = None,
+    ) -> None:
+        self._job, self._builder, self._workspace, self._earlier_runs = (
+            job,
+            job.builder,
+            workspace,
+            earlier_runs,
+        )
+        self._variables = {AS_SUBMITTED_VARIABLE: "1", **(variables or {})}
+        self._nodes: dict[Hashable, _Node] = {}
+        self._works: dict[Call | Program, Hashable] = {}
+        self._children, self._used = Counter[Hashable](), set[Hashable]()
+        self._merged: dict[Sources, Sources] = {}
+        self._records: list[tuple[int, int]] = []
+        self._inside = functools.cache(self._options_for)
+        self._own_options = make_options()
+        self._batch: Batch = {}
+        job.meta[STEPS] = True
+
+    def begin(
+        self, tasks: list[GraphTask], built: list[Call | Program], works: Mapping[Call | Program, Hashable]
+    ) -> None:
+        """Take the whole graph, the work of each node, and the tasks that stand for nodes."""
+        self._works.update(works)
+        self._children.update([tasks[at].key for one in tasks for at in one.needs])
+        self._used.update(
+            [key for one in built for key, is_first in nodes_used(one, works).items() if is_first]
+        )
+
+    def add(self, task: GraphTask, work: Call | Program, needs: list[Hashable], is_kept: bool) -> Future[Any]:
+        """Add a node and return the future of its result; raises as `JobBuilder.add_task`."""
+        for inner in inner_tasks(work, [self._job]):
+            self._used.add(inner)
+            inner.future = self._add_node(inner, {}, inner, [], False)
+            self._works[inner] = inner
+        name = str(task.attributes.get("name") or task.key)
+        is_wanted = task.key in self._used or (is_kept and self._job.is_graph)
+        with naming_task(task.key):
+            return self._add_node(task.key, task.attributes, replace(work, name=name), needs, is_wanted)
+
+    def finish(self) -> None:
+        """Add the check of the edges."""
+        if len(self._records) > 1:
+            _ = self._add_own(CHECK, CHECK_NAME, tuple(self._records))
+
+    def _add_node(
+        self,
+        key: Hashable,
+        attributes: Mapping[str, Any],
+        work: Call | Program,
+        needs: list[Hashable],
+        is_wanted: bool,
+    ) -> Future[Any]:
+        needs = list(dict.fromkeys([*needs, *nodes_used(work, self._works)]))
+        parents = tuple(sorted({number for one in needs for number in self._nodes[one].numbers}))
+        layers = tuple(sorted({layer for one in needs for layer in self._passed_on(one)}))
+        awaited = tuple([source for one in needs for source in self._nodes[one].awaited])
+        is_shown = key not in self._used and (isinstance(work, Program) or not self._children[key])
+        order = StepOrder(RUN, len(self._nodes), parents, work.name, is_shown)
+        if why := self._why_outside(work):
+            if not self._job.is_graph or attributes.keys() & {"for_each", "for_files"}:
+                raise GraphError(f"it has {why}, so it cannot run in the workspace; leave out one of them")
+            waits = [(task, 0) for one in needs for task, _ in self._nodes[one].own]
+            future = self._builder.add_task(work, (*awaited, *waits), self._batch)
+            self._nodes[key] = _Node(parents, layers, (), ((future.task, 0),))
+            return future
+        options = self._inside(work.options)
+        if not self._records:  # where the first step can run, and has an executor already
+            self._own_options = changed(make_options(), environment=options.environment, tags=options.tags)
+        order = order._replace(is_compared=options.validation is not None)
+        tasks = fan_out(attributes, replace(work, options=options), order, self._workspace)
+        layers = self._bounded(layers, is_kept=True) if len(tasks) > 1 else layers
+        futures = [self._add_task(*one, awaited, layers) for one in tasks]
+        self._job.table.pin([one.task for one in futures])
+        count = len(work.output_names()) or 1
+        self._nodes[key] = _Node((order.number,), layers, tuple([(one.task, count) for one in futures]))
+        self._records += [(one.task, count + 1) for one in futures]
+        if is_wanted and len(futures) > 1:
+            return self._add_own(CONCATENATE, work.name, tuple([(one.task, 0) for one in futures]))
+        return futures[0]
+
+    def _why_outside(self, work: Call | Program) -> str:
+        if isinstance(work, Program) and work.executor is not None:
+            return "an external executor"
+        if isinstance(work.output_names(), SliceNames):
+            return "slices"
+        own = described(work.options.environment) if work.options.environment else None
+        shared = described(self._builder.environment).workspace
+        return "a working_dir" if own and (own.working_dir or own.workspace not in (b"", shared)) else ""
+
+    def _options_for(self, options: TaskOptions) -> TaskOptions:
+        shared = self._builder.environment
+        environment = on_top_of(shared, options.environment) if options.environment else shared
+        return changed(options, environment=with_variables(environment, self._variables, self._job))
+
+    def _passed_on(self, key: Hashable) -> Sources:
+        node = self._nodes[key]
+        own = self._bounded(node.own, is_kept=True) if self._children[key] > 1 else node.own
+        return self._bounded(node.inherited, is_kept=False) + own
+
+    def _bounded(self, layers: Sources, is_kept: bool) -> Sources:
+        """Return few layers in place of many. A retry repeats the users of one that is not kept."""
+        if len(layers) > LAYERS_MAX and layers not in self._merged:
+            task = self._add_own(MERGE, MERGE_NAME, layers).task
+            self._job.table.pin([task] * is_kept)
+            self._merged[layers] = ((task, 0),)
+        return self._merged.get(layers, layers)
+
+    def _add_own(self, action: int, name: str, sources: Sources) -> Future[Any]:
+        work = replace(program([name], stream=action != CONCATENATE), name=name, options=self._own_options)
+        return self._add_task(work, StepOrder(action), sources, ())
+
+    def _add_task(
+        self, work: Call | Program, order: StepOrder, awaited: Sources, layers: Sources
+    ) -> Future[Any]:
+        def extend(payload: bytes, inputs: Inputs, environment: bytes) -> tuple[bytes, int]:
+            inputs.sources += layers
+            earlier = None
+            if self._earlier_runs is not None and order.action == RUN:
+                earlier = self._earlier_runs(order.step if order.batches else work.name, environment)
+                inputs.sources += [earlier] if earlier else []
+            whole = order._replace(layer_count=len(layers), has_earlier_runs=earlier is not None)
+            return whole.added_to(payload, isinstance(work, Program)), 2 * (order.action == RUN)
+
+        work.options = at_level(work.options, LEVEL_0_7)
+        return self._builder.add_task(work, awaited, self._batch, extend)

@@ -1,0 +1,172 @@
+"""The files of a graph's finished steps, as one change to the folder that was submitted."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import shutil
+import tempfile
+import weakref
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from hashlib import blake2b
+from pathlib import Path
+from typing import TYPE_CHECKING, final
+
+from swarm.client.management.queries import ASK_TIMEOUT_S, asker, job_details
+from swarm.client.management.results import Result
+from swarm.core.errors import StorageError
+from swarm.core.ids import DIGEST_SIZE, short
+from swarm.trees.descriptors import reading
+from swarm.trees.originals import APPENDED, DELETED, REPLACED, Original, digest_and_size
+from swarm.wire.facts import completion_untrusted
+from swarm.wire.messages import ENCODING_DIRECTORY
+from swarm.workspace.steps import layers
+from swarm.workspace.steps.edges import MissingEdge, missing_edges
+from swarm.workspace.steps.layers import FILE, FOLDER, LINK, REMOVED, TAIL, TAILS, Change
+from swarm.workspace.steps.records import StepRecord, step_records_untrusted
+
+if TYPE_CHECKING:
+    from swarm.client.management.session import Session
+
+
+@final
+class StepResults:
+    """Fetches the outputs of steps, each once. Its methods take results that have `Result.step`.
+
+    They raise Refused if the mesh has lost one, and StorageError if this disk is full.
+    """
+
+    def __init__(self, opened: Session) -> None:
+        self._opened = opened
+        self._fetched: dict[object, Path] = {}
+        self._parse = functools.cache(step_records_untrusted)
+
+    @functools.cached_property
+    def _folder(self) -> Path:
+        folder = Path(tempfile.mkdtemp(prefix="swarm-steps-"))
+        weakref.finalize(self, shutil.rmtree, folder, ignore_errors=True)
+        return folder
+
+    def spooled(self, pieces: Iterable[bytes]) -> Path:
+        """Return a temporary file with some content; it lasts as long as this object."""
+        try:
+            with (path := self._folder / os.urandom(8).hex()).open("wb") as file:
+                file.writelines(pieces)
+        except OSError as error:
+            raise StorageError(
+                f"cannot keep the files of steps: {error}; set TMPDIR to a larger disk"
+            ) from None
+        return path
+
+    def source_of(self, output: Result) -> Path | bytes:
+        """Return where the bytes of any output are."""
+        if output.data is not None:
+            return output.data
+        if (key := (output.job, output.task, output.output, output.path)) not in self._fetched:
+            self._fetched[key] = self.spooled(output.fetched(self._opened).content())
+        return self._fetched[key]
+
+    def records(self, files: Result) -> list[StepRecord]:
+        """Return those of a task's runs."""
+        source = self.source_of(files.step[1])
+        return self._parse(source if isinstance(source, bytes) else source.read_bytes())
+
+    def changes(self, files: Result) -> list[Change]:
+        """Return those of a task's runs."""
+        return layers.layer_untrusted(self.source_of(files.step[0]))
+
+    def missing_edges(self, job: bytes, steps: list[Result]) -> list[MissingEdge]:
+        """Return those of a job that has not succeeded: one may be why a step has failed."""
+        rows = job_details(asker(self._opened), short(job))["tasks_detail"]
+        question = {
+            "job": job,
+            "tasks": [row["task"] for row in rows if row["state"] == "failed" and row["node"]],
+        }
+        records = [record for one in steps for record in self.records(one)]
+        for _, row in self._opened.call("outcomes", question, ASK_TIMEOUT_S)["outcomes"]:
+            if failure := completion_untrusted(row).failure:
+                records += step_records_untrusted(failure.records)
+        return missing_edges(records)
+
+    def archives(self, steps: list[Result], root: Path) -> Iterator[Result]:
+        """Yield what is to be saved in a folder, as the results of a map's tasks.
+
+        One has the last version of each file. Appends stay with their tasks, so each is saved only once.
+        """
+        changes = [self.changes(one) for one in steps]
+        every = [change for some in changes for change in some]
+        runs = {run.order: run for one in steps for run in self.records(one)}
+        histories, last = layers.histories(every), layers.combined(every)
+        files, originals, doubts = {}, {}, dict[str, str]()
+        for name, parts in last.items():
+            if parts[0].kind in TAILS:
+                continue
+            at = saved_position(histories[name], root / name)
+            is_saved = at == len(histories[name]) - 1 and layers.kind_of(parts) != FOLDER
+            if is_saved and all([runs[one.order].is_reused for one in parts]):
+                continue  # it keeps its time
+            files[name] = parts
+            if original := _original_of(parts, root / name, at >= 0):
+                originals[name] = original
+                doubts.update(
+                    [pair for one in histories[name] if at < 0 for pair in runs[one.order].doubts.items()]
+                )
+        if files:
+            named = next(
+                (one for one in steps if doubts and any(run.doubts for run in self.records(one))), None
+            )
+            yield _archive(named or replace(steps[0], name="graph"), files, originals, doubts)
+        for step, some in zip(steps, changes, strict=True):
+            if tails := layers.combined(
+                [one for one in some if one.kind == TAIL and last[one.name][0].kind in TAILS]
+            ):
+                yield _archive(step, tails, dict.fromkeys(tails, Original(b"", 0, APPENDED)), {})
+
+
+def _archive(
+    step: Result, files: dict[str, list[Change]], originals: dict[str, Original], doubts: dict[str, str]
+) -> Result:
+    pieces = functools.partial(layers.as_archive, files, originals, doubts)
+    return replace(step, encoding=ENCODING_DIRECTORY, data=None, pieces=pieces)
+
+
+def _original_of(parts: list[Change], path: Path, is_own: bool) -> Original | None:
+    """Return what some changes may replace: the submitted file, or an earlier version of their own."""
+    present = LINK if path.is_symlink() else FOLDER if path.is_dir() else FILE
+    kind = layers.kind_of(parts)
+    if not os.path.lexists(path) or not (is_own or parts[0].original) or kind == present == FOLDER:
+        return None
+    change = REPLACED if kind == present == FILE else DELETED
+    if is_own and present == FILE:
+        return Original(_digest_at(path), path.stat().st_size, change, path.stat().st_mtime_ns)
+    digest, size, mtime_ns = parts[0].original or (b"", 0, 0)
+    return Original(digest, size, change, mtime_ns)
+
+
+def _digest_at(path: Path) -> bytes:
+    with reading(path) as file:
+        return digest_and_size(file)[0]
+
+
+def saved_position(history: list[Change], path: Path) -> int:
+    """Return the last of a name's changes after which it was as a path is now, -1 if there is none."""
+    found, present, content = -1, -1 if os.path.lexists(path) else REMOVED, b""
+    with contextlib.suppress(OSError):
+        if path.is_symlink():
+            present, content = LINK, layers.digest_of_pieces([os.fsencode(path.readlink())])
+        elif path.is_dir() or path.is_file():
+            present, content = (FOLDER, b"") if path.is_dir() else (FILE, _digest_at(path))
+    has_tails = present == FILE and any([one.kind in TAILS for one in history])
+    digest = blake2b(digest_size=DIGEST_SIZE)
+    for at, one in enumerate(history):
+        digest = digest if one.kind in TAILS else blake2b(digest_size=DIGEST_SIZE)
+        for piece in one.pieces() if has_tails else ():
+            digest.update(piece)
+        if layers.kind_of([one]) == present and content in (
+            b"",
+            digest.digest() if has_tails else one.digest,
+        ):
+            found = at
+    return found

@@ -1,0 +1,1 @@
+"""The placeholders in the command of a map, or of a step that fans out."""

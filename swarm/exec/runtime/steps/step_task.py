@@ -1,0 +1,327 @@
+"""The task of a step: it shows the ancestors' files, runs or reuses the work, and returns a layer."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import importlib
+import os
+import posixpath
+import stat
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any, NamedTuple, final
+
+from swarm.core.errors import GraphError
+from swarm.exec.ipc.step_orders import RUN, split_order
+from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE
+from swarm.exec.isolation.scratch_removal import remove_folder
+from swarm.exec.isolation.usage import children_of
+from swarm.exec.runtime.data.files import wrong
+from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
+from swarm.exec.runtime.failures import AttemptFailed, sendable
+from swarm.exec.runtime.functions import PythonRunner
+from swarm.exec.runtime.programs import Settle, Stream, last_trace, map_of, run_program
+from swarm.exec.runtime.reuse.task_record import digest_of_modules, record_of, task_record_untrusted
+from swarm.exec.runtime.steps.bookkeeping import run_bookkeeping, source_of
+from swarm.exec.runtime.this_task import is_last
+from swarm.exec.runtime.workspace.remaining_doubts import doubts_for_archive, with_unstarted
+from swarm.exec.runtime.workspace.task_tree import TaskTree
+from swarm.trees.layout import from_result_name, is_within
+from swarm.trees.originals import APPENDED, DELETED, Original
+from swarm.trees.walk import walk
+from swarm.wire.codec import pack
+from swarm.wire.facts import Failure, Output, digest_of, outputs_untrusted
+from swarm.wire.messages import ENCODING_LAYER, ENCODING_RAW, ENCODING_STEP, KIND_PROGRAM
+from swarm.workspace.observations import Observations, unobserved
+from swarm.workspace.steps import layers
+from swarm.workspace.steps.earlier_runs import EarlierRun, runs_in
+from swarm.workspace.steps.layers import FILE, FOLDER, LINK, REMOVED, TAIL, Change
+from swarm.workspace.steps.records import StepRecord, packed_records
+from swarm.workspace.tracing.trace import Trace
+
+
+class _Work(NamedTuple):
+    """One run: its record so far, and its payload."""
+
+    record: StepRecord
+    payload: bytes
+
+
+class _StepFolder(NamedTuple):
+    """The `CallFolder` of a function whose files are gathered later."""
+
+    enter: Callable[[], None]
+    leave: Callable[[], str] = str
+    is_entered: bool = False
+
+
+@final
+class StepTask:
+    """One attempt; see `swarm.exec.ipc.step_orders`.
+
+    Args:
+        frame, inputs: of the task.
+        scratch: an empty folder in the executor's own.
+        settle: see `run_program`.
+
+    Attributes:
+        originals: those of the files that the last run has left in `scratch`.
+    """
+
+    def __init__(
+        self,
+        frame: list[Any],
+        inputs: list[TaskInput],
+        tree: TaskTree,
+        python: PythonRunner,
+        scratch: Path,
+        writer: OutputWriter,
+        settle: Settle | None,
+    ) -> None:
+        self._frame, self._tree, self._python, self._scratch = frame, tree, python, scratch
+        self._writer, self._settle, self._is_program = writer, settle, frame[2] == KIND_PROGRAM
+        self._payload, self._order = split_order(frame[5], self._is_program)
+        end = len(inputs) - self._order.has_earlier_runs
+        start = end - self._order.layer_count
+        self._inputs, self._layers, self._earlier = inputs[:start], inputs[start:end], inputs[end:]
+        self._described = map_of(self._payload) if self._is_program else {}
+        self._finished = scratch.with_name(f"{scratch.name}.runs")
+        self._record, self._text = self._new_record(self._order.item, frame[3]), ""
+        self._traces: list[Trace] = []
+        self.originals: dict[str, Original] = {}
+
+    def logging_to(self, stream: Stream) -> Stream:
+        """Return a stream on which a failed command prints no standard output: a second run may count."""
+        return stream if self._described.get("stdout") is None else lambda _number, data: stream(2, data)
+
+    def run(self, stream: Stream) -> list[Output]:
+        """Return the outputs; raises AttemptFailed, which then has the record of the run."""
+        if self._order.action != RUN:
+            return [run_bookkeeping(self._order.action, self._inputs, self._writer)]
+        self._tree.overlay("show", [(one.digest, source_of(one)) for one in self._layers])
+        self._finished.mkdir()
+        try:
+            outputs = self._run_all(self._works(), stream)
+        except AttemptFailed as error:
+            own, name = error.failure, self._record.name
+            if name != self._frame[3] and not own.type_name:
+                message = sendable(f"{own.message} in {name!r}")
+                error.failure = Failure(own.kind, "", message, own.traceback, own.pickled, own.status)
+            error.records = packed_records([self._record])
+            raise
+        finally:
+            last_trace[0] = functools.reduce(_joined, self._traces) if self._traces else Trace()
+            remove_folder(self._finished)
+        return with_unstarted(outputs, last_trace[0])
+
+    def _new_record(self, item: int, name: str) -> StepRecord:
+        order = self._order
+        patterns = () if item else order.for_files
+        return StepRecord((order.number, item), order.parents, order.step, name, order.is_shown, patterns)
+
+    def _works(self) -> list[_Work]:
+        order = self._order
+        if not order.batches:
+            return [_Work(self._record, self._payload)]
+        from swarm.exec.placeholders.fan_out import commands_of, rows_of  # it loads click
+
+        if not (files := self._tree.overlay("matching", order.for_files)) and not order.item:
+            raise wrong(f"no file matches {order.for_files[0]!r}; check the pattern, and what the step needs")
+        rows = rows_of(files, order.values) if files else []
+        size, rest = divmod(len(rows), order.batches)
+        chosen = range(*[at * size + min(at, rest) for at in (order.item, order.item + 1)])
+        argv, is_shell = self._described["argv"], self._described["shell"]
+        try:
+            commands = commands_of(argv, is_shell, rows, order.columns, chosen) if chosen else []
+            return [
+                _Work(
+                    self._new_record(at, f"{order.step}[{label}]"), pack({**self._described, "argv": words})
+                )
+                for at, (label, words) in zip(chosen, commands, strict=True)
+            ]
+        except GraphError as error:
+            raise wrong(str(error)) from None
+        except UnicodeError:
+            raise wrong(
+                f"a match of {order.for_files[0]!r} has a name that is not UTF-8; rename it"
+            ) from None
+
+    def _run_all(self, works: list[_Work], stream: Stream) -> list[Output]:
+        given = b"".join([one.digest for one in (self._frame[4], *self._inputs) if one])
+        keys = [digest_of(given + one.payload) for one in works]
+        earlier = runs_in(source_of(self._earlier[0]), {*keys}) if self._earlier and works else {}
+        outputs, stdouts, changes, records = (
+            list[Output](),
+            list[Change](),
+            list[Change](),
+            list[StepRecord](),
+        )
+        for (record, payload), key in zip(works, keys, strict=True):
+            self._record, began = record._replace(key=key), time.time()
+            writer = OutputWriter(self._writer.store, self._frame[8]) if self._order.batches else self._writer
+            if key in earlier and self._may_reuse(run := earlier[key]):
+                self._record = StepRecord._make((*record[:6], *run.record[6:]))._replace(is_reused=True)
+                outputs = [
+                    writer.keep_stream(at, one.mode, one.pieces(), False)
+                    for at, one in enumerate(run.outputs)
+                ]
+                made = run.changes
+            else:
+                outputs = (
+                    self._run_program(payload, writer, stream) if self._is_program else self._call(stream)
+                )
+                made = list(self._gathered(self._finished / str(len(records)), began))
+            placed = self._tree.overlay(
+                "placed", [one._replace(order=record.order) for one in made], self._record.is_reused
+            )
+            changes += [one for one, _ in placed]
+            records.append(self._record._replace(changes=self._shared(placed), stdout_bytes=outputs[0].size))
+            if self._order.batches:
+                data, place = outputs[0].data, self._finished / f"{len(records)}.stdout"
+                source = writer.path_of(0).rename(place) if data is None else data
+                stdouts.append(Change(record.order, "", FILE, size=outputs[0].size, source=source))
+        if self._order.batches:
+            pieces = (piece for one in stdouts for piece in one.pieces())
+            outputs = [self._writer.keep_stream(0, ENCODING_RAW, pieces, False)]
+        layer = self._writer.keep_stream(len(outputs), ENCODING_LAYER, layers.packed_layer(changes), False)
+        # A writer of its own keeps it inline, whatever the other outputs have taken.
+        last = OutputWriter(self._writer.store, self._frame[8])
+        return [*outputs, layer, last.keep(len(outputs) + 1, ENCODING_STEP, packed_records(records))]
+
+    def _shared(self, placed: list[tuple[Change, bool]]) -> dict[str, tuple[int, bytes, bool]]:
+        """Return `StepRecord.changes`. In a program's graph, steps may declare outputs of one name."""
+        declared = [*self._described.get("outputs", ()), *self._described.get("write", ())]
+        declared *= self._tree.header.is_live
+        return {
+            one.name: (
+                one.kind,
+                b"declared"
+                if one.kind == FILE and any([is_within(one.name, path) for path in declared])
+                else one.digest,
+                is_renamed,
+            )
+            for one, is_renamed in placed
+        }
+
+    def _may_reuse(self, run: EarlierRun) -> bool:
+        if run.outputs and self._tree.overlay("is_as_seen", run.record, set(run.unchanged)):
+            modules = task_record_untrusted(run.record.of_node).modules
+            if all([digest_of_modules(self._tree.folder / name) == one for name, one in modules.items()]):
+                return True
+        if run.consumed:
+            raise wrong(
+                f"the step must run again, but has already replaced or deleted its input {run.consumed!r}; "
+                "restore that, or submit the workflow anew"
+            )
+        return False
+
+    def _run_program(self, payload: bytes, writer: OutputWriter, stream: Stream) -> list[Output]:
+        self._text = "\n".join(map(str, [*map_of(payload)["argv"], *self._described["env"].values()]))
+        count, (first, *_) = self._frame[7] - 2, map_of(payload)["argv"]
+        if isinstance(first, str) and "/" in first and not self._described["shell"]:  # it may not even start
+            sought = unobserved()._replace(
+                versions={self._tree.header.layout.tree_name(posixpath.normpath(first)): ()}
+            )
+            self._record = self._tree.overlay("with_uses", self._record, sought, "", [])
+        return run_program(payload, self._inputs, count, self._scratch, writer, stream, self._settle, self)
+
+    def _call(self, stream: Stream) -> list[Output]:
+        tree, frame = self._tree, [*self._frame]
+        frame[5], frame[7] = self._payload, frame[7] - 2
+        self._text = (frame[4].read(65536) + self._payload[:65536]).decode(errors="replace")
+        importlib.invalidate_caches()
+        tree.adopt()
+        tracing = contextlib.ExitStack()
+
+        def settle(used: None) -> None:
+            tracing.close()  # before its result is stored, which would count as an effect
+            if self._settle is not None:
+                self._settle(used)
+
+        if tree.is_tracing():
+            places = (str(tree.root.parent), str(tree.folder), os.get_exec_path())
+            tree.tracer.call("begin_command", *places, children_of(os.getpid()), False)
+            tracing.callback(lambda: self.observe(None, *tree.tracer.call("end_command")))
+        folder: Any = _StepFolder(tree.enter)
+        try:
+            with contextlib.nullcontext() if tree.header.is_live else self._capturing(stream), tracing:
+                outputs = self._python.run(frame, self._inputs, folder, settle)
+        finally:
+            # Modules and caches that it has filled would hide from the next step what that depends on.
+            is_last[0] |= bool(self._record.seen or self._record.listed) or not self._record.of_node
+            tree.check()
+        self.originals = tree.gather(self._scratch, lambda line: stream(2, os.fsencode(f"swarm: {line}\n")))
+        is_last[0] |= bool(self.originals)  # it may keep a log open
+        return outputs_untrusted(outputs)
+
+    @contextlib.contextmanager
+    def _capturing(self, stream: Stream) -> Iterator[None]:
+        """Keep a function's standard output in its record, since another run may be the one that counts."""
+        path, before = self._finished / "printed", os.dup(1)
+        try:
+            with path.open("a", 1, "utf-8", "surrogateescape") as file, contextlib.redirect_stdout(file):
+                os.dup2(file.fileno(), 1)
+                yield
+        except AttemptFailed:
+            stream(2, path.read_bytes())
+            raise
+        finally:
+            os.dup2(before, 1)
+            os.close(before)
+        self._record = self._record._replace(printed=self._tree.printed(path.read_bytes()))
+
+    def observe(self, variables: dict[str, str] | None, trace: Trace, seen: Observations | None) -> None:
+        """Take what the run has done, given any variables of its own, while its files are still in the tree."""
+        self._traces.append(trace)
+        if seen is None or self._order.is_compared:
+            return
+        tree, private = self._tree, list(map(posixpath.normpath, self._described.get("inputs", ())))
+        record = tree.overlay("with_uses", self._record, seen, self._text, private)
+        outside = seen._replace(read=frozenset([name for name in seen.read if name[0] == "/"]))
+        whole = record_of(
+            trace,
+            outside,
+            tree.folder,
+            tree.header.layout,
+            self._writer.store.parent,
+            os.get_exec_path(variables),
+        )
+        whole = whole._replace(read=(), written=(), replaced=(), created=(), versions={}, listed={})
+        whole = whole._replace(uses_packages=whole.uses_packages or not self._is_program)
+        self._record = record._replace(of_node=whole.packed(), doubts=doubts_for_archive(trace))
+
+    def _gathered(self, folder: Path, began: float) -> Iterator[Change]:
+        """Move the files of the run that has ended to a folder, and yield them from the oldest on."""
+        self._scratch.rename(folder)
+        self._scratch.mkdir()
+        originals, is_compared = dict(self.originals), self._order.is_compared
+        state = self._described.get("env", {}).get(CHECKPOINT_VARIABLE)
+        for entry in sorted(
+            walk(folder), key=lambda one: one.status.st_mtime_ns * (one.is_file and not is_compared)
+        ):
+            status, original = entry.status, originals.pop(entry.name, None)
+            change = Change((0, 0), from_result_name(entry.name), FOLDER, stat.S_IMODE(status.st_mode))
+            if entry.is_link:
+                target = os.fsencode(entry.path.readlink())
+                change = change._replace(kind=LINK, size=len(target), source=target)
+            elif entry.is_file:
+                is_dated = not (is_compared or began - 2 <= status.st_mtime <= time.time() + 2)  # FAT's steps
+                kind = TAIL if original and original.change == APPENDED else FILE
+                change = change._replace(
+                    kind=kind, mtime_ns=status.st_mtime_ns * is_dated, size=status.st_size, source=entry.path
+                )
+            if entry.name != state:
+                yield change._replace(digest=layers.digest_of_pieces(change.pieces()))
+        for name in [name for name, one in originals.items() if one.change == DELETED]:
+            yield Change((0, 0), from_result_name(name), REMOVED)
+
+
+def _joined(one: Trace, other: Trace) -> Trace:
+    """Return the trace of two runs."""
+    sets = [first | second for first, second in zip(one[1:4], other[1:4], strict=True)]
+    lists = [
+        tuple(dict.fromkeys([*first, *second])) for first, second in zip(one[4:10], other[4:10], strict=True)
+    ]
+    return Trace._make([one.is_complete and other.is_complete, *sets, *lists, one.effect or other.effect])

@@ -1,0 +1,163 @@
+"""A layer has the changes that some steps have made to the workspace, as in an overlay file system.
+
+Each change carries the position of its step in the graph's topological order. So layers can be combined in
+any order, and any number of times. A layer is the contents, then their index in msgpack, then the size of
+that index as u64; one without changes is empty.
+"""
+
+from __future__ import annotations
+
+import io
+import os
+from collections.abc import Iterable, Iterator, Mapping
+from hashlib import blake2b
+from pathlib import Path
+from typing import IO, Any, Final, NamedTuple
+
+import msgpack
+
+from swarm.core.errors import DecodeError
+from swarm.core.ids import DIGEST_SIZE
+from swarm.trees.layout import Layout
+from swarm.trees.originals import DELETED, Original, pack_originals
+
+FILE, FOLDER, LINK, REMOVED, TAIL, SAVED_TAIL = range(6)
+TAILS: Final = (TAIL, SAVED_TAIL)
+"""Appended bytes. A reused step's are `SAVED_TAIL` if the submitted file has them already."""
+_PIECE_BYTES: Final = 1 << 20
+
+
+class Change(NamedTuple):
+    """What one run has done at one name.
+
+    Attributes:
+        order: the number of its step, and of its item in a fan-out.
+        name: relative to the project.
+        mtime_ns: 0 unless the step has set another time than the present.
+        size, digest: of its content, which for a link is the target.
+        original: the digest, if known, size and time of what the submitted folder has there; () for nothing.
+        offset, source: where the content is.
+    """
+
+    order: tuple[int, int]
+    name: str
+    kind: int
+    mode: int = 0
+    mtime_ns: int = 0
+    size: int = 0
+    digest: bytes = b""
+    original: tuple[Any, ...] = ()
+    offset: int = 0
+    source: Path | bytes = b""
+
+    def pieces(self) -> Iterator[bytes]:
+        """Yield its content; raises OSError."""
+        with _opened(self.source) as file:
+            file.seek(self.offset)
+            for at in range(0, self.size, _PIECE_BYTES):
+                yield file.read(min(_PIECE_BYTES, self.size - at))
+
+    def read(self) -> bytes:
+        """Return its content; raises OSError."""
+        return b"".join(self.pieces())
+
+
+def _opened(source: Path | bytes) -> IO[bytes]:
+    return io.BytesIO(source) if isinstance(source, bytes) else source.open("rb")
+
+
+def packed_layer(changes: Iterable[Change]) -> Iterator[bytes]:
+    """Yield the bytes of a layer."""
+    rows, offset = [], 0
+    for one in changes:
+        yield from one.pieces()
+        rows.append((*one[:-2], offset))
+        offset += one.size
+    if rows:
+        index = msgpack.packb(rows, unicode_errors="surrogatepass")
+        yield index + len(index).to_bytes(8, "little")
+
+
+def layer_untrusted(source: Path | bytes) -> list[Change]:
+    """Return the changes in a layer, without reading their content; raises DecodeError and OSError."""
+    with _opened(source) as file:
+        if not (size := file.seek(0, os.SEEK_END)):
+            return []
+        file.seek(max(size - 8, 0))
+        end = file.seek(max(size - 8 - int.from_bytes(file.read(), "little"), 0))
+        index = file.read()[:-8]
+    try:
+        rows: Any = msgpack.unpackb(index, use_list=False, unicode_errors="surrogatepass")
+        changes = [Change._make((*row, source)) for row in rows]
+        for one in changes:
+            types = list(map(type, (*one.order, *one[1:7], *(one.original or (b"", 0, 0)), one.offset)))
+            if types != [int, int, str, int, int, int, int, bytes, bytes, int, int, int]:
+                raise TypeError("a field has the wrong type")
+            if not 0 <= one.offset <= one.offset + one.size <= end:
+                raise ValueError("a file lies outside it")
+    except (ValueError, TypeError) as error:
+        raise DecodeError(f"the files of a step are malformed: {error}") from None
+    return changes
+
+
+def histories(changes: Iterable[Change]) -> dict[str, list[Change]]:
+    """Return the changes of each name, each once and in order. The name that changed last comes last."""
+    found: dict[str, list[Change]] = {}
+    for one in sorted(changes, key=lambda one: one.order):
+        history = found[one.name] = found.pop(one.name, [])
+        if not history or history[-1].order != one.order:
+            history.append(one)
+    return found
+
+
+def combined(changes: Iterable[Change]) -> dict[str, list[Change]]:
+    """Return the :func:`histories` without what was replaced later; all changes but a first are tails."""
+    return {
+        name: history[max([0, *[at for at, one in enumerate(history) if one.kind not in TAILS]]) :]
+        for name, history in histories(changes).items()
+    }
+
+
+def kind_of(parts: list[Change]) -> int:
+    """Return what the :func:`combined` changes of a name leave there."""
+    return FILE if parts[-1].kind in TAILS else parts[-1].kind
+
+
+def digest_of_pieces(pieces: Iterable[bytes]) -> bytes:
+    """Return the digest of some content."""
+    digest = blake2b(digest_size=DIGEST_SIZE)
+    for piece in pieces:
+        digest.update(piece)
+    return digest.digest()
+
+
+def as_archive(
+    files: Mapping[str, list[Change]],
+    originals: Mapping[str, Original] | None = None,
+    doubts: Mapping[str, str] | None = None,
+) -> Iterator[bytes]:
+    """Yield :func:`combined` changes as the archive that a map's task returns; see `pack_originals`."""
+    import tarfile  # half a megabyte that most executors never need
+
+    rename = Layout().result_name
+    if originals is None:
+        originals = {
+            name: Original(b"", 0, DELETED) for name, one in files.items() if kind_of(one) == REMOVED
+        }
+    comment = pack_originals({rename(name): one for name, one in originals.items()}, doubts)
+    yield tarfile.TarInfo.create_pax_global_header({"comment": comment})
+    types = {FILE: tarfile.REGTYPE, FOLDER: tarfile.DIRTYPE, LINK: tarfile.SYMTYPE}
+    # A header must be followed by a member.
+    for name, parts in {".": [Change((0, 0), ".", FOLDER, 0o755)], **files}.items():
+        if (kind := kind_of(parts)) not in types:
+            continue
+        member = tarfile.TarInfo(rename(name))
+        member.type, member.mode, member.mtime = types[kind], parts[-1].mode, parts[-1].mtime_ns / 1e9 or 0
+        member.linkname = os.fsdecode(parts[-1].read()) if kind == LINK else ""
+        member.size = sum([one.size for one in parts]) if kind == FILE else 0
+        yield member.tobuf(tarfile.PAX_FORMAT)
+        for one in parts if member.size else ():
+            yield from one.pieces()
+        if padding := -member.size % tarfile.BLOCKSIZE:
+            yield bytes(padding)
+    yield bytes(2 * tarfile.BLOCKSIZE)

@@ -1,0 +1,238 @@
+"""On a node: the workspace with the layers of a step's ancestors, whose files are filled in when opened."""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import posixpath
+import stat
+import time
+from collections.abc import Container, Iterator, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Final, cast, final
+
+from swarm.core.ids import DIGEST_SIZE
+from swarm.trees.layout import is_within, steps_to
+from swarm.wire.facts import digest_of
+from swarm.workspace.manifest import AHEAD, ON_DEMAND, Entry, Manifest
+from swarm.workspace.observations import Observations, version_of
+from swarm.workspace.steps import layers
+from swarm.workspace.steps.layers import FOLDER, LINK, REMOVED, TAIL, TAILS, Change
+from swarm.workspace.steps.records import Seen, StepRecord
+from swarm.workspace.steps.wildcards import matching, wildcards_for
+
+if TYPE_CHECKING:
+    from swarm.workspace.cache import ContentCache
+    from swarm.workspace.tree import Tree
+
+_SCRIPT_BYTES_MAX: Final = 256 * 1024
+
+
+@final
+class Overlay:
+    """Serves the steps of one job, and stands in for the tree's `ContentCache`.
+
+    Changes and records have the client's names, and all else has the tree's.
+    """
+
+    def __init__(self, tree: Tree, manifest: Manifest) -> None:
+        self._tree, self._content, self._base = tree, tree.content, manifest.entries
+        self._layout = manifest.header.layout
+        self._digests: list[bytes] = []
+        self._inherited: dict[str, list[Change]] = {}
+        self._listers: dict[str, set[str]] = {}
+        self._read_layer = functools.lru_cache(64)(lambda _digest, source: layers.layer_untrusted(source))
+        # What steps write is newer than the submitted files, whatever this node's clock says.
+        self._since_ns = max([time.time_ns() - 10**8, *[one.mtime_ns for one in self._base.values()]])
+
+    def show(self, given: list[tuple[bytes, Path | bytes]]) -> None:
+        """Bring the tree to the state after some layers, given their digests; raises as `Tree.update`."""
+        self._listers.clear()
+        if self._digests == (digests := [digest_of(ascii(one).encode()) for one in given]):
+            return
+        changes = layers.combined([change for one in given for change in self._read_layer(*one)])
+        self._inherited = {self._layout.tree_name(name): parts for name, parts in changes.items()}
+        entries, self._digests = self._base.copy(), [b""]
+        for name in sorted(self._inherited):
+            folder, _, last = name.rpartition("/")
+            has_place = (entries.get(folder, Entry(0)).is_folder or name == last) and last not in (
+                "",
+                ".",
+                "..",
+            )
+            if has_place and layers.kind_of(self._inherited[name]) != REMOVED:
+                entries[name] = self._entry_of(name)
+            else:
+                entries.pop(name, None)
+        self._tree.update(entries, cast("ContentCache", self))
+        self._digests = digests
+
+    def _entry_of(self, name: str) -> Entry:
+        (start, parts), last = self._parts_of(name), self._inherited[name][-1]
+        mtime_ns = last.mtime_ns or self._since_ns + 1000 * (1 + last.order[0])
+        rank = self._base.get(name, Entry(0)).rank
+        if last.kind == FOLDER:
+            return Entry(stat.S_IFDIR | last.mode, mtime_ns=mtime_ns, rank=rank)
+        if last.kind == LINK:
+            return Entry(stat.S_IFLNK | 0o777, data=last.read(), rank=rank)
+        size, key = start.size + sum([one.size for one in parts]), last.digest
+        if start.size or len(parts) != 1:
+            key = digest_of(ascii([start[:4], *[one.digest for one in parts]]).encode())
+        state = AHEAD if self._tree.is_locked and not start.size else ON_DEMAND
+        return Entry(stat.S_IFREG | last.mode, size, mtime_ns, 0, state, key, rank=rank)
+
+    def _parts_of(self, name: str) -> tuple[Entry, list[Change]]:
+        """Return the submitted file with which an inherited one begins, if any, and what follows that."""
+        parts = self._inherited[name]
+        if parts[0].kind in TAILS:
+            return self._base.get(name, Entry(0)), [one for one in parts if one.kind == TAIL]
+        return Entry(0), parts
+
+    # As a `ContentCache`
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._content, name)
+
+    def recipe(self, name: str) -> bytes:
+        """Return that of a file; an inherited one has only its digest."""
+        if name not in self._inherited:
+            return self._content.recipe(name)
+        start, parts = self._parts_of(name)
+        return (
+            layers.digest_of_pieces(self.read(name, b""))
+            if start.size or len(parts) != 1
+            else parts[0].digest
+        )
+
+    def read(self, name: str, recipe: bytes) -> Iterator[bytes]:
+        """Yield the content of a file."""
+        if name not in self._inherited:
+            yield from self._content.read(name, recipe)
+            return
+        start, parts = self._parts_of(name)
+        if start.size:
+            yield from self._content.read(name, self._content.recipe(name))
+        for one in parts:
+            yield from one.pieces()
+
+    def prefetch(self, names: list[str]) -> None:
+        """Fetch the submitted ones among some files."""
+        self._content.prefetch([name for name in names if name not in self._inherited])
+
+    # For the step in progress
+
+    def matching(self, patterns: Sequence[str]) -> list[str]:
+        """Return the items of a fan-out."""
+        return matching(patterns, list(map(self._layout.own_name, self._tree.entries)))
+
+    def note_listing(self, pid: int, path: str) -> None:
+        """Take that a process lists a folder."""
+        with contextlib.suppress(OSError):
+            name = os.path.relpath(os.path.realpath(path), self._tree.root)
+            self._listers.setdefault(name, set()).add(os.path.basename(os.readlink(f"/proc/{pid}/exe")))
+
+    def with_uses(self, record: StepRecord, seen: Observations, text: str, private: list[str]) -> StepRecord:
+        """Return a record with what a run has observed, before its files are gathered.
+
+        Args:
+            record, seen: of the run.
+            text: its command.
+            private: its declared inputs, which are no files of the workspace.
+        """
+        own, (read, missed) = self._layout.own_name, map(self._behind_links, (seen.read, seen.missed))
+        uses = {
+            own(name): self._seen_at(name)._replace(is_read=name in read, is_missed=name in missed)
+            for name in sorted(self._behind_links(frozenset(seen.versions)) - {"."})
+            if not any([is_within(own(name), one) for one in private])
+        }
+        moved = [name for name in read & seen.written if self._tree.entries.get(name, Entry(0)).is_folder]
+        inside = (
+            [name for name in self._tree.entries if any([is_within(name, one) for one in moved])]
+            if moved
+            else []
+        )
+        uses.update({own(name): self._seen_at(name)._replace(is_read=True) for name in inside})
+        folders = [name for name in inside if self._tree.entries[name].is_folder]
+        listed = self._listings({*self._behind_links(frozenset(seen.listed)), *folders})
+        text = "\n".join([text, *map(self._script_at, sorted(read) if listed else ())])
+        wildcards = {}
+        for folder, names in listed.items():
+            used = [one for one in names if posixpath.normpath(f"{folder}/{one}") in uses]
+            listers = self._listers.get(self._layout.tree_name(folder), set())
+            if patterns := wildcards_for(folder, listers, text, used):
+                wildcards[folder] = patterns
+        self._listers.clear()
+        made = sorted(map(own, self._behind_links(seen.created)))
+        return record._replace(seen=uses, listed=listed, wildcards=wildcards, made=tuple(made))
+
+    def placed(self, changes: list[Change], is_reused: bool) -> list[tuple[Change, bool]]:
+        """Return those that change anything, with their originals, and whether a name comes or goes."""
+        found = []
+        for one in changes:
+            name = self._layout.tree_name(one.name)
+            given, base = self._tree.entries.get(name), self._base.get(name)
+            if one.kind == FOLDER and (name == "." or (given and given.is_folder)) and not is_reused:
+                continue
+            original: tuple[Any, ...] = () if base is None else (b"", 0, 0)
+            if base is not None and base.is_file:
+                original = (base.data[:DIGEST_SIZE], base.size, base.mtime_ns)
+            found.append((one._replace(original=original), (given is None) != (one.kind == REMOVED)))
+        return found
+
+    def is_as_seen(self, record: StepRecord, unchanged: Container[str]) -> bool:
+        """Return whether a run would observe the same again, given submitted names that count as before."""
+        for name, before in record.seen.items():
+            now = self._seen_at(self._layout.tree_name(name))
+            if before.is_inherited or now.is_inherited:
+                if before[:2] != now[:2]:
+                    return False
+            elif before.version != now.version and name not in unchanged:
+                return False
+        for folder, names in self._listings(set(map(self._layout.tree_name, record.listed))).items():
+            for last in names.keys() ^ record.listed[folder].keys():
+                name = posixpath.normpath(f"{folder}/{last}")
+                is_inherited = (
+                    record.listed[folder].get(last) or self._layout.tree_name(name) in self._inherited
+                )
+                if is_inherited or name not in unchanged:
+                    return False
+        return True
+
+    def _seen_at(self, name: str) -> Seen:
+        entry, is_inherited = self._tree.entries.get(name), name in self._inherited
+        if entry is None or entry.is_folder:
+            return Seen(version_of(entry), b"", is_inherited)
+        if not entry.is_file:
+            return Seen((entry.mode, *entry.data), digest_of(entry.data), is_inherited)
+        if is_inherited:
+            return Seen((entry.mode, entry.size), entry.data, True)
+        original = self._tree.original(name)
+        return Seen(version_of(entry), original.digest if original and entry.size else digest_of(b""), False)
+
+    def _behind_links(self, names: frozenset[str]) -> set[str]:
+        """Return the names in the tree to which some paths lead, and the links on their way."""
+        found, root = set[str](), self._tree.root
+        for name in [one for one in names if one[0] != "/"]:
+            links = [one for one in steps_to(name) if os.path.islink(f"{root}/{one}")]
+            found.update(
+                links, [os.path.relpath(os.path.realpath(f"{root}/{name}"), root) if links else name]
+            )
+        return {name for name in found if not is_within(name, "..")}
+
+    def _listings(self, folders: set[str]) -> dict[str, dict[str, bool]]:
+        found: dict[str, dict[str, bool]] = {one: {} for one in sorted(folders)}
+        for name in self._tree.entries if found else ():
+            folder, _, last = name.rpartition("/")
+            if (folder or ".") in found:
+                found[folder or "."][last] = name in self._inherited
+        return {self._layout.own_name(folder): names for folder, names in found.items()}
+
+    def _script_at(self, name: str) -> str:
+        path = Path(self._tree.root, name)
+        with contextlib.suppress(OSError):
+            if path.is_file() and path.stat().st_size <= _SCRIPT_BYTES_MAX:
+                data = path.read_bytes()
+                if data.startswith(b"#!") or name.endswith((".sh", ".bash", ".py", "akefile", ".mk")):
+                    return data.decode(errors="replace")
+        return ""

@@ -1,0 +1,90 @@
+"""What a run of a step has used and changed. The records of its runs are the last output of a step's task."""
+
+from __future__ import annotations
+
+import zlib
+from typing import Any, Final, NamedTuple
+
+import msgpack
+
+from swarm.core.errors import DecodeError
+
+_PLAIN_BYTES_MAX: Final = 256 * 1024 * 1024
+
+
+class Seen(NamedTuple):
+    """What a run has found at a name.
+
+    Attributes:
+        version: as `swarm.workspace.observations.version_of`; only the mode and size if it is inherited.
+        digest: of the content; b"" if that has not come to the node.
+        is_inherited: whether an ancestor has changed it.
+        is_read, is_missed: whether the run has opened it for its content, and has looked for it in vain.
+    """
+
+    version: tuple[int, ...]
+    digest: bytes
+    is_inherited: bool
+    is_read: bool = False
+    is_missed: bool = False
+
+
+class StepRecord(NamedTuple):
+    """Its paths are relative to the project.
+
+    Attributes:
+        order: as in `Change`.
+        parents: the numbers of the steps that it needs.
+        step, name: of its step, and of this run.
+        is_shown: whether its standard output or value is for the user, and not for other steps.
+        for_files: in the first run of a fan-out, its patterns.
+        key: equal for equal commands, or functions, with equal arguments.
+        seen: all that it has read, tested or missed.
+        listed: the names in each folder that it has listed, and whether they were inherited.
+        wildcards: for some of those folders, the patterns to whose matches the listing was limited.
+        made: the names that it has created, even for a moment.
+        changes: by name the kind and digest of each, and whether the name has appeared or disappeared.
+        of_node: a packed `TaskRecord`, for what it has used besides the workspace; b"" if it was not traced.
+        doubts: as for `pack_originals`.
+        stdout_bytes: how much of its task's first output is its own.
+        printed: the standard output of a function in a submitted workflow.
+    """
+
+    order: tuple[int, int]
+    parents: tuple[int, ...]
+    step: str
+    name: str
+    is_shown: bool = False
+    for_files: tuple[str, ...] = ()
+    key: bytes = b""
+    seen: dict[str, Seen] = {}  # noqa: RUF012 - records are never changed
+    listed: dict[str, dict[str, bool]] = {}  # noqa: RUF012
+    wildcards: dict[str, tuple[str, ...]] = {}  # noqa: RUF012
+    made: tuple[str, ...] = ()
+    changes: dict[str, tuple[int, bytes, bool]] = {}  # noqa: RUF012
+    of_node: bytes = b""
+    doubts: dict[str, str] = {}  # noqa: RUF012
+    stdout_bytes: int = 0
+    printed: bytes = b""
+    is_reused: bool = False
+
+
+def packed_records(records: list[StepRecord]) -> bytes:
+    """Return the bytes of an output; b"" for no records."""
+    return zlib.compress(msgpack.packb(records, unicode_errors="surrogatepass")) if records else b""
+
+
+def step_records_untrusted(data: bytes) -> list[StepRecord]:
+    """Return the records in an output; raises DecodeError."""
+    types = list(map(type, StepRecord((0, 0), (), "", "")))
+    try:
+        plain = zlib.decompressobj().decompress(data, _PLAIN_BYTES_MAX)
+        rows: Any = msgpack.unpackb(plain, use_list=False, unicode_errors="surrogatepass") if data else ()
+        records = [StepRecord._make(row[: len(types)]) for row in rows]
+        for one in records:
+            if list(map(type, one)) != types or list(map(type, one.order)) != [int, int]:
+                raise TypeError("a field has the wrong type")
+            one.seen.update({name: Seen._make(row) for name, row in one.seen.items()})
+    except (zlib.error, ValueError, TypeError, LookupError) as error:
+        raise DecodeError(f"the record of a step is malformed: {error}") from None
+    return records

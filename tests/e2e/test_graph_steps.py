@@ -1,0 +1,186 @@
+"""Workflows and graphs of commands in the workspace, on nodes that cannot see the project's folder."""
+
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import networkx
+import pytest
+
+import swarm
+from swarm.errors import GraphError
+from tests.apart import mesh_apart
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+
+
+@pytest.fixture(scope="module")
+def top(tmp_path_factory):
+    with mesh_apart(folder := tmp_path_factory.mktemp("projects")):
+        yield folder
+
+
+@pytest.fixture(autouse=True)
+def _project(top, tmp_path, monkeypatch):
+    (top / tmp_path.name / "data").mkdir(parents=True)
+    monkeypatch.chdir(top / tmp_path.name)
+    for name in ("a", "b c", "d"):
+        Path(f"data/{name}.txt").write_text(f"{name}\n")
+
+
+def run(*words, code=0):
+    command = [sys.executable, "-m", "swarm", *words]
+    done = subprocess.run(command, input="", capture_output=True, text=True, check=False)
+    assert done.returncode == code, done.stderr
+    return json.loads(done.stdout) if "--json" in words else done
+
+
+def step(name, line, *needs, **more):
+    return {"id": name, "command": line, "needs": needs, **more}
+
+
+def flow(*steps):
+    Path("flow.json").write_text(json.dumps({"tasks": steps}))
+    return "flow.json"
+
+
+def text(name):
+    return Path(name).read_text()
+
+
+def files(folder):
+    return {
+        str(one.relative_to(folder)): (one.lstat().st_mode, one.is_file() and one.read_bytes())
+        for one in Path(folder).rglob("*")
+    }
+
+
+def test_a_chain_leaves_the_output_and_files_of_its_lines_in_a_shell(tmp_path):
+    lines = [
+        "mkdir -p work/deep empty; cp data/*.txt work/deep; ln -s deep/a.txt work/link; seq 40000 > large",
+        "cat work/link; echo more >> data/a.txt; echo one > log; rm data/d.txt; chmod 755 large",
+        *[f"echo {n} >> log" for n in range(36)],
+        "mv work/deep kept; rm -r work; ls data kept; cat data/a.txt; ln -s log last; sed -i 1d large",
+        "echo file > work; test -e data/d.txt || cksum log large; rm data/b*; mkdir 'data/b c.txt'",
+    ]
+    flow(*[step(at, line, *[at - 1] * (at > 0)) for at, line in enumerate(lines)])
+    subprocess.run(["cp", "-a", ".", tmp_path], check=True)
+    local = subprocess.check_output(["sh", "-ec", "\n".join(lines)], cwd=tmp_path, text=True)
+    assert run("submit", "--workspace", "flow.json").stdout == local
+    assert files(".") == files(tmp_path)
+
+
+def test_a_detached_graph_fans_out_over_new_files_and_is_saved_once(tmp_path):
+    flow(
+        step("split", "mkdir parts; cat data/* | split -l 1 - parts/"),
+        step("code", "tr a-z A-Z < {} > {}.up; echo {/} >> log; echo {#}", "split", for_files="parts/*"),
+        step("join", "cat parts/*.up - > all", stdin="task:code"),
+        step(
+            "sweep", "echo {rate} > {name}", for_each=[{"name": "x y", "rate": 0.5}, {"name": "z", "rate": 2}]
+        ),
+    )
+    job = run("submit", "--workspace", "--detach", "--json", "flow.json")["job"]
+    run("attach", job)
+    run("results", job, "--save", ".", "--tree")
+    assert list(map(text, ["all", "log", "x y"])) == ["A\nB C\nD\n1\n2\n3\n", "aa\nab\nac\n", "0.5\n"]
+    assert {*map(str, Path().iterdir())} == {"all", "data", "flow.json", "log", "parts", "x y", "z"}
+    run("results", job, "split", "--save", tmp_path)
+    assert text(tmp_path / "split/parts/ab") == "b c\n"
+
+
+def test_an_update_runs_only_what_has_read_a_change():
+    Path("tools.py").write_text(
+        "def total():\n    print('adding')\n    open('size', 'w').write(str(len(open('all').read())))\n"
+    )
+    steps = [
+        step("clean", "rm -f fresh"),
+        step("copy", "mkdir -p out; cp {} out; echo {#} >> log", for_files="data/*.txt"),
+        step(
+            "up", "tr a-z A-Z < {} | tee -a fresh > {.}.up", "copy", "clean", for_files="out/*.txt", batches=2
+        ),
+        {"id": "total", "call": "tools:total", "needs": ["join"]},
+    ]
+    first = run("submit", "--workspace", "--json", flow(*steps, step("join", "exit 3", "up")), code=1)
+    assert (first["missing_edges"], text("out/a.up")) == ([], "A\n")
+    flow(*steps, step("join", "cat out/*.up > all", "up"))
+    second = run("retry", "--update", "--json", first["job"])
+    assert second["ran"] == ["clean", "join", "total"]
+    Path("data/d.txt").write_text("new\n")
+    third = run("retry", "--update", "--json", second["job"])
+    assert third["ran"] == ["copy[data/d.txt]", "up[out/d.txt]", "join", "total"]
+    before = Path("size").stat().st_mtime_ns
+    assert run("retry", "--update", third["job"]).stdout == "adding\n"
+    assert Path("size").stat().st_mtime_ns == before
+    assert list(map(text, ["all", "fresh", "log", "size"])) == [*["A\nB C\nNEW\n"] * 2, "1\n2\n3\n3\n", "10"]
+
+
+def test_a_plain_retry_goes_on_from_the_saved_files(tmp_path):
+    flow(
+        step("one", "seq 40000 > all; echo one >> log"),
+        step("two", f"mkdir {tmp_path}/tried && exit 1; sed -i 3q all; echo two >> log", "one"),
+    )
+    run("retry", run("submit", "--workspace", "--json", "flow.json", code=1)["job"])
+    assert (text("all"), text("log")) == ("1\n2\n3\n", "one\ntwo\n")
+
+
+def test_each_kind_of_missing_edge_is_named_and_nothing_is_saved():
+    pairs = {
+        "late": ("cat late", "sleep 0.5; echo > late"),
+        "data/a.txt": ("cat data/a.txt", "echo >> data/a.txt"),
+        "data/d.txt": ("test -e data/d.txt", "rm data/d.txt"),
+        "data/new.csv": ("for f in data/*.csv; do :; done", "echo > data/new.csv"),
+        "both": ("echo 1 > both", "echo 2 > both"),
+        "out/x": ("mkdir -p out; ls out", "mkdir -p out; echo > out/x"),
+    }
+    harmless = (
+        "mkdir -p same .cache; echo > same/a; echo {} >> log; echo {} > .cache/a; cat data/b*.txt > data/{}.n"
+    )
+    steps = [step(f"{name} {at}", line) for name, pair in pairs.items() for at, line in enumerate(pair)]
+    flow(*steps, step("harmless", harmless, for_each=[1, 2]))
+    before = files(".")
+    report = run("submit", "--workspace", "--json", "flow.json", code=1)
+    assert report["missing_edges"] == [{"steps": [f"{one} 0", f"{one} 1"], "file": one} for one in pairs]
+    assert files(".") == before
+
+
+def test_a_networkx_graph_passes_files_between_commands_and_functions():
+    graph = networkx.DiGraph([("count", "add"), ("add", "show")])
+    graph.add_node("count", command="wc -c < {} | tee {.}.n", for_files="data/*.txt")
+    graph.add_node("add", task=lambda out: Path("sum").write_bytes(out + Path("data/a.n").read_bytes()))
+    inner = swarm.program("echo in > inner; echo out", shell=True)
+    graph.add_node("show", task=swarm.program(["sort", "-o", "all", "sum", "inner", inner], outputs=["all"]))
+    with swarm.connect(workspace=True) as mesh:
+        assert mesh.run_graph(graph).futures["show"]["all"].result() == b"2\n2\n2\n4\nin\nout\n"
+        mesh.submit(swarm.program(["cp", "all", "copy"])).result()
+        assert text("copy") == "2\n2\n2\n4\nin\nout\n"
+        graph.add_node("early", command="echo > sum")
+        job = mesh.run_graph(graph)
+        with pytest.raises(swarm.TaskError) as raised:
+            job.results()
+        assert (raised.value.failure_code, mesh.get_job(job.id).info().state) == ("missing_edge", "failed")
+
+
+@pytest.mark.parametrize(
+    ("more", "named"),
+    [
+        ({"needs": ["s"]}, "cycle"),
+        ({"needs": ["typo"]}, "'typo'"),
+        ({"for_files": "dta/*"}, "'dta/*'"),
+        ({"for_each": "data/*"}, "for_files"),
+        ({"for_each": [[1, 2], [3]]}, "[3]"),
+        ({"for_each": [{"rate": 1}], "command": "echo {rat}"}, "'rat'"),
+        ({"for_each": [1], "command": "date"}, "placeholder"),
+        ({"for_each": [1], "batches": 2}, "batches"),
+    ],
+)
+def test_a_faulty_graph_is_refused_in_one_line(more, named):
+    with swarm.connect(workspace=True) as mesh, pytest.raises(GraphError) as raised:
+        mesh.run_graph({"tasks": [step("s", "echo {}") | more]})
+    assert named in str(raised.value).partition("\n")[0]
+
+
+def test_without_the_workspace_a_dropped_file_is_named_with_the_flag():
+    errors = run("submit", flow(step("s", "touch kept lost", shell=True, outputs=["kept"]))).stderr
+    assert "'lost'" in errors
+    assert "--workspace" in errors
