@@ -1,5 +1,6 @@
 """Workflows and graphs of commands in the workspace, on nodes that cannot see the project's folder."""
 
+import contextlib
 import json
 import subprocess
 import sys
@@ -11,6 +12,7 @@ import pytest
 import swarm
 from swarm.errors import GraphError
 from tests.apart import mesh_apart
+from tests.mesh_processes import Host, agreed_leader, wait_for
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
@@ -184,3 +186,29 @@ def test_without_the_workspace_a_dropped_file_is_named_with_the_flag():
     errors = run("submit", flow(step("s", "touch kept lost", shell=True, outputs=["kept"]))).stderr
     assert "'lost'" in errors
     assert "--workspace" in errors
+
+
+def test_a_new_leader_finishes_a_detached_graph_and_finds_its_missing_edge(tmp_path):
+    flow(
+        step("split", "mkdir parts; seq 60000 | split -l 20000 - parts/"),
+        step("early", "test ! -e all"),
+        step("wait", f"touch {tmp_path}/begun; until [ -e {tmp_path}/go ]; do sleep 0.1; done", "split"),
+        step("count", "cat {} data/a.txt | wc -l > {}.n", "wait", for_files="parts/*", batches=4),
+        step("join", "cat parts/*.n | tee all", "count"),
+    )
+    with contextlib.closing(Host()) as host:
+        invitation = "--new"
+        for name in "abc":
+            node = host.node(name, "--cores=1", "--listen", "127.0.0.1", "--no-multicast")
+            invitation = node.join(invitation).get("invitation") or invitation
+        name = wait_for(lambda: agreed_leader(host.nodes))
+        other, _, leader = sorted(host.nodes, key=lambda one: one.name == name)
+        home = f"--home={other.home.root}"
+        job = run("submit", "--workspace", "--detach", "--json", home, "flow.json")["job"]
+        wait_for((tmp_path / "begun").exists, 120.0)
+        leader.kill()
+        (tmp_path / "go").touch()
+        report = run("attach", "--json", home, job, code=1)
+        assert report["state"] == "failed"
+        assert report["missing_edges"] == [{"steps": ["early", "join"], "file": "all"}]
+        assert run("results", home, job, "join").stdout == "20001\n" * 3

@@ -65,6 +65,21 @@ def test_boards_without_the_program_or_with_an_older_one_get_no_share(unlike):
     unlike.sh(f"{line}; swarm map --tag node=n0 in/000 -- caption")
 
 
+@pytest.mark.parametrize("line", ["caption {} 2>/dev/null | cat", "stamp {}"])
+def test_later_steps_of_a_graph_see_only_the_runs_that_count(unlike, line):
+    tasks = [
+        {"id": "each", "for_files": "in/*", "command": f"{GATE}; mkdir -p made; {line} > made/{{/}}"},
+        {"id": "join", "needs": ["each"], "command": "cat made/*; rm -r made"},
+    ]
+    unlike.write("flow.json", json.dumps({"tasks": tasks}))
+    set_gates(unlike, "shut")
+    process = unlike.client.spawn("sh", "-ec", "cd work; swarm submit --workspace flow.json")
+    wait_for(lambda: all(map(has_begun, unlike)), 60.0, "a step on each board")
+    set_gates(unlike, "open")
+    ended, output, errors = finished(process)
+    assert (ended, output) == (0, unlike.sh(f"for one in in/*; do {line.format('$one')}; done")[0]), errors
+
+
 def test_a_board_takes_the_locale_and_a_repeated_id_gains_nothing(unlike):
     options = "--workspace --id once --tag node=n1"
     for is_first in (True, False):

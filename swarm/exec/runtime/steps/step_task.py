@@ -273,7 +273,7 @@ class StepTask:
         self._record = self._record._replace(printed=self._tree.printed(path.read_bytes()))
 
     def observe(self, variables: dict[str, str] | None, trace: Trace, seen: Observations | None) -> None:
-        """Take what the run has done, given any variables of its own, while its files are still in the tree."""
+        """Take what a run with some variables has done, while its files are still in the tree."""
         self._traces.append(trace)
         if seen is None or self._order.is_compared:
             return
