@@ -1,6 +1,6 @@
 """The leader's CPU and memory for each step of a workflow in the workspace, at 1,000 and 10,000 steps.
 
-Half of the steps are two deep chains. The others are two fan-outs, of which the second needs all of the first.
+Half of the steps are two deep chains. The others are two fan-outs; the second needs all of the first.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ def measure(count: int) -> tuple[float, float]:
             assert (folder / "1").read_text() == f"{size // 2 - 1}\n"
         cost = (cpu_seconds(leader.pid) - cpu_s) / count, (max(sizes) - sizes[0]) / count
         print(
-            f"{count} steps in {time.monotonic() - began_s:.0f} s: {cost[0] * 1e3:.2f} ms, {cost[1]:.0f} bytes",
+            f"{count} in {time.monotonic() - began_s:.0f} s: {cost[0] * 1e3:.2f} ms, {cost[1]:.0f} bytes",
             flush=True,
         )
         return cost
