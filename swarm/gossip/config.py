@@ -54,7 +54,7 @@ class GossipConfig:
         confirmations_wanted: independent confirmations that reduce the timeout to its minimum, as in
             memberlist. Meshes that are too small use 0.
         weighs_evidence: whether to delay declaring a member dead while it is still heard, or while this node
-            doubts its own health (rules W1 to W3 of `swarm.gossip.table.suspicion`). If false, suspicions end
+            doubts its own health (rules W1 to W4 of `swarm.gossip.table.suspicion`). If false, suspicions end
             as in Lifeguard.
         extra_prober_count: average number of members that probe a suspect as soon as they hear of it, so that
             the loss of a whole group is confirmed in parallel.

@@ -303,10 +303,10 @@ class Gossip:
     def handle_deadline(self, now: float) -> None:
         """Let everything happen that was due up to `now`."""
         self._advance(now)
-        if (
-            self._is_running()
-            and now - self._context.timers.next_deadline() > self._context.config.clock_gap_s
-        ):
+        late_s = now - self._context.timers.next_deadline()
+        if late_s >= 0 and self._context.config.weighs_evidence:
+            self._membership.awareness.note_timer(late_s)
+        if self._is_running() and late_s > self._context.config.clock_gap_s:
             self._context.count("clock_gaps")
             self._wake(now)
         while True:

@@ -183,7 +183,7 @@ class FailureDetector:
         """Some members, few in the whole mesh, probe a new suspect at once to confirm or clear it."""
         healthy_count = self._membership.alive_count() - len(self._membership.suspicions) - 1
         share = self._context.config.extra_prober_count / max(1, healthy_count)
-        if self._context.rng.unit() < share:
+        if self._context.rng.unit() < share and not self._membership.awareness.is_starved():
             self._begin(target, False, now)
 
     def on_gone(self, target: NodeId) -> None:
@@ -443,7 +443,7 @@ class FailureDetector:
     def _look_for_a_group(self, now: float) -> None:
         """Probe some more members out of turn when many are suspect at once: a switch may have failed."""
         suspicions = self._membership.suspicions
-        if not suspicions.is_many(self._membership.alive_count()):
+        if not suspicions.is_many(self._membership.alive_count()) or self._membership.awareness.is_starved():
             return
         peers = [peer for peer in self._membership.listed_peers() if suspicions.get(peer) is None]
         for target in choose_some(self._context.rng, peers, self._context.config.extra_prober_count):

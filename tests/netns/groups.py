@@ -67,14 +67,14 @@ class Group:
             swap = self._file("memory", "memory.memsw.limit_in_bytes", "memory.swap.max")
             swap.write_text("0" if swap.name == "memory.swap.max" else str(size_bytes))
 
-    def limit_cpu(self, cores: float | None) -> None:
+    def limit_cpu(self, cores: float | None, period_us: int = PERIOD_US) -> None:
         """Limit its CPU time to a share of one core; None lifts the limit."""
         quota = self._file("cpu", "cpu.cfs_quota_us", "cpu.max")
         if quota.name == "cpu.max":
-            quota.write_text(f"{int(cores * PERIOD_US) if cores else 'max'} {PERIOD_US}")
+            quota.write_text(f"{int(cores * period_us) if cores else 'max'} {period_us}")
         else:
-            quota.with_name("cpu.cfs_period_us").write_text(str(PERIOD_US))
-            quota.write_text(str(int(cores * PERIOD_US) if cores else -1))
+            quota.with_name("cpu.cfs_period_us").write_text(str(period_us))
+            quota.write_text(str(int(cores * period_us) if cores else -1))
 
     def used_bytes(self) -> int:
         """Return the memory in use that the kernel cannot reclaim."""

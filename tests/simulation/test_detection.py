@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from sims import Fault, Scenario, run
 from sims.lab.swim.detection import EXPECTED_FIRST_PERIODS, FalsePositives, detect, false_positives
 from sims.lab.swim.gossip import gossip_settings
 from sims.lab.swim.papers import (
@@ -59,6 +60,20 @@ def test_the_settings_of_swarm_wrong_fifty_times_fewer_than_swim_and_are_no_slow
         for name in ("swim", "swarm")
     }
     assert soon["swarm"] < soon["swim"]
+
+
+@pytest.mark.parametrize("input_s", [0.3, 1.0])
+def test_badly_starved_members_wrong_nobody_and_crashes_are_still_found(input_s: float) -> None:
+    found = false_positives("swarm", 2, 0, nodes=16, input_s=input_s, seconds=60.0, crashes=1)
+    assert found.dead == 0
+    assert found.detection_s is not None
+    assert found.detection_s < 8
+
+
+def test_a_starved_survivor_finds_a_death_in_the_end() -> None:
+    slow = Fault(at_s=5, kind="slow", targets=("n0",), input_s=0.3)
+    crash = Fault(at_s=10, kind="power-off", targets=("n1",))
+    assert run(Scenario(nodes=2, faults=(slow, crash))).summary["deaths_seen_by_all"] == 1
 
 
 def test_nobody_is_wronged_when_nobody_is_starved() -> None:

@@ -17,6 +17,7 @@ would.
 from __future__ import annotations
 
 from dataclasses import dataclass
+from statistics import fmean
 from typing import Final
 
 from sims.cluster import Cluster, simple_cluster
@@ -85,26 +86,32 @@ def detect(nodes: int, seed: int, settings: str = "swarm") -> Detection:
     rng = Rng(f"detect:{nodes}:{seed}:crash")
     cluster.run_until(cluster.engine.now + SETTLE_S + rng.uniform(0.0, 5.0))
     rate = (cluster.network.bytes - before) / nodes / (cluster.engine.now - quiet_from)
-    victim = rng.below(nodes)
-    verdicts = Verdicts(cluster)
-    begin = cluster.engine.now
-    cluster.kill(victim, power=True)
-    while cluster.engine.now < begin + DETECTION_LIMIT_S:
-        judges = {judge for _, judge, member in verdicts.dead if member == victim}
-        if len(judges) == nodes - 1:
-            break
-        cluster.run_until(cluster.engine.now + 0.5)
-    suspected = [at_s - begin for at_s, _, member in verdicts.suspected if member == victim]
-    dead = [at_s - begin for at_s, _, member in verdicts.dead if member == victim]
-    is_known = len({judge for _, judge, member in verdicts.dead if member == victim}) == nodes - 1
+    first_suspect_s, first_dead_s, all_dead_s = _crash(cluster, rng.below(nodes), list(range(nodes)))
     return Detection(
         nodes=nodes,
         seed=seed,
-        first_suspect_s=min(suspected, default=-1.0),
-        first_dead_s=min(dead, default=-1.0),
-        all_dead_s=max(dead) if is_known else -1.0,
+        first_suspect_s=first_suspect_s,
+        first_dead_s=first_dead_s,
+        all_dead_s=all_dead_s,
         bytes_per_node_s=rate,
     )
+
+
+def _crash(cluster: Cluster, victim: int, members: list[int]) -> tuple[float, float, float]:
+    """Cut a member's power; return the three times of a `Detection`, as seen by the other `members`."""
+    judges = set(members) - {victim}
+    verdicts = Verdicts(cluster)
+    begin = cluster.engine.now
+
+    def seen(rows: list[tuple[float, int, int]]) -> dict[int, float]:
+        return {judge: at - begin for at, judge, member in rows[::-1] if member == victim and judge in judges}
+
+    cluster.kill(victim, power=True)
+    while cluster.engine.now < begin + DETECTION_LIMIT_S and seen(verdicts.dead).keys() != judges:
+        cluster.run_until(cluster.engine.now + 0.5)
+    dead = seen(verdicts.dead)
+    all_s = max(dead.values()) if dead.keys() == judges else -1.0
+    return min(seen(verdicts.suspected).values(), default=-1.0), min(dead.values(), default=-1.0), all_s
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -118,6 +125,9 @@ class FalsePositives:
         suspected: suspicions of members that were well.
         dead: members that were well and were declared dead.
         dead_at_healthy: those of them declared dead by members that were well.
+        input_s: how long each input kept a starved member busy.
+        detection_s: mean time until all members that were well had seen a real crash; None without crashes,
+            or if one was missed.
     """
 
     settings: str
@@ -126,10 +136,18 @@ class FalsePositives:
     suspected: int
     dead: int
     dead_at_healthy: int
+    input_s: float = 0.1
+    detection_s: float | None = None
 
 
 def false_positives(
-    settings: str, starved: int, seed: int, nodes: int = 32, input_s: float = 0.1, seconds: float = 120.0
+    settings: str,
+    starved: int,
+    seed: int,
+    nodes: int = 32,
+    input_s: float = 0.1,
+    seconds: float = 120.0,
+    crashes: int = 0,
 ) -> FalsePositives:
     """Starve some members and count who is wronged.
 
@@ -140,6 +158,7 @@ def false_positives(
         nodes: size of the mesh.
         input_s: how long every input keeps the process of a starved member busy, > 0.
         seconds: how long that goes on, > 0.
+        crashes: healthy members that then lose their power in turn, while the others still starve.
 
     Raises:
         ConfigError: no such settings, or impossible numbers.
@@ -156,13 +175,18 @@ def false_positives(
         cluster.set_pace(member, input_s)
     cluster.run_until(cluster.engine.now + seconds)
     judges = [judge for _, judge, member in verdicts.dead if member not in members]
+    suspected = len([member for _, _, member in verdicts.suspected if member not in members])
+    healthy = [member for member in range(nodes) if member not in members]
+    times_s = [_crash(cluster, healthy.pop(), healthy)[2] for _ in range(min(crashes, len(healthy) - 1))]
     return FalsePositives(
         settings=settings,
         starved=starved,
         seed=seed,
-        suspected=len([member for _, _, member in verdicts.suspected if member not in members]),
+        suspected=suspected,
         dead=len(judges),
         dead_at_healthy=len([judge for judge in judges if judge not in members]),
+        input_s=input_s,
+        detection_s=fmean(times_s) if min(times_s, default=-1.0) >= 0 else None,
     )
 
 

@@ -1,7 +1,8 @@
 """The figures of the SWIM and Lifeguard papers, simulated: ``python -m sims.lab.swim.papers --out FOLDER``.
 
 Writes `detection.csv` and `false_positives.csv` with one row for each run, and a plot of each, and prints
-tables. `--quick` takes fewer and smaller runs. Runs go over processes; progress is shown on a terminal.
+tables. `--paces` instead sweeps how badly members are starved, into `paces.csv`.
+`--quick` takes fewer and smaller runs. Runs go over processes; progress is shown on a terminal.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ from sims.lab.swim.gossip import GOSSIP_SETTINGS
 
 SIZES = (4, 8, 16, 32, 64)
 STARVED = (1, 2, 4, 8)
+PACES_S = (0.05, 0.1, 0.2, 0.3, 0.5, 1.0)
 DETECTION_SETTINGS = ("swim", "swarm")
 
 
@@ -42,6 +44,7 @@ def main() -> int:
     parser.add_argument("--seeds", type=int, default=20, help="runs of each point (default 20)")
     parser.add_argument("--processes", type=int, default=os.cpu_count() or 1, help="how many at once")
     parser.add_argument("--quick", action="store_true", help="small meshes and two seeds")
+    parser.add_argument("--paces", action="store_true", help="sweep the seconds for each input instead")
     options = parser.parse_args()
     if options.seeds < 1 or options.processes < 1:
         parser.error(f"--seeds and --processes are at least 1, not {options.seeds} and {options.processes}")
@@ -49,6 +52,9 @@ def main() -> int:
     sizes = SIZES[:3] if options.quick else SIZES
     starved = STARVED[:2] if options.quick else STARVED
     options.out.mkdir(parents=True, exist_ok=True)
+    if options.paces:
+        sweep_paces(8 if options.quick else 32, seeds, options.processes, options.out / "paces.csv")
+        return 0
     runs: list[Callable[[], Detection | FalsePositives]] = [
         partial(detect, size, seed, settings)
         for settings in DETECTION_SETTINGS
@@ -80,6 +86,23 @@ def main() -> int:
         print(file=sys.stderr)
     print(f"{detection_table(rows)}\n\n{false_positives_table(wronged)}")
     return 0
+
+
+def sweep_paces(nodes: int, seeds: int, processes: int, path: Path) -> None:
+    """Starve an eighth of the members for a minute, then crash three others; print a row for each pace."""
+    print("| input_s | settings | false deaths, all seeds | mean detection |\n|---|---|---|---|")
+    rows: list[FalsePositives] = []
+    for input_s in PACES_S:
+        for settings in ("lifeguard", "swarm"):
+            case = partial(
+                false_positives, settings, nodes // 8, nodes=nodes, input_s=input_s, seconds=60.0, crashes=3
+            )
+            own = list(results_in_order(case, list(range(seeds)), processes))
+            times_s = [row.detection_s for row in own if row.detection_s is not None]
+            detection = f"{statistics.mean(times_s):.2f} s" if len(times_s) == seeds else "incomplete"
+            print(f"| {input_s:g} | {settings} | {sum(row.dead for row in own)} | {detection} |", flush=True)
+            rows += own
+    write_rows(path, [dataclasses.asdict(row) for row in rows])
 
 
 def detection_table(rows: Sequence[dict[str, Any]]) -> str:

@@ -2,6 +2,13 @@
 
 from __future__ import annotations
 
+from typing import Final
+
+LATE_S: Final = 0.1
+"""A timer is late beyond this. Timer slack, a busy host and the period of a CPU quota delay it less."""
+STARVED_LATENESS: Final = 8
+"""A late timer adds 2 and a punctual one takes 1: over a third must be late, and one pause is not enough."""
+
 
 class Awareness:
     """A score in [0, maximum): 0 is healthy; timeouts are multiplied by one more than it.
@@ -16,6 +23,15 @@ class Awareness:
         assert maximum >= 1, "awareness needs at least one level"
         self._maximum = maximum
         self.score = 0
+        self._lateness = 0
+
+    def note_timer(self, late_s: float) -> None:
+        """Take how many seconds after its time a timer fired."""
+        self._lateness = max(0, min(2 * STARVED_LATENESS, self._lateness + (2 if late_s > LATE_S else -1)))
+
+    def is_starved(self) -> bool:
+        """Return whether probes fail while timers keep firing late: the answers may be waiting unread."""
+        return self.score > 0 and self._lateness >= STARVED_LATENESS
 
     def change(self, by: int) -> None:
         """Add `by` (negative: healthier) within the bounds."""

@@ -1,6 +1,6 @@
 """Suspicions: how long a silent member may still speak up, and what is weighed before it is declared dead.
 
-Lifeguard makes the time of a suspicion fall with independent confirmations. Three rules are added to it
+Lifeguard makes the time of a suspicion fall with independent confirmations. Four rules are added to it
 (`GossipConfig.weighs_evidence`), each against a kind of wrong verdict that Lifeguard leaves:
 
 - W1 *Who is heard is not dead.* A packet that the suspect itself sent since the suspicion began gives it
@@ -11,6 +11,9 @@ Lifeguard makes the time of a suspicion fall with independent confirmations. Thr
   rounds as this node's local health is bad. Those that are well decide meanwhile, and tell.
 - W3 *Only who is there can confirm.* No more confirmations are wanted than members remain that are
   neither silent suspects nor this node. So the few that survive a cut decide as soon as many would.
+- W4 *Who is starved trusts no silence.* While its timers keep firing late (`Awareness.is_starved`), a node
+  reads accusations and their refutations far apart. So W2 holds for confirmed suspicions too, and the node
+  starts no extra probes, whose timers and answers would put it further behind.
 
 And where many are lost at once, seen by more than this node, failed probes say nothing about this node's own
 health (`Suspicions.is_group_lost`).
@@ -175,9 +178,10 @@ class Suspicions:
             suspicion.is_silent = False
 
     def is_due(self, node_id: NodeId, now: float) -> bool:
-        """Return whether a suspect whose time is over is dead; otherwise it got another round (W1, W2)."""
+        """Return whether a suspect whose time is over is dead; otherwise it got another round (W1-W4)."""
         suspicion = self._open[node_id]
-        is_doubtful = suspicion.rounds < self._awareness.score and not suspicion.is_confirmed()
+        is_sure = suspicion.is_confirmed() and not self._awareness.is_starved()
+        is_doubtful = suspicion.rounds < self._awareness.score and not is_sure
         is_heard = not suspicion.is_silent and suspicion.rounds < EVIDENCE_ROUNDS_MAX
         if self._context.config.weighs_evidence and (is_doubtful or is_heard):
             suspicion.next_round(now)
