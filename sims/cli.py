@@ -76,6 +76,14 @@ def set_options(function: Callable[..., Any]) -> Callable[..., Any]:
     return function
 
 
+metric_option = click.option(
+    "--metric",
+    multiple=True,
+    metavar="FILE.py:FUNCTION",
+    help="Add a function of the outcome as a column. Repeatable.",
+)
+
+
 @sim_command.command("run", short_help="Run a scenario once.")
 @click.argument("file", required=False)
 @set_options
@@ -86,6 +94,7 @@ def set_options(function: Callable[..., Any]) -> Callable[..., Any]:
 )
 @click.option("--trace", multiple=True, type=click.Choice(TRACE_CHOICES), help="Write a trace of all events.")
 @click.option("--plot", multiple=True, type=click.Choice([*PLOT_CHOICES, "all"]), help="Draw plots (PNG).")
+@metric_option
 def run_command(
     file: str | None,
     nodes: int | None,
@@ -96,13 +105,14 @@ def run_command(
     out: str | None,
     trace: tuple[str, ...],
     plot: tuple[str, ...],
+    metric: tuple[str, ...],
 ) -> int:
     """Run the scenario in FILE, or a default mesh if no file is given."""
     from sims.runs.output import SCENARIO, remove_results, save, spare_scenario, write_scenario
     from sims.runs.running import InvariantBroken, run
     from sims.runs.trace_files import TraceFiles
 
-    scenario = chosen_scenario(file, nodes, seconds, seed, settings)
+    scenario = chosen_scenario(file, nodes, seconds, seed, settings, metric)
     folder = out or scenario.output.folder
     formats = list(dict.fromkeys([*scenario.output.trace, *trace])) if folder else list(trace)
     plots = _plot_kinds([*(scenario.output.plots if folder else ()), *plot])
@@ -147,6 +157,7 @@ def run_command(
 )
 @click.option("--out", required=True, type=click.Path(file_okay=False), help="Directory for the results.")
 @click.option("--json", "is_json", is_flag=True, help="Print each result as one line of JSON.")
+@metric_option
 def sweep_command(
     file: str | None,
     nodes: int | None,
@@ -156,6 +167,7 @@ def sweep_command(
     processes: int | None,
     out: str,
     is_json: bool,
+    metric: tuple[str, ...],
 ) -> int:
     """Run the scenario in FILE for every combination of values and seeds.
 
@@ -164,7 +176,7 @@ def sweep_command(
     """
     from sims.runs.sweeping import RESULTS, sweep
 
-    scenario = chosen_scenario(file, None, None, None, ())
+    scenario = chosen_scenario(file, None, None, None, (), metric)
     axes = parse_axes(settings)
     base = base_values(nodes, seconds, None)
     chosen = parse_seeds(seeds)
@@ -291,9 +303,11 @@ def _plot_sweep(source: Path, metrics: Sequence[str], over: str, folder: Path, e
     """Draw metrics of the sweep in `source`; return the files."""
     from sims.plotting import draw_sweep
     from sims.runs.comparing import usual_metrics
+    from sims.runs.metrics import column_of
     from sims.runs.sweeping import read_sweep
 
     rows, settings = read_sweep(source)
+    metrics = [column_of(metric) for metric in metrics]
     paths = {metric: str(folder / f"{metric}.{ending}") for metric in metrics or usual_metrics(rows)}
     for metric, path in paths.items():
         draw_sweep(rows, settings, metric, over, path)
@@ -301,11 +315,13 @@ def _plot_sweep(source: Path, metrics: Sequence[str], over: str, folder: Path, e
 
 
 @sim_command.command("compare", short_help="Compare scenarios, settings or policies.")
-@click.argument("files", nargs=-1, required=True, metavar="FILE...")
+@click.argument("files", nargs=-1, metavar="[FILE]...")
 @set_options
 @click.option("--seeds", default="0..9", show_default=True, help="Seeds, e.g. 0..99 or 1,5,7.")
 @click.option(
-    "--metric", multiple=True, help="Summary metric to compare (default: the common ones). Repeatable."
+    "--metric",
+    multiple=True,
+    help="Summary metric or FILE.py:FUNCTION (default: the common ones). Repeatable.",
 )
 @click.option("--baseline", default="", help="Baseline variant (default: the first).")
 @click.option(
@@ -338,7 +354,7 @@ def compare_command(
         raise click.UsageError("plots are files; say where with --out DIR")
     if plot:
         new_figure()  # says before the runs that matplotlib is missing
-    scenarios = [chosen_scenario(file, None, None, None, ()) for file in files]
+    scenarios = [chosen_scenario(file, None, None, None, ()) for file in files or [None]]
     variants = variants_of(scenarios, parse_axes(settings), base_values(nodes, seconds, None))
     with progress_of_cases("compare") as show:
         compared = compare(
@@ -352,7 +368,8 @@ def compare_command(
         )
     click.echo(json.dumps(compared.records()) if is_json else compared.table())
     if plot and out:
-        click.echo("\n".join(_plot_sweep(Path(out), metric, "", Path(out), "png")), err=is_json)
+        metrics = [one.metric for one in compared.comparisons]
+        click.echo("\n".join(_plot_sweep(Path(out), metrics, "", Path(out), "png")), err=is_json)
     return 0
 
 
@@ -473,12 +490,14 @@ def chosen_scenario(
     seconds: float | None,
     seed: int | None,
     settings: Sequence[str],
+    metrics: Sequence[str] = (),
 ) -> Scenario:
     """Return the scenario of a file, or a plain one, with the values that options give.
 
     Raises:
         ScenarioError: the file or a value is wrong.
     """
+    from sims.runs.metrics import with_metrics
     from sims.scenario.model import Scenario
     from sims.scenario.reading import read_scenario
     from sims.scenario.writing import with_settings
@@ -490,7 +509,7 @@ def chosen_scenario(
         if len(alternatives) != 1:
             raise click.UsageError(f"--set {text}: one value is run; `swarm sim sweep` runs several")
         values[key] = alternatives[0]
-    return with_settings(scenario, values)
+    return with_metrics(with_settings(scenario, values), metrics)
 
 
 def base_values(nodes: int | None, seconds: float | None, seed: int | None) -> dict[str, object]:
@@ -578,7 +597,7 @@ def _complain_of_cases(errors: Sequence[tuple[Any, int, str]]) -> int:
 
 
 def _report(outcome: Outcome, is_json: bool, folder: str) -> None:
-    from sims.lab.measures import undone_jobs
+    from sims.lab.measures import missed_deaths, undone_jobs
 
     summary = outcome.summary
     if is_json:
@@ -588,6 +607,8 @@ def _report(outcome: Outcome, is_json: bool, folder: str) -> None:
         click.echo(line)
     if undone := undone_jobs([summary]):
         click.echo(f"no makespan: {undone}")
+    if missed := missed_deaths([summary]):
+        click.echo(f"detection times are incomplete: {missed}")
     if folder:
         click.echo(f"written into {folder}")
 

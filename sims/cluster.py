@@ -93,7 +93,7 @@ class Cluster(Loop):
         assert node is not None, f"host {index} has booted"
         local = host.now(now)
         node.start([self.hosts[seed].address for seed in seeds], local)
-        if formation is not None:
+        if formation is not None and host.make_driver is None:
             formation.admit(host.node_id, node, local)
         for name in host.kept:
             held = host.store.get(name)
@@ -344,7 +344,7 @@ class Cluster(Loop):
 
     def leaders(self) -> list[int]:
         """Return the hosts whose nodes believe that they lead."""
-        return [host.index for host in self.hosts if host.node is not None and host.node.election.is_leader()]
+        return [host.index for host in self.hosts if host.is_leader()]
 
     def is_converged(self) -> bool:
         """Return whether all running nodes list exactly each other and follow one leader that runs."""

@@ -16,7 +16,7 @@ from statistics import fmean
 from typing import Any, Final
 
 from sims.csv_cells import as_text
-from sims.lab.measures import Result, measure, total, undetected_share, undone_jobs
+from sims.lab.measures import Result, measure, missed_deaths, total, undetected_share, undone_jobs
 from sims.lab.statistics import CONFIDENCE, Interval, geometric_ratio, paired_difference
 from swarm.core.errors import ConfigError
 
@@ -32,6 +32,7 @@ PAIR_KEYS: Final = (
     "heterogeneity",
     "nodes",
     "starved",
+    "input_s",
     "seed",
 )
 """Keys of cases that two runs of a pair have in common."""
@@ -227,7 +228,7 @@ def _judged_row(
     values, base_values = [
         [value for one in runs if (value := measure(one, metric)) is not None] for runs in (own, base)
     ]
-    notes = [undone_jobs(own)]
+    notes = [undone_jobs(own), missed_deaths(own, metric)]
     if len(values) < len(own):
         row = ComparedRow(name=name, runs=len(own), mean=None, objection="incomplete")
     elif len(base_values) < len(base):
@@ -236,7 +237,6 @@ def _judged_row(
         row = _row(name, values, base_values, confidence)
     if metric.startswith("detection_"):
         missed, base_missed = undetected_share(own), undetected_share(base)
-        notes.append(f"{100 * missed:.3g} % of deaths not seen by all" if missed else "")
         if missed > base_missed and row.verdict() != "higher":
             row = replace(row, objection="incomplete")
         elif missed < base_missed and row.verdict() != "lower":

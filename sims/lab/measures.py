@@ -17,13 +17,18 @@ OF_ALL_JOBS: Final = (
     "runs_lost",
     "recalled",
     "moved_bytes",
+    "energy_wh",
 )
 """Measures that get smaller when a job fails or is cut off."""
+OF_ONE_DEATH: Final = ("first_suspect_s", "first_dead_s", "all_dead_s")
+"""Measures of gossip cases, which are -1 for never."""
 
 
 def measure(result: Result, metric: str) -> float | None:
     """Return a measure of a run; None if it has none, or lacks a job that the measure needs."""
     value = result.get(metric)
+    if metric in OF_ONE_DEATH and value == -1:
+        return None
     return None if value is None or (metric in OF_ALL_JOBS and undone_jobs([result])) else float(value)
 
 
@@ -38,6 +43,12 @@ def undetected_share(results: Sequence[Result]) -> float:
     """Return the share of deaths that not all nodes saw; detection times leave them out."""
     deaths = total(results, "deaths")
     return 1 - total(results, "deaths_seen_by_all") / deaths if deaths else 0.0
+
+
+def missed_deaths(results: Sequence[Result], metric: str = "detection_") -> str:
+    """Return the share of deaths that a measure may leave out, as words; "" for none."""
+    share = undetected_share(results) if metric.startswith("detection_") else 0.0
+    return f"{100 * share:.3g} % of deaths not seen by all" if share else ""
 
 
 def total(results: Sequence[Result], key: str) -> int:

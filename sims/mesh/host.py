@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from hashlib import blake2b
 from typing import Final, final
 
 from sims.mesh.clock import HostClock
+from sims.mesh.custom_node import CustomNode
 from sims.mesh.disk import Disk
 from sims.mesh.engine import Event
 from sims.mesh.executors import Executor
@@ -68,6 +70,8 @@ class Host:
         lied_as: the identities under which it has computed a wrong result.
         is_renewing: its node has ended and is about to start with a new identity.
         is_moved: its disk is a copy of another host's, which its node can tell.
+        make_driver: returns the driver of a `CustomNode` at each start; None for swarm's own node.
+        factors: (job, task) -> factor on the run time of a task that has its own time on this host.
     """
 
     def __init__(
@@ -126,6 +130,23 @@ class Host:
         self.lied_as: Final[set[bytes]] = set()
         self.is_moved = False
         self.is_renewing = False
+        self.make_driver: Callable[[], object] | None = None
+        self.factors: dict[tuple[bytes, int], float] = {}
+
+    def is_leader(self) -> bool:
+        """Return whether its node runs and believes that it leads."""
+        node = self.node
+        if isinstance(node, CustomNode):
+            return self.leader() == self.node_id
+        return node is not None and node.election.is_leader()
+
+    def leader(self) -> NodeId:
+        """Return whom its node follows, b"" for nobody."""
+        node = self.node
+        if isinstance(node, CustomNode):
+            leader: bytes = node.driver.leader
+            return leader
+        return b"" if node is None else node.election.leader()
 
     def place_copy(self, fetch: FetchObject) -> None:
         """Put a fetched object into the store, in place of other bytes under its name."""
@@ -204,7 +225,11 @@ class Host:
             if held is not None:
                 kept[name] = held
         self.store = kept
-        node = Node(config, rows, Rng(f"{self.seed}:{spec.name}:{self.epoch}"))
+        make_driver = self.make_driver
+        if make_driver is None:
+            node = Node(config, rows, Rng(f"{self.seed}:{spec.name}:{self.epoch}"))
+        else:
+            node = CustomNode(config, make_driver())
         self.node = node
         return node
 

@@ -79,6 +79,8 @@ class Workplace(Carrier):
             if host.is_spoilt or _lacks_input(task)
             else run_time_s(task) * host.slowness / host.spec.speed
         )
+        if host.factors:
+            seconds *= host.factors.get((task.job, task.task), 1.0)
         arrival = Arrival(host.epoch, number, b"")
         self.engine.schedule(now + seconds, kinds.RESULT, host.index, arrival, task)
 

@@ -121,13 +121,17 @@ class FlowNetwork:
         """Stop a transfer; return the bytes that were left of it, 0 for one that is unknown or has ended."""
         if transfer not in self._transfers:
             return 0.0
-        self._advance(now)
-        stopped = self._transfers[transfer]
-        left_bytes = stopped.left_bytes if self._is_shared else _left_alone(stopped, now)
+        left_bytes = self.left_bytes(transfer, now)
         self._begun_bytes -= left_bytes
         self._remove(transfer)
         self._is_stale = self._is_shared
         return left_bytes
+
+    def left_bytes(self, transfer: int, now: float) -> float:
+        """Return what is left of a transfer that is under way."""
+        self._advance(now)
+        found = self._transfers[transfer]
+        return found.left_bytes if self._is_shared else _left_alone(found, now)
 
     def hold(self, source: int, target: int, is_held: bool, now: float) -> None:
         """Let the transfers from `source` to `target`, present and later, stand still or go on.

@@ -390,9 +390,9 @@ class Network:
     def start_flow(self, transfer: int, source: int, target: int, size: float, now: float) -> None:
         """Begin to copy `size` bytes; ends are told by `flows`."""
         if self._has_topology:
-            way = self.topology.way(source, target)
-            if way is not None and way.links:
-                self.flows.route(source, target, [self._first_link + link for link in way.links])
+            links = self.topology.links(source, target)
+            if links:
+                self.flows.route(source, target, [self._first_link + link for link in links])
         self.flows.start(transfer, source, target, size, now)
 
     def _choose_path(self) -> None:

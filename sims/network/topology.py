@@ -43,6 +43,7 @@ class Topology:
         is_nat: of each host, whether it stands behind a translator: only it can begin to speak.
         loss: of each host, the share of datagrams to and from it that are lost.
         links_bytes_s: capacity of each link, by number, shared by the objects that cross it.
+        air: of each host, the link that stands for its Wi-Fi network, -1 for none.
     """
 
     def __init__(self, count: int) -> None:
@@ -55,6 +56,7 @@ class Topology:
         self.is_nat: list[bool] = [False] * count
         self.loss: list[float] = [0.0] * count
         self.links_bytes_s: list[float] = []
+        self.air: list[int] = [-1] * count
         self._ways: dict[tuple[int, int], Way | None] = {}
         self._graph: Any = None
         self._nodes: list[Hashable] = []
@@ -70,6 +72,15 @@ class Topology:
         if pair not in self._ways:
             self._ways[pair] = self._find(pair[0], pair[1])
         return self._ways[pair]
+
+    def links(self, source: int, target: int) -> list[int]:
+        """Return the links that an object crosses between two hosts, each once."""
+        way = self.way(source, target)
+        found: list[int] = [] if way is None else list(way.links)
+        for link in [self.air[source], self.air[target]]:
+            if link >= 0 and link not in found:
+                found.append(link)
+        return found
 
     def set_graph(self, graph: Any, nodes: list[Hashable]) -> None:
         """Let ways be found in a graph whose edges have `latency_s`, `loss` and `link`; site n is `nodes[n]`.

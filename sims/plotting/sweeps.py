@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from sims.lab.measures import Result, measure
+from sims.lab.measures import Result, measure, missed_deaths
 from sims.lab.statistics import CONFIDENCE, mean_interval
 from sims.plotting.canvas import colour_of, new_figure, save_figure, show_dollars
 from swarm.core.errors import ConfigError
@@ -32,6 +32,7 @@ def draw_sweep(
         rows: of a sweep or comparison.
         settings: the keys that were swept.
         metric: a number of the summary. Where a run lacks it, a cross above the plot replaces the mean.
+            A ring marks a mean that leaves out missed deaths.
         over: one of `settings`; the last numeric one when left out.
         path: of a picture to write.
 
@@ -41,7 +42,8 @@ def draw_sweep(
     Raises:
         ConfigError: the metric or the setting is not known, or matplotlib is not installed.
     """
-    numbers = [key for key in rows[0] if all([row.get(key) is None or _is_number(row[key]) for row in rows])]
+    keys = {key: True for row in rows for key in row}
+    numbers = [key for key in keys if all([row.get(key) is None or _is_number(row[key]) for row in rows])]
     if metric not in numbers:
         raise ConfigError(f"there is no metric {metric!r}; there are {', '.join(numbers)}")
     varying = [key for key in settings if len({str(row[key]) for row in rows}) > 1] or ["name"]
@@ -52,19 +54,22 @@ def draw_sweep(
     figure = new_figure()
     axes = figure.add_subplot()
     places = _set_axis(axes, [row[over] for row in rows])
-    curves: dict[str, dict[float, list[float | None]]] = {}
+    curves: dict[str, dict[float, list[Result]]] = {}
     for row, place in zip(rows, places, strict=True):
         curve = curves.setdefault(", ".join([str(row[key]) for key in others]), {})
-        curve.setdefault(place, []).append(measure(row, metric))
+        curve.setdefault(place, []).append(row)
     for number, (label, curve) in enumerate(curves.items()):
-        _draw_curve(axes, label, curve, number, len(curves), over in numbers)
+        _draw_curve(axes, label, curve, metric, number, len(curves), over in numbers)
     axes.set(xlabel=over, ylabel=metric)
-    axes.set_ylim(bottom=0)
+    if all((measure(row, metric) or 0) >= 0 for row in rows):
+        axes.set_ylim(bottom=0)
     axes.grid(alpha=0.3)
     seeds = len({row.get("seed") for row in rows})
     title = f"Mean of {seeds} seeds with {CONFIDENCE * 100:g} % intervals" if seeds > 1 else "One seed"
     if any([measure(row, metric) is None for row in rows]):
         title += " (×: incomplete runs, no mean)"
+    if missed_deaths(rows, metric):
+        title += "\n○: leaves out deaths that not all nodes saw"
     axes.set_title(f"{title}\n{', '.join(dict.fromkeys([str(row['name']) for row in rows]))}", fontsize=10)
     if others:
         figure.legend(loc="outside right center", title=",\n".join(others), fontsize=8, title_fontsize=8)
@@ -96,7 +101,13 @@ def _set_axis(axes: Any, values: list[Any]) -> list[float]:
 
 
 def _draw_curve(
-    axes: Any, label: str, curve: dict[float, list[float | None]], number: int, count: int, is_joined: bool
+    axes: Any,
+    label: str,
+    curve: dict[float, list[Result]],
+    metric: str,
+    number: int,
+    count: int,
+    is_joined: bool,
 ) -> None:
     from matplotlib.transforms import ScaledTranslation
 
@@ -104,7 +115,7 @@ def _draw_curve(
     places, colour = sorted(curve), colour_of(number)
     means, halves = [math.nan] * len(places), [0.0] * len(places)
     for index, place in enumerate(places):
-        values = [value for value in curve[place] if value is not None]
+        values = [value for row in curve[place] if (value := measure(row, metric)) is not None]
         if len(values) < len(curve[place]):
             (cross,) = axes.plot(
                 place, 1, "x", color=colour, clip_on=False, transform=axes.get_xaxis_transform()
@@ -112,6 +123,9 @@ def _draw_curve(
             cross.set_transform(axes.get_xaxis_transform() + shift)
             continue
         interval = mean_interval(values)
+        if missed_deaths(curve[place], metric):
+            (ring,) = axes.plot(place, interval.value, "o", color=colour, markersize=11, fillstyle="none")
+            ring.set_transform(axes.transData + shift)
         means[index], halves[index] = (
             interval.value,
             interval.high - interval.value if interval.runs > 1 else 0,

@@ -33,7 +33,7 @@ class LeaderRecorder(Observer):
         if node is None:
             return
         begun = self._begun.get(host.index)
-        if not node.election.is_leader():
+        if not host.is_leader():
             if begun is not None:
                 self._end(host.index, now)
             return

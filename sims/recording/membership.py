@@ -78,16 +78,19 @@ class MembershipRecorder(Observer):
 
     Args:
         excuses: who is disturbed.
+        fixed_count: for a user's protocol, the number of hosts. Members are then hosts, called by their
+            numbers, and a node lists all at its start.
 
     Attributes:
         doubts: about running members.
         events: rows for the trace since they were taken last.
     """
 
-    def __init__(self, excuses: Excuses) -> None:
+    def __init__(self, excuses: Excuses, fixed_count: int = 0) -> None:
         self._excuses: Final = excuses
-        self._members: Final[dict[str, _Member]] = {}
-        self._by_number: Final[list[_Member]] = []
+        self._is_fixed: Final = fixed_count > 0
+        self._by_number: Final = [_Member(host, host) for host in range(fixed_count)]
+        self._members: Final = {str(member.host): member for member in self._by_number}
         self._own: Final[dict[int, _Member]] = {}
         # One byte for each pair: a dict would take a hundred.
         self._beliefs: Final[dict[int, bytearray]] = {}
@@ -133,6 +136,8 @@ class MembershipRecorder(Observer):
 
     def note_formed(self) -> None:
         """Take that all nodes so far have just started and list each other, which they do not log."""
+        if self._is_fixed:
+            return
         count = len(self._by_number)
         for host, member in self._own.items():
             beliefs = bytearray(bytes([ALIVE]) * count)
@@ -142,7 +147,7 @@ class MembershipRecorder(Observer):
         self._right_listed = count * (count - 1)
 
     def on_boot(self, host: Host, now: float) -> None:
-        name = short(host.node_id)
+        name = str(host.index) if self._is_fixed else short(host.node_id)
         member = self._members.get(name)
         if member is None:
             member = _Member(len(self._by_number), host.index)
@@ -150,7 +155,11 @@ class MembershipRecorder(Observer):
             self._by_number.append(member)
         self._own[host.index] = member
         self._up_since_s[host.index] = now
-        self._beliefs[host.index] = bytearray()
+        self._beliefs[host.index] = bytearray([ALIVE] * len(self._by_number) if self._is_fixed else [])
+        if self._is_fixed:
+            self._beliefs[host.index][member.number] = UNKNOWN
+            for other in self._by_number:
+                self._list(other, self._beliefs[host.index][other.number])
         member.host = host.index
         member.booted_s = now
         member.running += 1
@@ -167,7 +176,7 @@ class MembershipRecorder(Observer):
         self._uptimes.append(Uptime(host.index, self._up_since_s.pop(host.index), now))
         believed = self._beliefs.pop(host.index)
         for number in range(len(believed)):
-            self._unlist(self._by_number[number], believed[number])
+            self._list(self._by_number[number], believed[number], -1)
         self._open = [watch for watch in self._open if watch.pending and watch.restarted_s == NEVER]
         for watch in self._open:
             watch.pending.pop(host.index, None)
@@ -205,14 +214,8 @@ class MembershipRecorder(Observer):
             beliefs.extend(bytes(len(self._by_number) - len(beliefs)))
         before = beliefs[member.number]
         beliefs[member.number] = state
-        self._unlist(member, before)
-        if state in (ALIVE, SUSPECT):
-            member.listed += 1
-            self._suspects += state == SUSPECT
-            if member.running:
-                self._right_listed += 1
-            else:
-                self._wrong_listed += 1
+        self._list(member, before, -1)
+        self._list(member, state)
         event = _PREFIX + _NAMES[state]
         self.events.append(Event(now, observer, event, member.host, 0, _NAMES[before]))
         if member.running:
@@ -221,14 +224,15 @@ class MembershipRecorder(Observer):
         elif member.death is not None and state != ALIVE:
             self._detect(member.death, observer, state, now)
 
-    def _unlist(self, member: _Member, state: int) -> None:
+    def _list(self, member: _Member, state: int, step: int = 1) -> None:
+        """Count a belief about a member, or take it back with a step of -1."""
         if state in (ALIVE, SUSPECT):
-            member.listed -= 1
-            self._suspects -= state == SUSPECT
+            member.listed += step
+            self._suspects += step * (state == SUSPECT)
             if member.running:
-                self._right_listed -= 1
+                self._right_listed += step
             else:
-                self._wrong_listed -= 1
+                self._wrong_listed += step
 
     def _doubt(self, observer: int, member: _Member, verdict: int, judge: int, now: float) -> None:
         has_just_started = member.was_dead and now - member.booted_s < GRACE_S

@@ -29,6 +29,15 @@ class Sample(NamedTuple):
     following: float
 
 
+class Statistic(NamedTuple):
+    """A number that `statistics()` of a user's protocol returned when a sample was taken."""
+
+    time_s: float
+    host: int
+    name: str
+    value: float
+
+
 class Death(NamedTuple):
     """A node that ended, and how the others came to know.
 

@@ -27,17 +27,21 @@ def checked_bound_s(scenario: Scenario, jobs: Sequence[JobRun]) -> float | None:
     if not done:
         return None
     factor = min([1.0, *[fault.factor for fault in scenario.faults if fault.kind == "slow"]])
+    platform = Platform(scenario)
     workers = [
         replace(worker, cpus=math.ceil(worker.cpus), speed=worker.speed / factor)  # nodes round cores up
-        for worker in Platform(scenario).workers.values()
+        for worker in platform.workers.values()
     ]
     fastest = list({one.cpus: one for one in sorted(workers, key=lambda one: one.speed)}.values())
     bounds_s: list[float] = []
     arrivals: list[tuple[float, float]] = []
     for plan, job in done:
         graph = plan.graph()
-        work_s = work_bound_s(Problem(graph=graph, workers=workers))
-        bounds_s.append(max(work_s, critical_path_s(Problem(graph=graph, workers=fastest))))
+        whole = Problem(graph=graph, workers=workers, factors=platform.factors(graph, list(platform.workers)))
+        work_s = work_bound_s(whole)
+        bounds_s.append(
+            max(work_s, critical_path_s(whole if whole.factors else replace(whole, workers=fastest)))
+        )
         arrivals.append((job.submitted_s, work_s))
         check_bound(f"job {job.name}", job.makespan_s(), bounds_s[-1])
     bound_s = max(fmean(bounds_s), shared_bound_s(arrivals))

@@ -11,8 +11,9 @@ from typing import Any, Final
 
 from sims.lab.compare import Comparison, write_records
 from sims.lab.compare import compare as compare_results
-from sims.lab.measures import OF_ALL_JOBS, total, undone_jobs
-from sims.runs.outcome import Summary
+from sims.lab.measures import OF_ALL_JOBS, missed_deaths, total, undone_jobs
+from sims.runs.metrics import column_of, with_metrics
+from sims.runs.outcome import PROTOCOL, Summary
 from sims.runs.sweeping import Case, SweepResult, case_key, check_axes, run_cases, seeded_cases
 from sims.scenario.model import Scenario
 from sims.scenario.parts import MESH
@@ -25,6 +26,7 @@ VARIANT: Final = "variant"
 TABLE: Final = "comparison.csv"
 USUAL_METRICS: Final = (
     "makespan_s",
+    "energy_wh",
     "converged_s",
     "detection_first_mean_s",
     "detection_all_mean_s",
@@ -61,6 +63,8 @@ class Compared:
         """Return the comparisons as text."""
         rows = self.result.rows
         notes = [f"All runs used the {rows[0]['model']} model."] if total(rows, "jobs") else []
+        if any(row.get("energy_is_estimate") for row in rows):
+            notes.append("The watts of named boards are estimates.")
         if total(rows, "jobs_unfinished"):
             notes.append("Unfinished jobs need more time: raise --seconds, and add --set time.end=jobs.")
         return "\n\n".join([*[comparison.table() for comparison in self.comparisons], *notes])
@@ -124,7 +128,8 @@ def compare(
     Args:
         variants: scenarios by name.
         seeds: of the runs; one says nothing about the spread.
-        metrics: names of numbers of summaries; the usual ones that all runs have when left out.
+        metrics: names of numbers of summaries, or ``file.py:function``; when left out, the usual ones that
+            all runs have, and the scenarios' own.
         baseline: the variant that others are compared with; the first one when left out.
         out, processes, on_done: as for `sims.runs.sweeping.sweep`.
 
@@ -138,7 +143,13 @@ def compare(
     swept: dict[str, dict[str, object]] = (
         known if known.keys() == variants.keys() else {name: {VARIANT: name} for name in variants}
     )
-    cases = seeded_cases([({VARIANT: name, **swept[name]}, one) for name, one in variants.items()], seeds)
+    functions = [name for name in metrics if ".py" in name]
+    metrics = [column_of(name) for name in metrics]
+    cases = seeded_cases(
+        [({VARIANT: name, **swept[name]}, with_metrics(one, functions)) for name, one in variants.items()],
+        seeds,
+    )
+    own = list({column_of(name): True for case in cases for name in case.scenario.metrics})
     _check_models(cases)
     axes = {
         key: list({str(one[key]): one[key] for one in swept.values()}.values())
@@ -148,33 +159,47 @@ def compare(
 
     def check(row: Summary) -> None:
         for name in metrics:
-            _check_metric(name, [row])
+            if name not in own and not name.startswith(PROTOCOL):  # other runs may have those
+                _check_metric(name, [row])
 
     result = run_cases(cases, out=out, processes=processes, on_done=on_done, about=about, check=check)
     if result.errors:
         settings, seed, error = result.errors[0]
         raise ScenarioError(f"{settings[VARIANT]}, seed {seed}: {error}")
-    chosen = list(metrics) or usual_metrics(result.rows)
+    chosen = list(metrics) or [*usual_metrics(result.rows), *own]
     for name in chosen:
         _check_metric(name, result.rows)
-    groups = _groups(variants)
-    place = next((group.index(baseline) for group in groups if baseline in group), 0)
-    comparisons = [
-        compare_results(
-            [row for row in result.rows if row[VARIANT] in group], VARIANT, name, group[place], ("seed",)
-        )
-        for name in chosen
-        for group in groups
-    ]
-    compared = Compared(comparisons=comparisons, result=result)
+        if name not in own and not any(_is_known(name, [row]) for row in result.rows):
+            raise ScenarioError(f"{name} is None in every run; {_cure(name)}")
+    compared = Compared(
+        comparisons=_comparisons(result.rows, _groups(variants), chosen, baseline), result=result
+    )
     if out is not None:
         write_records(compared.records(), Path(out) / TABLE)
     return compared
 
 
+def _comparisons(
+    rows: list[Summary], groups: list[list[str]], metrics: list[str], baseline: str
+) -> list[Comparison]:
+    place = next((group.index(baseline) for group in groups if baseline in group), 0)
+    return [
+        compare_results(
+            [{name: None, **row} for row in rows if row[VARIANT] in group],
+            VARIANT,
+            name,
+            group[place],
+            ("seed",),
+        )
+        for name in metrics
+        for group in groups
+    ]
+
+
 def usual_metrics(rows: Sequence[Summary]) -> list[str]:
-    """Return those of `USUAL_METRICS` that apply to all these runs."""
-    return [name for name in USUAL_METRICS if _is_known(name, rows)]
+    """Return those of `USUAL_METRICS`, and the means of a user's protocol, that apply to all these runs."""
+    means = [name for row in rows[:1] for name in row if name.startswith(PROTOCOL) and name.endswith("_mean")]
+    return [name for name in (*means, *USUAL_METRICS) if _is_known(name, rows)]
 
 
 def _check_models(cases: Sequence[Case]) -> None:
@@ -206,23 +231,29 @@ def _groups(variants: Mapping[str, Scenario]) -> list[list[str]]:
 
 
 def _is_known(metric: str, rows: Sequence[Summary]) -> bool:
-    """Return whether all runs have a metric, or lack it only because jobs are not done."""
+    """Return whether all runs have a metric, or lack it only for undone jobs or missed deaths."""
     return all(
         [
-            type(row.get(metric)) in (int, float) or (metric in OF_ALL_JOBS and undone_jobs([row]))
+            type(row.get(metric)) in (int, float)
+            or (metric in OF_ALL_JOBS and undone_jobs([row]) and metric in row)
+            or missed_deaths([row], metric)
             for row in rows
         ]
     )
 
 
 def _check_metric(metric: str, rows: Sequence[Summary]) -> None:
+    """Refuse a metric that no run has, or that is no number. A run without a value is only marked."""
+    if not any(metric in row for row in rows):
+        numbers = {name: True for row in rows for name, one in row.items() if type(one) in (int, float)}
+        cure = _cure(metric) if metric == "energy_wh" else f"there are {', '.join(numbers)}"
+        raise ScenarioError(f"there is no metric {metric!r}; {cure}")
     for row in rows:
-        value = row.get(metric)
-        if _is_known(metric, [row]):
-            continue
-        numbers = [name for name, one in row.items() if type(one) in (int, float)]
-        if metric in row:
+        if (value := row.get(metric)) is not None and type(value) not in (int, float):
             raise ScenarioError(
-                f"{metric} is {value!r} for {row[VARIANT]}, seed {row['seed']}; name another metric"
+                f"{metric} is {value!r} for {row[VARIANT]}, seed {row['seed']}; {_cure(metric)}"
             )
-        raise ScenarioError(f"there is no metric {metric!r}; there are {', '.join(numbers)}")
+
+
+def _cure(metric: str) -> str:
+    return "give every host a board or busy_watts" if metric == "energy_wh" else "name another metric"

@@ -13,10 +13,24 @@ from statistics import fmean
 from typing import Any
 
 from sims.recording.leaders import time_by_leaders_s
-from sims.recording.rows import LEFT, NEVER, Death, Doubt, Event, JobRun, Reign, Sample, TaskRun, Uptime
+from sims.recording.rows import (
+    LEFT,
+    NEVER,
+    Death,
+    Doubt,
+    Event,
+    JobRun,
+    Reign,
+    Sample,
+    Statistic,
+    TaskRun,
+    Uptime,
+)
 from sims.scenario.model import Scenario
 
 Summary = dict[str, Any]
+PROTOCOL = "protocol_"
+"""How the statistics of a user's protocol begin in a summary."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -38,6 +52,9 @@ class Outcome:
             see `sims.recording.traffic`.
         counts: further counters by name.
         rows: of the trace, when they were asked to be kept in memory.
+        statistics: of a user's protocol.
+        energies_wh: by host, None for one without watts; empty if none has any.
+        metrics: the values of the scenario's metrics.
     """
 
     scenario: Scenario
@@ -59,6 +76,9 @@ class Outcome:
     traffic: Mapping[str, array[int]] = field(default_factory=dict)
     counts: Mapping[str, int] = field(default_factory=dict)
     rows: Sequence[Event] = ()
+    statistics: Sequence[Statistic] = ()
+    energies_wh: Sequence[float | None] = ()
+    metrics: Mapping[str, float | None] = field(default_factory=dict)
 
     @property
     def summary(self) -> Summary:
@@ -82,6 +102,9 @@ class Outcome:
         found.update(self._traffic())
         found.update(self._work())
         found.update(self.counts)
+        found.update(self._energy())
+        found.update(self._statistics())
+        found.update(self.metrics)
         return found
 
     def plot(self, kind: str, path: str | Path | None = None) -> Any:
@@ -206,6 +229,31 @@ class Outcome:
         told_s = [job.ended_s - job.submitted_s for job in jobs]
         found["client_wait_s"] = _rounded(fmean(told_s)) if told_s else None
         return found
+
+    def _energy(self) -> Summary:
+        if not self.energies_wh:
+            return {}
+        known = [one for one in self.energies_wh if one is not None]
+        return {
+            "energy_wh": _rounded(sum(known)) if len(known) == len(self.energies_wh) else None,
+            "energy_is_estimate": any(group.has_estimated_watts() for group in self.scenario.groups()),
+            "hosts_without_watts": len(self.energies_wh) - len(known),
+        }
+
+    def _statistics(self) -> Summary:
+        last: dict[str, list[float]] = {row.name: [] for row in self.statistics}
+        for row in self.statistics:
+            if row.time_s == self.seconds:
+                last[row.name].append(row.value)
+        return {
+            f"{PROTOCOL}{name}_{how}": value
+            for name, values in last.items()
+            for how, value in zip(
+                ("mean", "min", "max"),
+                (fmean(values), min(values), max(values)) if values else [None] * 3,
+                strict=True,
+            )
+        }
 
     def _node_seconds(self) -> float:
         """Return for how long nodes ran, summed over them, as far as samples tell."""

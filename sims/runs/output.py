@@ -16,7 +16,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from sims.recording.rows import Death, Doubt, JobRun, Reign, Sample, TaskRun, Uptime
+from sims.recording.rows import Death, Doubt, JobRun, Reign, Sample, Statistic, TaskRun, Uptime
 from sims.runs.outcome import Outcome
 from sims.runs.trace_files import TRACES
 from sims.scenario.model import Scenario, graph_of
@@ -46,6 +46,7 @@ _ROWS: Final[dict[str, Callable[..., Any]]] = {
     "tasks": TaskRun,
     "jobs": JobRun,
     "uptimes": Uptime,
+    "statistics": Statistic,
 }
 
 _PLAIN: Final[dict[str, type | tuple[type, ...]]] = {
@@ -57,6 +58,8 @@ _PLAIN: Final[dict[str, type | tuple[type, ...]]] = {
     "hosts": list,
     "bucket_s": (int, float),
     "counts": dict,
+    "energies_wh": list,
+    "metrics": dict,
 }
 
 
@@ -141,9 +144,17 @@ def _copy_files(scenario: Scenario, document: Document, path: Path) -> None:
             table["file"] = _copy(table["file"], path, f"fault{number + 1}")
     if scenario.network_graph:
         document["network"]["graph"] = _copy(document["network"]["graph"], path, "network")
-    file, colon, name = scenario.policy.placement.rpartition(":")
-    if colon:
-        document["policy"]["placement"] = f"{_copy(file, path, 'policy')}:{name}"
+    if ":" in scenario.policy.placement:
+        document["policy"]["placement"] = _copy_code(scenario.policy.placement, path, "policy")
+    if scenario.protocol.is_custom():
+        document["protocol"]["name"] = _copy_code(scenario.protocol.name, path, "protocol")
+    for number, metric in enumerate(scenario.metrics):
+        document["metrics"][number] = _copy_code(metric, path, f"metric{number + 1}")
+
+
+def _copy_code(named: str, path: Path, what: str) -> str:
+    file, _, name = named.rpartition(":")
+    return f"{_copy(file, path, what)}:{name}"
 
 
 def _copy(file: str, path: Path, what: str) -> str:
@@ -174,13 +185,17 @@ def load(folder: str | Path) -> Outcome:
         ScenarioError: its scenario cannot be read, for example because a file that it names is gone.
     """
     place = Path(folder)
-    series = {"uptimes": [], **_read_series(place / SERIES)}  # earlier releases wrote none
+    # Earlier releases wrote none of these.
+    series = {
+        "uptimes": [],
+        "statistics": [],
+        "energies_wh": [],
+        "metrics": {},
+        **_read_series(place / SERIES),
+    }
     scenario = read_scenario(place / SCENARIO)
     try:
-        values: dict[str, Any] = {
-            name: series[name]
-            for name in ("digest", "events", "wall_s", "seconds", "compiled", "hosts", "bucket_s", "counts")
-        }
+        values: dict[str, Any] = {name: series[name] for name in _PLAIN}
         for name, kind in _ROWS.items():
             values[name] = [kind(*row) for row in series[name]]
         traffic = {name: array("q", numbers) for name, numbers in series["traffic"].items()}
@@ -212,6 +227,8 @@ def _series_of(outcome: Outcome) -> dict[str, Any]:
         found[name] = getattr(outcome, name)
     found["hosts"] = list(outcome.hosts)
     found["counts"] = dict(outcome.counts)
+    found["energies_wh"] = list(outcome.energies_wh)
+    found["metrics"] = dict(outcome.metrics)
     for name in _ROWS:
         found[name] = [list(row) for row in getattr(outcome, name)]
     found["traffic"] = {name: list(numbers) for name, numbers in outcome.traffic.items()}

@@ -13,6 +13,8 @@ from typing import Protocol
 from sims.mesh.observer import Observer
 from sims.recording.rows import Event
 from sims.runs.bounding import checked_bound_s
+from sims.runs.energy import energies_wh
+from sims.runs.metrics import measured
 from sims.runs.outcome import Outcome
 from sims.scenario.mesh import HostNames
 from sims.scenario.model import Scenario
@@ -57,6 +59,7 @@ def run(
         ScenarioError: `scenario` is no Scenario, or asks for what its model lacks.
         InvariantBroken: the run found a bug; names the virtual time.
         PolicyError: a policy cannot be loaded or decided something impossible.
+        UserCodeError: a user's protocol or metric failed.
     """
     if not isinstance(scenario, Scenario):
         raise ScenarioError(f"{scenario!r} is no Scenario; write run(read_scenario({scenario!r})) for a file")
@@ -64,10 +67,10 @@ def run(
     if scenario.policy.model != MESH and not scenario.beyond_ideal_model():
         if observers:
             raise ScenarioError("observers watch a mesh, and this scenario runs in the ideal model")
-        outcome = _run_ideal(scenario, keep_rows, sink)
+        outcome = _run_ideal(scenario, keep_rows, sink, on_progress)
     outcome = outcome or _run_mesh(scenario, keep_rows, sink, observers, on_progress)
     try:
-        return replace(outcome, bound_s=checked_bound_s(scenario, outcome.jobs))
+        return measured(replace(outcome, bound_s=checked_bound_s(scenario, outcome.jobs)))
     except AssertionError as error:
         raise InvariantBroken(f"{scenario.name}, seed {scenario.seed}: {error}") from error
 
@@ -106,7 +109,7 @@ def _run_mesh(
 
 
 def _outcome_of(scenario: Scenario, stage: Stage, rows: Sequence[Event], wall_s: float) -> Outcome:
-    cluster = stage.cluster
+    cluster, tasks, uptimes = stage.cluster, stage.tasks.runs(), stage.membership.uptimes()
     return Outcome(
         scenario=scenario,
         digest=cluster.trace.digest(),
@@ -118,9 +121,11 @@ def _outcome_of(scenario: Scenario, stage: Stage, rows: Sequence[Event], wall_s:
         deaths=stage.membership.deaths(),
         doubts=stage.membership.doubts,
         reigns=stage.leaders.reigns(),
-        tasks=stage.tasks.runs(),
+        tasks=tasks,
         jobs=stage.jobs.rows(),
-        uptimes=stage.membership.uptimes(),
+        uptimes=uptimes,
+        statistics=stage.statistics,
+        energies_wh=energies_wh(scenario, uptimes, tasks + stage.running_tasks(), cluster.engine.now),
         hosts=[host.spec.name for host in cluster.hosts],
         bucket_s=stage.traffic.bucket_s,
         traffic=stage.traffic.columns,
@@ -137,10 +142,12 @@ def _outcome_of(scenario: Scenario, stage: Stage, rows: Sequence[Event], wall_s:
     )
 
 
-def _run_ideal(scenario: Scenario, keep_rows: bool, sink: RowSink | None) -> Outcome | None:
+def _run_ideal(
+    scenario: Scenario, keep_rows: bool, sink: RowSink | None, on_progress: Callable[[float], None] | None
+) -> Outcome | None:
     """Return None if the run turns out to need the mesh."""
     begin = perf_counter()
-    stage = IdealStage(scenario)
+    stage = IdealStage(scenario, on_progress)
     if not stage.run():
         if scenario.policy.model:
             raise ScenarioError(
@@ -161,6 +168,8 @@ def _run_ideal(scenario: Scenario, keep_rows: bool, sink: RowSink | None) -> Out
         seconds=stage.seconds,
         compiled=is_compiled(),
         tasks=stage.tasks,
+        uptimes=stage.uptimes(),
+        energies_wh=energies_wh(scenario, stage.uptimes(), stage.tasks + stage.running, stage.seconds),
         jobs=stage.jobs,
         hosts=HostNames(scenario.groups()).names,
         counts=stage.counts,

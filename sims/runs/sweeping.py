@@ -154,10 +154,8 @@ def _files_of(scenario: Scenario) -> list[str]:
     found += [load.graph for load in scenario.workloads if load.graph and isinstance(load.graph, str)]
     if scenario.network_graph and isinstance(scenario.network_graph, str):
         found.append(scenario.network_graph)
-    path, colon, _ = scenario.policy.placement.rpartition(":")
-    if colon:
-        found.append(path)
-    return found
+    named = (scenario.policy.placement, scenario.protocol.name, *scenario.metrics)
+    return found + [one.rpartition(":")[0] for one in named if ":" in one]
 
 
 def sweep(

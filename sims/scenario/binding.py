@@ -21,7 +21,7 @@ from swarm.core.errors import ConfigError
 
 T = TypeVar("T")
 
-KNOWN_LISTED_MAX = 24
+KNOWN_LISTED_MAX = 26
 _LIST = re.compile(r"(?:\w+\.)*(?:tuple|Sequence)\[")
 
 NOT_IN_FILES = ("fact_bands",)
@@ -70,10 +70,11 @@ def check_keys(table: Mapping[str, object], known: list[str], path: Path, source
     for key in table:
         if key not in known:
             close = get_close_matches(key, known, 1)
+            name = ".".join([one for one in path if isinstance(one, str)])
             listed = (
                 ", ".join(known)
                 if len(known) <= KNOWN_LISTED_MAX
-                else "under Scenarios in the manual (`make docs`)"
+                else f"those that `swarm sim keys {name}` lists"
             )
             cure = f"did you mean {close[0]!r}?" if close else f"known are {listed}"
             source.refuse((*path, key), f"unknown key {path_text((*path, key))!r}; {cure}")
@@ -109,6 +110,10 @@ def bind_value(field: dataclasses.Field[Any], value: object, path: Path, source:
     Raises:
         ScenarioError: the value has another type.
     """
+    if field.default_factory is dict:
+        if not isinstance(value, Mapping):
+            source.refuse(path, f"{path_text(path)} is {shown(value)}, it must be a table")
+        return dict(value)
     expected, is_list = types_of(field)
     if not is_list:
         return _checked(expected, value, path, source, default_of(field))

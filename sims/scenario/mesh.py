@@ -57,6 +57,8 @@ class HostGroup:
         start_spread_s: they start at random within so many seconds after that, >= 0.
         idle_watts, busy_watts: what a host draws without a task, and with all cores busy; 0 for unknown.
         board: "zero2", "pi3", "pi4" or "pi5": estimated watts, where none are given. It sets no speed.
+        wifi: the name of a Wi-Fi network; all transfers from or to its hosts share its rate.
+        wifi_bytes_s: that rate, which one of its groups may state; 0 for 5e6.
     """
 
     name: str
@@ -83,6 +85,8 @@ class HostGroup:
     idle_watts: float = 0.0
     busy_watts: float = 0.0
     board: str = ""
+    wifi: str = ""
+    wifi_bytes_s: float = 0.0
 
     def __post_init__(self) -> None:
         if not is_host_name(self.name):
@@ -94,7 +98,14 @@ class HostGroup:
             raise ConfigError(f"count is {self.count}, it must be in 0 to {HOSTS_MAX}")
         if self.speeds not in SPEED_KINDS:
             raise ConfigError(f"speeds is {self.speeds!r}, it must be one of {', '.join(SPEED_KINDS)}")
-        for name in ("drift_spread_ppm", "start_spread_s", "speed_spread", "up_bytes_s", "down_bytes_s"):
+        for name in (
+            "drift_spread_ppm",
+            "start_spread_s",
+            "speed_spread",
+            "up_bytes_s",
+            "down_bytes_s",
+            "wifi_bytes_s",
+        ):
             if not getattr(self, name) >= 0:
                 raise ConfigError(f"{name} is {getattr(self, name):g}, it must be at least 0")
         if not 0 <= self.loss < 1:
@@ -104,6 +115,10 @@ class HostGroup:
             raise ConfigError(f"access is {self.access!r}, it must be one of {known}")
         if self.start_s < 0 and self.start_s != -1:
             raise ConfigError(f"start_s is {self.start_s:g}, it must be at least 0, or -1 for no start")
+        if self.wifi_bytes_s and not self.wifi:
+            raise ConfigError(
+                f"wifi_bytes_s is {self.wifi_bytes_s:g}, but no network is named; add `wifi = 'home'`"
+            )
         self.specs("check")
         self._check_power()
 
@@ -140,6 +155,7 @@ class HostGroup:
         return bool(
             self.site
             or self.access
+            or self.wifi
             or self.loss
             or self.up_bytes_s
             or self.down_bytes_s

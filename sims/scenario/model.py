@@ -15,18 +15,21 @@ from pathlib import Path as FilePath
 from typing import TYPE_CHECKING, Any, Final
 
 from sims.lab.scheduling.policies import make_policy
+from sims.lab.swim.gossip import gossip_settings
+from sims.lab.user_code import load_name
 from sims.mesh.settings import NodeSettings
 from sims.network import NetworkConfig
 from sims.network.presets import preset
 from sims.network.topology import Topology
+from sims.protocol.settings import SWARM, ProtocolSettings
 from sims.scenario.binding import shown, with_floats
 from sims.scenario.churn import read_churn
 from sims.scenario.faults import Fault
 from sims.scenario.graphs import load_graph
-from sims.scenario.mesh import HOSTS_MAX, HostGroup, HostNames
+from sims.scenario.mesh import FOLLOWERS, HOSTS_MAX, LEADER, HostGroup, HostNames
 from sims.scenario.parts import MESH, DriverSettings, OutputSettings, SiteLink, Workload
 from sims.scenario.places import graph_groups, has_graph, topology_of
-from sims.scenario.policy import IDEAL, POLICY_SETTINGS, PolicySettings
+from sims.scenario.policy import IDEAL, IDEAL_FAULTS, POLICY_SETTINGS, PolicySettings
 from sims.scenario.source import BadValue
 from sims.scenario.toml_lines import Path
 from sims.workload.generators import generate
@@ -56,6 +59,7 @@ PLAIN: Final[dict[str, tuple[type, Callable[[Any], object], str]]] = {
 ROWS: Final[dict[str, type]] = {
     "hosts": HostGroup,
     "contacts": str,
+    "metrics": str,
     "links": SiteLink,
     "faults": Fault,
     "workloads": Workload,
@@ -95,6 +99,8 @@ class Scenario:
         driver: what hosts cost beside them.
         policy: who places tasks.
         output: what is written.
+        protocol: what the hosts run.
+        metrics: functions that each add a number to the summary, as ``file.py:function``.
     """
 
     name: str = "scenario"
@@ -119,12 +125,16 @@ class Scenario:
     driver: DriverSettings = field(default_factory=DriverSettings)
     policy: PolicySettings = field(default_factory=PolicySettings)
     output: OutputSettings = field(default_factory=OutputSettings)
+    protocol: ProtocolSettings = field(default_factory=ProtocolSettings)
+    metrics: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         self._settle_numbers()
         self._check_mesh()
         self._check_time()
         self._check_places()
+        self._check_protocol()
+        self._check_metrics()
         if self.formed:
             self._check_formed()
         names = HostNames(self.groups())
@@ -140,7 +150,14 @@ class Scenario:
             path: Path = ("workload", number) if len(self.workloads) > 1 else ("workload",)
             self._check_workload(path, workload, names)
         if self.policy.model == IDEAL and (lacking := self.beyond_ideal_model()):
-            raise BadValue(("policy", "model"), f"model is {IDEAL!r}, which has no {lacking}; write {MESH!r}")
+            cure = f"write {MESH!r}" + (", or place by 'swarm'" if self.policy.placement == MESH else "")
+            raise BadValue(("policy", "model"), f"model is {IDEAL!r}, which has no {lacking}; {cure}")
+        if self.policy.model != IDEAL and self.policy.detection_s != PolicySettings().detection_s:
+            raise BadValue(
+                ("policy", "detection_s"),
+                f"detection_s is {self.policy.detection_s:g}, but a mesh detects failures by gossip; "
+                f"remove it, or set model to {IDEAL!r}",
+            )
         if self.policy.placement == MESH:
             self._refuse_policy_settings()
         else:
@@ -166,16 +183,25 @@ class Scenario:
 
     def node_settings(self) -> NodeSettings:
         """Return the settings of every node."""
+        name = self.protocol.name
+        gossip = self.gossip if name == SWARM or self.protocol.is_custom() else gossip_settings(name)
         return self.driver.node_settings(
-            gossip=self.gossip, election=self.election, scheduler=self.scheduler, exec=self.exec
+            gossip=gossip, election=self.election, scheduler=self.scheduler, exec=self.exec
         )
 
     def beyond_ideal_model(self) -> str:
         """Return what this scenario has and the ideal model lacks, "" for nothing that shows before a run."""
         if self.policy.placement == MESH:
             return f"placement {MESH!r}"
+        if self.faults and self.policy.model != IDEAL:
+            return "faults"  # it takes them only when asked to
+        for fault in self.faults:
+            if fault.kind not in IDEAL_FAULTS:
+                return f"faults of the kind {fault.kind!r}, only {', '.join(IDEAL_FAULTS)}"
+            if {LEADER, FOLLOWERS} & set(fault.targets):
+                return "faults of a leader or its followers"
         if self.faults:
-            return "faults"
+            return ""
         first_s = min([workload.arrivals.start_s for workload in self.workloads], default=0.0)
         starts_s = [group.start_s + group.start_spread_s for group in self.groups() if group.start_s >= 0]
         return "hosts that start after a job" if max(starts_s, default=0.0) > first_s else ""
@@ -243,10 +269,13 @@ class Scenario:
             raise BadValue(("time", "seed"), f"seed is {self.seed}, it must be at least 0")
         if self.end not in ENDS:
             raise BadValue(("time", "end"), f"end is {self.end!r}, it must be one of {', '.join(ENDS)}")
-        if not self.sample_s > 0 or self.seconds / self.sample_s > SAMPLES_MAX:
+        if not self.sample_s > 0 or (
+            self.seconds / self.sample_s > SAMPLES_MAX and self.policy.model != IDEAL
+        ):
             raise BadValue(
                 ("time", "sample_s"),
-                f"sample_s is {self.sample_s:g}, it must be above 0 and at least seconds / {SAMPLES_MAX}",
+                f"sample_s is {self.sample_s:g}, it must be above 0 and at least seconds / {SAMPLES_MAX}"
+                + (f"; for long traces, set policy.model to {IDEAL!r}" if self.faults else ""),
             )
         if self.end == "jobs" and not self.workloads:
             raise BadValue(
@@ -271,6 +300,56 @@ class Scenario:
             raise
         except (ConfigError, GraphError) as error:
             raise BadValue(("network", "graph"), f"graph: {error}") from None
+
+    def _check_protocol(self) -> None:
+        path, name = ("protocol", "name"), self.protocol.name
+        if not self.protocol.is_custom():
+            if name != SWARM and self.gossip != GossipConfig():
+                raise BadValue(
+                    path, f"name is {name!r}, which would replace [gossip]; set gossip.preset to it instead"
+                )
+            return
+        if self.workloads:
+            raise BadValue(path, f"name is {name!r}, but only swarm's nodes run jobs; remove the workload")
+        if any(fault.kind == "clone" for fault in self.faults):
+            raise BadValue(
+                path, f"name is {name!r}, whose hosts have no identity to clone; remove that fault"
+            )
+        try:
+            self.protocol.load()
+        except ConfigError as error:
+            raise BadValue(path, str(error)) from None
+
+    def _check_metrics(self) -> None:
+        for metric in self.metrics:
+            try:
+                function = load_name(metric)
+            except ConfigError as error:
+                raise BadValue(("metrics",), f"metric {error}") from None
+            if not callable(function):
+                raise BadValue(
+                    ("metrics",), f"metric {metric!r} is no function; define one that takes an outcome"
+                )
+
+    def _check_hosts_of(self, path: Path, holder: str, graph: TaskGraph, names: HostNames) -> None:
+        """Check the hosts that a workload and its graph name."""
+        cores = {name: group.cores for group in self.groups() for name in group.host_names()}
+        known = {*cores, *[group.name for group in self.groups()]}
+        for task, times_s in graph.host_durations_s.items():
+            for name in sorted(times_s.keys() - known):
+                problem = names.problem_of(name) or f"{name!r} is no host or group"
+                raise BadValue((*path, "graph"), f"host_durations_s of task {task}: {problem}")
+        if not holder:
+            return
+        if holder not in cores:
+            problem = f"it must name one host, such as {names.names[0]!r}"
+        elif not cores[holder]:
+            problem = "a host without cores; give it `cores = 0.01`, which is too little for a task"
+        elif not graph.input_files:
+            problem = f"but no task of {graph.name} has input_files; remove it"
+        else:
+            return
+        raise BadValue((*path, "inputs_at"), f"inputs_at is {holder!r}, {problem}")
 
     def _check_formed(self) -> None:
         if self.nodes > self.gossip.members_max:
@@ -312,6 +391,7 @@ class Scenario:
                 f"start_s is {workload.arrivals.start_s:g}, after the end of the run at {self.seconds:g}",
             )
         graph = graph_of(workload, path)
+        self._check_hosts_of(path, workload.inputs_at, graph, names)
         # Hosts that start late or never count: nobody can say more before the run.
         widest = max([group.cores for group in self.groups()])
         for task, cpus in enumerate(graph.cpus):

@@ -46,6 +46,7 @@ class Workload:
         noise: on run times; a table of `Noise`.
         client: "job" or "map" if the client runs on the host `at`, as for `swarm submit` or `swarm map`.
             Tasks named "(input)" are then its files, and those named "(client)" its serial parts.
+        inputs_at: the host on which the input files of the graph start; when left out, every host has them.
     """
 
     name: str = ""
@@ -57,6 +58,7 @@ class Workload:
     arrivals: Arrivals = field(default_factory=Arrivals)
     noise: Noise = field(default_factory=Noise)
     client: str = ""
+    inputs_at: str = ""
 
     def __post_init__(self) -> None:
         if isinstance(self.graph, PathLike):

@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from sims.network.latency import Latency, pi_wifi, pi_wifi_power_save
+from sims.network.presets import WIFI_BYTES_S
 from sims.network.topology import Topology, Way, from_graph
 from sims.scenario.graphs import read_networkx
 from sims.scenario.mesh import HostGroup, is_host_name
@@ -134,7 +135,25 @@ def topology_of(
             topology.links_bytes_s.append(link.bandwidth_bytes_s)
         one, two = link.sites
         topology.add_way(sites[one], sites[two], Way(link.latency_s, link.loss, crossed))
+    _share_air(topology, groups)
     return topology
+
+
+def _share_air(topology: Topology, groups: Sequence[HostGroup]) -> None:
+    """Give each Wi-Fi network a link."""
+    rates: dict[str, float] = {}
+    for number, group in enumerate(groups):
+        if group.wifi_bytes_s and rates.setdefault(group.wifi, group.wifi_bytes_s) != group.wifi_bytes_s:
+            raise BadValue(
+                ("mesh", "hosts", number, "wifi_bytes_s"),
+                f"wifi_bytes_s is {group.wifi_bytes_s:g}, but {group.wifi!r} has {rates[group.wifi]:g}; "
+                "state it once",
+            )
+    links: dict[str, int] = {}
+    for name in {group.wifi: True for group in groups if group.wifi}:
+        links[name] = len(topology.links_bytes_s)
+        topology.links_bytes_s.append(rates.get(name, WIFI_BYTES_S))
+    topology.air = [links.get(group.wifi, -1) for group in groups for _ in group.host_names()]
 
 
 def _place(topology: Topology, host: int, site: int, group: HostGroup) -> None:

@@ -13,6 +13,7 @@ from swarm.core.errors import ConfigError
 IDEAL: Final = "ideal"
 SWARM: Final = "swarm"
 """The nodes' own scheduler, told what other policies are told."""
+IDEAL_FAULTS: Final = ("crash", "power-off", "restart", "leave", "start", "churn", "churn-trace")
 POLICY_SETTINGS: Final = ("network", "imode", "least_gap_s", "delay_s")
 """What the placement "mesh" does not heed."""
 
@@ -30,6 +31,7 @@ class PolicySettings:
         imode: what policies know of run times and sizes: "exact", "user" or "mean".
         least_gap_s: least time between two decisions of a policy, >= 0.
         delay_s: from an event to the decisions that it leads to, >= 0.
+        detection_s: after which the ideal model notices that a host has failed, >= 0.
     """
 
     placement: str = "mesh"
@@ -38,6 +40,7 @@ class PolicySettings:
     imode: str = "exact"
     least_gap_s: float = 0.0
     delay_s: float = 0.0
+    detection_s: float = 5.0
 
     def __post_init__(self) -> None:
         if not self.placement:
@@ -48,7 +51,7 @@ class PolicySettings:
                 raise ConfigError(
                     f"{name} is {value!r}, it must be one of {', '.join([word for word in known if word])}"
                 )
-        for name in ("least_gap_s", "delay_s"):
+        for name in ("least_gap_s", "delay_s", "detection_s"):
             value = getattr(self, name)
             if not (isfinite(value) and value >= 0):
                 raise ConfigError(f"{name} is {value:g}, it must be at least 0")

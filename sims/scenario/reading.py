@@ -32,6 +32,7 @@ from typing import Any, Final, TypeVar
 from sims.csv_rows import read_rows, seconds_in
 from sims.lab.swim.gossip import gossip_settings
 from sims.network import NetworkConfig
+from sims.protocol.settings import ProtocolSettings
 from sims.scenario.binding import bind, bind_value, check_keys, key_of, shown
 from sims.scenario.faults import Fault
 from sims.scenario.mesh import HostGroup
@@ -65,6 +66,7 @@ PLAIN: Final[dict[str, tuple[type, str]]] = {
     "exec": (ExecConfig, "exec"),
     "driver": (DriverSettings, "driver"),
     "policy": (PolicySettings, "policy"),
+    "protocol": (ProtocolSettings, "protocol"),
     "output": (OutputSettings, "output"),
 }
 """Sections that are one dataclass each -> the class, and the field of the scenario."""
@@ -80,7 +82,7 @@ PRESETS: Final = ("gossip", "election")
 
 ELECTION_PRESETS: Final = ("lan", "wan")
 
-SECTIONS: Final = ("name", "description", *GROUPED, "faults", "workload", *PLAIN)
+SECTIONS: Final = ("name", "description", "metrics", *GROUPED, "faults", "workload", *PLAIN)
 
 
 def stored_names() -> list[str]:
@@ -149,9 +151,10 @@ def scenario_of_document(document: Mapping[str, object], source: Source) -> Scen
     check_keys(document, list(SECTIONS), (), source)
     values: dict[str, Any] = {}
     known = {field.name: field for field in fields(Scenario)}
-    for key in ("name", "description"):
+    for key in ("name", "description", "metrics"):
         if key in document:
             values[key] = bind_value(known[key], document[key], (key,), source)
+    values["metrics"] = tuple([str(source.file(metric)) for metric in values.get("metrics", ())])
     for section, keys in GROUPED.items():
         table = _table(document, section, source)
         check_keys(table, [*keys, *(["hosts"] if section == "mesh" else [])], (section,), source)
@@ -199,6 +202,8 @@ def _bind_section(kind: type, table: Mapping[str, object], section: str, source:
     if isinstance(bound, PolicySettings) and bound.placement.rpartition(":")[0].endswith(".py"):
         # The class of a user is meant from the scenario's folder, wherever it is run from.
         return replace(bound, placement=str(source.file(bound.placement)))
+    if isinstance(bound, ProtocolSettings) and bound.is_custom():
+        return replace(bound, name=str(source.file(bound.name)))
     return bound
 
 

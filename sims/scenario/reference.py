@@ -1,6 +1,6 @@
 """The tables of keys in docs/simulator, made from the dataclasses that scenarios are bound to.
 
-docs/conf.py puts them in place of the lines ``swarm sim keys NAME``, a command that prints them.
+docs/conf.py appends them to the page about scenarios, and ``swarm sim keys NAME`` prints one.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from typing import Any, Final
 
 from sims.network import NetworkConfig
 from sims.network.config import LATENCY_MODELS, TOPOLOGIES
+from sims.protocol.settings import ProtocolSettings
 from sims.scenario.binding import default_of, fields_of, is_required, key_of, types_of
 from sims.scenario.faults import KINDS, NONE, Fault
 from sims.scenario.mesh import HostGroup
@@ -33,7 +34,7 @@ from swarm.gossip.config import GossipConfig
 from swarm.scheduler.config import SchedulerConfig
 
 CLASSES: Final[dict[str, tuple[type, tuple[str, ...]]]] = {
-    "scenario": (Scenario, ("name", "description")),
+    "scenario": (Scenario, ("name", "description", "metrics")),
     "mesh": (Scenario, ("nodes", "contacts", "formed")),
     "mesh.hosts": (HostGroup, ()),
     "time": (Scenario, ("seconds", "seed", "end", "sample_s")),
@@ -46,6 +47,7 @@ CLASSES: Final[dict[str, tuple[type, tuple[str, ...]]]] = {
     "workload.costs": (Costs, ()),
     "driver": (DriverSettings, ()),
     "policy": (PolicySettings, ()),
+    "protocol": (ProtocolSettings, ()),
     "output": (OutputSettings, ()),
     "gossip": (GossipConfig, ()),
     "election": (ElectionConfig, ()),
@@ -55,17 +57,14 @@ CLASSES: Final[dict[str, tuple[type, tuple[str, ...]]]] = {
 """Table -> the dataclass that documents its keys, and which of its fields are shown: all for ()."""
 NAMES: Final = (*CLASSES, "fault-kinds", "generators")
 
-_MARKER: Final = re.compile(r"^`swarm sim keys (\S+)`$", re.MULTILINE)
 _WORDS: Final = {bool: "boolean", int: "integer", float: "number", str: "text"}
 
 
 def with_tables(document: str) -> str:
-    """Return a document with a table in place of each marker.
-
-    Raises:
-        KeyError: the document asks for a table that does not exist.
-    """
-    return _MARKER.sub(lambda found: table(found[1]), document)
+    """Return a document with all tables in place of its marker."""
+    return document.replace(
+        "<!-- keys -->", "".join([f"### Table `{name}`\n\n{table(name)}\n\n" for name in NAMES])
+    )
 
 
 def table(name: str) -> str:
@@ -163,6 +162,8 @@ def _in_markdown(text: str) -> str:
 
 
 def _type_text(field: dataclasses.Field[Any]) -> str:
+    if field.default_factory is dict:
+        return "table"
     try:
         plain, is_list = types_of(field)
     except AssertionError:

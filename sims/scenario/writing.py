@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from copy import deepcopy
 from dataclasses import fields
 from typing import Any
 
@@ -23,8 +24,8 @@ def document_of_scenario(scenario: Scenario) -> Document:
     written to files (`sims.runs.output`).
     """
     document: Document = {"name": scenario.name}
-    if scenario.description:
-        document["description"] = scenario.description
+    optional = {"description": scenario.description, "metrics": list(scenario.metrics)}
+    document.update({key: value for key, value in optional.items() if value})
     plain = Scenario(nodes=1)
     mesh: Document = {} if scenario.hosts or has_graph(scenario.network_graph) else {"nodes": scenario.nodes}
     if scenario.contacts:
@@ -57,6 +58,8 @@ def _difference(value: Any) -> Document:
     found: Document = {}
     for field in fields(value):
         given = getattr(value, field.name)
+        if isinstance(given, Mapping):
+            given = deepcopy(dict(given))  # settings are written into the document
         if given != default_of(field):
             found[key_of(field)] = list(given) if isinstance(given, (tuple, list)) else given
     return found
@@ -67,8 +70,6 @@ def _workload_document(workload: Workload) -> Document:
     for key in ("arrivals", "noise"):
         if key in found:
             found[key] = _difference(found[key])
-    if "parameters" in found:
-        found["parameters"] = dict(found["parameters"])
     return found
 
 

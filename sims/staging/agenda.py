@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Callable
-from typing import Final, TypeAlias, final
-
-from sims.cluster import Cluster
+from typing import Final, Protocol, TypeAlias, final
 
 Action: TypeAlias = Callable[[float], None]
 """Does something at a time, which it is told."""
+
+
+class Clocked(Protocol):
+    """What goes on between actions: usually a `Cluster`."""
+
+    def run_until(self, time_s: float) -> None: ...
 
 
 @final
@@ -29,7 +33,7 @@ class Agenda:
         self._order += 1
         heapq.heappush(self._heap, (time_s, self._order, action))
 
-    def run(self, cluster: Cluster, end_s: float, is_over: Callable[[], bool]) -> None:
+    def run(self, cluster: Clocked, end_s: float, is_over: Callable[[], bool]) -> None:
         """Run a cluster with the actions, up to a time, or until `is_over` says so after an action."""
         while self._heap and self._heap[0][0] <= end_s:
             time_s = self._heap[0][0]

@@ -16,6 +16,7 @@ from sims.scenario.parts import Workload
 from sims.scenario.policy import SWARM
 from sims.scenario.toml_lines import Path
 from sims.staging.agenda import Agenda
+from sims.staging.platform import Platform
 from sims.staging.submission import submitted_from
 from sims.workload.convert import job_part_of_graph
 from sims.workload.graph import TaskGraph
@@ -154,6 +155,11 @@ class Jobs:
         job.client = SimulatedClient(
             self._cluster, f"{self._scenario.seed}:job:{number}", part, attached, rest
         )
+        if graph.host_durations_s:
+            platform = Platform(self._scenario)
+            for task, row in enumerate(platform.factors(graph, list(platform.workers))):
+                for host, factor in zip(platform.workers, row, strict=True):
+                    self._cluster.hosts[host].factors[job.client.job, task] = factor
         job.submitted_s = now
         self._tasks.numbers[job.client.job] = number
         self._following[number] = job
@@ -188,6 +194,8 @@ def planned_jobs(scenario: Scenario) -> list[PlannedJob]:
     for place, workload in enumerate(scenario.workloads):
         path: Path = ("workload", place) if len(scenario.workloads) > 1 else ("workload",)
         graph = graph_of(workload, path)
+        if workload.inputs_at:
+            graph = graph.with_inputs_at(workload.inputs_at)
         times = workload.arrivals.times(Rng(f"{scenario.seed}:arrivals:{place}"))
         for turn, time_s in enumerate(times):
             seed = f"{scenario.seed}:{place}:{turn}"

@@ -17,6 +17,7 @@ from sims.staging.platform import Platform
 from sims.workload.graph import TaskGraph
 from swarm.core.ids import NodeId
 from swarm.core.rng import Rng
+from swarm.scheduler.jobs import task_states
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.workers import Worker
@@ -50,7 +51,9 @@ class Placing(Observer):
         widest = max([worker.cores for worker in workers], default=-1.0)
         active: list[JobPolicy] = []
         for job in jobs:
-            if all([options.cpus <= widest for options in job.classes]):
+            if self._awaits_inputs(dispatcher, job, workers):
+                policies.pop(job, None)
+            elif all([options.cpus <= widest for options in job.classes]):
                 if job not in policies:
                     policies[job] = self._policy_of(job, workers, now)
                 policies[job].step(workers, now)
@@ -62,6 +65,15 @@ class Placing(Observer):
             dispatcher.planner.wake_at = min(dispatcher.planner.wake_at, policy.next_deadline())
             if is_idle and not any(policy.state.wanted):
                 policy.check_progress()
+
+    def _awaits_inputs(self, dispatcher: Dispatcher, job: Job, workers: list[Worker]) -> bool:
+        """Have a job's input files made on their host, whatever the policy says; return whether it waits."""
+        if not self._jobs.find(job.job)[1].base.inputs_at:
+            return False
+        for worker in workers:
+            if job.tasks.state_of(0) == task_states.READY and worker.could_run(job.tasks[0].spec.options):
+                dispatcher.give(job, job.tasks[0], worker, False, True)
+        return job.tasks.state_of(0) in (task_states.READY, task_states.ASSIGNED)
 
     def _policy_of(self, job: Job, workers: list[Worker], now: float) -> JobPolicy:
         number, plan = self._jobs.find(job.job)

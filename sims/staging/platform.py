@@ -37,6 +37,7 @@ class Platform:
             for number, (_, spec) in enumerate(hosts)
             if spec.cores > 0
         }
+        self._groups: Final = [group.name for group, _ in hosts]
         self.starting: Final = [number for number in self.workers if hosts[number][0].start_s >= 0]
 
     def problem(self, graph: TaskGraph, hosts: list[int]) -> Problem:
@@ -46,6 +47,7 @@ class Platform:
             graph=graph,
             workers=[self.workers[host] for host in hosts],
             network=settings.network or self._scenario.network.sharing,
+            factors=self.factors(graph, hosts),
             imode=settings.imode,
             least_gap_s=settings.least_gap_s,
             delay_s=settings.delay_s,
@@ -53,6 +55,16 @@ class Platform:
             links_between=partial(self._links_between, hosts),
         )
 
+    def factors(self, graph: TaskGraph, hosts: list[int]) -> list[list[float]]:
+        """Return the factors on run times, by task and host, that give a graph's `host_durations_s`."""
+        rows = [[1.0] * len(hosts) for _ in range(len(graph))] if graph.host_durations_s else []
+        for task, times_s in graph.host_durations_s.items():
+            for place, host in enumerate(hosts):
+                worker = self.workers[host]
+                time_s = times_s.get(worker.name, times_s.get(self._groups[host]))
+                if time_s is not None and graph.durations_s[task]:
+                    rows[task][place] = time_s * worker.speed / graph.durations_s[task]
+        return rows
+
     def _links_between(self, hosts: list[int], source: int, target: int) -> list[int]:
-        way = self.topology.way(hosts[source], hosts[target])
-        return [] if way is None else way.links
+        return self.topology.links(hosts[source], hosts[target])

@@ -7,13 +7,15 @@ from dataclasses import replace
 from typing import Final, final
 
 from sims.cluster import Cluster
+from sims.mesh.custom_node import CustomNode
 from sims.mesh.observer import Observer
 from sims.mesh.trace import Trace
 from sims.network import Network
+from sims.protocol.driver import install
 from sims.recording.excuses import Excuses
 from sims.recording.leaders import LeaderRecorder
 from sims.recording.membership import MembershipRecorder
-from sims.recording.rows import Event, Sample
+from sims.recording.rows import Event, Sample, Statistic, TaskRun
 from sims.recording.tasks import TaskRecorder
 from sims.recording.traffic import TrafficRecorder
 from sims.scenario.mesh import HostNames
@@ -42,6 +44,7 @@ class Stage:
         cluster: the mesh.
         membership, leaders, traffic, tasks, jobs: what is noted.
         samples: the whole mesh from time to time.
+        statistics: of a user's protocol, at the same times.
     """
 
     def __init__(self, scenario: Scenario, keeps_rows: bool, observers: Sequence[Observer] = ()) -> None:
@@ -52,7 +55,10 @@ class Stage:
         names = HostNames(scenario.groups())
         excuses = Excuses(count)
         self._agenda: Final = Agenda()
-        self.membership: Final = MembershipRecorder(excuses)
+        if is_custom := scenario.protocol.is_custom():
+            install(self.cluster, scenario.protocol.load(), scenario.protocol.parameters)
+        self.statistics: Final[list[Statistic]] = []
+        self.membership: Final = MembershipRecorder(excuses, count if is_custom else 0)
         self.leaders: Final = LeaderRecorder()
         self.traffic: Final = TrafficRecorder(count, scenario.seconds)
         self.tasks: Final = TaskRecorder()
@@ -100,6 +106,18 @@ class Stage:
         rows.sort(key=_time_of)
         return rows
 
+    def running_tasks(self) -> list[TaskRun]:
+        """Return the attempts that have not ended, as if they ended now."""
+        now, numbers = self.cluster.engine.now, self.tasks.numbers
+        return [
+            TaskRun(
+                numbers[one.job], one.task, one.attempt, one.name, host.index, 0, executor.begun_s, now, ""
+            )
+            for host in self.cluster.hosts
+            for executor in host.executors.values()
+            for one in executor.queue[:1]
+        ]
+
     def _is_over(self) -> bool:
         return self._scenario.end == "jobs" and self.jobs.are_over()
 
@@ -118,8 +136,12 @@ class Stage:
         following = 0
         if len(leading) == 1:
             node_id = self.cluster.hosts[leading[0]].node_id
-            for node in self.cluster.running():
-                following += node.election.leader() == node_id
+            following = sum([host.leader() == node_id for host in self.cluster.hosts])
+        for host in self.cluster.hosts:
+            if isinstance(host.node, CustomNode):
+                self.statistics.extend(
+                    Statistic(now, host.index, *one) for one in host.node.driver.sample().items()
+                )
         self.samples.append(
             Sample(
                 now,

@@ -21,7 +21,7 @@ def graph_of_networkx(graph: networkx.DiGraph[Any], name: str = "") -> TaskGraph
 
     Attributes of a node: ``duration_s`` (seconds on a core of speed 1; 10, as generators have it, when no
     node has one, else each needs it), ``expected_duration_s`` (default: the same), ``cpus`` (default 1),
-    ``name`` (the kind of task; default: the node itself).
+    ``name`` (the kind of task; default: the node itself), ``host_durations_s`` and ``input_files``.
     Attributes of an edge: ``size_bytes`` (default 0), ``expected_size_bytes`` (default: the same), and
     ``output``: edges of one task with the same ``output`` carry the same object, which moves once to
     each host; without it every edge carries an object of its own.
@@ -44,7 +44,9 @@ def graph_of_networkx(graph: networkx.DiGraph[Any], name: str = "") -> TaskGraph
         cycle = " -> ".join([repr(edge[0]) for edge in networkx.find_cycle(graph)[:8]])
         raise GraphError(f"{title}: the graph has a cycle: {cycle}") from None
     # A node that alone has no run time was forgotten.
-    is_timed = any(["duration_s" in attributes for _, attributes in graph.nodes(data=True)])
+    is_timed = any(
+        [{"duration_s", "host_durations_s"} & attributes.keys() for _, attributes in graph.nodes(data=True)]
+    )
     default_s = None if is_timed else Costs().duration_s
     builder = GraphBuilder(title, "networkx")
     number_of = {node: number for number, node in enumerate(order)}
@@ -53,7 +55,8 @@ def graph_of_networkx(graph: networkx.DiGraph[Any], name: str = "") -> TaskGraph
         inputs = [outputs_of[(before, node)] for before in graph.predecessors(node)]
         sizes, expected_sizes = _outputs_of(graph, node, title, number_of[node], outputs_of)
         attributes = graph.nodes[node]
-        duration_s = _number(title, node, attributes, "duration_s", default_s)
+        mean_s = builder.read_tables(attributes, f"{title}: the node {node!r}")
+        duration_s = _number(title, node, attributes, "duration_s", default_s if mean_s is None else mean_s)
         builder.add(
             str(attributes.get("name", node)),
             duration_s,
@@ -82,6 +85,7 @@ def networkx_of_graph(graph: TaskGraph) -> networkx.DiGraph[int]:
             duration_s=graph.durations_s[task],
             expected_duration_s=graph.expected_durations_s[task],
             cpus=graph.cpus[task],
+            **graph.tables_of(task),
         )
         for producer in graph.parents(task):
             items = [item for item in graph.inputs[task] if graph.producers[item] == producer]
@@ -123,6 +127,9 @@ def job_part_of_graph(
             inputs.extend(graph.reference(item))
         cpus = float(graph.cpus[task])
         sizes = [graph.sizes_bytes[item] for item in graph.outputs[task]] or [0]
+        wanted = options.setdefault(cpus, TaskOptions(cpus=cpus))
+        if graph.inputs_at and task == 0:
+            wanted = TaskOptions(cpus=cpus, tags=(f"node={graph.inputs_at}",))
         hints = None
         if told is not None:
             told_bytes = [told.sizes_bytes[item] for item in told.outputs[task]] or [0]
@@ -134,7 +141,7 @@ def job_part_of_graph(
                 sizes,
                 inputs,
                 is_kept=not any(graph.consumers[item] for item in graph.outputs[task]),
-                options=options.setdefault(cpus, TaskOptions(cpus=cpus)),
+                options=wanted,
                 hints=hints,
             )
         )

@@ -7,7 +7,9 @@ the tasks that make them. A graph is made by a :class:`GraphBuilder` and never c
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
+from numbers import Real
+from statistics import fmean
 from typing import Final, final
 
 from swarm.core.errors import GraphError
@@ -16,6 +18,8 @@ NUMBER_MAX: Final = 1 << 53
 """No run time in seconds and no size in bytes is larger; floats hold all whole numbers up to it."""
 
 AMOUNT: Final = f"a number of at least 0 and at most {NUMBER_MAX}"
+INPUTS: Final = "(inputs)"
+"""The name of the task that stands for a graph's input files."""
 
 
 @final
@@ -36,6 +40,9 @@ class TaskGraph:
         sizes_bytes: bytes of an object, >= 0, by object.
         expected_sizes_bytes: what a user would have guessed, by object.
         consumers: the tasks that need an object, rising, by object.
+        host_durations_s: task -> host or group -> seconds there, whatever its speed.
+        input_files: task -> name -> bytes of the files that it reads and no task writes.
+        inputs_at: the host of task 0 after :meth:`with_inputs_at`, else "".
     """
 
     def __init__(self, builder: GraphBuilder) -> None:
@@ -51,6 +58,9 @@ class TaskGraph:
         self.producers: Final = builder.producers
         self.sizes_bytes: Final = builder.sizes_bytes
         self.expected_sizes_bytes: Final = builder.expected_sizes_bytes
+        self.host_durations_s: Final = builder.host_durations_s
+        self.input_files: Final = builder.input_files
+        self.inputs_at: Final = builder.inputs_at
         self.consumers: Final[list[list[int]]] = [[] for _ in self.producers]
         for task, needed in enumerate(self.inputs):
             for item in needed:
@@ -111,18 +121,54 @@ class TaskGraph:
         if len(durations_s) != len(self):
             raise GraphError(f"{self.name}: {len(durations_s)} run times for {len(self)} tasks")
         builder = GraphBuilder(self.name, self.family, self.source)
-        for task in range(len(self)):
-            made = self.outputs[task]
-            builder.add(
-                self.task_names[task],
-                durations_s[task],
-                inputs=[self.reference(item) for item in self.inputs[task]],
-                sizes_bytes=[self.sizes_bytes[item] for item in made],
-                cpus=self.cpus[task],
-                expected_duration_s=self.expected_durations_s[task],
-                expected_sizes_bytes=[self.expected_sizes_bytes[item] for item in made],
-            )
+        builder.inputs_at = self.inputs_at
+        builder.input_files.update(self.input_files)
+        for task, needed in enumerate(self.inputs):
+            self._copy_task(builder, task, durations_s[task], [self.reference(item) for item in needed])
         return builder.build()
+
+    def with_inputs_at(self, host: str) -> TaskGraph:
+        """Return this graph behind a new task 0, which makes its input files on a host in no time."""
+        files = {file: True for read in self.input_files.values() for file in read.items()}
+        numbers = {file: number for number, file in enumerate(files)}
+        builder = GraphBuilder(self.name, self.family, self.source)
+        builder.inputs_at = host
+        builder.add(INPUTS, 0.0, sizes_bytes=[round(size) for _, size in files], cpus=0)
+        for task, needed in enumerate(self.inputs):
+            inputs = [(producer + 1, output) for producer, output in map(self.reference, needed)]
+            inputs += [(0, numbers[file]) for file in self.input_files.get(task, {}).items()]
+            self._copy_task(builder, task, self.durations_s[task], inputs)
+        return builder.build()
+
+    def without_inputs_of(self, tasks: Collection[int]) -> TaskGraph:
+        """Return this graph with some tasks waiting for nothing."""
+        builder = GraphBuilder(self.name, self.family, self.source)
+        for task, needed in enumerate(self.inputs):
+            inputs = [] if task in tasks else [self.reference(item) for item in needed]
+            self._copy_task(builder, task, self.durations_s[task], inputs)
+        return builder.build()
+
+    def _copy_task(
+        self, builder: GraphBuilder, task: int, duration_s: float, inputs: list[tuple[int, int]]
+    ) -> None:
+        made = self.outputs[task]
+        number = builder.add(
+            self.task_names[task],
+            duration_s,
+            inputs,
+            sizes_bytes=[self.sizes_bytes[item] for item in made],
+            cpus=self.cpus[task],
+            expected_duration_s=self.expected_durations_s[task],
+            expected_sizes_bytes=[self.expected_sizes_bytes[item] for item in made],
+        )
+        if times_s := self.host_durations_s.get(task):
+            factor = duration_s / (self.durations_s[task] or 1.0)
+            builder.host_durations_s[number] = {host: one * factor for host, one in times_s.items()}
+
+    def tables_of(self, task: int) -> dict[str, object]:
+        """Return `host_durations_s` and `input_files` of a task by these names, where it has them."""
+        tables = {"host_durations_s": self.host_durations_s, "input_files": self.input_files}
+        return {key: dict(table[task]) for key, table in tables.items() if task in table}
 
 
 @final
@@ -148,6 +194,30 @@ class GraphBuilder:
         self.producers: Final[list[int]] = []
         self.sizes_bytes: Final[list[int]] = []
         self.expected_sizes_bytes: Final[list[int]] = []
+        self.host_durations_s: Final[dict[int, dict[str, float]]] = {}
+        self.input_files: Final[dict[int, dict[str, float]]] = {}
+        self.inputs_at = ""
+
+    def read_tables(self, attributes: Mapping[str, object], where: str) -> float | None:
+        """Take `host_durations_s` and `input_files` of the next task; return its mean time on those hosts.
+
+        Raises:
+            GraphError: one is no table of amounts; begins with `where`.
+        """
+        task = len(self.durations_s)
+        for key, tables in (("host_durations_s", self.host_durations_s), ("input_files", self.input_files)):
+            table = attributes.get(key, {})
+            if not isinstance(table, Mapping):
+                raise GraphError(f'{where}: {key} is {table!r:.60}, it must be like {{"name": 5}}')
+            for name, value in table.items():
+                is_number = isinstance(value, Real) and not isinstance(value, bool)
+                if not is_number or not 0 <= value <= NUMBER_MAX:
+                    raise GraphError(f"{where}: {key} has {value!r:.60} for {name!r}, it must be {AMOUNT}")
+                tables.setdefault(task, {})[str(name)] = float(value)
+        mean_s = fmean(self.host_durations_s[task].values()) if task in self.host_durations_s else None
+        if mean_s and attributes.get("duration_s") == 0:
+            raise GraphError(f"{where}: duration_s is 0 beside host_durations_s; leave it out")
+        return mean_s
 
     def add(
         self,

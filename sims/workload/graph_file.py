@@ -9,6 +9,7 @@ One JSON object, plain or compressed with gzip::
 
 ``id`` is the position in ``tasks``; an input ``[producer, output]`` names a smaller id. The expected values
 default to the true ones, ``cpus`` to 1, ``outputs`` and ``inputs`` to none. Other keys are left alone.
+A task may have the tables ``host_durations_s`` and ``input_files`` of `TaskGraph`.
 examples/graphs holds such files.
 """
 
@@ -88,6 +89,7 @@ def document_of_graph(graph: TaskGraph) -> dict[str, object]:
                     for item in graph.outputs[task]
                 ],
                 "inputs": [list(graph.reference(item)) for item in graph.inputs[task]],
+                **graph.tables_of(task),
             }
         )
     return {
@@ -129,7 +131,9 @@ def graph_of_document(document: object, where: str = "graph") -> TaskGraph:
         str(document.get("name", where)), str(document.get("family", "")), str(document.get("source", ""))
     )
     for number, row in enumerate(rows):
-        duration_s = _number(where, number, row, "duration_s", None)
+        duration_s = _number(
+            where, number, row, "duration_s", builder.read_tables(row, f"{where}: task {number}")
+        )
         sizes, expected_sizes = _task_outputs(where, number, row)
         for producer, output in inputs[number]:
             count = len(builder.outputs[producer])

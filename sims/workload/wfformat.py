@@ -1,6 +1,6 @@
 """Workflows of WfCommons (wfcommons.org) as task graphs: WfFormat 1.4, and 1.5 and later.
 
-A file that a task writes is an object. One that no task writes is taken to be on every host. A dependency
+A file that a task writes is an object. One that no task writes is among the `input_files`. A dependency
 that carries no file is an object of no bytes. What a user expects of a task is the mean of its kind.
 """
 
@@ -75,7 +75,7 @@ class _Task:
     name: str
     duration_s: float
     cpus: float
-    reads: list[str] = field(default_factory=list)
+    reads: dict[str, float] = field(default_factory=dict)
     writes: dict[str, int] = field(default_factory=dict)
 
     def kind(self) -> str:
@@ -110,6 +110,9 @@ def graph_of_workflow(document: Mapping[str, object], where: str) -> TaskGraph:
         numbers[place] = builder.add(
             task.kind(), task.duration_s, inputs, list(task.writes.values()), task.cpus, means_s[task.kind()]
         )
+        made = {file for _, file in needs[place]}
+        if files := {file: size for file, size in task.reads.items() if file not in made}:
+            builder.input_files[numbers[place]] = files
     return builder.build()
 
 
@@ -130,7 +133,7 @@ def _tasks_1_4(workflow: _Field) -> list[_Task]:
         for file in row["files"].rows():
             path, link = f"{file['path'].value or ''}{file['name'].text()}", file["link"].text().lower()
             if link == "input":
-                task.reads.append(path)
+                task.reads[path] = file["sizeInBytes"].number(0)
             elif link == "output":
                 task.writes[path] = round(file["sizeInBytes"].number())
             else:
@@ -152,7 +155,9 @@ def _tasks_1_5(workflow: _Field) -> list[_Task]:
         for file in row["inputFiles"].rows() + row["outputFiles"].rows():
             if file.text() not in files:
                 file.refuse("the id of one of workflow.specification.files")
-        task.reads = [file.text() for file in row["inputFiles"].rows()]
+        task.reads = {
+            file.text(): files[file.text()]["sizeInBytes"].number(0) for file in row["inputFiles"].rows()
+        }
         for file in row["outputFiles"].rows():
             task.writes[file.text()] = round(files[file.text()]["sizeInBytes"].number())
         tasks.append(task)

@@ -16,6 +16,8 @@ simulated distributed environments", J. Supercomputing 2022), by which placement
    cores. Tasks that get there in one instant come one after the other by number, and each may begin at
    once; those of one batch of decisions come together.
 5. Objects stay where they are. A task holds its cores for its whole run and is not interrupted.
+6. A worker that fails loses its tasks and objects, and its transfers stop. Another run can take over the
+   `Progress`; there, an object whose maker is gone comes from the oldest copy.
 
 The order within an instant: downloads that end, in the order in which they began; then tasks that end: their
 cores go to waiting tasks, their objects are queued for download, and free slots for downloads are
@@ -25,12 +27,14 @@ filled; then tasks that wait for those objects on the same worker; then the poli
 from __future__ import annotations
 
 import math
+from dataclasses import dataclass, field
 from typing import Final, final
 
 from sims.lab.scheduling.policy import (
     ENDED,
     READY,
     RUNNING,
+    WAITING,
     Assignment,
     Decision,
     Download,
@@ -39,12 +43,13 @@ from sims.lab.scheduling.policy import (
     View,
     Withdrawal,
     ask,
-    check_decision,
+    check_decisions,
     decisions_of,
 )
 from sims.lab.scheduling.problem import Problem
 from sims.mesh.engine import Engine
 from sims.network.flows import FlowNetwork
+from sims.workload.graph import TaskGraph
 from swarm.core.rng import Rng
 
 DOWNLOADS_MAX: Final = 4
@@ -85,6 +90,43 @@ class IdealOutcome:
         self.stale = 0
 
 
+@dataclass
+class Progress:
+    """What has been done when a run begins, at `now`.
+
+    Attributes:
+        ended: task -> when it began.
+        running: task -> (worker, when it began).
+        holders: object -> the workers that have it.
+        downloads: (worker, object, bytes left) of those under way.
+        failed: workers whose failure nobody has noticed yet; they seem to keep their tasks and objects.
+    """
+
+    now: float = 0.0
+    ended: dict[int, float] = field(default_factory=dict)
+    running: dict[int, tuple[int, float]] = field(default_factory=dict)
+    holders: dict[int, list[int]] = field(default_factory=dict)
+    downloads: list[tuple[int, int, float]] = field(default_factory=list)
+    failed: set[int] = field(default_factory=set)
+
+    def place_inputs(self, graph: TaskGraph, worker: int) -> None:
+        """Let a worker have the input files, which are the objects of task 0."""
+        self.ended[0] = 0.0
+        for item in graph.outputs[0]:
+            self.holders[item] = [worker, *self.holders.get(item, [])]
+
+    def undo_lost(self, graph: TaskGraph) -> None:
+        """Let the tasks run again whose objects are gone and still needed. Results count as delivered."""
+        for task in sorted(self.ended, reverse=True):
+            if any(
+                consumer not in self.ended and consumer not in self.running
+                for item in graph.outputs[task]
+                if not self.holders.get(item)
+                for consumer in graph.consumers[item]
+            ):
+                del self.ended[task]
+
+
 @final
 class _Queues:
     """What waits at one worker.
@@ -112,6 +154,9 @@ class IdealRun:
         policy: who decides.
         seed: for the random choices of the policy.
         name: of the policy, for messages.
+
+    Attributes:
+        attempts: (task, worker, begin, end, "done", "killed" or "cut off") of those that are over.
     """
 
     def __init__(self, problem: Problem, policy: Policy, seed: str = "0", name: str = "") -> None:
@@ -133,7 +178,11 @@ class IdealRun:
         self._downloads_max: Final = DOWNLOADS_MAX if is_limited else _UNLIMITED
         self._per_source_max: Final = DOWNLOADS_PER_SOURCE_MAX if is_limited else _UNLIMITED
         self._queues: Final = [_Queues() for _ in problem.workers]
-        self._transfers: Final[dict[int, tuple[int, int]]] = {}
+        self._transfers: Final[dict[int, tuple[int, int, int]]] = {}  # worker, object, source
+        self._failed: Final[set[int]] = set()
+        self._inherited: Final[set[int]] = set()
+        self._transfer_count = 0
+        self.attempts: Final[list[tuple[int, int, float, float, str]]] = []
         self._lacking: Final = [len(needed) for needed in graph.inputs]
         self._unmade: Final = [len(needed) for needed in graph.inputs]
         self._ended_s: Final = [-1.0] * len(graph)
@@ -145,7 +194,6 @@ class IdealRun:
         self._decisions_now = 0
         self._is_decision_planned = False
         self._downloads = 0
-        self._moved_bytes = 0
         self._decisions = 0
         self._stale = 0
 
@@ -156,25 +204,104 @@ class IdealRun:
             PolicyError: the policy failed, decided something impossible, or left a task unassigned for ever.
         """
         view = self._view
-        begin = getattr(self._policy, "begin", None)
-        if begin is not None:
-            ask(self._name, begin, view, self._rng)
-        for task, needed in enumerate(self._graph.inputs):
-            if not needed:
-                view.states[task] = READY
-                view.new_ready.append(task)
-        self._request_decision(0.0)
-        while self._left:
-            now = min(self._engine.next_time(), self._flows.next_end(), self._wake_s)
-            if now == float("inf"):
-                self._complain()
-            self._step(now)
+        self.begin(Progress())
+        self.run_until(math.inf)
         outcome = IdealOutcome(view.began_s[:], self._ended_s[:], view.worker_of[:])
         outcome.downloads = self._downloads
-        outcome.moved_bytes = self._moved_bytes
+        outcome.moved_bytes = self.counts(view.now)["moved_bytes"]
         outcome.decisions = self._decisions
         outcome.stale = self._stale
         return outcome
+
+    def begin(self, progress: Progress) -> None:
+        """Take over what has been done, and let the policy prepare. Raises PolicyError."""
+        view, graph = self._view, self._graph
+        view.now = self._engine.now = progress.now
+        self._failed.update(progress.failed)
+        self._inherited.update(progress.ended, progress.running)
+        for task, began_s in progress.ended.items():
+            view.states[task], view.began_s[task], self._ended_s[task] = ENDED, began_s, view.now
+            self._left -= 1
+            for item in graph.outputs[task]:
+                view.sizes_bytes[item] = graph.sizes_bytes[item]
+                view.holders[item].update(dict.fromkeys(progress.holders.get(item, []), True))
+                for consumer in graph.consumers[item]:
+                    self._unmade[consumer] -= 1
+            view.worker_of[task] = next(
+                (one for item in graph.outputs[task] for one in view.holders[item]), 0
+            )
+        for task, (worker, began_s) in progress.running.items():
+            view.worker_of[task] = worker
+            self._begin_task(task, worker, began_s)
+        for worker, item, left_bytes in progress.downloads:
+            if view.holders[item] and next(iter(view.holders[item])) not in self._failed:
+                view.coming[worker][item] = True
+                self._start_transfer(worker, item, left_bytes)
+        begin = getattr(self._policy, "begin", None)
+        if begin is not None:
+            ask(self._name, begin, view, self._rng)
+        for task, unmade in enumerate(self._unmade):
+            if not unmade and view.states[task] == WAITING:
+                view.states[task] = READY
+                view.new_ready.append(task)
+        self._request_decision(view.now)
+
+    def run_until(self, time_s: float, may_wait: bool = False) -> bool:
+        """Let everything happen up to a time; return whether all tasks have ended.
+
+        Raises:
+            PolicyError: as :meth:`run`. With `may_wait`, a policy may leave tasks for workers to come.
+        """
+        while self._left:
+            now = min(self._engine.next_time(), self._flows.next_end(), self._wake_s)
+            if now == math.inf and not (may_wait or self._failed):
+                self._complain()
+            if now > time_s or now == math.inf:
+                return False
+            self._step(now)
+        return True
+
+    def fail(self, worker: int, now: float) -> None:
+        """Let a worker stop for the rest of this run. The view does not show it."""
+        self._stop_tasks(worker, now, "killed")
+        for transfer, (target, _, source) in list(self._transfers.items()):
+            if worker in (source, target):
+                self._flows.cancel(transfer, now)
+                del self._transfers[transfer]
+                self._queues[target].under_way -= 1
+
+    def cut_off(self, now: float) -> None:
+        """End the run, and add the tasks that run to `attempts`."""
+        for worker in range(len(self._queues)):
+            self._stop_tasks(worker, now, "cut off")
+
+    def _stop_tasks(self, worker: int, now: float, how: str) -> None:
+        if worker not in self._failed:
+            self._failed.add(worker)
+            self.attempts.extend(
+                (task, worker, at, now, how) for task, at in self._view.running[worker].items()
+            )
+
+    def progress(self, numbers: dict[int, int], failed: set[int], now: float) -> Progress:
+        """Return what survives; `numbers` renames workers for the next run, of which some are `failed`."""
+        view = self._view
+        alive = {old: new for old, new in numbers.items() if old not in self._failed or new in failed}
+        return Progress(
+            now,
+            {task: view.began_s[task] for task, state in enumerate(view.states) if state == ENDED},
+            {task: (new, at) for old, new in alive.items() for task, at in view.running[old].items()},
+            {item: [alive[one] for one in held if one in alive] for item, held in enumerate(view.holders)},
+            [
+                (alive[worker], item, self._flows.left_bytes(transfer, now))
+                for transfer, (worker, item, _) in self._transfers.items()
+            ],
+            failed,
+        )
+
+    def counts(self, now: float) -> dict[str, int]:
+        """Return the downloads, bytes moved and decisions so far; at the end, begun downloads count whole."""
+        moved_bytes = round(self._flows.moved_bytes(now if self._left else math.inf))
+        return {"downloads": self._downloads, "moved_bytes": moved_bytes, "decisions": self._decisions}
 
     def _step(self, now: float) -> None:
         """Do all that happens in one instant, but for what its decisions lead to."""
@@ -188,7 +315,7 @@ class IdealRun:
         while self._engine.next_time() <= now:
             event = self._engine.pop()
             if event.kind == _TASK_END:
-                ended.append(event.target)
+                ended += [] if view.worker_of[event.target] in self._failed else [event.target]
             elif event.kind == _DECIDE:
                 is_asked = True
             else:
@@ -221,6 +348,7 @@ class IdealRun:
             view.states[task] = ENDED
             view.new_ended.append(task)
             self._ended_s[task] = view.now
+            self.attempts.append((task, worker, view.began_s[task], view.now, "done"))
             self._left -= 1
             del view.running[worker][task]
             view.free_cpus[worker] += graph.cpus[task]
@@ -235,7 +363,7 @@ class IdealRun:
                 view.holders[item][view.worker_of[task]] = True
                 for consumer in graph.consumers[item]:
                     self._unmade[consumer] -= 1
-                    if self._unmade[consumer] == 0:
+                    if self._unmade[consumer] == 0 and consumer not in self._inherited:
                         view.states[consumer] = READY
                         view.new_ready.append(consumer)
         view.new_ended.sort()
@@ -244,7 +372,7 @@ class IdealRun:
             for item in graph.outputs[task]:
                 for consumer in graph.consumers[item]:
                     worker = view.worker_of[consumer]
-                    if worker >= 0 and worker != view.worker_of[task]:
+                    if worker >= 0 and worker != view.worker_of[task] and consumer not in self._inherited:
                         self._queue_download(worker, item, consumer)
                         freed[worker] = True
 
@@ -277,16 +405,19 @@ class IdealRun:
         left: list[tuple[float, int, int]] = []
         for entry in queue.tasks:
             task = entry[2]
-            if self._graph.cpus[task] > view.free_cpus[worker] + CPUS_SLACK:
+            if self._graph.cpus[task] > view.free_cpus[worker] + CPUS_SLACK or worker in self._failed:
                 left.append(entry)
                 continue
-            view.free_cpus[worker] -= self._graph.cpus[task]
-            view.states[task] = RUNNING
-            view.began_s[task] = view.now
             del view.queued[worker][task]
-            view.running[worker][task] = view.now
-            self._engine.schedule(view.now + self._problem.run_s(task, worker), _TASK_END, task, None, None)
+            self._begin_task(task, worker, view.now)
         queue.tasks = left
+
+    def _begin_task(self, task: int, worker: int, began_s: float) -> None:
+        view = self._view
+        view.free_cpus[worker] -= self._graph.cpus[task]
+        view.states[task] = RUNNING
+        view.began_s[task] = view.running[worker][task] = began_s
+        self._engine.schedule(began_s + self._problem.run_s(task, worker), _TASK_END, task, None, None)
 
     # Downloads
 
@@ -320,7 +451,7 @@ class IdealRun:
     def _start_downloads(self, worker: int) -> None:
         """Begin queued downloads of a worker as far as the limits allow, in order of priority."""
         queue = self._queues[worker]
-        if not queue.downloads or queue.under_way >= self._downloads_max:
+        if not queue.downloads or worker in self._failed or queue.under_way >= self._downloads_max:
             return
         queue.downloads.sort()
         left: list[tuple[int, float, int, int]] = []
@@ -329,22 +460,24 @@ class IdealRun:
                 left.extend(queue.downloads[place:])
                 break
             item = entry[3]
-            source = self._view.worker_of[self._graph.producers[item]]
-            under_way = queue.from_source.get(source, 0)
-            if under_way >= self._per_source_max:
+            source = next(iter(self._view.holders[item]))
+            if queue.from_source.get(source, 0) >= self._per_source_max or source in self._failed:
                 left.append(entry)
                 continue
-            queue.from_source[source] = under_way + 1
-            queue.under_way += 1
-            size = self._graph.sizes_bytes[item]
             self._downloads += 1
-            self._moved_bytes += size
-            self._transfers[self._downloads] = (worker, item)
-            if self._links:
-                crossed = self._problem.links(source, worker)
-                self._flows.route(source, worker, [self._links[link] for link in crossed])
-            self._flows.start(self._downloads, source, worker, size, self._view.now)
+            self._start_transfer(worker, item, self._graph.sizes_bytes[item])
         queue.downloads = left
+
+    def _start_transfer(self, worker: int, item: int, size_bytes: float) -> None:
+        queue, source = self._queues[worker], next(iter(self._view.holders[item]))
+        queue.from_source[source] = queue.from_source.get(source, 0) + 1
+        queue.under_way += 1
+        self._transfer_count += 1
+        self._transfers[self._transfer_count] = (worker, item, source)
+        if self._links:
+            crossed = self._problem.links(source, worker)
+            self._flows.route(source, worker, [self._links[link] for link in crossed])
+        self._flows.start(self._transfer_count, source, worker, size_bytes, self._view.now)
 
     def _end_downloads(self, now: float) -> dict[int, bool]:
         """Take the downloads that end now, let waiting tasks in; return the workers concerned."""
@@ -353,10 +486,10 @@ class IdealRun:
             return concerned
         arrived: list[int] = []
         for transfer in self._flows.take_ended(now):
-            worker, item = self._transfers.pop(transfer)
+            worker, item, source = self._transfers.pop(transfer)
             queue = self._queues[worker]
             queue.under_way -= 1
-            queue.from_source[self._view.worker_of[self._graph.producers[item]]] -= 1
+            queue.from_source[source] -= 1
             del self._view.coming[worker][item]
             self._view.holders[item][worker] = True
             self._view.new_copies.append((worker, item))
@@ -370,7 +503,7 @@ class IdealRun:
     def _note_arrival(self, worker: int, item: int, arrived: list[int]) -> None:
         """Add the tasks to `arrived` that have all their inputs on their worker, now that it has `item`."""
         for task in self._graph.consumers[item]:
-            if self._view.worker_of[task] == worker:
+            if self._view.worker_of[task] == worker and task not in self._inherited:
                 self._lacking[task] -= 1
                 if self._lacking[task] == 0:
                     arrived.append(task)
@@ -397,7 +530,7 @@ class IdealRun:
                 f"policy {self._name}: {DECISIONS_MAX} decisions at {view.now} s, no end in sight"
             )
         decided, self._wake_s = decisions_of(self._policy, view, self._name)
-        decisions = [check_decision(item, view, self._name) for item in decided]
+        decisions = check_decisions(decided, view, self._name, self._inherited)
         if not decisions:
             return
         if self._problem.delay_s > 0:

@@ -14,9 +14,8 @@ from sims.lab.scheduling.policy import (
     Decision,
     Download,
     PolicyError,
-    Withdrawal,
     ask,
-    check_decision,
+    check_decisions,
     decisions_of,
 )
 from sims.lab.scheduling.problem import Problem
@@ -116,12 +115,7 @@ class JobPolicy:
         view.new_ended.sort()
         decided, wake_s = decisions_of(self._policy, view, self._name)
         self._asked_at, self._ask_at = now, max(self._origin_s + wake_s, now) + WAKE_MIN_S
-        # A policy that plans the whole graph need not know that it came late.
-        decisions = [
-            check_decision(one, view, self._name)
-            for one in decided
-            if not (isinstance(one, (Assignment, Withdrawal)) and one.task in inherited)
-        ]
+        decisions = check_decisions(decided, view, self._name, inherited)
         if decisions:
             self._delayed.append((now + view.delay_s, decisions))
 

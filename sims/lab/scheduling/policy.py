@@ -228,6 +228,15 @@ def decisions_of(policy: Policy, view: View, name: str) -> tuple[list[object], f
     return decided, max(float(wake_s), view.now)
 
 
+def check_decisions(decided: list[object], view: View, policy: str, inherited: set[int]) -> list[Decision]:
+    """Check decisions, and drop those about tasks that began before the policy, which need not know that."""
+    return [
+        check_decision(one, view, policy)
+        for one in decided
+        if not (isinstance(one, (Assignment, Withdrawal)) and one.task in inherited)
+    ]
+
+
 def check_decision(decision: object, view: View, policy: str) -> Decision:
     """Return a decision of a policy if it is possible.
 

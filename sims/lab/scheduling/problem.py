@@ -102,6 +102,10 @@ class Problem:
         rows = len(self.factors)
         if rows and (rows != len(self.graph) or any(len(row) != len(self.workers) for row in self.factors)):
             raise ConfigError("factors must have one row for each task, with one factor for each worker")
+        if self.graph.host_durations_s and not rows:
+            raise ConfigError(
+                f"{self.graph.name} has host_durations_s; run it in a scenario with those hosts"
+            )
         if self.links_bytes_s and self.links_between is None:
             raise ConfigError("there are links_bytes_s, but no links_between says who uses them; add it")
 

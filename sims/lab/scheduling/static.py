@@ -69,6 +69,8 @@ class StaticPlan:
 
     def put_earliest(self, task: int) -> None:
         """Plan a task on the worker where it ends first; of equals, the one with the smallest number."""
+        if self._view.states[task] >= RUNNING:
+            return
         best = -1
         best_end_s = 0.0
         for worker in self._view.fitting(task):

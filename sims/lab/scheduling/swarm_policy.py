@@ -12,7 +12,7 @@ import math
 from hashlib import blake2b
 from typing import Final, final
 
-from sims.lab.scheduling.policy import RUNNING, Assignment, Decision, Download, View, Withdrawal
+from sims.lab.scheduling.policy import ENDED, RUNNING, Assignment, Decision, Download, View, Withdrawal
 from sims.workload.convert import job_part_of_graph
 from swarm.core.effects import Message
 from swarm.core.ids import DIGEST_SIZE, JOB_ID_SIZE, NODE_ID_SIZE, JobId, NodeId
@@ -78,9 +78,25 @@ class SwarmPlacement:
             if self._is_told:
                 self._experience.links.set_rate(node, True, float(machine.up_bytes_s))
                 self._experience.links.set_rate(node, False, float(machine.down_bytes_s))
+        begun = {task: state for task, state in enumerate(view.states) if state >= RUNNING}
+        self._graph = view.graph.without_inputs_of(begun) if begun else view.graph
         self._job.add_part(
-            0, job_part_of_graph(view.graph, has_hints=self._is_told), self._dispatcher.estimates
+            0, job_part_of_graph(self._graph, has_hints=self._is_told), self._dispatcher.estimates
         )
+        for task, state in begun.items():
+            self._inherit(view, self._job.tasks[task], state)
+        self._dispatcher.take_effects()
+
+    def _inherit(self, view: View, task: Task, state: int) -> None:
+        """Tell the dispatcher of a task that began before this view."""
+        dispatcher, nodes, number = self._dispatcher, list(self._numbers), view.worker_of[task.index]
+        dispatcher.now = view.began_s[task.index]
+        dispatcher.give(self._job, task, dispatcher.workers[nodes[number]], False, True)
+        if state == ENDED:
+            self._report(view, task, view.run_s(task.index, number))
+            for output, item in enumerate(view.graph.outputs[task.index]):
+                for holder in view.holders[item]:
+                    task.note_copy(nodes[holder], output)
 
     def decide(self, view: View) -> list[Decision]:
         """Report what ended, let the dispatcher place, and carry out what it orders."""
@@ -89,7 +105,7 @@ class SwarmPlacement:
         for number, item in view.new_copies:
             self._report_copy(view, number.to_bytes(NODE_ID_SIZE, "big"), item)
         for task in view.new_ended:
-            self._report(view, self._job.tasks[task])
+            self._report(view, self._job.tasks[task], view.now - view.began_s[task])
         self._answer_retractions(view)
         chosen: dict[int, Decision] = {}
         downloads: list[Decision] = []
@@ -109,12 +125,12 @@ class SwarmPlacement:
         self._dispatcher.planner.transfers.end(node, (_JOB, producer, output), True, view.now)
         self._job.tasks[producer].note_copy(node, output)
 
-    def _report(self, view: View, task: Task) -> None:
+    def _report(self, view: View, task: Task, took_s: float) -> None:
         """Tell the dispatcher that a task ended where it was assigned."""
         node = view.worker_of[task.index].to_bytes(NODE_ID_SIZE, "big")
         attempt = max([number for number, where in task.running.items() if where == node], default=0)
         assert attempt > 0, f"task {task.index} runs where its leader sent it"
-        digests = [_digest(*view.graph.reference(item)) for item in view.graph.inputs[task.index]]
+        digests = [_digest(*view.graph.reference(item)) for item in self._graph.inputs[task.index]]
         outputs = [
             Output(_digest(task.index, number), view.sizes_bytes[item], ENCODING_RAW, None)
             for number, item in enumerate(view.graph.outputs[task.index])
@@ -124,7 +140,7 @@ class SwarmPlacement:
             attempt,
             node,
             digest_of_inputs(digests),
-            view.now - view.began_s[task.index],
+            took_s,
             outputs or [Output(_digest(task.index, 0), 0, ENCODING_RAW, None)],
             None,
         )

@@ -138,7 +138,7 @@ def test_the_folder_of_a_comparison_is_plotted(tmp_path):
 def test_the_reference_has_every_name():
     root = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).parents[4]))
     text = (root / "docs/simulator/laboratory.md").read_text(encoding="utf-8")
-    text += (root / "docs/internals/policy-interface.md").read_text(encoding="utf-8")
+    text += (root / "docs/simulator/policy-interface.md").read_text(encoding="utf-8")
     view = View(Problem(graph=graph_of(fork_join(1)), workers=[Worker()]))
     names = [name for name in [*sims.__all__, *dir(view)] if not name.startswith("_")]
     assert [name for name in names if f"`{name}`" not in text and f"`{name}(" not in text] == []

@@ -250,7 +250,7 @@ def test_metrics_that_are_not_there_are_said(tmp_path: Path) -> None:
     variants = variants_of([Scenario(nodes=2, seconds=2)], {"network.loss": [0, 0.1]})
     with pytest.raises(ScenarioError, match=r"there is no metric 'speed'; there are .*nodes, seconds"):
         compare(variants, [1], ["speed"], processes=1)
-    with pytest.raises(ScenarioError, match=r"makespan_s is None for network.loss=0, seed 1; name another"):
+    with pytest.raises(ScenarioError, match=r"makespan_s is None in every run; name another"):
         compare(variants, [1], ["makespan_s"], processes=1)
     with pytest.raises(ConfigError, match="baseline 'x'"):
         compare(variants, [1], ["events"], baseline="x", processes=1)

@@ -15,8 +15,8 @@ PLAIN = [
     (
         "nodes = 3",
         (
-            "f.toml: line 1: unknown key 'nodes'; known are name, description, mesh, time, faults, "
-            "workload, network, gossip, election, scheduler, exec, driver, policy, output"
+            "f.toml: line 1: unknown key 'nodes'; known are name, description, metrics, mesh, time, faults, "
+            "workload, network, gossip, election, scheduler, exec, driver, policy, protocol, output"
         ),
     ),
     ("[mush]", "f.toml: line 1: unknown key 'mush'; did you mean 'mesh'?"),
@@ -90,7 +90,7 @@ PLAIN = [
     ),
     (
         "[gossip]\nxyzzy = 1",
-        "f.toml: line 2: unknown key 'gossip.xyzzy'; known are under Scenarios in the manual (`make docs`)",
+        "f.toml: line 2: unknown key 'gossip.xyzzy'; known are those that `swarm sim keys gossip` lists",
     ),
     ("[gossip]\npreset = 3", "f.toml: line 2: gossip.preset is 3, it must be a text"),
     ("[election]\npreset = 'fast'", "f.toml: line 2: election.preset is 'fast', it must be one of lan, wan"),

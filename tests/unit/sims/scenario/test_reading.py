@@ -377,7 +377,7 @@ def test_a_preset_takes_the_place_of_what_was_set() -> None:
         (
             "gossip.x",
             1,
-            "gossip.x = 1: unknown key 'gossip.x'; known are under Scenarios in the manual (`make docs`)",
+            "gossip.x = 1: unknown key 'gossip.x'; known are those that `swarm sim keys gossip` lists",
         ),
         ("time", 3, "time = 3: time is 3, it must be a table; write [time]"),
         ("faults[3].at", 1, "faults[3].at = 1: there is no row 3; there are 2"),

@@ -14,7 +14,7 @@ from sims.__main__ import main
 from sims.scenario.binding import key_of, types_of
 from sims.scenario.faults import KINDS, Fault
 from sims.scenario.reading import GROUPED, PLAIN, SECTIONS
-from sims.scenario.reference import CLASSES, attribute_texts, table, with_tables
+from sims.scenario.reference import CLASSES, NAMES, attribute_texts, table, with_tables
 from sims.workload.generators import FAMILIES
 
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[4]))
@@ -23,7 +23,7 @@ DOCUMENT = (ROOT / "docs/simulator/scenarios.md").read_text(encoding="utf-8")
 
 def test_markers_become_tables() -> None:
     built = with_tables(DOCUMENT)
-    assert "\n`swarm sim keys" not in built
+    assert "<!--" not in built
     assert f"\n\n{table('gossip')}\n\n" in built
 
 
@@ -33,11 +33,16 @@ def test_a_command_prints_a_table(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 def test_every_section_has_a_table() -> None:
-    tables = re.findall(r"(?m)^`swarm sim keys (\S+)`$", DOCUMENT)
-    assert sorted(tables) == sorted([*CLASSES, "fault-kinds", "generators"])
-    for section in SECTIONS:
-        if section not in ("name", "description"):
-            assert section in tables
+    assert set(SECTIONS) <= {*CLASSES, *CLASSES["scenario"][1]}
+
+
+@pytest.mark.parametrize(
+    "name", [one for one in NAMES if one not in ("gossip", "election", "scheduler", "exec")]
+)
+def test_the_page_names_every_key_without_being_built(name: str) -> None:
+    keys = [key for line in table(name).splitlines() for key in re.findall("`(.*?)`", line.split("|")[1])]
+    assert keys
+    assert [key for key in keys if not re.search(rf"[`.]{key}`", DOCUMENT)] == []
 
 
 @pytest.mark.parametrize("name", list(CLASSES))
@@ -54,7 +59,7 @@ def test_keys_that_are_described_together_share_a_row() -> None:
 
 def test_every_field_of_a_scenario_can_be_said_in_a_file() -> None:
     said = {name for _, name in PLAIN.values()} | {key for keys in GROUPED.values() for key in keys}
-    said |= {"name", "description", "hosts", "faults", "workloads", "links", "network_graph"}
+    said |= {"name", "description", "metrics", "hosts", "faults", "workloads", "links", "network_graph"}
     assert said == {field.name for field in dataclasses.fields(Scenario)}
 
 
@@ -86,7 +91,7 @@ def test_texts_of_attributes_are_read_from_docstrings() -> None:
 
 def test_an_unknown_table_is_refused() -> None:
     with pytest.raises(KeyError):
-        with_tables("`swarm sim keys nothing`")
+        table("nothing")
 
 
 @pytest.mark.parametrize(
