@@ -445,9 +445,10 @@ def predict_command(
     from dataclasses import replace
 
     from sims.plotting.canvas import new_figure, save_figure
-    from sims.prediction.machines import BOARDS, ROUND_TRIP_MAX_S, link_rate
+    from sims.prediction.machines import ROUND_TRIP_MAX_S, link_rate
     from sims.prediction.report import draw_report, report_lines, report_of
     from sims.prediction.study import load_study, write_study
+    from sims.scenario.boards import BOARDS
 
     for count in [one for one in add if one.rstrip("x").isdecimal() and target.lower() in BOARDS]:
         raise click.UsageError(f"--add {count} {target}: write it as {count.rstrip('x')}x{target}")
