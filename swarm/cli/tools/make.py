@@ -63,7 +63,7 @@ def make_command(
 
     \b
       swarm make -j
-      swarm make --program bash snakemake --cores 32
+      swarm make --program bash snakemake -c32
       ls *.wav | swarm make --program flac xargs -P32 -n1 flac
     """  # noqa: D301 - click's mark
     if os.name == "nt":

@@ -45,6 +45,8 @@ _CODE: Final = re.compile(r"(?!.*\.\w+['\"]?$).*[(){}$|;\\\[^*]", re.DOTALL)
 _THREADS_MAX: Final = 384
 """With two descriptors each, their numbers still suit `select`. Further shims wait unread."""
 _TICK_S: Final = 1.0
+_SHORT_S: Final = 0.03
+"""Sending a command costs this computer about as much, so more of shorter ones are no reason to connect."""
 _STALL_S: Final = 10.0
 """Enough for nodes to start. Commands that are idle for longer may be waiting for one in the queue."""
 _WIDENING: Final = 4
@@ -225,7 +227,8 @@ class CommandPool:
     def _tick(self) -> None:
         dispatcher, scheduler, now = self._dispatcher, self._dispatcher.scheduler, time.monotonic()
         # A driver that replaces the commands that end has more of them than the queue shows.
-        has_source = self._is_refilled and self._unreplaced_count <= 1
+        is_long = scheduler.backlog.run_s > _SHORT_S * scheduler.done_count
+        has_source = is_long and self._is_refilled and self._unreplaced_count <= 1
         if has_source != self._has_source:
             self._has_source = has_source
             dispatcher.apply(scheduler.on_source, "command:", None, has_source)
