@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import IO, Any
 
 from swarm.serialization import serialize
-from swarm.serialization.modules.needed_modules import needs_in
+from swarm.serialization.modules.needed_modules import needs_in, with_needs
 from swarm.serialization.serialize import Reference, reducing, take_as_installed
 from swarm.serialization.source.python_needs import stricter_python
 
@@ -24,6 +24,7 @@ __all__ = [
     "take_as_installed",
     "unpack_archive",
     "unpack_directory",
+    "with_needs",
 ]
 
 

@@ -28,6 +28,7 @@ from swarm.pools.core.policy import BUDGET_S
 from swarm.pools.core.scheduler import CONNECT, DELIVER, RUN, Scheduler
 from swarm.pools.core.state import Chunk, Piece
 from swarm.pools.driver import drivers, retire
+from swarm.pools.early.learning import take_gained
 from swarm.pools.options import ON_MESH, Placement, may_spread, options
 from swarm.pools.recording import timeline
 from swarm.pools.recording.client_costs import start_costs
@@ -112,6 +113,8 @@ class Dispatcher:
             if reason := self.shared_globals.add(name, (works[0].function, works[0].items[0])):
                 self._refuse(works, reason)
                 return
+            if take_gained(name):
+                self.apply(self.scheduler.connect)
         chunks = []
         for work in works:
             is_splittable = len(work.items) > 1 and not (self.tasks_max or work.may_hold_handles())
@@ -261,6 +264,8 @@ class Dispatcher:
             if hasattr(signal, "pthread_sigmask"):
                 signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals() - {signal.SIGCHLD})
             try:
+                if self.standby is not None:
+                    self.standby.wake()
                 from swarm.pools.offload import Offload  # it loads the client
 
                 self._offload = offload = Offload(self)

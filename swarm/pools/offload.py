@@ -18,7 +18,6 @@ from typing import TYPE_CHECKING, Any, Final, final
 import swarm
 from swarm.adapter import release_slot
 from swarm.adapter.files import HeldWrites, holding_writes
-from swarm.adapter.nodes import package_pacer
 from swarm.errors import ConnectFailed, ConnectionLost, LocalProtocolError, Refused
 from swarm.pools import summary
 from swarm.pools.acceptance.evidence import Evidence
@@ -29,8 +28,9 @@ from swarm.pools.commit import Committer, why_failed
 from swarm.pools.core import scheduler as core
 from swarm.pools.core.state import ENDED, Batch, Function
 from swarm.pools.driver import Driver
+from swarm.pools.early.learning import note_accepted
 from swarm.pools.options import ON_MESH
-from swarm.pools.package_budget import wait_until_affordable
+from swarm.pools.package_budget import pace_packages
 from swarm.pools.recording import timeline
 from swarm.pools.recording.recorder import recorder
 from swarm.pools.remote import Payload, Remote
@@ -213,8 +213,7 @@ class Offload:
     def _keep_sending(self) -> None:
         while (send := self._sends.get()) is not None:
             self._session.endings.add(self._end_job)
-            if self._session.mesh.is_private:  # else the program's own tasks would wait too
-                package_pacer.set(wait_until_affordable)
+            pace_packages(self._session.mesh)
             send()
             del send
         self._end_job()
@@ -278,6 +277,8 @@ class Offload:
         pool = self._pool
         try:
             reply = attempt.reply = attempt.future.result()
+            if attempt.payload is not None:
+                self._remote.remember(attempt.payload, reply.imports)
             if reply.lacked:
                 self._sends.put(partial(self._add_packages, batch, reply.lacked))
                 return
@@ -465,6 +466,7 @@ class Offload:
                 )
                 self._on_replayed(batch, None)
                 timeline.mark(timeline.ACCEPTED, batch.node.name)
+                note_accepted(batch.function.name)
             except NeedsClient as reason:
                 self._on_replayed(batch, reason)
                 self._fail(batch, cause_of(reason), reason)

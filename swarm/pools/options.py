@@ -28,6 +28,7 @@ class Options:
         root: the folder in which the program started, "" without the command.
         temporary: the folder of ``--with-temp``, or "".
         node: the only one that gets calls, for `swarm doctor --work`; "" for all.
+        hint: the file of its `Hint`, or "".
         environ: the variables with which it started.
         built_since: as that of `Workspace`.
         is_extension: whether they come from `%load_ext swarm` and `%swarm`.
@@ -39,7 +40,7 @@ class Options:
         self.remote = self.unchecked = (
             "SWARM_JOB" in os.environ
         )  # a script that 0.5.0 has stored says neither
-        self.temporary = self.node = ""
+        self.temporary = self.hint = self.node = ""
         self.built_since: float | None = None
         self.paths: list[str] = []
         self.variables: list[str] = []

@@ -6,12 +6,20 @@ import threading
 import time
 from typing import Final
 
+import swarm
+from swarm.adapter.nodes import package_pacer
 from swarm.pools.core.policy import Policy
 from swarm.pools.driver import drivers
 from swarm.pools.summary import NOT_READY, account, reasons
 
 _POLL_S: Final = 0.25
 _lock: Final = threading.Lock()
+
+
+def pace_packages(mesh: swarm.Mesh) -> None:
+    """Apply the budget to what this thread submits."""
+    if mesh.is_private:  # else the program's own tasks would wait too
+        package_pacer.set(wait_until_affordable)
 
 
 def wait_until_affordable(cpu_s: float) -> None:

@@ -8,7 +8,7 @@ import os
 import pickle
 import sys
 import threading
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Any, Final, NamedTuple, final
@@ -16,20 +16,25 @@ from typing import Any, Final, NamedTuple, final
 import swarm
 from swarm.adapter import OpenJob, task_of
 from swarm.adapter.files import with_version
-from swarm.adapter.serialization import stricter_python
+from swarm.adapter.serialization import needs_in, stricter_python
 from swarm.adapter.variables import files_as_submitted, is_secret, portable_variables
 from swarm.adapter.workers import Name, dump_named
 from swarm.pools.calls import NeedsClient, UnfitNode
 from swarm.pools.core.policy import remote_budget_s
 from swarm.pools.core.state import Batch, Chunk
 from swarm.pools.driver import Driver
-from swarm.pools.options import options
+from swarm.pools.early.imports import ImportRequest, ask_to_import
+from swarm.pools.early.learning import learned
+from swarm.pools.options import ON_MESH, options
+from swarm.pools.package_budget import pace_packages
 from swarm.pools.recording import timeline
-from swarm.pools.session import Session, workspace_for
+from swarm.pools.session import Session, current_session, workspace_for
 from swarm.pools.sharing import is_immutable, shared_objects
 from swarm.pools.snapshot.inspection import Inspector, Mentions
-from swarm.pools.snapshot.layers import packages_in
-from swarm.pools.snapshot.process_state import current_state
+from swarm.pools.snapshot.layers import IMPORTS, packages_in
+from swarm.pools.snapshot.libraries.references import reference_of
+from swarm.pools.snapshot.libraries.settings import REFERENCE
+from swarm.pools.snapshot.process_state import ProcessState, current_state
 from swarm.pools.worker.task import Order, run_order
 
 _READ_EACH_TIME_BYTES: Final = 256 * 1024
@@ -70,7 +75,11 @@ class Remote:
         self._names: set[Name] = set()
         self._unchecked: frozenset[str] = frozenset()
         self._python, self._closing = "", threading.Lock()
-        self._add_layers(set(), set())
+        try:
+            self._add_layers(set(), set())
+        except BaseException:
+            self.close()
+            raise
 
     def include(self, names: set[Name], packages: set[str]) -> None:
         """Have some definitions, and the settings of some packages, sent with all further batches."""
@@ -146,6 +155,7 @@ class Remote:
                     f"run `swarm upgrade --python 3.{sys.version_info.minor}`"
                 )
         job = self._open(session)
+        self._store_layers(job)
         order = Order(
             pool=self._number,
             number=batch.number,
@@ -178,6 +188,17 @@ class Remote:
         timeline.mark(timeline.ASKED, node.name)
         return future
 
+    def remember(self, payload: Payload, imports: Sequence[str]) -> None:
+        """Keep what a worker has imported for a batch, for the program's next run; any thread may call it."""
+        if imports and not learned.request:
+            variables = {
+                name: value
+                for name, value in self._variables.copy().items()
+                if name not in options.variables and not is_secret(name, value)
+            }
+            needs = {need for one in (*self._layers, *payload.parts) for need in needs_in(one)}
+            learned.request = tuple(self._request(needs, imports, variables))
+
     def report(self) -> None:
         """Tell the mesh how many of the pool's calls are done; any thread may call it."""
         if (job := self.job) is not None:
@@ -195,18 +216,49 @@ class Remote:
         job = self.job
         if job is None or job.has_expired or session is not self._session:
             job = session.mesh.open_job(f"{Path(sys.argv[0]).name} pool", in_order=True, auxiliary=True)
-            path = [one for one in self._state.path if Path(one).is_relative_to(self.workspace.root)]
-            self._stored = [job.put(pickle.dumps(self._state._replace(path=path), 5))]
-            self.job, self._session, self._environments = job, session, {}
+            self.job, self._session, self._environments, self._stored = job, session, {}, []
             self.report()
+        return job
+
+    def _pickled(self, state: ProcessState) -> bytes:
+        path = [one for one in state.path if Path(one).is_relative_to(self.workspace.root)]
+        return pickle.dumps(state._replace(path=path), 5)
+
+    def _store_layers(self, job: OpenJob) -> None:
+        self._stored = self._stored or [job.put(self._pickled(self._state))]
         for layer in self._layers[len(self._stored) - 1 :]:
             stored = job.put(layer)
             self._stored.append(swarm.as_file(stored) if len(layer) > _READ_EACH_TIME_BYTES else stored)
-        return job
+
+    def _request(self, needs: set[str], imports: Iterable[str], variables: dict[str, str]) -> ImportRequest:
+        state = self._pickled(self._state._replace(loggers={}, filters=[]))
+        return ImportRequest(state, variables, list(imports), sorted(needs))
+
+    def _import_ahead(self, needs: set[str], imports: list[str], mentions: Mentions) -> None:
+        """Send the packages and have them imported, while the spare compares their settings."""
+
+        def ask() -> None:
+            pace_packages(session.mesh)
+            ask_to_import(request, session, job, self.workspace, pool.placement == ON_MESH)
+
+        pool = self._pool
+        if pool.is_replayed or (pool.placement.is_remote and pool.scheduler.backlog.limit):
+            return  # most nodes may get no call
+        # The batch meets the same obstacle. Python 3.12 starts no thread while it exits.
+        with contextlib.suppress(NeedsClient, swarm.SwarmError, RuntimeError):
+            session = current_session()
+            if not (self._check(mentions, "") or needs <= session.needs):
+                session.needs |= needs
+                request, job = self._request(needs, imports, dict(self._variables)), self._open(session)
+                threading.Thread(target=ask, name="swarm imports", daemon=True).start()
 
     def _add_layers(self, names: set[Name], packages: set[str]) -> None:
         if self._standby is not None:
-            layers = self._standby.layers(names, packages, self._accept)
+            topics: dict[str, Any] = {
+                REFERENCE: partial(reference_of, self.workspace),
+                IMPORTS: self._import_ahead,
+            }
+            layers = self._standby.layers(names, packages, self._accept, topics)
             self._state, self._unchecked, self._digest = layers.state, layers.unchecked, layers.digest
             if layers.earlier:
                 self._layers, self._stored = layers.earlier, self._stored[:1]

@@ -49,6 +49,7 @@ class Session:
     Attributes:
         token: tells this program's executors from all others.
         workers: what tells a pool's executors from the others, by its function and its libraries' digest.
+        needs: those that the nodes were asked to import ahead.
         endings: for each pool with a job, a function that ends it.
     """
 
@@ -57,6 +58,7 @@ class Session:
         self.meter: Final = BatchMeter(transport_clock(mesh))
         self.token: Final = os.urandom(8).hex()
         self.workers: dict[tuple[str, bytes], str] = {}
+        self.needs: set[str] = set()
         self.endings: Final[set[Any]] = set()
         self._rows: list[dict[str, Any]] = []
         self._rows_due_s, self._times = 0.0, b""

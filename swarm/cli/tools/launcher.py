@@ -6,6 +6,7 @@ import os
 import sys
 
 from swarm.exec.runtime.startup import with_startup
+from swarm.pools.early.hints import Hint, hint_path
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -13,6 +14,8 @@ if TYPE_CHECKING:
 
 _ASK_PATH = ["-Ic", "import os, sys; sys.stdout.buffer.write(os.fsencode(sys.executable))"]
 _ANSWER_TIMEOUT_S = 10.0
+_LEAD_MIN_S = 3.0
+"""A program that reaches its pool sooner asks the nodes almost as early by itself."""
 
 
 def launch(words: list[str], settings: dict[str, object], variables: dict[str, str]) -> int:
@@ -38,6 +41,7 @@ def launch(words: list[str], settings: dict[str, object], variables: dict[str, s
     elif more is not None:
         environment.setdefault("PYTHONHASHSEED", "0")  # as on the nodes: a fork keeps the hashes of texts
         environment = with_startup(environment, {**settings, **more})
+        _follow_hint(python, words, environment)
     if os.name != "nt":
         os.execve(python, [python, *words], environment)  # noqa: S606 - the user's program
     import signal
@@ -50,6 +54,28 @@ def launch(words: list[str], settings: dict[str, object], variables: dict[str, s
 def is_remote_by_default(environment: Mapping[str, str]) -> bool:
     """Return whether `SWARM_REMOTE` is on."""
     return environment.get("SWARM_REMOTE", "").lower() not in ("", "0", "false", "no", "off")
+
+
+def _follow_hint(python: str, words: list[str], environment: dict[str, str]) -> None:
+    """Name the program's hint among its variables, and start `swarm.pools.early` if that pays."""
+    hint, program = Hint(), os.getpid()
+    try:
+        path = environment["SWARM_HINT"] = hint_path(words, environment)
+        hint.load(path)
+        if not (hint.request and hint.lead_s >= _LEAD_MIN_S and hasattr(os, "fork")):
+            return
+        if child := os.fork():  # a grandchild, since the program may wait for all its children
+            os.waitpid(child, 0)
+            return
+    except OSError:
+        return
+    try:
+        from subprocess import DEVNULL, Popen
+
+        command = [python, "-P", "-m", "swarm.pools.early", str(program)]
+        Popen(command, stdin=DEVNULL, stdout=DEVNULL, stderr=DEVNULL, env=environment, start_new_session=True)
+    finally:
+        os._exit(0)
 
 
 def _read_options(words: list[str]) -> tuple[str, int]:

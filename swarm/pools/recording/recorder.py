@@ -262,9 +262,8 @@ class Recorder:
         return zlib.compress(json.dumps(self.to_json(self._ended_at - self._first_at)).encode())
 
     def _save(self, seconds: float) -> None:
-        folder = runs_folder(options.environ)
-        if self._added_count and not folder.startswith("~"):  # the system may not know the user
-            save_record(os.path.join(options.root, folder), self.to_json(seconds))
+        if self._added_count:
+            save_record(os.path.join(options.root, runs_folder(options.environ)), self.to_json(seconds))
 
     def _on_usage(self, usage: Usage, count: int, run_s: float) -> None:
         if (current := self._round) is not None and count:

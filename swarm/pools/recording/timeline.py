@@ -21,6 +21,11 @@ def mark(step: str, node: str = "") -> None:
     _times.setdefault((node, step), time.monotonic())
 
 
+def time_of(step: str) -> float:
+    """Return the `time.monotonic` at which this computer has reached a step, 0 if it has not."""
+    return _times.get(("", step), 0.0)
+
+
 def clear() -> None:
     """Forget all steps, as for the next cell of a notebook."""
     _times.clear()

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable
-from typing import Any, NamedTuple, final
+from typing import Any, Final, NamedTuple, final
 
 from swarm.adapter.serialization import needs_in
-from swarm.adapter.workers import ImageWriter, Name
+from swarm.adapter.workers import ImageWriter, LeadingImports, Name
 from swarm.pools.calls import NeedsClient
 from swarm.pools.options import options
 from swarm.pools.snapshot.inspection import Inspector, Mentions
@@ -15,6 +15,9 @@ from swarm.pools.snapshot.libraries.settings import SIBLING, Ask, Libraries, Set
 from swarm.pools.snapshot.process_state import ProcessState, current_state
 from swarm.pools.snapshot.shell import detach_plots
 from swarm.pools.snapshot.worker_values import digests_of, unseeded_among
+
+IMPORTS: Final = "imports"
+"""The topic that tells the first needs, `LeadingImports` and `Mentions`, before the slow comparison."""
 
 
 class Layers(NamedTuple):
@@ -64,11 +67,15 @@ class LayerWriter:
         )
         self.settings, self.packages = list[Settings](), frozenset[str]()
         self._installed = self._libraries.unchecked()
+        self._plain: list[bytes] = []  # the layers until one needs a package
 
     def write(self, names: Iterable[Name], packages: Iterable[str]) -> Layers:
         """Return the layers with some definitions and the settings of packages; raises what pickling does."""
         pickles = [self._writer.layer(names, self._initializer)]
         mentions, self._initializer = self._inspector.mentions(pickles[0]), None
+        if not self.packages and self._installed & packages_in(pickles[0]).union(packages):
+            (imports := LeadingImports(loaded=())).read_layers([*self._plain, *pickles])
+            self._ask(IMPORTS, (needs_in(pickles[0]).union(packages), imports.entries(), mentions))()
         while settings := self._libraries.take(packages_in(pickles[-1]).union(packages)):
             pickles.append(self._layer_of(settings))
             self.settings.append(settings)
@@ -80,6 +87,7 @@ class LayerWriter:
                 pickles.append(self._writer.layer([], unseeded))
         libraries = self._libraries
         self.packages = self._installed - libraries.unchecked()
+        self._plain = [] if self.packages else self._plain + pickles
         return Layers(
             pickles, self._writer.python, mentions, self._state, libraries.unchecked(), libraries.digest()
         )

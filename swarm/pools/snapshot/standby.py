@@ -7,11 +7,13 @@ the other tells it which values the two share. Windows has no fork, so there the
 from __future__ import annotations
 
 import contextlib
+import gc
+import importlib
 import multiprocessing
 import os
 import signal
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from multiprocessing.connection import wait
 from typing import TYPE_CHECKING, Any, Final, final
 
@@ -23,6 +25,8 @@ if TYPE_CHECKING:
     from swarm.pools.snapshot.layers import Layers
 
 _ANSWER_S: Final = 300.0
+_OBJECTS_PER_COLLECTION: Final = 1_000_000
+"""The graphs of large libraries have nearly so many, and no garbage."""
 
 
 @final
@@ -56,21 +60,28 @@ class Standby:
         for at, line in enumerate(() if posts else lines):
             context.Process(target=_serve, args=(at, line, *shared), daemon=True).start()
 
+    def wake(self) -> None:
+        """Have the spare load its code, while this process connects."""
+        self._lines[0].send(None)
+
     def layers(
-        self, names: Iterable[Name], packages: Iterable[str], accept: Callable[[Any, str], None]
+        self,
+        names: Iterable[Name],
+        packages: Iterable[str],
+        accept: Callable[[Any, str], None],
+        topics: Mapping[str, Callable[..., object]],
     ) -> Layers:
         """Return the next layers, with some definitions and the settings of packages; raises NeedsClient.
 
-        `accept` is given their mentions and Pythons, and may refuse them by raising.
+        `accept` is given their mentions and Pythons, and may refuse them by raising. `topics` answer
+        what the spare asks meanwhile, except of its sibling.
         """
-        from swarm.pools.snapshot.libraries.settings import REFERENCE, reference_of
-
         was_refused, self._is_refused = self._is_refused, True
         answer = self._ask(0, (sorted(names), sorted(packages), was_refused))
         while type(answer) is tuple:
             topic, subject = answer
-            if topic == REFERENCE:
-                answer = self._ask(0, reference_of(*subject))
+            if topic in topics:
+                answer = self._ask(0, topics[topic](*subject))
             elif self.has_sibling:
                 answer = self._ask(0, self._ask(1, subject))
             else:  # many workers on the mesh must not all draw the numbers of the only real one
@@ -182,9 +193,15 @@ def _write_layers(line: Any, receive: Callable[[Any], Any], is_forked: bool, ini
         line.send((topic, subject))
         return lambda: receive(line)
 
+    gc.freeze()  # a collection would copy the program's pages
+    gc.set_threshold(_OBJECTS_PER_COLLECTION)
     writer, requests = None, list[Any]()
     while True:
-        if type(request := receive(line)) is list:
+        if (request := receive(line)) is None:
+            with contextlib.suppress(Exception):  # the first request reports it
+                importlib.import_module("swarm.pools.snapshot.layers")
+            continue
+        if type(request) is list:
             try:
                 line.send(request[0](writer, *request[1:]))
             except (Exception, NeedsClient) as error:

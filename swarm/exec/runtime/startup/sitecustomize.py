@@ -128,6 +128,8 @@ def _say_last_line(pid: int, began_s: float, times: os.times_result, finder: Aft
     if os.getpid() != pid:
         return
     seconds, summary = time.monotonic() - began_s, sys.modules.get("swarm.pools.summary")
+    if learning := sys.modules.get("swarm.pools.early.learning"):
+        learning.save(seconds, began_s)
     verdict = summary.verdict(seconds) if summary else ""
     if not verdict and "swarm.client.mesh" not in sys.modules:  # else Dask, Ray or the program used the mesh
         verdict = about_processes(finder.starter) or _about_other_work(times, seconds)
@@ -154,7 +156,8 @@ def _spread(text: str) -> None:
     import atexit
 
     given = importlib.import_module("json").loads(text) if text != "{}" else {}
-    settings = {**given, "root": os.getcwd(), "environ": dict(os.environ)}
+    hint = os.environ.pop("SWARM_HINT", "")
+    settings = {**given, "root": os.getcwd(), "hint": hint, "environ": dict(os.environ)}
     sys.path += [one for one in settings.pop("libraries", ()) if one not in sys.path]
     sys.path.insert(0, RAY_FOLDER)
     finder = AfterImport(

@@ -240,8 +240,8 @@ class Graph:
     def _node(self, value: Any) -> Node:
         leaves, links = dict[str, str](), dict[str, int]()
         for step, part in parts_of(value).items():
-            if type(part) in _PLAIN:
-                leaves[step] = label_of(part)
+            if (kind := type(part)) in _PLAIN:
+                leaves[step] = hex(part) if kind is int else repr(part)  # `label_of`, without a call
                 continue
             if (edge := self._known.get(id(part))) is None:
                 edge = self._known[id(part)] = label_of(part) if self._is_leaf(part) else len(self.objects)
@@ -289,12 +289,34 @@ def import_all(modules: Iterable[str]) -> None:
             importlib.import_module(name)
 
 
+def stamp_of(path: str) -> tuple[int, ...]:
+    """Return what changes with a file, and is empty if there is none."""
+    try:
+        status = os.stat(path)
+    except (OSError, ValueError):
+        return ()
+    return status.st_ino, status.st_size, status.st_mtime_ns
+
+
 def _write_reference() -> None:
+    """Write the stamps of the files that the imports have read, and the graph."""
+    stamps: dict[str, tuple[int, ...]] = {}
+
+    def note(file: object) -> None:
+        if isinstance(file, str | bytes | os.PathLike):
+            path = os.path.abspath(os.fsdecode(file))
+            if not path.startswith(("/proc/", "/sys/", "/dev/")) and "__pycache__" not in path:
+                stamps.setdefault(path, stamp_of(path))
+
+    gc.disable()
     sys.path[:], modules, imported = marshal.load(sys.stdin.buffer)  # noqa: S302 - from the parent
     with open(os.dup(1), "wb") as output:
         os.dup2(2, 1)  # imports may print
+        sys.addaudithook(lambda event, args: note(args[0]) if event == "open" else None)
         import_all(imported)
-        output.write(marshal.dumps(Graph(modules).nodes))
+        for module in sys.modules.copy().values():
+            note(variables_of(module).get("__file__"))
+        output.write(marshal.dumps((stamps, marshal.dumps(Graph(modules).nodes))))
     os._exit(0)  # nor need their threads end
 
 

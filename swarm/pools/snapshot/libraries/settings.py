@@ -9,7 +9,6 @@ import importlib
 import io
 import marshal
 import os
-import subprocess
 import sys
 from collections.abc import Callable, Collection, Iterable
 from contextlib import AbstractContextManager
@@ -18,7 +17,7 @@ from typing import Any, Final, NamedTuple, TypeAlias, final
 
 from swarm.adapter.workers import Image, Pickled, dump_named, own_modules
 from swarm.pools.calls import NeedsClient
-from swarm.pools.snapshot.libraries import changes, object_graph
+from swarm.pools.snapshot.libraries import changes
 from swarm.pools.snapshot.libraries.changes import Change, Path
 from swarm.pools.snapshot.libraries.compiled_classes import reduce_compiled
 from swarm.pools.snapshot.libraries.native_calls import NativeCall, Program
@@ -35,7 +34,7 @@ from swarm.pools.snapshot.libraries.object_graph import (
 from swarm.pools.snapshot.shell import shell_packages
 
 REFERENCE: Final = "reference"
-"""The topic that is answered by :func:`reference_of`."""
+"""The topic that is answered by `references.reference_of`."""
 SIBLING: Final = "sibling"
 """Has another real worker call a function with a list. Without one, the answer is None or empty texts."""
 Ask: TypeAlias = Callable[[str, Any], Callable[[], Any]]
@@ -250,16 +249,3 @@ def unsendable(change: Change | None, error: BaseException) -> NeedsClient:
     """Return the reason why a pool with a change that cannot be pickled stays here."""
     name = "".join([*change.path, *list(change.assigned)[:1]]) if change else "a library"
     return NeedsClient(f"it has changed {name}, which cannot be sent ({error})")
-
-
-@functools.lru_cache(maxsize=8)
-def reference_of(modules: tuple[str, ...], imported: tuple[str, ...]) -> bytes:
-    """Return the graph of some modules after some imports in a new Python, for `marshal`; or NeedsClient."""
-    command = [sys.executable, "-P", object_graph.__file__]
-    order = marshal.dumps((list(map(str, sys.path)), modules, imported))
-    done = subprocess.run(command, input=order, capture_output=True, check=False)
-    if done.returncode:
-        raise NeedsClient(
-            f"its packages cannot be imported again: {done.stderr.decode(errors='replace')[-200:]}"
-        )
-    return done.stdout

@@ -1,0 +1,1 @@
+"""Lets the nodes prepare while this computer does. No answer of a program depends on it."""
