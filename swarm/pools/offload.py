@@ -111,7 +111,7 @@ class Offload:
 
                     self._recorder = Recorder(pool, self._remote, store)
                 threading.Thread(target=self._keep_sending, name="swarm send", daemon=True).start()
-                summary.account.add_setup(time.thread_time(), pool.standby is not None)
+                summary.account.spent_s += time.thread_time()
             if is_prepared:
                 self._remote.report()
             if not rows and pool.standby is not None:

@@ -35,6 +35,7 @@ from swarm.pools.snapshot.layers import IMPORTS, packages_in
 from swarm.pools.snapshot.libraries.references import reference_of
 from swarm.pools.snapshot.libraries.settings import REFERENCE
 from swarm.pools.snapshot.process_state import ProcessState, current_state
+from swarm.pools.summary import account
 from swarm.pools.worker.task import Order, run_order
 
 _READ_EACH_TIME_BYTES: Final = 256 * 1024
@@ -70,6 +71,7 @@ class Remote:
         self._variables |= {name: pool.environ[name] for name in options.variables if name in pool.environ}
         self._chosen = dict(self._variables)
         self._state = current_state(False)._replace(folder=pool.folder)
+        self._spare_cpu_s = 0.0
         self._layers: list[bytes] = []
         self._stored: list[Any] = []
         self._names: set[Name] = set()
@@ -260,6 +262,8 @@ class Remote:
             }
             layers = self._standby.layers(names, packages, self._accept, topics)
             self._state, self._unchecked, self._digest = layers.state, layers.unchecked, layers.digest
+            account.spent_s += layers.cpu_s - self._spare_cpu_s
+            self._spare_cpu_s = layers.cpu_s
             if layers.earlier:
                 self._layers, self._stored = layers.earlier, self._stored[:1]
                 self._token, self._environments = os.urandom(8).hex(), {}

@@ -56,12 +56,6 @@ class Account:
         self.connect_s, self.import_s = connect_s, import_s
         self.setup_s = connect_s + import_s * has_snapshot
 
-    def add_setup(self, cpu_s: float, has_snapshot: bool) -> None:
-        """Add the start of a pool's offloading. Other processes take the snapshot, so that is estimated."""
-        self.spent_s += cpu_s + has_snapshot * (self.setup_s - self.connect_s / 2) / (
-            3 if self.spent_s else 1
-        )
-
     def add_round(self, seconds: float, workers: int, tallies: dict[str, Tally]) -> None:
         """Add a round that could have kept so many local workers busy."""
         work_s = cpu_s = 0.0

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+import time
 from collections.abc import Iterable
 from typing import Any, Final, NamedTuple, final
 
@@ -27,6 +28,7 @@ class Layers(NamedTuple):
 
     Attributes:
         unchecked, digest: see `Libraries`.
+        cpu_s: that the spare has used so far.
         earlier: replace the layers so far, which needs new workers.
     """
 
@@ -36,6 +38,7 @@ class Layers(NamedTuple):
     state: ProcessState
     unchecked: frozenset[str]
     digest: bytes
+    cpu_s: float
     earlier: list[bytes] | None = None
 
 
@@ -89,7 +92,13 @@ class LayerWriter:
         self.packages = self._installed - libraries.unchecked()
         self._plain = [] if self.packages else self._plain + pickles
         return Layers(
-            pickles, self._writer.python, mentions, self._state, libraries.unchecked(), libraries.digest()
+            pickles,
+            self._writer.python,
+            mentions,
+            self._state,
+            libraries.unchecked(),
+            libraries.digest(),
+            time.process_time(),
         )
 
     def _layer_of(self, settings: Settings) -> bytes:

@@ -48,7 +48,7 @@ def test_a_program_starts_early_only_after_a_run_that_has_gained(tmp_path):
         return errors.splitlines()
 
     def early_jobs():
-        return [one["state"] for one in mesh.call("jobs", {"all": True}) if one["name"] == "job.py imports"]
+        return [one["state"] for one in mesh.jobs() if one["name"] == "job.py imports"]
 
     (tmp_path / "job.py").write_text(f"import os; os.cpu_count = os.process_cpu_count = lambda: 2{JOB}")
     with mesh_apart(tmp_path, cores=4) as mesh:
@@ -57,7 +57,8 @@ def test_a_program_starts_early_only_after_a_run_that_has_gained(tmp_path):
         steps = [one.partition(" s ")[2] for one in node.partition("pi1: ")[2].split(", ")]
         assert steps == [timeline.ASKED, timeline.READY, timeline.RETURNED, timeline.ACCEPTED]
         (hint,) = Path(os.environ["SWARM_HOME"], "hints").iterdir()
-        assert b"very-secret" not in (stored := hint.read_bytes())
+        stored = hint.read_bytes()
+        assert b"very-secret" not in stored
         assert timeline.CONNECTING in run("short", until=lambda: early_jobs() == ["done"])[0]
         assert not hint.exists()
         hint.write_bytes(stored[:-1])

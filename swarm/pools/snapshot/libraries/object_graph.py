@@ -19,6 +19,7 @@ import os
 import pickle
 import re
 import sys
+import time
 import types
 from collections import deque
 from collections.abc import Collection, Iterable
@@ -299,7 +300,7 @@ def stamp_of(path: str) -> tuple[int, ...]:
 
 
 def _write_reference() -> None:
-    """Write the stamps of the files that the imports have read, and the graph."""
+    """Write the stamps of the files that the imports have read, the graph, and the CPU seconds."""
     stamps: dict[str, tuple[int, ...]] = {}
 
     def note(file: object) -> None:
@@ -316,7 +317,7 @@ def _write_reference() -> None:
         import_all(imported)
         for module in sys.modules.copy().values():
             note(variables_of(module).get("__file__"))
-        output.write(marshal.dumps((stamps, marshal.dumps(Graph(modules).nodes))))
+        output.write(marshal.dumps((stamps, marshal.dumps(Graph(modules).nodes), time.process_time())))
     os._exit(0)  # nor need their threads end
 
 

@@ -22,6 +22,7 @@ from swarm.pools.calls import NeedsClient
 from swarm.pools.options import options
 from swarm.pools.recording.store import home_folder, save_cached
 from swarm.pools.snapshot.libraries import object_graph
+from swarm.pools.summary import account
 
 if TYPE_CHECKING:
     from swarm.adapter.files import Workspace
@@ -35,10 +36,10 @@ def reference_of(workspace: Workspace, modules: tuple[str, ...], imported: tuple
     """Return the graph of some modules after some imports in a new Python, for `marshal`; or NeedsClient."""
     order = list(map(str, sys.path)), modules, imported
     path = _path_for(workspace, order)
-    with contextlib.suppress(OSError, EOFError):
+    with contextlib.suppress(OSError, EOFError, ValueError):
         data = memoryview(Path(path).read_bytes())
         if int.from_bytes(data[:4]) == zlib.crc32(data[4:]):
-            stamps, graph = marshal.loads(data[4:])  # noqa: S302 - from our script
+            stamps, graph, _ = marshal.loads(data[4:])  # noqa: S302 - from our script
             if all([object_graph.stamp_of(file) == stamp for file, stamp in stamps.items()]):
                 os.utime(path)
                 return bytes(graph)
@@ -51,7 +52,9 @@ def reference_of(workspace: Workspace, modules: tuple[str, ...], imported: tuple
     if path and path == _path_for(workspace, order):
         with contextlib.suppress(OSError):
             save_cached(path, zlib.crc32(done.stdout).to_bytes(4) + done.stdout, _CACHED_MAX)
-    return bytes(marshal.loads(done.stdout)[1])  # noqa: S302 - likewise
+    _, graph, cpu_s = marshal.loads(done.stdout)  # noqa: S302 - likewise
+    account.spent_s += cpu_s
+    return bytes(graph)
 
 
 def _path_for(workspace: Workspace, order: object) -> str:
