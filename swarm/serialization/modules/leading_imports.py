@@ -15,7 +15,7 @@ import itertools
 import os
 import pickle
 import sys
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from importlib.machinery import PathFinder
 from pathlib import Path
 from typing import Any, Final, final
@@ -77,12 +77,17 @@ class LeadingImports:
     Args:
         importers: further ones.
         input_of: returns the pickle that is loaded for a persistent id; b"" if that is unknown.
+        loaded: the modules that the loading process has already.
     """
 
     def __init__(
-        self, importers: Importers | None = None, input_of: Callable[[Any], bytes] = lambda _: b""
+        self,
+        importers: Importers | None = None,
+        input_of: Callable[[Any], bytes] = lambda _: b"",
+        loaded: Container[str] = sys.modules,
     ) -> None:
         self._importers, self._input_of = {**_IMPORTERS, **(importers or {})}, input_of
+        self._loaded = loaded
         self._entries: dict[str, None] = {}
         self._folders, self._read = project_folders(), set[str]()
         self._is_own: dict[str, bool] = {}
@@ -140,7 +145,7 @@ class LeadingImports:
         if not (top := module.partition(".")[0]):
             raise _End
         if top not in self._is_own:
-            spec = None if top in sys.modules else PathFinder.find_spec(top, self._folders)
+            spec = None if top in self._loaded else PathFinder.find_spec(top, self._folders)
             self._is_own[top] = spec is not None
         if self._is_own[top]:
             self._follow(module)

@@ -106,7 +106,7 @@ class Handover:
         if is_needed and self.offer and (settings := self._settings(self.offer, setup)):
             with contextlib.suppress(OSError):  # out of descriptors or memory
                 for _ in range(_REQUESTS_MAX):
-                    if self._ask(self.offer, Request(settings, tuple(modules)), stays):
+                    if self._ask(self.offer, Request(settings, tuple(modules), stays)):
                         break
         self.close()
         for path in self.inherited.lookups.paths:  # for the record of this executor's tracer
@@ -125,7 +125,7 @@ class Handover:
             tuple(variables), tuple(private), tuple(path), offer.prefix, patches, self._place.is_own
         )
 
-    def _ask(self, offer: Offer, request: Request, stays: bool) -> bool:
+    def _ask(self, offer: Offer, request: Request) -> bool:
         """Return False if the template has ended. After a handover, this process is killed instead."""
         line, theirs = socket_pair()
         with line:
@@ -136,7 +136,7 @@ class Handover:
             if answer is None:
                 return False
             self.obstacle = answer if isinstance(answer, str) else _found_here(answer)
-            if self.obstacle or stays:
+            if self.obstacle or request.is_ahead:
                 return True
             offer.flush()
             with tempfile.TemporaryFile(dir=self._place.home) as file:

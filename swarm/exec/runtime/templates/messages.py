@@ -44,10 +44,14 @@ class Settings(NamedTuple):
 
 
 class Request(NamedTuple):
-    """From an executor, with a socket for the answers. The server refuses with a text, or passes it on."""
+    """From an executor, with a socket for the answers. The server refuses with a text, or passes it on.
+
+    One that `is_ahead` wants no fork, and may name only the first modules of those that follow.
+    """
 
     settings: Settings
     modules: tuple[str, ...]
+    is_ahead: bool = False
 
 
 class Fetch(NamedTuple):

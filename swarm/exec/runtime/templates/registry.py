@@ -79,7 +79,9 @@ class Registry:
             if _begins_with(request, refused):
                 request = request._replace(modules=refused.modules[:-1])
                 reason = f"{refused.modules[-1]}: {why}"
-        if request.modules and (pid := self._find(request) or self._add(request)):
+        if request.is_ahead and any([_begins_with(one.request, request) for one in self._templates.values()]):
+            send(executor, "a template has these modules already")
+        elif request.modules and (pid := self._find(request) or self._add(request)):
             template = self._templates[pid] = self._templates.pop(pid)
             if send(template.line, request.modules, [executor.fileno()]):
                 template.request = request
