@@ -28,7 +28,7 @@ from swarm.pools.core.policy import BUDGET_S
 from swarm.pools.core.scheduler import CONNECT, DELIVER, RUN, Scheduler
 from swarm.pools.core.state import Chunk, Piece
 from swarm.pools.driver import drivers, retire
-from swarm.pools.early.learning import take_gained
+from swarm.pools.early.learning import last_packages, take_gained
 from swarm.pools.options import ON_MESH, Placement, may_spread, options
 from swarm.pools.recording import timeline
 from swarm.pools.recording.client_costs import start_costs
@@ -93,6 +93,7 @@ class Dispatcher:
         self._events: SimpleQueue[Callable[[], object]] = SimpleQueue()
         self._on_end: list[Callable[[], object]] = []
         self._offload: Offload | None = None
+        self._packages: set[str] = set()  # that its calls are likely to need
         self._wake_at, self._shown_at = math.inf, 0.0
         self._thread = threading.Thread(target=self._run, name="swarm pool", daemon=True)
         drivers.add(self)
@@ -114,6 +115,7 @@ class Dispatcher:
                 self._refuse(works, reason)
                 return
             if take_gained(name):
+                self._packages = last_packages()
                 self.apply(self.scheduler.connect)
         chunks = []
         for work in works:
@@ -265,7 +267,7 @@ class Dispatcher:
                 signal.pthread_sigmask(signal.SIG_BLOCK, signal.valid_signals() - {signal.SIGCHLD})
             try:
                 if self.standby is not None:
-                    self.standby.wake()
+                    self.standby.wake(self._packages)
                 from swarm.pools.offload import Offload  # it loads the client
 
                 self._offload = offload = Offload(self)

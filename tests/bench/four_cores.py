@@ -22,9 +22,10 @@ from pathlib import Path
 import psutil
 
 from tests.bench.gain import RUNS, SWARM, Progress, furnished, race, say, timed
-from tests.bench.gain_programs import CALLS, PROGRAMS, SHORT
+from tests.bench.gain_programs import CALLS, SHORT
 from tests.bench.houses import WORKERS, House
 
+LONG = ["walks", "forest", "accounted", "joblib_walks", "on_dask"]
 AT_MOST = {
     "walks: second over python": 0.72,
     "forest: second over python": 0.8,
@@ -161,7 +162,7 @@ def main() -> int:
     given = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     if given.keep:
-        with furnished("quarters", [*PROGRAMS]) as house:
+        with furnished("quarters", LONG) as house:
             given.keep.mkdir(parents=True, exist_ok=True)
             house.write_controls(given.keep.resolve())
             signal.pause()
@@ -170,9 +171,7 @@ def main() -> int:
         due = [one for one in PARTS if one in given.part and progress.count(one) <= number * (one != "dask")]
         # The short programs get a house of their own, since they might send packages, and have large folders.
         for parts in filter(None, ([one for one in due if one != "home"], ["home"] * ("home" in due))):
-            programs = (
-                [*SHORT] if "home" in parts else ["walks", "forest", "accounted", "joblib_walks", "on_dask"]
-            )
+            programs = [*SHORT] if "home" in parts else LONG
             with furnished("quarters", programs, ["distributed"] * ("dask" in parts)) as house:
                 for part in parts:
                     progress.add(part, PARTS[part](house, given.scale))

@@ -33,6 +33,12 @@ def take_gained(function: str) -> bool:
     return True
 
 
+def last_packages() -> set[str]:
+    """Return the packages that the first batch of the last run has needed."""
+    needs = request[-1] if (request := _last().request) else []
+    return {one.lstrip("?~").partition(".")[0] for one in needs}
+
+
 def note_accepted(function: str) -> None:
     """Note that a node's call of a function has counted."""
     if function not in learned.functions:

@@ -61,6 +61,7 @@ class LayerWriter:
         self._state, self._initializer = current_state(True), initializer
         self._inspector = Inspector(options.is_extension and bool(sys.flags.hash_randomization))
         self._libraries = Libraries(ask, self._inspector)
+        self.read_ahead = self._libraries.read_ahead
         self._writer = ImageWriter(self._inspector)
         self._writer.first_reducer = self._libraries.reduce
         self.initializer, self.variables, self.reduce = (

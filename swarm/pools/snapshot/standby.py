@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import gc
-import importlib
 import multiprocessing
 import os
 import signal
@@ -60,9 +59,9 @@ class Standby:
         for at, line in enumerate(() if posts else lines):
             context.Process(target=_serve, args=(at, line, *shared), daemon=True).start()
 
-    def wake(self) -> None:
-        """Have the spare load its code, while this process connects."""
-        self._lines[0].send(None)
+    def wake(self, packages: set[str]) -> None:
+        """Have the spare load its code and read some packages, while this process connects."""
+        self._lines[0].send(packages)
 
     def layers(
         self,
@@ -193,13 +192,18 @@ def _write_layers(line: Any, receive: Callable[[Any], Any], is_forked: bool, ini
         line.send((topic, subject))
         return lambda: receive(line)
 
+    def new_writer() -> Any:
+        from swarm.pools.snapshot.layers import LayerWriter  # most spares are never asked
+
+        return LayerWriter(ask, initializer, is_forked)
+
     gc.freeze()  # a collection would copy the program's pages
     gc.set_threshold(_OBJECTS_PER_COLLECTION)
     writer, requests = None, list[Any]()
     while True:
-        if (request := receive(line)) is None:
-            with contextlib.suppress(Exception):  # the first request reports it
-                importlib.import_module("swarm.pools.snapshot.layers")
+        if type(request := receive(line)) is set:
+            with contextlib.suppress(Exception, NeedsClient):  # the first request reports it
+                (writer := new_writer()).read_ahead(request)
             continue
         if type(request) is list:
             try:
@@ -212,11 +216,9 @@ def _write_layers(line: Any, receive: Callable[[Any], Any], is_forked: bool, ini
             writer, requests = None, requests[:-1]
         requests.append((names, packages))
         try:
-            from swarm.pools.snapshot.layers import LayerWriter  # most spares are never asked
-
             earlier = []
             if writer is None:
-                writer = LayerWriter(ask, initializer, is_forked)
+                writer = new_writer()
                 earlier = [one for request in requests[:-1] for one in writer.write(*request).pickles]
             line.send(writer.write(names, packages)._replace(earlier=earlier))
         except NeedsClient as reason:

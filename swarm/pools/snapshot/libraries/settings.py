@@ -101,7 +101,7 @@ class Libraries:
         ours = self._closure(self._used_by("swarm")) - self._closure(self._program.imports)
         self._unchecked = installed - ours
         self._paths: dict[int, Path] = {}
-        self._graphs: list[Graph] = []  # which keep the ids of `_paths` valid
+        self._graph_of = functools.cache(Graph)  # which also keeps the ids of `_paths` valid
         self._pending = Settings([], [], [], [], {})
         # Where a package has wrapped a standard stream, as colorama and kernels do, a node uses its own.
         self._streams = [
@@ -140,6 +140,11 @@ class Libraries:
         is_shared = id(item) in self._paths and not issubclass(type(item), type | FunctionType | ModuleType)
         return (changes.find, (self._paths[id(item)],)) if is_shared else reduce_compiled(item)
 
+    def read_ahead(self, packages: set[str]) -> None:
+        """Do the longest part of taking some packages, if they are taken first and together."""
+        if installed := self._unchecked_for(packages):
+            self._graph_of(tuple(self._modules_of(installed)))
+
     def take(self, packages: Iterable[str]) -> Settings | None:
         """Return the settings of some packages and all that they use, once; raises NeedsClient."""
         if not self._is_begun:
@@ -150,8 +155,11 @@ class Libraries:
         self._history += settings.calls
         return settings if any(settings) else None
 
+    def _unchecked_for(self, packages: set[str]) -> set[str]:
+        return self._closure(packages & self._unchecked) & self._unchecked
+
     def _check(self, packages: set[str]) -> None:
-        if installed := self._closure(packages & self._unchecked) & self._unchecked:
+        if installed := self._unchecked_for(packages):
             self._unchecked -= installed
             modules = self._modules_of(installed)
             found, paths = self._compare(modules, modules)
@@ -200,7 +208,7 @@ class Libraries:
 
     def _compare(self, modules: list[str], imported: list[str]) -> tuple[list[Change], dict[int, Path]]:
         reference = self._ask(REFERENCE, (tuple(modules), tuple(imported)))
-        self._graphs.append(graph := Graph(modules))
+        graph = self._graph_of(tuple(modules))
         found, paths = changes.compare(graph, marshal.loads(reference()))  # noqa: S302 - from our script
         lasting = [one for one in found if STATE not in one.assigned]
         self._history += [(one.path, label_of(tuple(one.assigned.items())), one.removed) for one in lasting]
