@@ -118,7 +118,9 @@ class Workload:
         changing, raising: the positions of the calls that change a shared object, and of those that raise.
         stages: one for each map, if they differ. They replace the values here and the pool's size.
         setup_s: the CPU time that the client needs to connect and to take the snapshot.
-        estimate_s: what the scheduler expects for that; 0 if it is right.
+        snapshot_s: the last part of that, during which the nodes import already.
+        lead_s: for so long they have done so before the first map.
+        estimate_s: what the scheduler expects for `setup_s`; 0 if it is right.
         expected_s: as that of `Account`. With it, the pool connects at once.
         first_call_s: the local seconds that a worker's first call takes longer, as for a late import.
         is_varying: whether results hold a time or the like, so that a check runs twice.
@@ -134,6 +136,8 @@ class Workload:
     raising: frozenset[int] = frozenset()
     stages: Sequence[Stage] = ()
     setup_s: float = CONNECT_CPU_S
+    snapshot_s: float = 0.0
+    lead_s: float = 0.0
     estimate_s: float = 0.0
     expected_s: float = 0.0
     first_call_s: float = 0.0
@@ -260,6 +264,8 @@ class PoolSimulation:
             self._after(until_s, self._switch, name, True)
         for at_s, seconds in self._faults.sleeps:
             self._after(at_s, self._sleep, seconds)
+        for node in self._nodes.values() if self._workload.lead_s else ():
+            self._import(node, self._workload.lead_s)
         for stage in self._stages:
             began_at = self._progress_at = self._now + stage.serial_s
             while self._now < began_at:
@@ -326,7 +332,7 @@ class PoolSimulation:
                 if self._unread:
                     self._after(0, self._read_chunk)
             elif kind == core.CONNECT:
-                self._client.run(self._workload.setup_s, self._on_connected)
+                self._client.run(self._workload.setup_s - self._workload.snapshot_s, self._on_connected)
             else:
                 actions = {core.SEND: self._send, core.COMPARE: self._compare, core.COMMIT: self._commit}
                 self._after(0, actions.get(kind, self._cancel), subject)
@@ -335,7 +341,9 @@ class PoolSimulation:
 
     def _on_connected(self) -> None:
         self._outcome.account.spent_s += self._workload.setup_s
-        self._list_nodes(True)
+        self._client.run(self._workload.snapshot_s, partial(self._list_nodes, True))
+        for node in self._nodes.values():
+            self._start_tasks(node)
         if self._lacking:
             self._pack()
 
@@ -456,9 +464,8 @@ class PoolSimulation:
         machine = node.machine
         if machine.name in self._off or machine.name in self._lacking:
             return
-        if node.tasks and not node.is_importing:
-            node.is_importing = True
-            node.processor.run(machine.start_s, partial(self._on_imported, node), node)
+        if not node.is_importing:
+            self._import(node, 0.0)
         for batch in node.tasks[: machine.slots * node.has_imported]:
             if batch not in node.started:
                 node.started.add(batch)
@@ -466,6 +473,10 @@ class PoolSimulation:
                 cpu_s += 0.0 if node.idle_count else machine.worker_s
                 node.idle_count = max(node.idle_count - 1, 0)
                 node.processor.run(cpu_s, partial(self._run_on, node, batch), batch)
+
+    def _import(self, node: _Node, done_s: float) -> None:
+        node.is_importing = True
+        node.processor.run(max(node.machine.start_s - done_s, 0.0), partial(self._on_imported, node), node)
 
     def _on_imported(self, node: _Node) -> None:
         node.has_imported = True

@@ -15,15 +15,24 @@ from sims.prediction.result import Prediction, split
 from sims.scenario.mesh import HostGroup
 from swarm.core.errors import ConfigError
 from swarm.packages.pacing import PACKED_PER_S
-from swarm.pools.core.account import CONNECT_CPU_S
+from swarm.pools.core.account import CONNECT_CPU_S, Account
 
 _SIMULATED_S: Final = 120.0
 _ROUND_S: Final = 5.0
 _CALLS_MAX: Final = 10_000
 _CALLS_PER_SLOT: Final = 40
 """A larger program is simulated at this scale; see `_scaled`."""
-_WORKER_SHARE: Final = 0.1
-"""What a forked worker needs to start, over `Program.connect_s`."""
+_SERVER_SHARE: Final = 0.8
+_WORKER_SHARE: Final = 0.25
+"""What a node's fork server and each of its workers need to start, over `Program.connect_s`."""
+_TEMPLATE_SHARE: Final = 1.5
+_FORK_SHARE: Final = 0.08
+"""What a node's traced imports and each fork's use of them take, over the client's imports."""
+_SNAPSHOT_SHARE: Final = 0.5
+"""Of `Program.connect_s`, for loading swarm in the process that takes the snapshot."""
+_GAIN_MIN: Final = 1.05
+_LEAD_MIN_S: Final = 3.0
+"""After such a gain the next run connects at once, and with such a lead its nodes import before the pool."""
 _COMPILING: Final = 3.0
 """How many times longer an import takes without cached bytecode."""
 
@@ -88,6 +97,7 @@ class Program:
 
     Attributes:
         serial_s: the seconds before the first round and after the last.
+        lead_s: the former.
         short_s: how many of all serial seconds are rounds that were too short for nodes.
         core_share: how much of a core a computing local worker gets.
         setup_s: the CPU seconds for loading swarm and the program's modules.
@@ -99,6 +109,7 @@ class Program:
     """
 
     serial_s: float = 0.0
+    lead_s: float = 0.0
     short_s: float = 0.0
     core_share: float = 1.0
     setup_s: float = CONNECT_CPU_S
@@ -151,7 +162,12 @@ class PoolModel:
         scaled = [_scaled(one, house, len(spread), program.is_remote) for one in spread.values()]
         # The first pass has the start of the nodes, which must count only once.
         passes = scaled + [one for one in scaled if one.weight > 1]
-        outcome = self._simulate(house, passes, scaled, 0)
+        workload = self._workload(passes, scaled)
+        outcome = cold = self._simulate(house, workload)
+        if cold.account.nodes and not program.is_remote and cold.account.gain(cold.seconds) >= _GAIN_MIN:
+            lead_s = program.lead_s - program.connect_s if program.lead_s >= _LEAD_MIN_S else 0.0
+            known = replace(workload, expected_s=cold.account.rounds_s, lead_s=max(lead_s, 0.0))
+            outcome = self._simulate(house, known)
         times = outcome.rounds_s
         again = iter(times[len(scaled) :])
         simulated = {
@@ -170,10 +186,11 @@ class PoolModel:
             for cause, part_s in split(max(seconds + one.extra_s, one.main_s), bounds).items():
                 parts[cause] += part_s * one.repeat
         loads_s = self._loads_s(first, outcome, scaled)
-        if not any([one.install_s for one in house.nodes]):
+        if not any([ADDED in one.tags for one in machines.hosts]):
             return Prediction(dict(parts), loads_s)
-        first_s = sum(self._simulate(house, passes, scaled, program.package_bytes).rounds_s)
-        return Prediction(dict(parts), loads_s, max(first_s - sum(times), 0.0))
+        if program.package_bytes:
+            cold = self._simulate(house, replace(workload, package_bytes=program.package_bytes))
+        return Prediction(dict(parts), loads_s, max(sum(cold.rounds_s) - sum(times), 0.0))
 
     def _loads_s(self, first: HostGroup, outcome: Outcome, scaled: list[_Scaled]) -> dict[str, float]:
         """Return `Prediction.loads_s`. Serial parts keep one core of the `first` host busy."""
@@ -198,11 +215,12 @@ class PoolModel:
                 name,
                 host.speed / program.core_share,
                 workers_of(host),
-                start_s=program.setup_s / host.speed,
+                start_s=(_SERVER_SHARE * program.connect_s + _TEMPLATE_SHARE * program.import_s())
+                / host.speed,
                 install_s=install_s / host.speed * (ADDED in host.tags),
                 cpu_s=1 / host.speed,
                 cores=math.ceil(host.cores),
-                worker_s=_WORKER_SHARE * program.connect_s / host.speed,
+                worker_s=(_WORKER_SHARE * program.connect_s + _FORK_SHARE * program.import_s()) / host.speed,
             )
             for host in machines.hosts[0 if program.is_submitted else 1 :]
             for name in host.host_names()
@@ -215,16 +233,21 @@ class PoolModel:
             house, batch_cpu_s=house.batch_cpu_s * slowness, bytes_per_cpu_s=house.bytes_per_cpu_s / slowness
         )
 
-    def _simulate(
-        self, house: House, passes: list[_Scaled], scaled: list[_Scaled], package_bytes: int
-    ) -> Outcome:
-        workload = Workload(
+    def _workload(self, passes: list[_Scaled], scaled: list[_Scaled]) -> Workload:
+        """Return that of a first run on nodes that have the packages."""
+        program, account = self.program, Account(1)
+        account.expect_setup(program.connect_s, program.import_s(), program.has_snapshot)
+        snapshot_s = (_SNAPSHOT_SHARE * program.connect_s + program.import_s()) * program.has_snapshot
+        return Workload(
             [one.calls for one in passes],
             stages=[one.stage for one in passes],
-            setup_s=self.program.setup_s if self.program.has_snapshot else self.program.connect_s,
-            package_bytes=package_bytes,
+            setup_s=program.connect_s + snapshot_s,
+            snapshot_s=snapshot_s,
+            estimate_s=account.setup_s,
             omitted_s=sum([sum(one.calls) * (one.weight - 1) / one.stage.workers for one in scaled]),
         )
+
+    def _simulate(self, house: House, workload: Workload) -> Outcome:
         placement = self.program.is_remote, self.program.is_checked
         try:
             return PoolSimulation(house, workload, Faults(), 0, *placement).run()

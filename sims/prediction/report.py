@@ -91,7 +91,10 @@ def report_lines(report: dict[str, Any]) -> list[str]:
     rows.append(("Predicted", text))
     if report["first_run_s"] > 1.02 * seconds:
         rows.append(
-            ("First run", f"{seconds_text(report['first_run_s'])}, since new machines need the packages")
+            (
+                "First run",
+                f"{seconds_text(report['first_run_s'])}, since new machines start later and need the packages",
+            )
         )
     for at, (cause, part_s) in enumerate(sorted(report["parts_s"].items(), key=lambda one: -one[1])):
         if part_s > 0.1 * seconds:

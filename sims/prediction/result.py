@@ -24,7 +24,7 @@ class Prediction:
     Attributes:
         parts_s: the seconds that each key of `LIMITS` accounts for.
         loads_s: by host, its work as seconds in which all its cores are busy.
-        packages_s: what a first run takes longer, because added machines lack the packages.
+        packages_s: what a first run takes longer, because added machines start later and lack the packages.
     """
 
     parts_s: dict[str, float]

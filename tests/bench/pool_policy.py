@@ -2,6 +2,7 @@
 
 A row has the change of the time: its geometric mean over the cases, and the best and the worst case. The
 cases are those of `tests.simulation.pool_cases`. All is seeded, so the machine's load does not matter.
+A row takes about seven seconds, and all of them eight minutes.
 """
 
 from __future__ import annotations

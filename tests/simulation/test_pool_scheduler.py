@@ -124,6 +124,11 @@ def test_long_tails_and_many_workers_lose_no_call():
         assert Counter(one[:2] for one in outcome.effects) == outcome.delivered == all_calls(case.workload)
 
 
+def test_a_long_call_is_not_sent_again_and_again():
+    case = pool_cases.drawn(1028)  # 16 workers, 20 calls known at a time, and two of ten times the mean
+    assert case.run().seconds < 1.1 * case.alone_s()
+
+
 def test_a_faster_node_replaces_the_workers_of_a_limited_pool():
     house = House(2, [Machine("fast", 2.5, 4), Machine("slow", 0.2, 4)])
     outcome = PoolSimulation(house, Workload([[0.26, 0.34, 0.3] * 200]), Faults(), limit=2).run()

@@ -227,9 +227,12 @@ class Policy:
             if not function.is_remote and (is_slow or (not is_idle and call_s > _SHORT_S)):
                 return 0
         most = max(int(min(float(most), _TIMEOUT_SHARE * function.timeout_s / call_s)), 1)
+        slots = sum([one.slots for one in self._backlog.nodes.values()])
         if function.is_remote:
-            share = function.queue.count / (2 * sum([one.slots for one in self._backlog.nodes.values()]))
+            share = function.queue.count / (2 * slots)
             return min(most, math.ceil(share), math.ceil(target_s / call_s)) if is_idle or share >= 1 else 0
+        if self._backlog.source_count:  # the program may hold further calls back until these have ended
+            most = min(most, math.ceil(function.queue.count / slots))
         lead_s = self.free_at(node, now) - now + own.overhead.of(0)
         target_s = PIECE_S if self._backlog.limit else target_s  # a lost batch has kept a worker idle
         count = min(

@@ -621,6 +621,8 @@ class Scheduler:
                 batch.state == RUNNING and batch.pieces[0].order() < before.order() and batch.due_at < now
             ):
                 if (until := self.policy.awaited_until(batch, idle_count, now)) <= now:
+                    for piece in batch.pieces:  # a long call would be late on a node again and again
+                        piece.failure_count = _FAILURES_MAX
                     self._release(batch, now)
                     return True
                 self.wake_at = min(self.wake_at, until)

@@ -216,6 +216,7 @@ class Recorder:
         self._end_round()
         program = {
             "serial_s": round(max(seconds - (self._ended_at - self._first_at), 0.0), 4),
+            "lead_s": round(max(seconds - (time.monotonic() - self._first_at), 0.0), 3),
             "short_s": round(self._short_s, 4),
             "core_share": self._core_share(),
             "setup_s": round(account.connect_s + account.import_s, 3),
