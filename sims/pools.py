@@ -403,7 +403,8 @@ class PoolSimulation:
         if raising := workload.raising.intersection(calls):
             calls = range(calls.start, min(raising) + 1)
         self._outcome.effects += [(number, at, "") for at in calls]
-        work_s, began_at = sum(workload.rounds[number][calls.start : calls.stop]), self._now + delay_s
+        work_s: float = sum(workload.rounds[number][calls.start : calls.stop])
+        began_at = self._now + delay_s
         if self._unused_count:
             work_s, self._unused_count = work_s + workload.first_call_s, self._unused_count - 1
         wait_s, self._idle_count = work_s * self._stages[number].wait_share, self._idle_count - 1

@@ -22,14 +22,14 @@ _ROUND_S: Final = 5.0
 _CALLS_MAX: Final = 10_000
 _CALLS_PER_SLOT: Final = 40
 """A larger program is simulated at this scale; see `_scaled`."""
-_SERVER_SHARE: Final = 0.8
-_WORKER_SHARE: Final = 0.25
-"""What a node's fork server and each of its workers need to start, over `Program.connect_s`."""
-_TEMPLATE_SHARE: Final = 1.5
-_FORK_SHARE: Final = 0.08
-"""What a node's traced imports and each fork's use of them take, over the client's imports."""
-_SNAPSHOT_SHARE: Final = 0.5
-"""Of `Program.connect_s`, for loading swarm in the process that takes the snapshot."""
+# The steps of a start, as shares of the CPU time for connecting and of that for the program's imports.
+# They are fitted to `swarm python --timeline` for a plain loop and for a forest of scikit-learn.
+_CONNECTION: Final = (1.0, 0.25)
+_SNAPSHOT: Final = (0.5, 0.55)
+_FIRST_SNAPSHOT: Final = (0.5, 1.9)
+"""It imports the packages again, to compare their settings."""
+_TEMPLATE: Final = (0.8, 1.0)
+_WORKER: Final = (0.25, 0.04)
 _GAIN_MIN: Final = 1.05
 _LEAD_MIN_S: Final = 3.0
 """After such a gain the next run connects at once, and with such a lead its nodes import before the pool."""
@@ -123,6 +123,10 @@ class Program:
     def __post_init__(self) -> None:
         _check_numbers(self, core_share=(0.01, 1), setup_s=(0, 600), connect_s=(0.001, 600))
 
+    def cpu_s(self, step: tuple[float, float]) -> float:
+        """Return the CPU seconds of a step of the start, on a core of speed 1."""
+        return step[0] * self.connect_s + step[1] * self.import_s()
+
     def import_s(self) -> float:
         """Return the CPU seconds for loading the program's modules."""
         return max(self.setup_s - self.connect_s, 0.0)
@@ -162,12 +166,11 @@ class PoolModel:
         scaled = [_scaled(one, house, len(spread), program.is_remote) for one in spread.values()]
         # The first pass has the start of the nodes, which must count only once.
         passes = scaled + [one for one in scaled if one.weight > 1]
-        workload = self._workload(passes, scaled)
-        outcome = cold = self._simulate(house, workload)
-        if cold.account.nodes and not program.is_remote and cold.account.gain(cold.seconds) >= _GAIN_MIN:
-            lead_s = program.lead_s - program.connect_s if program.lead_s >= _LEAD_MIN_S else 0.0
-            known = replace(workload, expected_s=cold.account.rounds_s, lead_s=max(lead_s, 0.0))
-            outcome = self._simulate(house, known)
+        outcome = self._simulate(house, workload := self._workload(passes, scaled, _SNAPSHOT))
+        account = outcome.account
+        if account.nodes and not program.is_remote and account.gain(outcome.seconds) >= _GAIN_MIN:
+            lead_s = max(program.lead_s - program.cpu_s(_CONNECTION), 0.0) * (program.lead_s >= _LEAD_MIN_S)
+            outcome = self._simulate(house, replace(workload, expected_s=account.rounds_s, lead_s=lead_s))
         times = outcome.rounds_s
         again = iter(times[len(scaled) :])
         simulated = {
@@ -188,8 +191,8 @@ class PoolModel:
         loads_s = self._loads_s(first, outcome, scaled)
         if not any([ADDED in one.tags for one in machines.hosts]):
             return Prediction(dict(parts), loads_s)
-        if program.package_bytes:
-            cold = self._simulate(house, replace(workload, package_bytes=program.package_bytes))
+        workload = self._workload(passes, scaled, _FIRST_SNAPSHOT)
+        cold = self._simulate(house, replace(workload, package_bytes=program.package_bytes))
         return Prediction(dict(parts), loads_s, max(sum(cold.rounds_s) - sum(times), 0.0))
 
     def _loads_s(self, first: HostGroup, outcome: Outcome, scaled: list[_Scaled]) -> dict[str, float]:
@@ -215,12 +218,11 @@ class PoolModel:
                 name,
                 host.speed / program.core_share,
                 workers_of(host),
-                start_s=(_SERVER_SHARE * program.connect_s + _TEMPLATE_SHARE * program.import_s())
-                / host.speed,
+                start_s=program.cpu_s(_TEMPLATE) / host.speed,
                 install_s=install_s / host.speed * (ADDED in host.tags),
                 cpu_s=1 / host.speed,
                 cores=math.ceil(host.cores),
-                worker_s=(_WORKER_SHARE * program.connect_s + _FORK_SHARE * program.import_s()) / host.speed,
+                worker_s=program.cpu_s(_WORKER) / host.speed,
             )
             for host in machines.hosts[0 if program.is_submitted else 1 :]
             for name in host.host_names()
@@ -233,15 +235,17 @@ class PoolModel:
             house, batch_cpu_s=house.batch_cpu_s * slowness, bytes_per_cpu_s=house.bytes_per_cpu_s / slowness
         )
 
-    def _workload(self, passes: list[_Scaled], scaled: list[_Scaled]) -> Workload:
-        """Return that of a first run on nodes that have the packages."""
+    def _workload(
+        self, passes: list[_Scaled], scaled: list[_Scaled], snapshot: tuple[float, float]
+    ) -> Workload:
+        """Return that of a run without a hint, on nodes that have the packages."""
         program, account = self.program, Account(1)
         account.expect_setup(program.connect_s, program.import_s(), program.has_snapshot)
-        snapshot_s = (_SNAPSHOT_SHARE * program.connect_s + program.import_s()) * program.has_snapshot
+        snapshot_s = program.cpu_s(snapshot) * program.has_snapshot
         return Workload(
             [one.calls for one in passes],
             stages=[one.stage for one in passes],
-            setup_s=program.connect_s + snapshot_s,
+            setup_s=program.cpu_s(_CONNECTION) + snapshot_s,
             snapshot_s=snapshot_s,
             estimate_s=account.setup_s,
             omitted_s=sum([sum(one.calls) * (one.weight - 1) / one.stage.workers for one in scaled]),

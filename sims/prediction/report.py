@@ -93,7 +93,7 @@ def report_lines(report: dict[str, Any]) -> list[str]:
         rows.append(
             (
                 "First run",
-                f"{seconds_text(report['first_run_s'])}, since new machines start later and need the packages",
+                f"{seconds_text(report['first_run_s'])}, since new machines start later and need packages",
             )
         )
     for at, (cause, part_s) in enumerate(sorted(report["parts_s"].items(), key=lambda one: -one[1])):

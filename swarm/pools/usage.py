@@ -15,8 +15,8 @@ from collections.abc import Hashable, Iterator
 from types import FunctionType
 from typing import Any, Final, NamedTuple, TypeAlias, final
 
+from swarm.pools.acceptance.audit import listen
 from swarm.pools.acceptance.global_watch import program_modules
-from swarm.pools.recording.audit import listen
 
 Counters: TypeAlias = tuple[float, float, int, int, int]
 

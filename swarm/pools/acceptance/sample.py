@@ -22,7 +22,7 @@ from pathlib import Path
 from traceback import walk_stack
 from typing import Any, Final, final
 
-from swarm.pools.recording.audit import listen
+from swarm.pools.acceptance.audit import listen
 
 MADE, WRITTEN, REMOVED = range(3)
 OUTPUT_BYTES_MAX: Final = 1024 * 1024
