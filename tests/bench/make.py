@@ -20,7 +20,8 @@ COUNTS = {"gzip": 60, "tiny": 500}
 def timed(house: House, line: str) -> tuple[Run, str]:
     """Return a run and the checksum of its files."""
     house.sh("mkdir out")
-    assert (run := house.timed(line)).code == 0, run.errors
+    run = house.timed(line)
+    assert run.code == 0, run.errors
     return run, house.sh("cat out/* | md5sum; rm -r out")[0]
 
 
