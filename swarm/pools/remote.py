@@ -25,6 +25,7 @@ from swarm.pools.core.state import Batch, Chunk
 from swarm.pools.driver import Driver
 from swarm.pools.early.imports import ImportRequest, ask_to_import
 from swarm.pools.early.learning import learned
+from swarm.pools.early.references import reference_of
 from swarm.pools.options import ON_MESH, options
 from swarm.pools.package_budget import pace_packages
 from swarm.pools.recording import timeline
@@ -32,7 +33,6 @@ from swarm.pools.session import Session, current_session, workspace_for
 from swarm.pools.sharing import is_immutable, shared_objects
 from swarm.pools.snapshot.inspection import Inspector, Mentions
 from swarm.pools.snapshot.layers import IMPORTS, packages_in
-from swarm.pools.snapshot.libraries.references import reference_of
 from swarm.pools.snapshot.libraries.settings import REFERENCE
 from swarm.pools.snapshot.process_state import ProcessState, current_state
 from swarm.pools.summary import account
@@ -240,7 +240,7 @@ class Remote:
         """Send the packages and have them imported, while the spare compares their settings."""
 
         def ask() -> None:
-            pace_packages(session.mesh)
+            pace_packages(session.mesh, pool.placement.is_remote)
             ask_to_import(request, session, job, self.workspace, pool.placement == ON_MESH)
 
         pool = self._pool

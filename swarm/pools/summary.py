@@ -10,7 +10,6 @@ from typing import Final
 
 from swarm.pools.core.account import Account
 from swarm.pools.options import options, usable_cores
-from swarm.pools.recording import timeline
 from swarm.pools.snapshot.shell import is_kernel
 
 NO_MESH, OBSTACLE, LIMIT, TOO_SLOW, NOT_READY, TOO_SHORT = range(6)
@@ -43,12 +42,6 @@ def say_obstacle(reason: object, function: str, nodes: str = "") -> None:
         line = f"{function} does not run on {nodes}" if nodes else f"{function} runs on {place}"
         say(f"{line}: {reason}")
         reasons.setdefault(OBSTACLE, f"{line}: {reason}" if nodes else str(reason))
-
-
-def say_timeline(began_at: float) -> None:
-    """Say when each step was reached after a `time.monotonic`, if the user has asked for that."""
-    for line in timeline.lines(began_at) if options.timeline else ():
-        say(line)
 
 
 def verdict(seconds: float, account: Account = account) -> str:

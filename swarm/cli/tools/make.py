@@ -168,6 +168,7 @@ def _run(command: list[str], programs: list[str], folder: Path) -> int:
 
     sys.argv = command if programs else command[:1]  # it names the job and further folders; a target is none
     from swarm.pools.commands.pool import CommandPool
+    from swarm.pools.recording import timeline
     from swarm.pools.recording.recorder import recorder
 
     began, variables = time.monotonic(), options.environ | install(folder, programs, options.environ)
@@ -189,7 +190,7 @@ def _run(command: list[str], programs: list[str], folder: Path) -> int:
     # Commands that only wait would have run side by side without swarm.
     account.is_estimated &= sum(os.times()[2:4]) > _IDLE_CORES * account.local_s
     if account.local_s or account.nodes:
-        summary.say_timeline(began)
+        timeline.show(began)
         summary.say(f"{seconds:.{int(seconds < 10)}f} s{summary.verdict(seconds)}")
         recorder.save(seconds)
     elif programs and not code:

@@ -91,7 +91,7 @@ class _Extension:
             verdict = startup.about_processes(self._finder.starter)
         if verdict:
             sys.stdout.flush()
-            summary.say_timeline(self._began_s)
+            timeline.show(self._began_s)
             summary.say(f"{seconds:.{int(seconds < 10)}f} s{verdict}")
 
 

@@ -1,1 +1,1 @@
-"""Lets the nodes prepare while this computer does. No answer of a program depends on it."""
+"""Shortens the start: nodes prepare while this computer does, and a run reuses what the last has learned."""

@@ -5,6 +5,9 @@ from __future__ import annotations
 import time
 from typing import Final
 
+from swarm.pools.options import options
+from swarm.pools.summary import say
+
 POOL: Final = "pool started"
 LOCAL_RESULT: Final = "first local result"
 CONNECTING: Final = "began to connect"
@@ -31,13 +34,11 @@ def clear() -> None:
     _times.clear()
 
 
-def lines(began_at: float) -> list[str]:
-    """Return a line for this computer and for each node, in seconds since a `time.monotonic`."""
+def show(began_at: float) -> None:
+    """If asked for, say a line for this computer and for each node, in seconds since a `time.monotonic`."""
     steps: dict[str, list[str]] = {}
     for (node, step), at in sorted(_times.copy().items(), key=lambda one: one[1]):
         steps.setdefault(node, []).append(f"{at - began_at:.1f} s {step}")
-    return [
-        f"timeline of {node or 'this computer'}: {', '.join(reached)}"
-        + "; no call accepted" * (node != "" and (node, ACCEPTED) not in _times)
-        for node, reached in sorted(steps.items())
-    ]
+    for node, reached in sorted(steps.items()) if options.timeline else ():
+        end = "; no call accepted" if node and (node, ACCEPTED) not in _times else ""
+        say(f"timeline of {node or 'this computer'}: {', '.join(reached)}{end}")

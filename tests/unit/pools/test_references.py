@@ -6,8 +6,8 @@ import marshal
 import os
 
 from swarm.adapter.files import Workspace
+from swarm.pools.early.references import reference_of
 from swarm.pools.options import options
-from swarm.pools.snapshot.libraries.references import reference_of
 
 LIBRARY = """import os, pathlib
 chance = os.urandom(8)

@@ -137,8 +137,8 @@ def _say_last_line(pid: int, began_s: float, times: os.times_result, finder: Aft
             return
     try:
         sys.stdout.flush()
-        if summary:
-            summary.say_timeline(began_s)
+        if timeline := sys.modules.get("swarm.pools.recording.timeline"):
+            timeline.show(began_s)
         os.write(2, f"swarm: {seconds:.{int(seconds < 10)}f} s{verdict}\n".encode())
     except (OSError, ValueError, AttributeError):
         return

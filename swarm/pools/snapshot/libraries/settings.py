@@ -34,7 +34,7 @@ from swarm.pools.snapshot.libraries.object_graph import (
 from swarm.pools.snapshot.shell import shell_packages
 
 REFERENCE: Final = "reference"
-"""The topic that is answered by `references.reference_of`."""
+"""The topic that is answered by `swarm.pools.early.references.reference_of`."""
 SIBLING: Final = "sibling"
 """Has another real worker call a function with a list. Without one, the answer is None or empty texts."""
 Ask: TypeAlias = Callable[[str, Any], Callable[[], Any]]
