@@ -24,6 +24,7 @@ _WORKSPACES: Final = ("swarm.exec.runtime.workspace.task_tree",)
 _POOLS: Final = (
     *_WORKSPACES,
     *("swarm.pools.worker.task", "swarm.exec.runtime.packages.virtual", "swarm.workspace.confinement"),
+    *("importlib.metadata", "pickletools"),
 )
 _GROUPS: Final = (MODULES, _WORKSPACES, _POOLS)
 
@@ -67,6 +68,8 @@ def preload_if_wanted() -> None:
     with contextlib.suppress(Exception):  # the executor that imports it reports the error to its task
         for name in wanted:
             importlib.import_module(name)
+        if opens := sys.modules.get("swarm.workspace.opens"):
+            opens.filter_code(opens.TREE_ACTIONS)  # which parses the tables of system calls
     _packages.update([name for name in list(sys.modules) if name not in before and "." not in name])
     serialize.prepare()
     gc.collect()

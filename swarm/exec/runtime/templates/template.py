@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import gc
 import io
 import os
 import pickle
@@ -83,7 +84,7 @@ class Template:
         self._enter()
         while self._wait():
             modules, descriptors = receive(self._requests)
-            if not descriptors or any([_version(path) != one for path, one in self._versions.items()]):
+            if not descriptors or self._is_outdated():
                 break
             with socket.socket(fileno=descriptors[0]) as self._executor:
                 if len(modules) > self._count:
@@ -109,6 +110,12 @@ class Template:
             if is_short or time.monotonic() - used_at > IDLE_S:
                 return False
         return True
+
+    def _is_outdated(self) -> bool:
+        """Compare the files in a child: each page that is written here is no longer shared with the forks."""
+        if pid := os.fork():
+            return os.waitpid(pid, 0)[1] != 0
+        os._exit(any([_version(path) != one for path, one in self._versions.items()]))
 
     def _enter(self) -> None:
         priority.set_process_name("swarm-template")
@@ -170,6 +177,7 @@ class Template:
         for folder, finder in list(sys.path_importer_cache.items()):
             if isinstance(finder, FileFinder):  # each fork would write to it
                 del sys.path_importer_cache[folder]
+        gc.freeze()
         getattr(ctypes.CDLL(None), "malloc_trim", int)(0)
         self._count, self._found = len(modules), self._lookups()
         self._status.begin(self._count)
