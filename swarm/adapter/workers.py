@@ -54,17 +54,20 @@ def enter_image(image: Image) -> None:
     enter_call(image.namespaces)
 
 
-def share_imports(modules: Sequence[str], *setup: Callable[[], object], stays: bool = False) -> None:
+def share_imports(
+    find: Callable[[], Sequence[str]], *setup: Callable[[], object], stays: bool = False
+) -> Sequence[str]:
     """Begin a pool's first task again in a fork of a process that has imported some modules, if possible.
 
-    It returns in that fork, when the task calls it again, or else here. No code of the user may have run.
+    It returns them in that fork, when the task calls it again, or else here. No user code may have run.
 
     Args:
-        modules: the `LeadingImports` of what the task loads next.
+        find: returns the `LeadingImports` of what the task loads next.
         setup: the picklable functions by which the task has patched Python. They must bear repeating.
         stays: only have the modules imported, for later executors.
     """
-    handover.share_imports(modules, *setup, stays=stays)
+    handover.share_imports(modules := handover.once("imports", find), *setup, stays=stays)
+    return modules
 
 
 def shared_lookups() -> Lookups:

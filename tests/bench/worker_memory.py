@@ -1,6 +1,6 @@
 """The memory and the start-up cost of a board with four scikit-learn workers.
 
-    python -m tests.bench.worker_memory
+    python -m tests.bench.worker_memory [loop|forest|joblib ...]
 
 Needs root and the household. The first run sends the packages, and the later ones find them imported.
 """
@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import sys
 import threading
 
 import psutil
@@ -73,11 +74,11 @@ def measure(house: Household, name: str) -> None:
 
 
 def main() -> None:
-    """Measure each kind of pool twice."""
+    """Measure the programs that the arguments name, in their order."""
     with Household("--cores", "4", laptop="3.13", pythons=["3.11"], packages=["scikit-learn"]) as house:
         house.start()
         house.write("job.py", PROGRAM)
-        for name in ("loop", "loop", "forest", "forest", "joblib", "joblib"):
+        for name in sys.argv[1:] or ("forest", "forest"):
             measure(house, name)
 
 

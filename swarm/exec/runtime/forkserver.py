@@ -262,7 +262,9 @@ class ForkServer:
         from swarm.exec.runtime.templates.template import Template  # most servers start none
 
         leave_group = partial(self._set_priority, settings.is_own)
-        if given := Template(settings, requests, status, self._lines[1], leave_group).serve():
+        # A fork must not free it, which would write to pages all over the modules.
+        template = Template(settings, requests, status, self._lines[1], leave_group)
+        if given := template.serve():
             self._die_with_server()
             self._lines.clear()
             remove_folder(Path(given[0].home))

@@ -93,7 +93,7 @@ def unload_shadowed(folders: Sequence[Path], names: Iterable[str] = ()) -> None:
         for name in _packages:
             if (found := PathFinder.find_spec(name, places)) and found.origin:  # a plain folder hides nothing
                 shadowed.add(name)
-        shadowed -= _of_tasks
+        shadowed = {name for name in shadowed if name not in _of_tasks}
         for name in (
             [name for name in list(sys.modules) if name.partition(".")[0] in shadowed] if shadowed else ()
         ):

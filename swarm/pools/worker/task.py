@@ -14,7 +14,7 @@ import pickle
 import sys
 import time
 from collections import deque
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple, final
 
@@ -155,10 +155,12 @@ class _Worker:
         process: Any = multiprocessing.current_process()
         process.name, process._identity = f"MeshPoolWorker-{number}", (number,)
 
-    def share_imports(self, variables: dict[str, str], imports: Sequence[str], stays: bool = False) -> None:
+    def share_imports(
+        self, variables: dict[str, str], find: Callable[[], Sequence[str]], stays: bool = False
+    ) -> list[str]:
         os.environ.update(variables)
         self._variables = variables
-        workers.share_imports(imports, functools.partial(match_sum, self._state.minor), stays=stays)
+        return list(workers.share_imports(find, functools.partial(match_sum, self._state.minor), stays=stays))
 
     def prepare(
         self, order: Order, layers: Sequence[Any], capture: Capture, transaction: Transaction
@@ -369,7 +371,7 @@ def import_ahead(state: bytes, variables: dict[str, str], imports: Sequence[str]
     """
     if not _workers:
         workers.retire_executor()
-        _Worker(state, 0).share_imports(variables, imports, stays=True)
+        _Worker(state, 0).share_imports(variables, lambda: imports, stays=True)
 
 
 def run_order(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: bytes, *parts: Any) -> Reply:
@@ -385,8 +387,10 @@ def run_order(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: byt
         worker = _workers.pop(order.pool) if order.pool in _workers else _Worker(state, order.worker_number)
         _workers[order.pool] = worker
         if is_new:
-            imports = _imports_of(parts[: order.layer_count], pieces[0], parts[order.layer_count :])
-            worker.share_imports(order.variables, imports)
+            find = functools.partial(
+                _imports_of, parts[: order.layer_count], pieces[0], parts[order.layer_count :]
+            )
+            imports = worker.share_imports(order.variables, find)
         if len(_workers) > _POOLS_MAX:
             del _workers[next(iter(_workers))]
         if not set(order.discarded).isdisjoint(worker.changed_by):

@@ -20,6 +20,7 @@ from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.packages.env_cache import MadeFolders, full_disk_explained
 from swarm.exec.runtime.packages.pip_packages import use_folders
 from swarm.exec.runtime.progress_reporting import note
+from swarm.exec.runtime.templates.handover import handover
 from swarm.packages.catalog import CATALOG_VARIABLE, PLUGINS_VARIABLE
 from swarm.wire.facts import Failure
 from swarm.wire.live import WARNING
@@ -75,7 +76,7 @@ class TaskPackages:
         with contextlib.suppress(OSError):
             if read_marshalled(sys.prefix, SETTINGS)["source"] == source_of(description):
                 return  # a task with these packages has started this node, by `swarm.local`
-        recipe = recipe_of(description, given, self._made.root)
+        recipe = handover.once("recipe", partial(recipe_of, description, given, self._made.root))
         wheels = NodeWheels(self._made, self._store, self._fetch)
         try:
             prefix = virtual.environment_of(recipe, wheels)

@@ -11,7 +11,7 @@ import tempfile
 from collections.abc import Callable, Sequence
 from importlib.machinery import PathFinder
 from pathlib import Path
-from typing import Final, NamedTuple, final
+from typing import Any, Final, NamedTuple, TypeVar, final
 
 from swarm.exec.runtime.templates.messages import (
     Fetch,
@@ -26,6 +26,8 @@ from swarm.exec.runtime.templates.messages import (
 from swarm.serialization.modules.leading_imports import is_installed_folder, project_folders
 from swarm.workspace.paths import UNOBSERVED
 
+T = TypeVar("T")
+
 _OF_THE_EXECUTOR: Final = ("TMPDIR", "PYTHONPATH")
 _REQUESTS_MAX: Final = 6
 """A template may be outdated, and the next one may end at a module that it cannot share. Either may
@@ -38,11 +40,13 @@ class Inherited(NamedTuple):
     Attributes:
         handle: of the task whose permit its predecessor has taken, 0 in any other executor.
         received: all that the node has sent to that.
+        known: the values of its `Handover.once`.
         variables: those that the imports have set, or removed (None).
     """
 
     handle: int = 0
     received: bytes = b""
+    known: tuple[tuple[str, Any], ...] = ()
     variables: tuple[tuple[str, str | None], ...] = ()
     lookups: Lookups = Lookups()
 
@@ -78,6 +82,14 @@ class Handover:
         self.received: bytearray | None = None
         self.offer: Offer | None = None
         self.obstacle = ""
+        self._known: dict[str, Any] = {}
+
+    def once(self, name: str, compute: Callable[[], T]) -> T:
+        """Return a picklable value of the first task, which a fork takes from its predecessor."""
+        known = dict(self.inherited.known)
+        value: T = known[name] if name in known else compute()
+        self._known[name] = value
+        return value
 
     def open(self, server: socket.socket, place: Place, descriptors: Sequence[int]) -> None:
         """Allow a handover, given the socket to the fork server and the descriptors of a new executor."""
@@ -140,9 +152,11 @@ class Handover:
                 return True
             offer.flush()
             with tempfile.TemporaryFile(dir=self._place.home) as file:
-                file.write(self.received or b"")
+                pickle.dump(
+                    Inherited(offer.handle, bytes(self.received or b""), tuple(self._known.items())), file
+                )
                 file.seek(0)
-                send(line, (self._place, offer.handle), [*self._descriptors, file.fileno()])
+                send(line, self._place, [*self._descriptors, file.fileno()])
             receive(line)
         return False
 

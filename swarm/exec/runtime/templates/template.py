@@ -43,6 +43,8 @@ from swarm.workspace.observer import installation
 IDLE_S: Final = 60.0
 """How long a template stays after its last fork has ended."""
 _POLL_S: Final = 5.0
+_GAPS_BYTES, _FRESH_BYTES = 1024 * 1024, 14 * 1024
+"""So much is filled for each size at most, or until so much lies in a row."""
 _UNSENT_S: Final = 3.0
 """A package that has not arrived is refused to the executors that wait now. The next client may send it."""
 _OF_OPENSSL: Final = "/opt/pyca"
@@ -76,6 +78,7 @@ class Template:
         self._checks = ImportChecks(self._refuse, settings.private)
         self._count, self._absent, self._forks = 0, set[str](), list[int]()
         self._versions: dict[str, object] = {}
+        self._filling: list[object] = []
         self._hook: Any = None
         self._executor, self._found = requests, Lookups()
 
@@ -89,12 +92,15 @@ class Template:
             with socket.socket(fileno=descriptors[0]) as self._executor:
                 if len(modules) > self._count:
                     self._import(modules)
+                    self._filling += _fill_gaps()
+                    gc.freeze()
                 send(self._executor, self._found)
-                answer, descriptors = receive(self._executor)
-                if answer is not None and self._fork(answer[0]):
-                    with os.fdopen(descriptors.pop(), "rb") as received:
-                        handover.inherited = Inherited(answer[1], received.read(), self._leave(), self._found)
-                    return answer[0], descriptors
+                place, descriptors = receive(self._executor)
+                if place is not None and self._fork(place):
+                    with os.fdopen(descriptors.pop(), "rb") as file:
+                        given: Inherited = pickle.load(file)
+                    handover.inherited = given._replace(variables=self._leave(), lookups=self._found)
+                    return place, descriptors
                 for descriptor in descriptors:
                     os.close(descriptor)
         return None
@@ -177,8 +183,6 @@ class Template:
         for folder, finder in list(sys.path_importer_cache.items()):
             if isinstance(finder, FileFinder):  # each fork would write to it
                 del sys.path_importer_cache[folder]
-        gc.freeze()
-        getattr(ctypes.CDLL(None), "malloc_trim", int)(0)
         self._count, self._found = len(modules), self._lookups()
         self._status.begin(self._count)
         self._status.explain("", 0.0)
@@ -257,6 +261,20 @@ def _with_room(entry: str) -> None:
 
 # Python maps and unmaps a piece of its stack whenever calls cross its end: 11,000 stops for scikit-learn.
 _with_room.__code__ = _with_room.__code__.replace(co_stacksize=2**15)
+
+
+def _fill_gaps() -> list[object]:
+    """Return objects that take the scattered free blocks, for each of which a fork would copy a page."""
+    filling: list[object] = []
+    for size in range(48, 513, 16):  # those of pymalloc
+        adjacent = last = 0
+        for _ in range(_GAPS_BYTES // size):
+            filling.append(one := bytes(size - sys.getsizeof(b"")))
+            adjacent, last = adjacent + 1 if id(one) - last == size else 0, id(one)
+            if adjacent * size > _FRESH_BYTES:
+                break
+    getattr(ctypes.CDLL(None), "malloc_trim", int)(0)
+    return filling
 
 
 def _set_variables(variables: dict[str, str]) -> None:
