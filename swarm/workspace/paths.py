@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import io
 import itertools
 import mmap
 import os
@@ -87,11 +88,12 @@ class Relocation:
         import pickletools  # few tasks need it
 
         with contextlib.suppress(ValueError):  # bytes that only begin like a pickle
-            result, end = bytearray(), None
+            result, view, end = io.BytesIO(), memoryview(data), None
             for (code, value, start), (_, _, end) in itertools.pairwise(pickletools.genops(data)):
                 if code.name != "FRAME":  # frames are optional, and their lengths would be wrong
-                    result += self._operation(code.name, value) or data[start:end]
-            return bytes(result + data[end:])
+                    result.write(self._operation(code.name, value) or view[start:end])
+            result.write(view[end:])
+            return result.getvalue()
         return data
 
     def _operation(self, name: str, value: object) -> bytes:

@@ -105,6 +105,12 @@ def c_stream_flusher() -> Callable[[], object]:
     return (lambda: None) if library is None else functools.partial(library.fflush, None)
 
 
+def release_memory() -> None:
+    """Give the system the memory that is free within the heap, where the C library can (glibc)."""
+    if trim := getattr(_c_library(), "malloc_trim", None):
+        trim(ctypes.c_size_t(0))
+
+
 def _write(path: str, text: str) -> bool:
     try:
         Path(path).write_text(text, encoding="ascii")

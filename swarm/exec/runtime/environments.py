@@ -44,6 +44,7 @@ from swarm.exec.runtime.packages.env_cache import EnvironmentFailed, MadeFolders
 from swarm.exec.runtime.packages.pip_packages import build_failure, collect_wheels
 from swarm.exec.runtime.packages.task_packages import TaskPackages
 from swarm.exec.runtime.preload import unload_shadowed, want_pools, want_workspaces
+from swarm.exec.runtime.templates.handover import handover
 from swarm.packages.catalog import PLUGINS_VARIABLE
 from swarm.serialization import serialize
 from swarm.serialization.folders.archives import unpack_files
@@ -86,7 +87,7 @@ class ExecutorEnvironment:
         self._marks: list[Path] = []
         self._made = MadeFolders(store.parent / ENVIRONMENTS)
         self._entered = b""
-        self.packages: Final = TaskPackages(home, self._made, store, fetch)
+        self.packages: Final = TaskPackages(home, self._made, store, fetch, handover.once)
         self._input_count, self._unpacking_s = 0, 0.0
         self._last: tuple[bytes, str, list[object]] = (b"", "", [])  # environment, job and its inputs
 

@@ -163,6 +163,7 @@ class Runner:
             if self._is_first:
                 self._is_first, permitted = False, 0
                 handover.close()
+                priority.release_memory()  # setting up has copied the program's data several times
             if now >= self._results_due:
                 self._outbox.flush()
             is_due = frame[9] or frame[11] or now >= self._leftovers.glance_due

@@ -20,13 +20,13 @@ from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.packages.env_cache import MadeFolders, full_disk_explained
 from swarm.exec.runtime.packages.pip_packages import use_folders
 from swarm.exec.runtime.progress_reporting import note
-from swarm.exec.runtime.templates.handover import handover
 from swarm.packages.catalog import CATALOG_VARIABLE, PLUGINS_VARIABLE
 from swarm.wire.facts import Failure
 from swarm.wire.live import WARNING
 
 if TYPE_CHECKING:
     from swarm.exec.runtime.packages.late_imports import LateImports
+    from swarm.exec.runtime.packages.recipe import Recipe
 
 
 @final
@@ -36,12 +36,19 @@ class TaskPackages:
     Args:
         home: the executor's scratch folder.
         made, store, fetch: see `NodeWheels`.
+        once: see `Handover.once`.
     """
 
     def __init__(
-        self, home: Path, made: MadeFolders, store: Path, fetch: Callable[[list[object]], str]
+        self,
+        home: Path,
+        made: MadeFolders,
+        store: Path,
+        fetch: Callable[[list[object]], str],
+        once: Callable[[str, Callable[[], Recipe]], Recipe],
     ) -> None:
         self._home, self._made, self._store, self._fetch = home, made, store, fetch
+        self._once = once
         self._late: LateImports | None = None
         self._enter: Callable[[], None] = lambda: None
         self._plugins: list[str] = []
@@ -76,7 +83,7 @@ class TaskPackages:
         with contextlib.suppress(OSError):
             if read_marshalled(sys.prefix, SETTINGS)["source"] == source_of(description):
                 return  # a task with these packages has started this node, by `swarm.local`
-        recipe = handover.once("recipe", partial(recipe_of, description, given, self._made.root))
+        recipe = self._once("recipe", partial(recipe_of, description, given, self._made.root))
         wheels = NodeWheels(self._made, self._store, self._fetch)
         try:
             prefix = virtual.environment_of(recipe, wheels)

@@ -5,7 +5,7 @@ every call, since the template's forks could not get rid of a seccomp filter. Ni
 read installed modules, and for those the template has it pause. Source: ptrace(2).
 """
 
-# ruff: noqa: PTH119 - pathlib would cost more than the stops
+# ruff: noqa: PTH119, PTH120 - pathlib would cost more than the stops
 from __future__ import annotations
 
 import contextlib
@@ -14,8 +14,10 @@ import os
 import signal
 import socket
 import struct
+import sys
 from collections.abc import Iterator
 from importlib.machinery import FileFinder, SourceFileLoader
+from importlib.util import cache_from_source
 from typing import Any, Final, NoReturn, final
 
 from swarm.exec.isolation import priority
@@ -86,7 +88,7 @@ def _pausing(kind: type, name: str, roots: tuple[str, ...], used: set[str]) -> I
         if not f"{self.path}/".startswith(roots):
             return method(self, *arguments, **keywords)
         used.add(str(self.path))
-        os.access(_PAUSE, os.F_OK)
+        os.access(f"{_PAUSE}{self.path}", os.F_OK)
         try:
             return method(self, *arguments, **keywords)
         finally:
@@ -95,6 +97,14 @@ def _pausing(kind: type, name: str, roots: tuple[str, ...], used: set[str]) -> I
     setattr(kind, name, untraced)
     yield
     setattr(kind, name, method)
+
+
+def _compile(path: str) -> None:
+    """Write a module's missing bytecode. In the template, the compiler's garbage would stay for good."""
+    if path.endswith(".py") and not (sys.dont_write_bytecode or os.path.lexists(cache_from_source(path))):
+        with contextlib.suppress(Exception):  # the import reports it
+            if os.access(os.path.dirname(path), os.W_OK):
+                SourceFileLoader("", path).get_code("")
 
 
 @final
@@ -145,8 +155,11 @@ class _Tracer:
         if call is not None and call.path >= 0:
             address = arguments[call.path]  # Rust tries out `statx` without one
             path = os.fsdecode(opens.given_path(pid, machine, call, arguments)) if address else ""
-            if path in (_END, _PAUSE):
-                self._next = _DETACH if path == _END else _CONT
+            if path == _END:
+                self._next = _DETACH
+            elif path.startswith(_PAUSE):
+                self._next = _CONT
+                _compile(path.removeprefix(_PAUSE))
             elif not opens.only_reads(call, arguments):
                 self._judge_effect(pid, path, call.action)
             elif path and path not in self._used:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import ctypes
 import gc
 import io
 import os
@@ -94,6 +93,7 @@ class Template:
                     self._import(modules)
                     self._filling += _fill_gaps()
                     gc.freeze()
+                    priority.release_memory()
                 send(self._executor, self._found)
                 place, descriptors = receive(self._executor)
                 if place is not None and self._fork(place):
@@ -273,7 +273,6 @@ def _fill_gaps() -> list[object]:
             adjacent, last = adjacent + 1 if id(one) - last == size else 0, id(one)
             if adjacent * size > _FRESH_BYTES:
                 break
-    getattr(ctypes.CDLL(None), "malloc_trim", int)(0)
     return filling
 
 
