@@ -22,6 +22,8 @@ from swarm.cli.tools.python import python_command, settings_of
 from swarm.exec.isolation.usage import can_measure, cpu_seconds, process_tree
 from swarm.pools import summary
 from swarm.pools.commands.shim import MAKE_OPTION, guarding, install, variables_of
+from swarm.pools.early import learning
+from swarm.pools.early.hints import hint_path
 from swarm.pools.options import options, usable_cores
 
 if TYPE_CHECKING:
@@ -81,6 +83,7 @@ def make_command(
         summary.say("running on this computer only: the file descriptor 7 is in use; add 7>&- to close it")
     if root != Path.cwd():
         settings["paths"] = [str(Path(one).absolute()).removeprefix(f"{root}/") for one in settings["paths"]]
+    settings["hint"] = hint_path(command, environment)
     vars(options).update(settings, root=str(root), environ=environment, built_since=time.time())
     # make passes the shims' folder on without quotes.
     place = None if re.fullmatch(r"[\w/.+-]+", tempfile.gettempdir()) else "/tmp"  # noqa: S108
@@ -193,6 +196,7 @@ def _run(command: list[str], programs: list[str], folder: Path) -> int:
         timeline.show(began)
         summary.say(f"{seconds:.{int(seconds < 10)}f} s{summary.verdict(seconds)}")
         recorder.save(seconds)
+        learning.save(seconds, began)
     elif programs and not code:
         summary.say(
             f"all on this computer: {command[0]} started no {' or '.join(programs)} that a node could run"
