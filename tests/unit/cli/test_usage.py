@@ -353,7 +353,7 @@ def test_help_is_quick() -> None:
     assert spent_s < HELP_SHARE * click_s, (spent_s, click_s)
 
 
-@pytest.mark.parametrize(("typed", "offered"), [("swarm ma", "map"), ("swarm map --sav", "--save")])
+@pytest.mark.parametrize(("typed", "offered"), [("swarm mak", "make"), ("swarm map --sav", "--save")])
 def test_shell_completion(typed: str, offered: str) -> None:
     asked = {"_SWARM_COMPLETE": "bash_complete", "COMP_WORDS": typed, "COMP_CWORD": str(typed.count(" "))}
     command = [sys.executable, "-m", "swarm"]
