@@ -129,6 +129,20 @@ def test_a_long_call_is_not_sent_again_and_again():
     assert case.run().seconds < 1.1 * case.alone_s()
 
 
+def test_the_gain_allows_for_what_workers_do_besides_their_calls():
+    account = Account(1)
+    scheduler = Scheduler(account, 1, 0, False, False)
+    scheduler.add("f", [Chunk(None, 1, True, False) for _ in range(2)], 0.0)
+    scheduler.on_nodes([("n", "a", 1)], 0.0)
+    scheduler.function("f").warm.add("n")
+    scheduler.plan(0.0)
+    (batch,), (piece,) = scheduler.backlog.batches.values(), scheduler.backlog.local
+    scheduler.on_local_result(piece, 1, 2.0, 2.0, [], 8.0)  # it has imported for six seconds
+    scheduler.on_reply(batch, [1], 2.0, 0, 8.0)
+    scheduler.on_committed(batch, [[]], 8.0)
+    assert account.gain(8.0) == pytest.approx(10 / 8)
+
+
 def test_a_faster_node_replaces_the_workers_of_a_limited_pool():
     house = House(2, [Machine("fast", 2.5, 4), Machine("slow", 0.2, 4)])
     outcome = PoolSimulation(house, Workload([[0.26, 0.34, 0.3] * 200]), Faults(), limit=2).run()

@@ -56,8 +56,8 @@ class Account:
         self.connect_s, self.import_s = connect_s, import_s
         self.setup_s = connect_s + import_s * has_snapshot
 
-    def add_round(self, seconds: float, workers: int, tallies: dict[str, Tally]) -> None:
-        """Add a round that could have kept so many local workers busy."""
+    def add_round(self, seconds: float, workers: int, busy_s: float, tallies: dict[str, Tally]) -> None:
+        """Add a round that could have kept so many local workers busy, and has for `busy_s` in all."""
         work_s = cpu_s = 0.0
         for name, one in tallies.items():
             local, remote_s = self.costs[name].local, one.remote_s
@@ -67,7 +67,9 @@ class Account:
             work_s += one.local_s + remote_s
             cpu_s += one.cpu_s * (1 + remote_s / (one.local_s or 1.0))
         is_helped = any([one.remote_count for one in tallies.values()])
-        alone_s = max(work_s / workers, cpu_s / self.cores) if is_helped else seconds
+        # Outside their calls the workers start, import and unpickle, as they would without nodes.
+        other_s = max(min(busy_s, seconds * workers) - sum([one.local_s for one in tallies.values()]), 0.0)
+        alone_s = max(work_s / workers, cpu_s / self.cores) + other_s / workers if is_helped else seconds
         self._alone_s, self._saved_s = self._alone_s + alone_s, self._saved_s + alone_s - seconds
         self.rounds_s += seconds if seconds >= ROUND_MIN_S else 0.0
 

@@ -103,6 +103,7 @@ class Scheduler:
         self._account, self._is_remote, self._is_checked = account, is_remote, is_checked
         self._tallies: defaultdict[str, Tally] = defaultdict(Tally)
         self._chunk_count = self._round_start = self._batch_count = self._split_count = self._dead_count = 0
+        self._busy_s = self._counted_at = 0.0
         self._knows_nodes = self._is_recalled = self._must_recall = False
         self._woke_at, self._source_count, self._refill_count = -math.inf, 0, math.inf
 
@@ -574,6 +575,7 @@ class Scheduler:
                 continue
             if not backlog.local:
                 backlog.progress_at = now
+            self._count_busy(now)
             piece.started_at, backlog.local[piece] = now, None
             self._split_count += piece.count < piece.chunk.size
             self.effects.append((RUN, piece))
@@ -582,9 +584,14 @@ class Scheduler:
 
     def _end_local(self, piece: Piece, now: float) -> None:
         self._notice_sleep(now)
+        self._count_busy(now)
         del self.backlog.local[piece]
         self._split_count -= piece.count < piece.chunk.size
         self.backlog.progress_at = now
+
+    def _count_busy(self, now: float) -> None:
+        self._busy_s += (now - self._counted_at) * min(len(self.backlog.local), self.backlog.workers)
+        self._counted_at = now
 
     def _after_local(self, now: float) -> None:
         if self.backlog.batches:
@@ -764,7 +771,7 @@ class Scheduler:
         """Keep what has run while this computer slept out of the estimates."""
         if now > self.wake_at + _SLEEP_S:
             self.backlog.round_at = min(self.backlog.round_at + now - self.wake_at, now)
-            self._woke_at = self.wake_at = self.backlog.progress_at = now
+            self._woke_at = self._counted_at = self.wake_at = self.backlog.progress_at = now
 
     def _compare(self, check: Batch) -> None:
         if check.state == HELD and not check.pending_count:
@@ -859,8 +866,9 @@ class Scheduler:
     def _end_round(self, now: float) -> None:
         if self._tallies:
             workers = min(self.backlog.workers, self._chunk_count - self._round_start)
-            self._account.add_round(now - self.backlog.round_at, workers, self._tallies)
+            self._account.add_round(now - self.backlog.round_at, workers, self._busy_s, self._tallies)
             self._tallies.clear()
+        self._busy_s = 0.0
 
 
 def _places(function: Function, node: Node, depth: int) -> int:
