@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from swarm.client.node_rows import feature_level, why_unavailable
 from swarm.core.errors import ConfigError
 from swarm.home.directory import Home, default_home, read_json_file
-from swarm.packages.pacing import package_pacer, wheel_copies
+from swarm.packages.pacing import package_pacer
 from swarm.wire.levels import WORKSPACE_LEVEL
 
 if TYPE_CHECKING:
@@ -23,7 +23,6 @@ __all__ = [
     "own_node_id",
     "package_pacer",
     "transport_clock",
-    "wheel_copies",
     "why_unavailable",
 ]
 

@@ -13,7 +13,3 @@ DOWNLOAD_S: Final = 1.0
 
 package_pacer: Final[ContextVar[Callable[[float], object]]] = ContextVar("package_pacer", default=float)
 """Is called with the estimated CPU seconds before a wheel is packed, downloaded or sent. It may wait."""
-COPIES: Final = 2
-"""The client gives a wheel to so many of the nodes that need it; the others fetch it from those."""
-wheel_copies: Final = ContextVar("wheel_copies", default=COPIES)
-"""Replaces it for the wheels that are sent ahead."""

@@ -213,7 +213,7 @@ class Offload:
     def _keep_sending(self) -> None:
         while (send := self._sends.get()) is not None:
             self._session.endings.add(self._end_job)
-            pace_packages(self._session.mesh, self._pool.placement.is_remote)
+            pace_packages(self._session.mesh)
             send()
             del send
         self._end_job()

@@ -7,7 +7,7 @@ import time
 from typing import Final
 
 import swarm
-from swarm.adapter.nodes import package_pacer, wheel_copies
+from swarm.adapter.nodes import package_pacer
 from swarm.pools.core.policy import Policy
 from swarm.pools.driver import drivers
 from swarm.pools.summary import NOT_READY, account, reasons
@@ -16,12 +16,10 @@ _POLL_S: Final = 0.25
 _lock: Final = threading.Lock()
 
 
-def pace_packages(mesh: swarm.Mesh, is_remote: bool) -> None:
+def pace_packages(mesh: swarm.Mesh) -> None:
     """Apply the budget to what this thread submits."""
     if mesh.is_private:  # else the program's own tasks would wait too
         package_pacer.set(wait_until_affordable)
-        if not is_remote:  # the first node starts after one upload, and its loss would only cost the help
-            wheel_copies.set(1)
 
 
 def wait_until_affordable(cpu_s: float) -> None:

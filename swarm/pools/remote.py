@@ -240,7 +240,7 @@ class Remote:
         """Send the packages and have them imported, while the spare compares their settings."""
 
         def ask() -> None:
-            pace_packages(session.mesh, pool.placement.is_remote)
+            pace_packages(session.mesh)
             ask_to_import(request, session, job, self.workspace, pool.placement == ON_MESH)
 
         pool = self._pool

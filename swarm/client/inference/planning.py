@@ -18,13 +18,15 @@ from swarm.core.errors import ConfigError
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.packages.installed import OF_SWARM, Installed
 from swarm.packages.locks import Lock, Plan, Wheel
-from swarm.packages.pacing import SENT_PER_S, package_pacer, wheel_copies
+from swarm.packages.pacing import SENT_PER_S, package_pacer
 from swarm.packages.pip import masked
 from swarm.packages.resolver import Resolver
 from swarm.packages.sources import Unavailable
 from swarm.packages.wheel_cache import Release
 from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL
 
+COPIES: Final = 2
+"""The client gives a wheel to so many of the nodes that need it; the others fetch it from those."""
 _NAMES_SHOWN_MAX: Final = 6
 
 
@@ -123,7 +125,7 @@ class Planning:
             rare = {
                 wheel: path
                 for wheel, path in self._lacking(node).items()
-                if sum([wheel_file(wheel.digest) in one.wheels for one in holders]) < wheel_copies.get()
+                if sum([wheel_file(wheel.digest) in one.wheels for one in holders]) < COPIES
             }
             if rare:
                 package_pacer.get()(sum([wheel.size for wheel in rare]) / SENT_PER_S)

@@ -10,7 +10,7 @@ from pathlib import Path
 from swarm.client.inference.catalogs import Catalog
 from swarm.client.inference.imported import places_of
 from swarm.client.inference.nodes import Node, Nodes
-from swarm.client.inference.planning import Planning
+from swarm.client.inference.planning import COPIES, Planning
 from swarm.client.packages.declared import declarations
 from swarm.client.specs.environments import packed_unasked
 from swarm.core.errors import ConfigError, ConnectionLost
@@ -20,7 +20,6 @@ from swarm.packages.catalog import read_catalog
 from swarm.packages.conflicts import conflict
 from swarm.packages.installed import installed_here
 from swarm.packages.locks import Wheel
-from swarm.packages.pacing import COPIES
 from swarm.packages.sources import Unavailable
 from swarm.wire.facts import digest_of
 
