@@ -147,7 +147,7 @@ class ListScheduler:
         """Give each node a score that it cannot beat, without a search in its timelines."""
         total_bytes = 0.0
         for host in candidates:
-            host.held_bytes, host.there_s = 0.0, ready_s
+            host.held_bytes = 0.0
         for item in work.inputs:
             total_bytes += item.size_bytes
             for number in item.arrivals:
@@ -155,16 +155,20 @@ class ListScheduler:
         first_s = work.inputs[0].made_s if work.inputs else 0.0
         sent_bytes, anchor, joined_bytes = self._outlook(work)
         for host in candidates:
-            fetch_s = max(total_bytes - host.held_bytes, 0.0) / host.down_bytes_s
+            # Here and in `_fetch`, comparisons replace `max`, whose calls are slow in the pure build.
+            lacking_bytes = total_bytes - host.held_bytes
+            fetch_s = lacking_bytes / host.down_bytes_s if lacking_bytes > 0.0 else 0.0
             send_s = sent_bytes / host.up_bytes_s - sent_bytes / self._up_bytes_s
             if anchor is not None and anchor is not host:
-                send_s += joined_bytes / min(host.up_bytes_s, anchor.down_bytes_s)
+                up, down = host.up_bytes_s, anchor.down_bytes_s
+                send_s += joined_bytes / (down if down < up else up)
             run_s = work.duration_s / host.speed
             host.charges_s = self._fetch_charge * fetch_s + self._send_charge * send_s
             host.charges_s += (host.reluctance + self._model.doubt) * run_s
-            if fetch_s > SLACK:
-                host.there_s = max(host.there_s, max(first_s, host.down_s) + fetch_s)
-            host.there_s = max(host.there_s, host.cores.full_s)
+            host.there_s = host.cores.full_s if host.cores.full_s > ready_s else ready_s
+            fetched_s = (host.down_s if host.down_s > first_s else first_s) + fetch_s
+            if fetch_s > SLACK and fetched_s > host.there_s:
+                host.there_s = fetched_s
             host.bound_s = host.there_s + run_s + host.charges_s
 
     def _outlook(self, work: Work) -> tuple[float, Host | None, float]:
@@ -191,9 +195,10 @@ class ListScheduler:
             source, arrival_s = item.source, item.arrivals.get(host.number, -1.0)
             if arrival_s < 0 and source is not None:
                 up_s, down_s = item.size_bytes / source.up_bytes_s, item.size_bytes / host.down_bytes_s
-                source.sent_s = max(item.made_s, source.sent_s) + up_s
-                received_s = max(source.sent_s - up_s, received_s) + down_s
-                arrival_s = max(source.sent_s, received_s)
+                source.sent_s = (source.sent_s if source.sent_s > item.made_s else item.made_s) + up_s
+                begin_s = source.sent_s - up_s
+                received_s = (received_s if received_s > begin_s else begin_s) + down_s
+                arrival_s = received_s if received_s > source.sent_s else source.sent_s
                 if self._model.is_shared:
                     channel_s = max(item.made_s, channel_s) + max(up_s, down_s)
                     arrival_s = max(arrival_s, channel_s)
@@ -201,7 +206,7 @@ class ListScheduler:
                     self._channel_s = channel_s
                     source.up_s, host.down_s = source.sent_s, received_s
                     item.arrivals[host.number] = arrival_s
-            there_s = max(there_s, arrival_s)
+            there_s = arrival_s if arrival_s > there_s else there_s
         return there_s
 
     def _book(self, work: Work, host: Host, ready_s: float) -> None:
