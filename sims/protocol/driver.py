@@ -153,7 +153,7 @@ class Driver:
 
     def _peer(self, effect: tuple[object, ...]) -> Host:
         if (host := self._host_of(effect)) is self._host:
-            self._refuse(f"{effect!r:.80} names this host itself; name one of its peers")
+            self._refuse(f"{effect!r:.80} names this host itself; skip it when the peer is `me`")
         return host
 
     def _datagram(self, body: object) -> bytes:

@@ -52,11 +52,20 @@ class ProtocolSettings:
         if not inspect.isclass(found):
             raise ConfigError(f"{self.name} is not a class")
         for method in REQUIRED:
-            if not callable(getattr(found, method.partition("(")[0], None)):
+            name = method.partition("(")[0]
+            if not callable(getattr(found, name, None)):
                 raise ConfigError(f"{self.name} has no method {method}; add it")
+            if inspect.isfunction(function := inspect.getattr_static(found, name, None)):
+                try:
+                    inspect.signature(function, follow_wrapped=False).bind(*method.split(","))
+                except TypeError as error:
+                    raise ConfigError(f"{self.name}: {name}(): {error}; define it as {method}") from None
         try:
             inspect.signature(found).bind(0, [], None, **self.parameters)
         except (TypeError, ValueError) as error:
             wanted = ", ".join(["self, me, peers, rng", *self.parameters])
-            raise ConfigError(f"{self.name}: {error}; it is called as __init__({wanted})") from None
+            taken = ", ".join(inspect.signature(inspect.getattr_static(found, "__init__")).parameters)
+            raise ConfigError(
+                f"{self.name}: {error}; it is called as __init__({wanted}), but takes ({taken})"
+            ) from None
         return found

@@ -28,16 +28,18 @@ def checked_bound_s(scenario: Scenario, jobs: Sequence[JobRun]) -> float | None:
         return None
     factor = min([1.0, *[fault.factor for fault in scenario.faults if fault.kind == "slow"]])
     platform = Platform(scenario)
+    stores = scenario.stores()
+    hosts = {host: worker for host, worker in platform.workers.items() if worker.name not in stores}
     workers = [
         replace(worker, cpus=math.ceil(worker.cpus), speed=worker.speed / factor)  # nodes round cores up
-        for worker in platform.workers.values()
+        for worker in hosts.values()
     ]
     fastest = list({one.cpus: one for one in sorted(workers, key=lambda one: one.speed)}.values())
     bounds_s: list[float] = []
     arrivals: list[tuple[float, float]] = []
     for plan, job in done:
         graph = plan.graph()
-        whole = Problem(graph=graph, workers=workers, factors=platform.factors(graph, list(platform.workers)))
+        whole = Problem(graph=graph, workers=workers, factors=platform.factors(graph, list(hosts)))
         work_s = work_bound_s(whole)
         bounds_s.append(
             max(work_s, critical_path_s(whole if whole.factors else replace(whole, workers=fastest)))

@@ -10,6 +10,7 @@ from typing import Any
 from sims.lab.user_code import UserCodeError, checked_number, load_name, traceback_text
 from sims.runs.outcome import Outcome
 from sims.scenario.model import Scenario
+from sims.scenario.source import ScenarioError
 
 
 def column_of(metric: str) -> str:
@@ -19,7 +20,12 @@ def column_of(metric: str) -> str:
 
 def with_metrics(scenario: Scenario, functions: Sequence[str]) -> Scenario:
     """Return a scenario that has these functions too; raises ScenarioError if one cannot be loaded."""
-    named = [str(Path(one).absolute()) if ":" in one else one for one in functions]
+    for name in [one for one in functions if ":" not in one]:
+        raise ScenarioError(
+            f"metric {name!r} is not of the form 'file.py:function'; leave it out if it is in the summary, "
+            "which a run or sweep records whole"
+        )
+    named = [str(Path(one).absolute()) for one in functions]
     return replace(scenario, metrics=tuple(dict.fromkeys([*scenario.metrics, *named]))) if named else scenario
 
 

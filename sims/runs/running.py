@@ -160,6 +160,8 @@ def _run_ideal(
     digest = blake2b(digest_size=16)
     for row in rows:
         digest.update(repr(tuple(row)).encode())
+    # Hosts idle on after the last job, as on the mesh and under faults: else energies could not be compared.
+    on_until_s = max(stage.seconds, scenario.seconds) if scenario.end == "time" else stage.seconds
     return Outcome(
         scenario=scenario,
         digest=digest.hexdigest(),
@@ -169,7 +171,7 @@ def _run_ideal(
         compiled=is_compiled(),
         tasks=stage.tasks,
         uptimes=stage.uptimes(),
-        energies_wh=energies_wh(scenario, stage.uptimes(), stage.tasks + stage.running, stage.seconds),
+        energies_wh=energies_wh(scenario, stage.uptimes(), stage.tasks + stage.running, on_until_s),
         jobs=stage.jobs,
         hosts=HostNames(scenario.groups()).names,
         counts=stage.counts,

@@ -56,7 +56,8 @@ def _read_intervals(path: str | Path, hosts: HostNames | None) -> list[ChurnEven
     for where, cells in read_rows(path, INTERVAL_COLUMNS, numbers=2):
         if len(cells) != 3:
             raise ConfigError(f"{where}: {excerpt(','.join(cells))} is no interval; write `host,start,end`")
-        start_s, end_s = _time_in(cells[0], where), _time_in(cells[1], where) if cells[1] else inf
+        is_open = not cells[1] or seconds_in(cells[1], "time", where) == inf
+        start_s, end_s = _time_in(cells[0], where), inf if is_open else _time_in(cells[1], where)
         if end_s <= start_s:
             raise ConfigError(f"{where}: the end {cells[1]} must come after the start {cells[0]}")
         _check_host(cells[2], hosts, where)

@@ -7,7 +7,7 @@ the same way; what is wrong is a :class:`BadValue` that knows which value it is 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field, fields, is_dataclass
+from dataclasses import dataclass, field, fields, is_dataclass, replace
 from math import isfinite
 from numbers import Integral, Real
 from os import PathLike, fspath
@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, Final
 from sims.lab.scheduling.policies import make_policy
 from sims.lab.swim.gossip import gossip_settings
 from sims.lab.user_code import load_name
-from sims.mesh.settings import NodeSettings
+from sims.mesh.settings import HostSpec, NodeSettings
 from sims.network import NetworkConfig
 from sims.network.presets import preset
 from sims.network.topology import Topology
@@ -45,6 +45,8 @@ if TYPE_CHECKING:
 
 ENDS: Final = ("time", "jobs")
 SAMPLES_MAX: Final = 1_000_000
+STORE_CORES: Final = 0.001
+"""What a host of inputs without cores offers: a node with none would refuse the task that makes them."""
 NODES_DEFAULT: Final = 5
 NODES_CURE: Final = "leave nodes out, or make them equal"
 
@@ -176,6 +178,19 @@ class Scenario:
         if has_graph(self.network_graph):
             return graph_groups(self.network_graph)
         return (HostGroup(name="n", count=self.nodes),)
+
+    def stores(self) -> list[str]:
+        """Return the names of the hosts that hold input files and have no cores."""
+        holders = {workload.inputs_at for workload in self.workloads}
+        return [
+            name for one in self.groups() if not one.cores for name in one.host_names() if name in holders
+        ]
+
+    def specs(self) -> list[HostSpec]:
+        """Return all hosts, as drawn from the seed."""
+        stores = self.stores()
+        specs = [spec for group in self.groups() for spec in group.specs(str(self.seed))]
+        return [replace(spec, cores=STORE_CORES) if spec.name in stores else spec for spec in specs]
 
     def topology(self) -> Topology | None:
         """Return where the hosts are, None when that is left to the network's settings."""
@@ -333,18 +348,21 @@ class Scenario:
 
     def _check_hosts_of(self, path: Path, holder: str, graph: TaskGraph, names: HostNames) -> None:
         """Check the hosts that a workload and its graph name."""
-        cores = {name: group.cores for group in self.groups() for name in group.host_names()}
-        known = {*cores, *[group.name for group in self.groups()]}
+        known = {*names.names, *[group.name for group in self.groups()]}
         for task, times_s in graph.host_durations_s.items():
             for name in sorted(times_s.keys() - known):
                 problem = names.problem_of(name) or f"{name!r} is no host or group"
                 raise BadValue((*path, "graph"), f"host_durations_s of task {task}: {problem}")
+        if (stores := self.stores()) and min(graph.cpus) <= STORE_CORES:
+            raise BadValue(
+                path,
+                f"a task of {graph.name} needs {min(graph.cpus):g} cpus, so it could run on {stores[0]!r}, "
+                f"which has no cores; give it more than {STORE_CORES:g}",
+            )
         if not holder:
             return
-        if holder not in cores:
+        if holder not in names.names:
             problem = f"it must name one host, such as {names.names[0]!r}"
-        elif not cores[holder]:
-            problem = "a host without cores; give it `cores = 0.01`, which is too little for a task"
         elif not graph.input_files:
             problem = f"but no task of {graph.name} has input_files; remove it"
         else:

@@ -138,7 +138,7 @@ def _set(document: Document, key: str, value: object, source: Source) -> None:
         if isinstance(part, int):
             if not isinstance(place, list) or not 0 <= part < len(place):
                 count = len(place) if isinstance(place, list) else 0
-                source.refuse((), f"there is no row {part + 1}; there are {count}")
+                source.refuse((), f"there is no row {part + 1}; there are {count}, numbered from 1")
             place = place[part]
             continue
         if isinstance(place, list):

@@ -152,4 +152,5 @@ class IdealStage:
 def _starts(scenario: Scenario) -> list[Change]:
     """Return the starts in a scenario without faults, where every job finds all hosts up."""
     starts_s = [group.start_s for group in scenario.groups() for _ in group.host_names()]
-    return [Change(0.0, host, UP) for host, start_s in enumerate(starts_s) if start_s >= 0]
+    first_s = min([plan.time_s for plan in planned_jobs(scenario)], default=0.0)
+    return sorted([Change(min(at_s, first_s), host, UP) for host, at_s in enumerate(starts_s) if at_s >= 0])

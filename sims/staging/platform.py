@@ -17,7 +17,7 @@ class Platform:
 
     Attributes:
         topology: where the hosts are.
-        workers: the hosts that have cores, by their numbers.
+        workers: the hosts that have cores or input files, by their numbers.
         starting: the numbers of those that start by themselves.
     """
 
@@ -25,7 +25,7 @@ class Platform:
         self._scenario: Final = scenario
         self.topology: Final = scenario.topology() or preset(scenario.network.topology, scenario.nodes)
         rate = scenario.network.bandwidth_bytes_s
-        hosts = [(group, spec) for group in scenario.groups() for spec in group.specs(str(scenario.seed))]
+        groups = [group for group in scenario.groups() for _ in group.host_names()]
         self.workers: Final = {
             number: Worker(
                 name=spec.name,
@@ -34,11 +34,11 @@ class Platform:
                 up_bytes_s=self.topology.up_bytes_s[number] or rate,
                 down_bytes_s=self.topology.down_bytes_s[number] or rate,
             )
-            for number, (_, spec) in enumerate(hosts)
+            for number, spec in enumerate(scenario.specs())
             if spec.cores > 0
         }
-        self._groups: Final = [group.name for group, _ in hosts]
-        self.starting: Final = [number for number in self.workers if hosts[number][0].start_s >= 0]
+        self._groups: Final = [group.name for group in groups]
+        self.starting: Final = [number for number in self.workers if groups[number].start_s >= 0]
 
     def problem(self, graph: TaskGraph, hosts: list[int]) -> Problem:
         """Return the problem of running a graph on some of the `workers`."""

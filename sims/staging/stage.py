@@ -159,7 +159,7 @@ class Stage:
 def build_cluster(scenario: Scenario, keeps_rows: bool = False) -> Cluster:
     """Return the mesh of a scenario, all hosts down and nothing planned."""
     seed = str(scenario.seed)
-    specs = [spec for group in scenario.groups() for spec in group.specs(seed)]
+    specs = scenario.specs()
     config = replace(scenario.network, sharing=scenario.policy.network or scenario.network.sharing)
     network = Network(config, len(specs), Rng(f"{seed}:network"), scenario.topology())
     return Cluster(specs, seed, network, Trace(keep=keeps_rows), scenario.node_settings())

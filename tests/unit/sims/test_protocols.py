@@ -192,3 +192,15 @@ def test_a_faulty_metric_is_reported_with_the_seed(code: str) -> None:
 def test_what_cannot_run_is_refused_beforehand(settings: dict[str, object]) -> None:
     with pytest.raises(ScenarioError):
         with_settings(Scenario(), settings)
+
+
+def test_wrong_arguments_are_shown_beside_the_right_ones() -> None:
+    with pytest.raises(ScenarioError, match="self, sender, body, now"):
+        mine("pass\n    def receive_packet(self, body, now): pass")
+    with pytest.raises(ScenarioError, match="interval_s"):
+        with_settings(Scenario(), {"protocol.name": "push_sum.py:PushSum", "protocol.parameters.gap": 1})
+
+
+def test_a_run_explains_a_metric_that_is_no_function(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["run", "--metric", "deaths"]) == 2
+    assert "summary" in capsys.readouterr().err

@@ -380,7 +380,7 @@ def test_a_preset_takes_the_place_of_what_was_set() -> None:
             "gossip.x = 1: unknown key 'gossip.x'; known are those that `swarm sim keys gossip` lists",
         ),
         ("time", 3, "time = 3: time is 3, it must be a table; write [time]"),
-        ("faults[3].at", 1, "faults[3].at = 1: there is no row 3; there are 2"),
+        ("faults[3].at", 1, "faults[3].at = 1: there is no row 3; there are 2, numbered from 1"),
         ("faults.at", 1, "faults.at = 1: a row cannot be set as a whole; name a key of it"),
         ("faults[1]", 1, "faults[1] = 1: a row cannot be set as a whole; name a key of it"),
         ("mesh.hosts.x.y", 1, "mesh.hosts.x.y = 1: hosts is a list of 2; write hosts[1]"),

@@ -35,7 +35,7 @@ from swarm.core.errors import GraphError
 
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[4]))
 MODELS = [("heft", "ideal"), ("swarm", "ideal"), ("heft", "mesh"), ("mesh", "mesh")]
-STORE = HostGroup(name="store", cores=0.01)
+STORE = HostGroup(name="store", cores=0)
 PAIR = (HostGroup(name="fast"), HostGroup(name="slow", speed=0.5))
 
 
@@ -105,6 +105,27 @@ def test_a_job_waits_for_the_host_of_its_inputs(how: tuple[str, str]) -> None:
     assert 44 <= outcome.summary["makespan_s"] < 50
 
 
+@pytest.mark.parametrize("how", [*[(policy, "ideal") for policy in POLICIES], *MODELS[2:]])
+def test_a_host_of_inputs_without_cores_adds_no_power(how: tuple[str, str]) -> None:
+    graph = tasks(3, input_files={"table": 12.5e6})
+    outcome = run(scenario(graph, (replace(STORE, speed=9), PAIR[0]), how, inputs_at="store"))
+    assert {one.host for one in outcome.tasks if one.task} == {1}
+    assert (outcome.summary["bound_s"], outcome.summary["makespan_s"]) == pytest.approx((30, 31), abs=0.3)
+
+
+def test_tasks_that_would_fit_a_host_without_cores_are_refused() -> None:
+    with pytest.raises(ScenarioError, match="store"):
+        scenario(tasks(1, cpus=0, input_files={"table": 1}), (STORE, *PAIR), inputs_at="store")
+
+
+@pytest.mark.parametrize("faults", [[], [outage("a", 50)]])
+@pytest.mark.parametrize("how", MODELS[::2])
+def test_energy_covers_the_same_time_in_every_model(how: tuple[str, str], faults: list[Fault]) -> None:
+    host = HostGroup(name="a", start_s=2, idle_watts=3600, busy_watts=7200)
+    outcome = run(replace(scenario(tasks(1), (host,), how, *faults), seconds=50, end="time"))
+    assert outcome.summary["energy_wh"] == pytest.approx(48 + 10)
+
+
 def test_workflows_keep_the_sizes_of_their_inputs(tmp_path: Path) -> None:
     rows = [{"id": "a", "inputFiles": ["db"], "outputFiles": ["x"]}, {"id": "b", "inputFiles": ["db", "x"]}]
     workflow = {
@@ -167,8 +188,9 @@ def test_every_policy_gives_a_possible_schedule_under_churn(policy: str, seed: i
         assert up.end_s < 0 or one.end_s <= up.end_s + 1e-9
 
 
-def test_jobs_queue_through_a_trace_of_a_year(tmp_path: Path) -> None:
-    (tmp_path / "up.csv").write_text("host,start,end\nfast,30000000,\n")
+@pytest.mark.parametrize("end", ["", "inf"])
+def test_jobs_queue_through_a_trace_of_a_year(tmp_path: Path, end: str) -> None:
+    (tmp_path / "up.csv").write_text(f"host,start,end\nfast,30000000,{end}\n")
     trace = Fault(at_s=0, kind="churn-trace", file=str(tmp_path / "up.csv"))
     settings = {"time.seconds": "365d", "workload.arrivals": {"times_s": [10, 20]}}
     outcome = run(with_settings(scenario(tasks(1), PAIR[:1], MODELS[0], trace), settings))
