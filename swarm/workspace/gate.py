@@ -161,7 +161,8 @@ class Gate:
             return
         if stat.S_ISDIR(status.st_mode) and not status.st_mode & 0o700:
             self._check_absent(request)
-        elif status.st_ino in tree.placeholders:
+        elif status.st_ino in tree.placeholders and not (action == OPEN and flags & os.O_DIRECTORY):
+            # `cp` and `mv` test their targets by opening them as folders, which needs no content.
             with contextlib.suppress(FileNotFoundError):  # the caller has died
                 self._prepare_placeholder(request, status)
 

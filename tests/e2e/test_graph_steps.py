@@ -95,6 +95,7 @@ def test_an_update_runs_only_what_has_read_a_change():
     Path("tools.py").write_text(
         "def total():\n    print('adding')\n    open('size', 'w').write(str(len(open('all').read())))\n"
     )
+    Path(".swarmignore").write_text("out/\n")
     steps = [
         step("clean", "rm -f fresh"),
         step("copy", "mkdir -p out; cp {} out; echo {#} >> log", for_files="data/*.txt"),
@@ -132,6 +133,10 @@ def test_each_kind_of_missing_edge_is_named_and_nothing_is_saved():
         "data/a.txt": ("cat data/a.txt", "echo >> data/a.txt"),
         "data/d.txt": ("test -e data/d.txt", "rm data/d.txt"),
         "data/new.csv": ("for f in data/*.csv; do :; done", "echo > data/new.csv"),
+        "py/a": ("mkdir -p py; python3 look.py os.listdir py", "mkdir -p py; echo > py/a"),
+        "data/a.tsv": ("python3 look.py glob.glob 'data/*.tsv'", "echo > data/a.tsv"),
+        "sh/a": ("mkdir -p sh; echo sh/*.x $(printf 'sh/\\52')", "mkdir -p sh; echo > sh/a"),
+        "data/a.var": ("P='*.var' sh look.sh", "echo > data/a.var"),
         "both": ("echo 1 > both", "echo 2 > both"),
         "out/x": ("mkdir -p out; ls out", "mkdir -p out; echo > out/x"),
     }
@@ -139,6 +144,10 @@ def test_each_kind_of_missing_edge_is_named_and_nothing_is_saved():
         "mkdir -p same .cache; echo > same/a; echo {} >> log; echo {} > .cache/a; cat data/b*.txt > data/{}.n"
     )
     steps = [step(f"{name} {at}", line) for name, pair in pairs.items() for at, line in enumerate(pair)]
+    Path("look.sh").write_text("cd data  # it's here\necho *.x $P\n")
+    Path("look.py").write_text(
+        "import glob, os, pathlib, sys\n[*pathlib.Path().glob('*.x')]\neval(sys.argv[1])(sys.argv[2])"
+    )
     flow(*steps, step("harmless", harmless, for_each=[1, 2]))
     before = files(".")
     report = run("submit", "--workspace", "--json", "flow.json", code=1)
@@ -180,6 +189,13 @@ def test_a_faulty_graph_is_refused_in_one_line(more, named):
     with swarm.connect(workspace=True) as mesh, pytest.raises(GraphError) as raised:
         mesh.run_graph({"tasks": [step("s", "echo {}") | more]})
     assert named in str(raised.value).partition("\n")[0]
+
+
+def test_unordered_steps_that_are_not_traced_need_unchecked():
+    flow(step("make", "echo {} > {}.n", for_each=[1, 2]), step("join", "cat *.n", "make"))
+    words = ("submit", "--workspace", "--env=SWARM_WATCH_OPENS=0", "flow.json")
+    assert "--unchecked" in run(*words, code=1).stderr
+    assert run(*words, "--unchecked").stdout == "1\n2\n"
 
 
 def test_without_the_workspace_a_dropped_file_is_named_with_the_flag():

@@ -53,7 +53,7 @@ class Delivery:
         printed: indexes of the tasks whose standard output is printed already.
         values: for JSON, each result with its value.
         lost: how many tasks had results that could not be fetched.
-        runs, missing_edges: of a graph in the workspace, after :meth:`deliver_steps`.
+        runs, missing_edges, is_unverified: of a graph in the workspace, after :meth:`deliver_steps`.
     """
 
     save: Path | None
@@ -75,6 +75,7 @@ class Delivery:
     lost: int = 0
     runs: list[StepRecord] = field(default_factory=list)
     missing_edges: list[MissingEdge] = field(default_factory=list)
+    is_unverified: bool = False
     _steps: StepResults | None = None
     _saved: set[int] = field(default_factory=set)
     _folder: ResultFolder | None = None
@@ -132,11 +133,16 @@ class Delivery:
         """Save the files of a graph's steps in a tree, unless it lacks an edge; raises SwarmError."""
         if not (steps := [one[-1] for one in tasks if one[-1].step]):
             return
+        from swarm.workspace.steps.edges import why_unverified
+
         results = self._step_results(opened)
         self.runs = [run for one in steps for run in results.records(one)]
         self.missing_edges = [] if state == "done" else results.missing_edges(job, steps)
         for edge in self.missing_edges:
             complain(f"missing edge: {edge}")
+        if why := why_unverified(self.runs):
+            self.is_unverified = True
+            complain(f"{why}; if the edges are complete, submit the workflow with --unchecked")
         if self.save is not None and self.is_tree and not self.missing_edges:
             origins = self.origins or steps[0].origins
             # Its own folder may have files of an earlier try, and edits there are known by their versions.

@@ -134,7 +134,11 @@ def show_end(
             complain(
                 f"after a fix, `swarm retry --update {name}` goes on, and reuses the work that still counts"
             )
-    return 0 if job.state == "done" and not (failed or delivery.lost or missed or stale) else 1
+    return (
+        0
+        if job.state == "done" and not (failed or delivery.lost or missed or stale or delivery.is_unverified)
+        else 1
+    )
 
 
 def _report_of_steps(delivery: Delivery) -> dict[str, object]:
@@ -154,8 +158,6 @@ def _show_steps(delivery: Delivery) -> None:
             f"reused {len(runs) - len(ran):,} of {counted(len(runs), 'step')}"
             + f"; ran {listed(ran)}" * bool(ran)
         )
-    if len(runs) > 1 and (untraced := [one.name for one in runs if not one.of_node]):
-        complain(f"warning: what {listed(untraced)} read was not traced, so a missing edge may go unnoticed")
 
 
 def _show_review(usage: dict[str, Any]) -> None:
@@ -216,6 +218,11 @@ def _show_summary(job: ClientJob, name: str, delivery: Delivery, tasks: Listing,
     }.get(job.state, job.state)
     why = f": {printable(job.reason)}" if job.reason and job.state != "done" and not failed else ""
     counts = f"{done} of {counted(total, 'task')} succeeded" + (f", {failed} failed" if failed else "")
+    if delivery.runs:  # its tasks include swarm's own, and batches of any size
+        counts = (
+            f"{len(delivery.runs)} of " * (job.state == "done")
+            + f"{counted(len(delivery.runs), 'step')} succeeded"
+        )
     if delivery.missing_edges and delivery.is_tree:
         where = "no files were saved, since they may be stale"
     elif not any(result.size for task in tasks for result in task):

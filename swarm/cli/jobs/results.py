@@ -115,7 +115,11 @@ def results_command(
         print_json({"job": identity, "state": state, "results": rows, **more})
     elif (tasks or not unfinished) and not delivery.missing_edges:
         _show_summary(identity, state, task, tasks, delivery)
-    return 1 if delivery.lost or missed or listing.why_cut or delivery.missing_edges else 0
+    return (
+        1
+        if delivery.lost or missed or listing.why_cut or delivery.missing_edges or delivery.is_unverified
+        else 0
+    )
 
 
 def _of_task(opened: Mesh, identity: str, task: str, tasks: list[list[Result]]) -> list[list[Result]]:

@@ -75,7 +75,7 @@ class _SubmitCommand(JobCommand):
 @click.option(
     "--unchecked",
     is_flag=True,
-    help="With --workspace, do not compare the first results of other nodes with this computer's.",
+    help="With --workspace, trust untraced steps, and compare no results with this computer's.",
 )
 @job_options
 def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None, **given: Any) -> int:

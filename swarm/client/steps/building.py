@@ -23,6 +23,7 @@ from swarm.core.errors import GraphError
 from swarm.exec.ipc.environment import described
 from swarm.exec.ipc.step_orders import CHECK, CHECK_NAME, CONCATENATE, MERGE, MERGE_NAME, RUN, StepOrder
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE
+from swarm.exec.runtime.listing_order import STEP_VARIABLE
 from swarm.wire.job_part import STEPS, TaskOptions
 from swarm.wire.levels import LEVEL_0_7
 
@@ -72,7 +73,7 @@ class Steps:
             workspace,
             earlier_runs,
         )
-        self._variables = {AS_SUBMITTED_VARIABLE: "1", **(variables or {})}
+        self._variables = {AS_SUBMITTED_VARIABLE: "1", STEP_VARIABLE: "1", **(variables or {})}
         self._nodes: dict[Hashable, _Node] = {}
         self._works: dict[Call | Program, Hashable] = {}
         self._children, self._used = Counter[Hashable](), set[Hashable]()

@@ -33,6 +33,7 @@ from swarm.trees.staging import Staged
 from swarm.wire.facts import MISSING_EDGE, Failure
 from swarm.wire.levels import LEVEL_0_7
 from swarm.wire.messages import ERROR_TASK
+from swarm.workspace.steps.edges import why_unverified
 
 if TYPE_CHECKING:
     from swarm.client.jobs.futures import Future
@@ -92,6 +93,8 @@ def _save(mesh: Mesh, job: bytes, workspace: Workspace, state: str) -> SwarmErro
     steps = [one[-1] for one in list_results(mesh, job)[1] if one[-1].step]
     for edge in results.missing_edges(job, steps) if state != "done" else ():
         return error_of(Failure(ERROR_TASK, MISSING_EDGE, str(edge), "", b""), edge.user.name, "")
+    if why := why_unverified([run for one in steps for run in results.records(one)]):
+        _say(f"warning: {why}")  # no error: earlier releases ran such graphs
     writer = ResultWriter(root, _say, Home(default_home()).saved, before_change=workspace.preserve)
     for archive in results.archives(steps, root):
         with Staged(root) as staged:

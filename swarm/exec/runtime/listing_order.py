@@ -17,6 +17,12 @@ if TYPE_CHECKING:
 
 WINDOWS_MODULE = "_swarm_windows_defaults"
 """Is beside that link if the client runs Windows."""
+STEP_VARIABLE = "SWARM_STEP"
+"""Is set in the steps of a graph, which tell why they list a folder (`swarm.workspace.steps.listings`)."""
+_MARK = "/dev/null/listing/"
+_GLOBS = {"glob.glob": (0, ""), "pathlib.Path.glob": (1, ""), "pathlib.Path.rglob": (1, "**/")}
+_MATCHERS = ("_iglob", "_select_from", "select_wildcard")
+_is_step = [False]
 _IMPORTERS = (
     "_frozen_importlib_external",
     "importlib._bootstrap_external",
@@ -65,7 +71,7 @@ class _Ordered:
                 return self.__wrapped__(
                     f"{path or '.'}/././."
                 )  # by this `swarm.workspace.confinement` knows it
-        found = self.__wrapped__(path)
+        found = self._for_pattern(path) if _is_step[0] and _is_matching(caller) else self.__wrapped__(path)
         if not self._orders:
             return found
         try:
@@ -79,6 +85,28 @@ class _Ordered:
             return sorted(found, key=lambda name: ranks.get(os.fsdecode(name), last))
         return _Entries(sorted(found, key=lambda entry: ranks.get(os.fsdecode(entry.name), last)))
 
+    def _for_pattern(self, path: Any) -> Any:
+        os.access(f"{_MARK}begin", os.F_OK)
+        try:
+            found = self.__wrapped__(path)
+            return found if isinstance(found, list) else _Entries(list(found))
+        finally:
+            os.access(f"{_MARK}end", os.F_OK)
+
+
+def _is_matching(frame: FrameType | None) -> bool:
+    while frame and frame.f_globals.get("__name__") in ("glob", "pathlib"):
+        if frame.f_code.co_name in _MATCHERS:
+            return True
+        frame = frame.f_back
+    return False
+
+
+def _tell_pattern(event: str, args: tuple[Any, ...]) -> None:
+    if event in _GLOBS:
+        at, start = _GLOBS[event]
+        os.access(_MARK + (start.encode() + os.fsencode(args[at])).hex(), os.F_OK)
+
 
 def audited_caller(event: str, frame: FrameType) -> FrameType:
     """Return the frame that has caused an audit event, given the innermost one, which may be a wrapper."""
@@ -89,6 +117,10 @@ def audited_caller(event: str, frame: FrameType) -> FrameType:
 
 def install(orders: str) -> None:
     """Follow the orders in a folder from now on, none for an empty name."""
+    if STEP_VARIABLE in os.environ and hasattr(sys, "addaudithook"):
+        _is_step[0] = True
+        sys.addaudithook(_tell_pattern)
+        os.access(f"{_MARK}started", os.F_OK)
     # Python 3.13 copies `os.scandir` into a class when it imports `glob`.
     classes = [one for one in getattr(sys.modules.get("glob"), "__dict__", {}).values() if type(one) is type]
     for name in ("listdir", "scandir"):

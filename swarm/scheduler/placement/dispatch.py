@@ -200,6 +200,8 @@ class Dispatcher:
         outputs = completion.outputs or []
         if job.has_commands() and worker is not None:
             self.maps.times_of(job, self.now).note_success(task, worker, completion, self.now)
+        if job.has_steps and outputs and not outputs[-1].size:
+            return  # a batch without items says nothing about the others
         self.planner.note_run(job, task, completion.duration_s * speed)
         other = self.estimates.observe_run(task, completion.node, speed, completion.duration_s, outputs)
         if other and worker is not None:

@@ -59,6 +59,20 @@ def missing_edges(records: Iterable[StepRecord]) -> list[MissingEdge]:
     return list(found.values())
 
 
+def why_unverified(runs: list[StepRecord]) -> str:
+    """Name an untraced run that may have needed the files of an unordered one, "" if there is none."""
+    untraced = [one for one in runs if one.is_checked and not one.of_node]
+    ordered = _ordered_with(
+        dict(sorted({one.order[0]: one.parents for one in runs}.items())) if untraced else {}
+    )
+    writers = [one for one in runs if one.changes]
+    for run in untraced:
+        for other in writers:
+            if other is not run and not ordered[run.order[0]] >> other.order[0] & 1:
+                return f"step {run.name!r} was not traced, and may have lacked the files of {other.name!r}"
+    return ""
+
+
 @final
 class _Graph:
     def __init__(self, runs: list[StepRecord]) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import os
 import posixpath
@@ -10,7 +9,7 @@ import stat
 import time
 from collections.abc import Container, Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, cast, final
+from typing import TYPE_CHECKING, Any, cast, final
 
 from swarm.core.ids import DIGEST_SIZE
 from swarm.trees.layout import is_within, steps_to
@@ -19,14 +18,13 @@ from swarm.workspace.manifest import AHEAD, ON_DEMAND, Entry, Manifest
 from swarm.workspace.observations import Observations, version_of
 from swarm.workspace.steps import layers
 from swarm.workspace.steps.layers import FOLDER, LINK, REMOVED, TAIL, TAILS, Change
+from swarm.workspace.steps.listings import Listings
 from swarm.workspace.steps.records import Seen, StepRecord
-from swarm.workspace.steps.wildcards import matching, wildcards_for
+from swarm.workspace.steps.wildcards import matching
 
 if TYPE_CHECKING:
     from swarm.workspace.cache import ContentCache
     from swarm.workspace.tree import Tree
-
-_SCRIPT_BYTES_MAX: Final = 256 * 1024
 
 
 @final
@@ -41,14 +39,14 @@ class Overlay:
         self._layout = manifest.header.layout
         self._digests: list[bytes] = []
         self._inherited: dict[str, list[Change]] = {}
-        self._listers: dict[str, set[str]] = {}
+        self.listings = Listings(tree.root)
         self._read_layer = functools.lru_cache(64)(lambda _digest, source: layers.layer_untrusted(source))
         # What steps write is newer than the submitted files, whatever this node's clock says.
         self._since_ns = max([time.time_ns() - 10**8, *[one.mtime_ns for one in self._base.values()]])
 
     def show(self, given: list[tuple[bytes, Path | bytes]]) -> None:
         """Bring the tree to the state after some layers, given their digests; raises as `Tree.update`."""
-        self._listers.clear()
+        self.listings = Listings(self._tree.root)
         if self._digests == (digests := [digest_of(ascii(one).encode()) for one in given]):
             return
         changes = layers.combined([change for one in given for change in self._read_layer(*one)])
@@ -126,18 +124,11 @@ class Overlay:
         """Return the items of a fan-out."""
         return matching(patterns, list(map(self._layout.own_name, self._tree.entries)))
 
-    def note_listing(self, pid: int, path: str) -> None:
-        """Take that a process lists a folder."""
-        with contextlib.suppress(OSError):
-            name = os.path.relpath(os.path.realpath(path), self._tree.root)
-            self._listers.setdefault(name, set()).add(os.path.basename(os.readlink(f"/proc/{pid}/exe")))
-
-    def with_uses(self, record: StepRecord, seen: Observations, text: str, private: list[str]) -> StepRecord:
+    def with_uses(self, record: StepRecord, seen: Observations, private: list[str]) -> StepRecord:
         """Return a record with what a run has observed, before its files are gathered.
 
         Args:
             record, seen: of the run.
-            text: its command.
             private: its declared inputs, which are no files of the workspace.
         """
         own, (read, missed) = self._layout.own_name, map(self._behind_links, (seen.read, seen.missed))
@@ -154,15 +145,11 @@ class Overlay:
         )
         uses.update({own(name): self._seen_at(name)._replace(is_read=True) for name in inside})
         folders = [name for name in inside if self._tree.entries[name].is_folder]
-        listed = self._listings({*self._behind_links(frozenset(seen.listed)), *folders})
-        text = "\n".join([text, *map(self._script_at, sorted(read) if listed else ())])
-        wildcards = {}
-        for folder, names in listed.items():
-            used = [one for one in names if posixpath.normpath(f"{folder}/{one}") in uses]
-            listers = self._listers.get(self._layout.tree_name(folder), set())
-            if patterns := wildcards_for(folder, listers, text, used):
-                wildcards[folder] = patterns
-        self._listers.clear()
+        has_links = any([stat.S_ISLNK(one.version[0]) for one in uses.values() if one.version])
+        patterns = self.listings.patterns(has_links) | dict.fromkeys(folders, ("*",))
+        listed = self._listings(patterns.keys() & {*seen.listed, *folders})
+        wildcards = {own(name): one for name, one in patterns.items() if own(name) in listed}
+        self.listings = Listings(self._tree.root)
         made = sorted(map(own, self._behind_links(seen.created)))
         return record._replace(seen=uses, listed=listed, wildcards=wildcards, made=tuple(made))
 
@@ -227,12 +214,3 @@ class Overlay:
             if (folder or ".") in found:
                 found[folder or "."][last] = name in self._inherited
         return {self._layout.own_name(folder): names for folder, names in found.items()}
-
-    def _script_at(self, name: str) -> str:
-        path = Path(self._tree.root, name)
-        with contextlib.suppress(OSError):
-            if path.is_file() and path.stat().st_size <= _SCRIPT_BYTES_MAX:
-                data = path.read_bytes()
-                if data.startswith(b"#!") or name.endswith((".sh", ".bash", ".py", "akefile", ".mk")):
-                    return data.decode(errors="replace")
-        return ""

@@ -41,13 +41,14 @@ class StepRecord(NamedTuple):
         key: equal for equal commands, or functions, with equal arguments.
         seen: all that it has read, tested or missed.
         listed: the names in each folder that it has listed, and whether they were inherited.
-        wildcards: for some of those folders, the patterns to whose matches the listing was limited.
+        wildcards: for each of those folders, the patterns of the names that can matter to it.
         made: the names that it has created, even for a moment.
         changes: by name the kind and digest of each, and whether the name has appeared or disappeared.
         of_node: a packed `TaskRecord`, for what it has used besides the workspace; b"" if it was not traced.
         doubts: as for `pack_originals`.
         stdout_bytes: how much of its task's first output is its own.
         printed: the standard output of a function in a submitted workflow.
+        is_checked: False under ``--unchecked``.
     """
 
     order: tuple[int, int]
@@ -67,6 +68,7 @@ class StepRecord(NamedTuple):
     stdout_bytes: int = 0
     printed: bytes = b""
     is_reused: bool = False
+    is_checked: bool = True
 
 
 def packed_records(records: list[StepRecord]) -> bytes:

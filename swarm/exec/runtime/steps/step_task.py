@@ -15,6 +15,7 @@ from typing import Any, NamedTuple, final
 
 from swarm.core.errors import GraphError
 from swarm.exec.ipc.step_orders import RUN, split_order
+from swarm.exec.ipc.submitter import submitter
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE
 from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.isolation.usage import children_of
@@ -88,7 +89,7 @@ class StepTask:
         self._inputs, self._layers, self._earlier = inputs[:start], inputs[start:end], inputs[end:]
         self._described = map_of(self._payload) if self._is_program else {}
         self._finished = scratch.with_name(f"{scratch.name}.runs")
-        self._record, self._text = self._new_record(self._order.item, frame[3]), ""
+        self._record = self._new_record(self._order.item, frame[3])
         self._traces: list[Trace] = []
         self.originals: dict[str, Original] = {}
 
@@ -119,7 +120,15 @@ class StepTask:
     def _new_record(self, item: int, name: str) -> StepRecord:
         order = self._order
         patterns = () if item else order.for_files
-        return StepRecord((order.number, item), order.parents, order.step, name, order.is_shown, patterns)
+        return StepRecord(
+            (order.number, item),
+            order.parents,
+            order.step,
+            name,
+            order.is_shown,
+            patterns,
+            is_checked=submitter().is_checked,
+        )
 
     def _works(self) -> list[_Work]:
         order = self._order
@@ -131,7 +140,9 @@ class StepTask:
             raise wrong(f"no file matches {order.for_files[0]!r}; check the pattern, and what the step needs")
         rows = rows_of(files, order.values) if files else []
         size, rest = divmod(len(rows), order.batches)
-        chosen = range(*[at * size + min(at, rest) for at in (order.item, order.item + 1)])
+        # Empty batches come first, so that the leader knows how much is left when a stage nears its end.
+        item = order.item - max(order.batches - len(rows), 0)
+        chosen = range(*[max(at * size + min(at, rest), 0) for at in (item, item + 1)])
         argv, is_shell = self._described["argv"], self._described["shell"]
         try:
             commands = commands_of(argv, is_shell, rows, order.columns, chosen) if chosen else []
@@ -218,19 +229,17 @@ class StepTask:
         return False
 
     def _run_program(self, payload: bytes, writer: OutputWriter, stream: Stream) -> list[Output]:
-        self._text = "\n".join(map(str, [*map_of(payload)["argv"], *self._described["env"].values()]))
         count, (first, *_) = self._frame[7] - 2, map_of(payload)["argv"]
         if isinstance(first, str) and "/" in first and not self._described["shell"]:  # it may not even start
             sought = unobserved()._replace(
                 versions={self._tree.header.layout.tree_name(posixpath.normpath(first)): ()}
             )
-            self._record = self._tree.overlay("with_uses", self._record, sought, "", [])
+            self._record = self._tree.overlay("with_uses", self._record, sought, [])
         return run_program(payload, self._inputs, count, self._scratch, writer, stream, self._settle, self)
 
     def _call(self, stream: Stream) -> list[Output]:
         tree, frame = self._tree, [*self._frame]
         frame[5], frame[7] = self._payload, frame[7] - 2
-        self._text = (frame[4].read(65536) + self._payload[:65536]).decode(errors="replace")
         importlib.invalidate_caches()
         tree.adopt()
         tracing = contextlib.ExitStack()
@@ -278,7 +287,7 @@ class StepTask:
         if seen is None or self._order.is_compared:
             return
         tree, private = self._tree, list(map(posixpath.normpath, self._described.get("inputs", ())))
-        record = tree.overlay("with_uses", self._record, seen, self._text, private)
+        record = tree.overlay("with_uses", self._record, seen, private)
         outside = seen._replace(read=frozenset([name for name in seen.read if name[0] == "/"]))
         whole = record_of(
             trace,

@@ -466,7 +466,9 @@ class Watcher(TraceServer):
         observer, had_news = self._observer, self._observer.has_news
         result = super()._judge(request)
         if self._overlay is not None and request is not None and request.action == LIST:
-            self._overlay.note_listing(request.pid, request.path)
+            self._overlay.listings.note_listing(request.pid, request.path)
+        elif self._overlay is not None and request is not None:
+            self._overlay.listings.note_path(request.pid, request.given, bool(request.flags & os.O_DIRECTORY))
         if observer.has_news and not (had_news or observer.is_full):
             self._raise_alarm()
         return result
