@@ -134,11 +134,8 @@ def show_end(
             complain(
                 f"after a fix, `swarm retry --update {name}` goes on, and reuses the work that still counts"
             )
-    return (
-        0
-        if job.state == "done" and not (failed or delivery.lost or missed or stale or delivery.is_unverified)
-        else 1
-    )
+    is_faulty = failed or delivery.lost or missed or stale or delivery.is_unverified
+    return 0 if job.state == "done" and not is_faulty else 1
 
 
 def _report_of_steps(delivery: Delivery) -> dict[str, object]:

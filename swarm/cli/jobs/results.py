@@ -115,11 +115,8 @@ def results_command(
         print_json({"job": identity, "state": state, "results": rows, **more})
     elif (tasks or not unfinished) and not delivery.missing_edges:
         _show_summary(identity, state, task, tasks, delivery)
-    return (
-        1
-        if delivery.lost or missed or listing.why_cut or delivery.missing_edges or delivery.is_unverified
-        else 0
-    )
+    may_be_stale = delivery.missing_edges or delivery.is_unverified
+    return 1 if delivery.lost or missed or listing.why_cut or may_be_stale else 0
 
 
 def _of_task(opened: Mesh, identity: str, task: str, tasks: list[list[Result]]) -> list[list[Result]]:
