@@ -81,7 +81,6 @@ test-all: test cpython  ## every check and regular test, as before a release (as
 fmt: $(VENV)/.dev  ## format the code and apply safe fixes
 	$(BIN)/ruff check --fix --exit-zero $(LINTED)
 	$(BIN)/ruff format $(LINTED)
-	$(BIN)/python tools/wire_tables.py
 
 # The references are generated from the installed pure build: compiled code has no docstrings.
 docs: $(PURE)/.docs $(PURE)/.swarm  ## build the manual into .build/docs; warnings are errors

@@ -190,24 +190,6 @@ def test_continuous_integration_runs_the_command_of_the_readme() -> None:
     assert "make test" in (ROOT / "README.md").read_text(encoding="utf-8")
 
 
-def test_tables_of_the_wire_are_up_to_date() -> None:
-    document = (ROOT / "docs/internals/wire.md").read_text(encoding="utf-8")
-    assert load("tools/wire_tables.py").rewritten(document) == document, "run `make fmt`"
-
-
-def test_tables_of_the_wire() -> None:
-    source = '# Kinds\n\nA: Final = 1\n"""[x: 1|2]\n and more"""\nB: Final = 2\n'
-    source += "\n# Others\n_C: Final = 3\nD: Final = 4\n"
-    made = load("tools/wire_tables.py").tables(source)
-    assert [line for line in made.splitlines() if line and not line.startswith(("|--", "| number"))] == [
-        "**Kinds**",
-        "| 1 | `A` | [x: 1\\|2] and more |",
-        "| 2 | `B` |  |",
-        "**Others**",
-        "| 4 | `D` |  |",
-    ]
-
-
 def test_pure_modules_import_only_pure_modules() -> None:
     settings = PYPROJECT["tool"]["swarm"]
     places = [ROOT / name.replace(".", "/") for name in settings["pure"] + settings["simulator"]]

@@ -67,14 +67,6 @@ def test_module_names() -> None:
     complain([line for path in files for line in tidy_rules.check_module_name(path)])
 
 
-@pytest.mark.parametrize("module", ["swarm/wire/messages.py", "swarm/wire/executor_frames.py"])
-def test_wire_is_documented(module: str) -> None:
-    constants = tidy_rules.int_constants((ROOT / module).read_text(encoding="utf-8"))
-    document = (ROOT / "docs/internals/wire.md").read_text(encoding="utf-8")
-    assert constants
-    complain(tidy_rules.check_documented(constants, document))
-
-
 def test_kinds_of_messages_are_unique() -> None:
     text = (ROOT / "swarm/wire/messages.py").read_text(encoding="utf-8")
     kinds = text[: text.index("# Job intents")]
@@ -164,9 +156,6 @@ def test_module_name_rule_fires() -> None:
     assert tidy_rules.check_module_name("swarm/net/sockets.py") == []
 
 
-def test_documentation_rules_fire() -> None:
+def test_integer_constants_are_found() -> None:
     constants = tidy_rules.int_constants('A: Final = 1\nB: Final = 2\nC: Final = "text"\n_D: Final = 4\n')
     assert constants == {"A": 1, "B": 2, "_D": 4}
-    assert tidy_rules.check_documented(constants, "| 1 | `A` | x |\n| 3 | `B` | y |") == [
-        "B = 2 has no row in the tables of the document"
-    ]

@@ -124,16 +124,6 @@ def int_constants(text: str) -> dict[str, int]:
     return found
 
 
-def check_documented(constants: Mapping[str, int], document: str) -> list[str]:
-    """Complain about constants without a row ``| 7 | `NAME` |`` in a table of the document."""
-    rows = set(re.findall(r"^\|\s*(\d+)\s*\|\s*`(\w+)`", document, re.MULTILINE))
-    return [
-        f"{name} = {number} has no row in the tables of the document"
-        for name, number in constants.items()
-        if is_public(name) and (str(number), name) not in rows
-    ]
-
-
 def is_public(name: str) -> bool:
     """Return whether a name is meant for others."""
     return not name.startswith("_")

@@ -36,7 +36,7 @@ OBJECT_LOST: Final = 69
 JOB_UPDATE: Final = 72
 REPORT_WANTED: Final = 77
 ORDERS: Final = (ASSIGN, CANCEL_ATTEMPTS, RELEASE_OBJECTS, 64, REPORT_WANTED, 78, 103, 104, 106, 112, 114)
-"""Kinds that only a leader sends; docs/internals/wire.md calls them orders."""
+"""Kinds that only a leader sends; `swarm.wire.messages` calls them orders."""
 CLIENT_ACCEPTED: Final = 81
 CLIENT_UPDATE: Final = 84
 

@@ -24,7 +24,7 @@ from swarm.wire.files import is_name_record
 
 COPIES: Final = 3
 INLINE_BYTES: Final = 65536
-"""Results up to this size travel inside messages (docs/internals/wire.md)."""
+"""Results up to this size travel inside messages (docs/internals/protocol.md)."""
 CONFIRMED_S: Final = 10.0
 """For how long the word of a keeper that it has a copy counts."""
 UNDER_WAY_S: Final = 20.0

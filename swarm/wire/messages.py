@@ -1,4 +1,4 @@
-"""Kinds of messages and the layout of their bodies; docs/internals/wire.md has the same tables with examples.
+"""Kinds of messages and the layout of their bodies; docs/internals/wire.md describes how they travel.
 
 A message is a *frame*: a kind, a stamp (sender, ballot, beat) and a body, a list. Datagrams use kinds
 below 40, streams between nodes 40-79 and from 100, sessions of clients 80-99. Kinds are never reused.
