@@ -48,7 +48,7 @@ def is_of_session(name: str) -> bool:
 
 
 def take_locale(variables: dict[str, str]) -> None:
-    """In a task: give further commands the client's LANG and LC_ variables, if this node has the locales."""
+    """In a task: give further commands the client's locale variables, if this node has the locales."""
     enter_locale(variables)
 
 
