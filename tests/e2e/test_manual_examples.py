@@ -5,6 +5,8 @@ The blocks of a page are one script, with an open `mesh`, that runs against a no
 
 from __future__ import annotations
 
+import contextlib
+import lzma
 import os
 import re
 import textwrap
@@ -13,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.mesh_processes import Host, finished, finished_well
+from tests.mesh_processes import Host, agreed_leader, finished, finished_well, wait_for
 
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[2]))
 BLOCK = re.compile(r"^```python\n(.*?)^```", re.MULTILINE | re.DOTALL)
@@ -74,3 +76,24 @@ def test_the_pool_of_the_readme(member: Host) -> None:
     line = 'cd project; exec "$0" -m swarm python --remote primes.py'
     code, output, errors = finished(member.spawn("sh", "-c", line, member.python, environment=client), 180)
     assert (code, output, "1 node did" in errors) == (0, "17984 primes\n", True), errors
+
+
+def test_the_graph_of_the_readme_survives_its_leader() -> None:
+    (block,) = BLOCK.findall((ROOT / "README.md").read_text("utf-8"))
+    assert (ROOT / "examples/pipeline.py").read_text("utf-8").endswith(block)
+    with contextlib.closing(Host()) as host:
+        invitation = "--new"
+        for name in "abc":
+            node = host.node(name, "--cores=1", "--listen", "127.0.0.1", "--no-multicast")
+            invitation = node.join(invitation).get("invitation") or invitation
+        name = wait_for(lambda: agreed_leader(host.nodes))
+        other, _, leader = sorted(host.nodes, key=lambda one: one.name == name)
+        (project := host.folder / "project").mkdir()
+        (project / "pipeline.py").write_text(block.replace("5000000", "600000"), encoding="utf-8")
+        home = {"SWARM_HOME": str(other.home.root)}
+        client = host.spawn("env", "-C", "project", host.python, "pipeline.py", environment=home)
+        wait_for(lambda: any(row["tasks"]["done"] for row in other.ask("jobs")), 120.0)
+        leader.kill()
+        finished_well(client, 180)
+        numbers = lzma.decompress((project / "numbers.xz").read_bytes()).split()
+        assert list(map(int, numbers)) == list(range(1, 600_001))

@@ -28,8 +28,9 @@ SHRUNK = (
     "submit/loop same-time keep-time clear-first",
     "mended/imap write append",
     "detached/loop print-table write:ignored +offline",
+    "flow/split/new-input write",
 )
-"""Programs that an earlier release got wrong."""
+"""Programs that swarm once got wrong."""
 
 
 @pytest.fixture(scope="module")
