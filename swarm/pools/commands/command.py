@@ -21,7 +21,10 @@ from swarm.pools.options import options
 _OUTPUT_BYTES_MAX: Final = 32 * 1024 * 1024
 """It passes through the memory of a board several times."""
 _SCRIPT_BYTES_MAX: Final = 256 * 1024
+_SECRET_SIZE_MIN: Final = 8
+"""Shorter values, as of ``SORT_KEY=2``, occur in commands by chance."""
 _POLL_S: Final = 0.1
+_WITHHELD: Final = "the variable {0} looks like a secret; to send it, add --env {0}"
 _SEARCH_PATHS: Final = ("PATH", "PYTHONPATH", "LD_LIBRARY_PATH")
 _OF_THE_DRIVER: Final = re.compile(r"_|(OLD)?PWD|SHELL|SHLVL|TE?MP(DIR)?|(SWARM|XDG)_.*")
 _OF_THE_LOCALE: Final = re.compile(r"LANG|LANGUAGE|LC_.*")
@@ -60,6 +63,11 @@ def _portable(command: Command) -> list[str]:
     words = set(re.findall(r"[\w./+-]+", text := " ".join(command.words)))
     named = set(re.findall(r"\w+", text)).union(*[_names_in(Path(command.folder, one)) for one in words])
     found, portable, root = [], portable_variables(command.variables), Path(options.root)
+    withheld = {
+        name: value
+        for name, value in (portable_variables(options.environ) | portable).items()
+        if name not in options.variables and is_secret(name, value)
+    }
     for name, value in command.variables.items():
         is_set = value != options.environ.get(name) and not _OF_THE_DRIVER.fullmatch(name)
         is_wanted = is_set or (name in named and name in portable)
@@ -73,7 +81,12 @@ def _portable(command: Command) -> list[str]:
         elif name in options.variables or ((is_wanted or is_setting) and not is_secret(name, value)):
             found.append(f"{name}={value}")
         elif is_wanted:
-            raise NeedsClient(f"the variable {name} looks like a secret; to send it, add --env {name}")
+            raise NeedsClient(_WITHHELD.format(name))
+    # make expands `$(TOKEN)` before the shell starts, and copies its command line into MAKEFLAGS.
+    sent = "\0".join([text, *[one for one in found if one.partition("=")[0] not in options.variables]])
+    for name, value in withheld.items():
+        if (value if len(value) >= _SECRET_SIZE_MIN else f"{name}={value}") in sent:
+            raise NeedsClient(_WITHHELD.format(name))
     return found + [f"={name}" for name in portable_variables(options.environ) if name not in portable]
 
 

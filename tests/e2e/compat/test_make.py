@@ -119,7 +119,7 @@ def test_stages_pass_ignored_files_and_leave_nothing_to_do(project):
 
 def test_what_a_node_does_differently_or_cannot_have_stays_here(project):
     makefile = """
-        all: $(foreach kind,touched failed lacked secret private kept,$(N:%=%.$(kind)))
+        all: $(foreach kind,touched failed lacked secret expanded copied private kept,$(N:%=%.$(kind)))
         %.touched:
             expr length "x$$SWARM_NODE" > $@; PLACE
             touch $@
@@ -129,13 +129,19 @@ def test_what_a_node_does_differently_or_cannot_have_stays_here(project):
             only-here 2>/dev/null | sort > $@; PLACE
         %.secret:
             printenv API_TOKEN > $@; PLACE
+        %.expanded:
+            echo $(API_TOKEN) | cksum > $@; PLACE
+        %.copied: export HEADER = Bearer $(API_TOKEN)
+        %.copied:
+            factor $* > $@; PLACE
         %.private:
             umask 077; echo $* > $*.key
             tac $*.key > $@; PLACE
         %.kept:
             nl earlier.key > $@; PLACE
     """
-    before = "mkdir -p ../bin; ln -sf /bin/uname ../bin/only-here; PATH=$PATH:$(realpath ../bin) API_TOKEN=x"
+    before = "mkdir -p ../bin; ln -sf /bin/uname ../bin/only-here; PATH=$PATH:$(realpath ../bin)"
+    before += " API_TOKEN=not-for-nodes"
     errors = project.compare(makefile, before + " {} -j", **{".gitignore": "*.key", "earlier.key": "x"})
     assert away(errors) == set(), errors
     assert "--env API_TOKEN" in errors
