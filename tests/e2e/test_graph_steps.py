@@ -155,6 +155,30 @@ def test_each_kind_of_missing_edge_is_named_and_nothing_is_saved():
     assert files(".") == before
 
 
+def test_files_that_steps_pass_outside_the_workspace_fail_the_job(tmp_path):
+    flow(
+        step("write", f"echo > {tmp_path}/passed; echo > {tmp_path}/scratch"),
+        step("read", f"cat {tmp_path}/passed | wc -c", "write"),
+        step("harmless", f"echo > {tmp_path}/scratch; cat {tmp_path}/scratch", "write"),
+    )
+    report = run("submit", "--workspace", "--json", "flow.json", code=1)
+    assert report["missing_edges"] == [{"steps": ["read", "write"], "file": f"{tmp_path}/passed"}]
+    assert run("submit", "--workspace", "--unchecked", "flow.json").stdout == "1\n\n"
+    flow(step("write", "mkdir ../beside; echo > ../beside/a"))
+    assert "--with" in run("submit", "--workspace", "flow.json", code=1).stderr
+
+
+def test_a_fan_out_matches_what_a_shell_does():
+    Path("data/sub").mkdir()
+    Path("data/link").symlink_to("sub")
+    patterns = ["data/*/", "data/[^ab]*.txt"]
+    flow(
+        step("here", "echo {/}", for_files=patterns),
+        step("there", "echo {/}", "here", for_files=patterns, batches=1),
+    )
+    assert run("submit", "--workspace", "flow.json").stdout == "link\nsub\nd.txt\n" * 2
+
+
 def test_a_networkx_graph_passes_files_between_commands_and_functions():
     graph = networkx.DiGraph([("count", "add"), ("add", "show")])
     graph.add_node("count", command="wc -c < {} | tee {.}.n", for_files="data/*.txt")

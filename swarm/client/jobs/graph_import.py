@@ -407,7 +407,9 @@ def _check_command(key: str, task: Mapping[str, object]) -> None:
         or not command
         or not all(isinstance(word, str) for word in command)
     ):
-        hint = "; for a shell command line, add shell = true" if isinstance(command, str) else ""
+        hint = (
+            "; for a shell command line, add shell = true or --workspace" if isinstance(command, str) else ""
+        )
         raise GraphError(
             f'task {key!r}: \'command\' is a list of words such as ["cc", "-c", "a.c"], '
             f"not {excerpt(command)}{hint}"

@@ -79,7 +79,7 @@ def patterns_of(attributes: Mapping[str, Any]) -> tuple[str, ...]:
     texts = [checked_text(str(one).replace(os.sep, "/"), "the pattern") for one in patterns]
     for text in [one for one in texts if one.startswith(("/", "~/"))]:
         raise GraphError(f"'for_files' has {excerpt(text)}; write it relative to the current folder")
-    return tuple(map(posixpath.normpath, texts))
+    return tuple([posixpath.normpath(one) + "/" * one.endswith("/") for one in texts])
 
 
 def values_of(attributes: Mapping[str, Any]) -> tuple[tuple[tuple[str, ...], ...], tuple[str, ...]]:

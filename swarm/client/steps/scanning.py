@@ -28,8 +28,10 @@ def files_of(tasks: list[GraphTask]) -> list[str]:
     found: list[str] = []
     for task in tasks:
         with contextlib.suppress(GraphError):  # building the step names the fault
-            for pattern in [form for one in patterns_of(task.attributes) for form in (one, f"{one}/**")]:
-                found += glob.glob(pattern, recursive=True)  # noqa: PTH207 - it leaves out hidden files
+            for pattern in [
+                form for one in patterns_of(task.attributes) for form in (one, f"{one.rstrip('/')}/**")
+            ]:
+                found += glob.glob(pattern.replace("[^", "[!"), recursive=True)  # noqa: PTH207 - no hidden files
     return found
 
 

@@ -22,7 +22,7 @@ _CACHES: Final = frozenset([".cache", ".mypy_cache", ".pytest_cache", ".ruff_cac
 
 
 class MissingEdge(NamedTuple):
-    """A run, how it uses a file, and an unordered run that changes it."""
+    """A run, how it uses a file, and an unordered run that changes it, or one that keeps it on a node."""
 
     user: StepRecord
     use: str
@@ -31,6 +31,11 @@ class MissingEdge(NamedTuple):
 
     def __str__(self) -> str:
         user, writer = self.user, self.writer
+        if self.file in writer.left_outside:
+            return (
+                f"step {user.name!r} {self.use} {self.file!r}, which step {writer.name!r} left on its node; "
+                "write it into the current folder, or pass --unchecked if all nodes share that disk"
+            )
         change = "removes" if writer.changes[self.file][0] == REMOVED else "writes"
         cure = f"let {user.step!r} need {writer.step!r}, or the reverse"
         if user.order[0] == writer.order[0]:
@@ -83,7 +88,11 @@ class _Graph:
         self._by_folder = defaultdict[str, dict[str, None]](dict)  # names that appear or disappear
         tags = [name for one in runs for name in (*one.changes, *one.seen) if name.endswith("/CACHEDIR.TAG")]
         caches = set(map(posixpath.dirname, tags))
+        self._left = defaultdict[str, dict[int, tuple[str, StepRecord]]](dict)  # by path and step
         for run in runs:
+            for path in run.left_outside:
+                for place in steps_to(path):
+                    self._left[place].setdefault(run.order[0], (path, run))
             for name, (kind, digest, is_renamed) in run.changes.items():
                 if _CACHES.isdisjoint(name.split("/")) and caches.isdisjoint(steps_to(name)):
                     self._writers[name].steps |= 1 << run.order[0]
@@ -93,6 +102,10 @@ class _Graph:
 
     def conflicts_of(self, run: StepRecord) -> Iterator[MissingEdge]:
         unordered = ~self._ordered[run.order[0]]
+        for place in run.used_outside:
+            for step, (path, writer) in self._left.get(place, {}).items():
+                if step < run.order[0] and not unordered >> step & 1:
+                    yield MissingEdge(run, "looks for", path, writer)
         for use, name, harmless in self._uses_of(run):
             if (writers := self._writers.get(name)) and writers.steps & unordered:
                 # A fan-out has its items before any of them runs.
@@ -133,7 +146,7 @@ class _Graph:
             for name in [
                 name for some in self._by_folder.values() for name in some if matches(pattern, name)
             ]:
-                yield "fans out over", name, ()
+                yield "fans out over", name, (FILE, TAIL) * pattern.endswith("/")
 
 
 def _ordered_with(parents: dict[int, tuple[int, ...]]) -> dict[int, int]:

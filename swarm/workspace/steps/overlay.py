@@ -122,7 +122,9 @@ class Overlay:
 
     def matching(self, patterns: Sequence[str]) -> list[str]:
         """Return the items of a fan-out."""
-        return matching(patterns, list(map(self._layout.own_name, self._tree.entries)))
+        return matching(
+            patterns, {self._layout.own_name(name): one for name, one in self._tree.entries.items()}
+        )
 
     def with_uses(self, record: StepRecord, seen: Observations, private: list[str]) -> StepRecord:
         """Return a record with what a run has observed, before its files are gathered.

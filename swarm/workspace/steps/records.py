@@ -49,6 +49,8 @@ class StepRecord(NamedTuple):
         stdout_bytes: how much of its task's first output is its own.
         printed: the standard output of a function in a submitted workflow.
         is_checked: False under ``--unchecked``.
+        left_outside, used_outside: the files that it has left on its node, and the paths there at which it
+            may have expected an ancestor's. They begin with ``/`` or ``~/``.
     """
 
     order: tuple[int, int]
@@ -69,6 +71,8 @@ class StepRecord(NamedTuple):
     printed: bytes = b""
     is_reused: bool = False
     is_checked: bool = True
+    left_outside: tuple[str, ...] = ()
+    used_outside: tuple[str, ...] = ()
 
 
 def packed_records(records: list[StepRecord]) -> bytes:

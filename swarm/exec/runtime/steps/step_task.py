@@ -300,6 +300,30 @@ class StepTask:
         whole = whole._replace(read=(), written=(), replaced=(), created=(), versions={}, listed={})
         whole = whole._replace(uses_packages=whole.uses_packages or not self._is_program)
         self._record = record._replace(of_node=whole.packed(), doubts=doubts_for_archive(trace))
+        if record.is_checked:
+            left = [path for path in seen.written if path[0] == "/" and os.path.isfile(path)]  # noqa: PTH113 - never raises
+            # What a step finds may be of an earlier job. But `run_graph` has always served shared disks.
+            found = (
+                ()
+                if tree.header.is_live
+                else (
+                    *seen.listed,
+                    *seen.read - seen.created,
+                    *filter(os.path.isfile, seen.tested - seen.written),
+                )
+            )
+            self._record = self._record._replace(
+                left_outside=self._on_node(left),
+                used_outside=self._on_node([*found, *seen.missed - seen.written]),
+            )
+
+    def _on_node(self, paths: list[str]) -> tuple[str, ...]:
+        """Return those outside the node's own folder, except hidden ones, which are caches and settings."""
+        own, home = self._writer.store.parent, os.path.expanduser("~/")  # noqa: PTH111 - never raises
+        skipped = (f"{own}/", f"{own.resolve()}/")
+        outside = [one for one in paths if one[0] == "/" and not one.startswith(skipped)]
+        names = {f"~/{one.removeprefix(home)}" if one.startswith(home) else one for one in outside}
+        return tuple(sorted([one for one in names if "/." not in one]))
 
     def _gathered(self, folder: Path, began: float) -> Iterator[Change]:
         """Move the files of the run that has ended to a folder, and yield them from the oldest on."""
@@ -312,6 +336,11 @@ class StepTask:
         ):
             status, original = entry.status, originals.pop(entry.name, None)
             change = Change((0, 0), from_result_name(entry.name), FOLDER, stat.S_IMODE(status.st_mode))
+            if not entry.path.is_dir() and is_within(self._tree.header.layout.tree_name(change.name), ".."):
+                raise wrong(
+                    f"the step writes {change.name!r}, which is outside the workspace; "
+                    "make a folder for it, and add that with --with"
+                )
             if entry.is_link:
                 target = os.fsencode(entry.path.readlink())
                 change = change._replace(kind=LINK, size=len(target), source=target)
