@@ -163,9 +163,26 @@ def test_files_that_steps_pass_outside_the_workspace_fail_the_job(tmp_path):
     )
     report = run("submit", "--workspace", "--json", "flow.json", code=1)
     assert report["missing_edges"] == [{"steps": ["read", "write"], "file": f"{tmp_path}/passed"}]
+    assert run("attach", report["job"], code=1).stderr.count("--unchecked") == 1
     assert run("submit", "--workspace", "--unchecked", "flow.json").stdout == "1\n\n"
-    flow(step("write", "mkdir ../beside; echo > ../beside/a"))
-    assert "--with" in run("submit", "--workspace", "flow.json", code=1).stderr
+    flow(
+        step("write", "mkdir ../beside; echo > ../beside/a"),
+        {"id": "call", "call": "shutil:copy", "args": ["data/a.txt", "../copy"]},
+    )
+    assert run("submit", "--workspace", "--json", "flow.json", code=1)["tasks"]["done"] == 0
+
+
+def test_a_networkx_graph_fails_for_a_misspelled_fan_out_or_an_ignored_missing_program(top, monkeypatch):
+    (top / "only-here").symlink_to("/bin/true")
+    monkeypatch.setenv("PATH", str(top), prepend=":")
+    graph = networkx.DiGraph()
+    graph.add_node("s", command="only-here 2>/dev/null | wc -c", for_file="data/*")
+    with swarm.connect(workspace=True) as mesh:
+        with pytest.raises(GraphError, match="for_files"):
+            mesh.run_graph(graph)
+        del graph.nodes["s"]["for_file"]
+        with pytest.raises(swarm.TaskError, match="only-here"):
+            mesh.run_graph(graph).results()
 
 
 def test_a_fan_out_matches_what_a_shell_does():

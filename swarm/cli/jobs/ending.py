@@ -106,7 +106,7 @@ def show_end(
         raise
     delivery.report_fetched(opened, tasks)
     if failed:
-        _show_failures(opened, job, shows_output, hint)
+        _show_failures(opened, job, shows_output, hint, bool(delivery.missing_edges))
     if failed or job.state == "cancelled":
         save_failed_files(opened, name, delivery.save)
     elif delivery.places() and not delivery.lost:
@@ -167,7 +167,7 @@ def _show_review(usage: dict[str, Any]) -> None:
         complain(printable(f"{what}; a task cannot be repeated here if {effect}"))
 
 
-def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, hint: str) -> None:
+def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, hint: str, lacks_edge: bool) -> None:
     """Say each error once, with the tasks that it ended; the first one with its traceback."""
     from swarm.core.ids import short
 
@@ -176,13 +176,10 @@ def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, hint: str) 
     ]
     from swarm.exec.ipc.step_orders import CHECK_NAME, MERGE_NAME
     from swarm.serialization.modules.package_versions import PYTHONS_DIFFER
-    from swarm.wire.facts import MISSING_EDGE
 
     # Other lines say why those tasks of a graph have failed.
     rows = [
-        row
-        for row in rows
-        if row["name"] not in (CHECK_NAME, MERGE_NAME) or (row["node"] and MISSING_EDGE not in row["error"])
+        row for row in rows if row["name"] not in (CHECK_NAME, MERGE_NAME) or (row["node"] and not lacks_edge)
     ]
     rows.sort(key=lambda row: not row["node"])  # those that never ran are consequences
     by_error: dict[str, list[dict[str, Any]]] = {}

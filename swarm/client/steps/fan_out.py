@@ -10,6 +10,7 @@ import os
 import posixpath
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any, Final
 
 from swarm.client.specs.sendable import checked_text
@@ -39,6 +40,10 @@ def fan_out(
     if type(batches) is not int or not 1 <= batches <= BATCHES_MAX:
         raise GraphError(f"'batches' is a whole number from 1 to {BATCHES_MAX}, not {excerpt(batches)}")
     if not (patterns or values):
+        # The node of a networkx graph may have any attributes, so a typo would leave `{}` in its command.
+        for key in [one for one in attributes if str(one).startswith("for") and attributes[one] is not None]:
+            for close in get_close_matches(key, ["for_each", "for_files"], 1, 0.85):
+                raise GraphError(f"it has the attribute {key!r}; did you mean {close!r}?")
         return [(work, order)]
     if not isinstance(work, Program):
         raise GraphError("only a command can fan out; call the function from a script")

@@ -30,10 +30,11 @@ from swarm.trees.results import ResultWriter
 from swarm.trees.scripts import script_texts
 from swarm.trees.selection import Selection, mentions_of
 from swarm.trees.staging import Staged
-from swarm.wire.facts import MISSING_EDGE, Failure
+from swarm.wire.facts import MISSING_EDGE, PROGRAM_NOT_FOUND, Failure
 from swarm.wire.levels import LEVEL_0_7
 from swarm.wire.messages import ERROR_TASK
 from swarm.workspace.steps.edges import why_unverified
+from swarm.workspace.tracing.builds import absent_here
 
 if TYPE_CHECKING:
     from swarm.client.jobs.futures import Future
@@ -88,9 +89,10 @@ def _end(
 
 
 def _save(mesh: Mesh, job: bytes, workspace: Workspace, state: str) -> SwarmError | None:
-    """Save the files of the finished steps, or return the error about a missing edge."""
+    """Save the files of the finished steps, and return any error about a missing edge or program."""
     results, root = StepResults(mesh), workspace.root
-    steps = [one[-1] for one in list_results(mesh, job)[1] if one[-1].step]
+    listing = list_results(mesh, job)[1]
+    steps = [one[-1] for one in listing if one[-1].step]
     for edge in results.missing_edges(job, steps) if state != "done" else ():
         return error_of(Failure(ERROR_TASK, MISSING_EDGE, str(edge), "", b""), edge.user.name, "")
     if why := why_unverified([run for one in steps for run in results.records(one)]):
@@ -103,6 +105,11 @@ def _save(mesh: Mesh, job: bytes, workspace: Workspace, state: str) -> SwarmErro
             keep = KeptOriginals(root, _say).keeper(archive, staged.doubts)
             writer.commit(staged, archive.name, f"{archive.job.hex()} {archive.task}", keep=keep)
             workspace.note_returned(new)
+    names = {one.task: one.name for one in steps}
+    for task, program in listing.unstarted(job) if state == "done" else ():
+        if not absent_here([program], root):
+            text = f"it could not start {program!r}, which this computer has; install it on the nodes"
+            return error_of(Failure(ERROR_TASK, PROGRAM_NOT_FOUND, text, "", b""), names.get(task, ""), "")
     return None
 
 

@@ -15,10 +15,11 @@ from typing import Any, NamedTuple, final
 
 from swarm.core.errors import GraphError
 from swarm.exec.ipc.step_orders import RUN, split_order
-from swarm.exec.ipc.submitter import submitter
+from swarm.exec.ipc.submitter import is_home, submitter
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE
 from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.isolation.usage import children_of
+from swarm.exec.runtime.calls.outside_writes import OutsideWrites
 from swarm.exec.runtime.data.files import wrong
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, sendable
@@ -184,6 +185,7 @@ class StepTask:
                     self._run_program(payload, writer, stream) if self._is_program else self._call(stream)
                 )
                 made = list(self._gathered(self._finished / str(len(records)), began))
+                self._refuse_outside(made)
             placed = self._tree.overlay(
                 "placed", [one._replace(order=record.order) for one in made], self._record.is_reused
             )
@@ -200,6 +202,21 @@ class StepTask:
         # A writer of its own keeps it inline, whatever the other outputs have taken.
         last = OutputWriter(self._writer.store, self._frame[8])
         return [*outputs, layer, last.keep(len(outputs) + 1, ENCODING_STEP, packed_records(records))]
+
+    def _refuse_outside(self, made: list[Change]) -> None:
+        """Fail a run whose files would not arrive where it has written them."""
+        header = self._tree.header
+        lost = [
+            one.name
+            for one in made
+            if one.kind != FOLDER and is_within(header.layout.tree_name(one.name), "..")
+        ]
+        if not (header.is_live or is_home()):  # programs for earlier releases may keep data on nodes
+            lost += [one for one in self._record.left_outside if one.startswith("~/")]
+        if lost:
+            cure = "write it into the current folder"
+            cure += "" if header.is_live else ", or make its folder and add that with --with"
+            raise wrong(f"the step writes {lost[0]!r} outside the workspace; {cure}")
 
     def _shared(self, placed: list[tuple[Change, bool]]) -> dict[str, tuple[int, bytes, bool]]:
         """Return `StepRecord.changes`. In a program's graph, steps may declare outputs of one name."""
@@ -242,7 +259,7 @@ class StepTask:
         frame[5], frame[7] = self._payload, frame[7] - 2
         importlib.invalidate_caches()
         tree.adopt()
-        tracing = contextlib.ExitStack()
+        tracing, outside = contextlib.ExitStack(), OutsideWrites(self._scratch, ())
 
         def settle(used: None) -> None:
             tracing.close()  # before its result is stored, which would count as an effect
@@ -261,6 +278,7 @@ class StepTask:
             # Modules and caches that it has filled would hide from the next step what that depends on.
             is_last[0] |= bool(self._record.seen or self._record.listed) or not self._record.of_node
             tree.check()
+        outside.collect(has_stayed_inside=True)
         self.originals = tree.gather(self._scratch, lambda line: stream(2, os.fsencode(f"swarm: {line}\n")))
         is_last[0] |= bool(self.originals)  # it may keep a log open
         return outputs_untrusted(outputs)
@@ -336,11 +354,6 @@ class StepTask:
         ):
             status, original = entry.status, originals.pop(entry.name, None)
             change = Change((0, 0), from_result_name(entry.name), FOLDER, stat.S_IMODE(status.st_mode))
-            if not entry.path.is_dir() and is_within(self._tree.header.layout.tree_name(change.name), ".."):
-                raise wrong(
-                    f"the step writes {change.name!r}, which is outside the workspace; "
-                    "make a folder for it, and add that with --with"
-                )
             if entry.is_link:
                 target = os.fsencode(entry.path.readlink())
                 change = change._replace(kind=LINK, size=len(target), source=target)
