@@ -24,7 +24,6 @@ from swarm.compat.dask.shuffles import with_task_shuffles
 from swarm.compat.dask.stores import local_keys
 from swarm.compat.dask.submission import Futures, submit_graph
 from swarm.errors import SerializationError
-from swarm.pools.summary import say
 
 __all__ = ["get"]
 
@@ -67,6 +66,8 @@ def get_like_threads(dsk: Any, keys: Any, **options: Any) -> Any:
             return _compute_graph(dict(cull(state.graph, wanted)), keys, is_persisting=False, state=state)
         except SerializationError as error:
             obstacle = str(error)
+    from swarm.pools.summary import say  # no template can import the pools' options
+
     say(f"a Dask graph runs on this computer: {obstacle}")
     return dask.threaded.get(state.graph, keys, **options)
 

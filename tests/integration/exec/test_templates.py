@@ -38,7 +38,9 @@ def install(tmp_path, monkeypatch):
     monkeypatch.setenv("PYTHONDONTWRITEBYTECODE", "1")
 
     def write(name, text="", is_installed=True):
-        (folders[is_installed] / f"{name}.py").write_text(f"import os, sys\n{text}\nPID = os.getpid()\n")
+        (folders[is_installed] / f"{name}.py").write_text(
+            f"import os, sys\n{text}\nPID = int(os.readlink('/proc/self'))\n"
+        )
 
     return write
 
@@ -134,9 +136,41 @@ def test_what_an_import_reads_is_never_outdated(tmp_path, install):
     run_with_pool(tmp_path, test, 0)
 
 
+@pytest.mark.parametrize("later_s", [2, -3600], ids=["next day", "same day"])
+def test_a_template_does_not_keep_the_time_of_its_imports(tmp_path, install, later_s):
+    clock, midnight = tmp_path / "site-packages/clock", 20_000 * 86_400
+    clock.write_text(str(midnight - 1))
+    template = "sys.modules.get('swarm.exec.runtime.templates.template')"
+    install(
+        "sitecustomize",
+        "import pathlib, time\n"
+        f"time.time = lambda real=time.time: float(pathlib.Path({str(clock)!r}).read_text()) "
+        f"if sys._getframe(1).f_globals is getattr({template}, '__dict__', None) else real()",
+    )
+    install("a")
+
+    async def test(h):
+        first = await values(h, "m.PID", "a")
+        assert await values(h, "m.PID", "a") == first
+        clock.write_text(str(midnight + later_s))
+        assert await values(h, f"m.PID in (os.getpid(), *{first})", "a") == [False]
+
+    run_with_pool(tmp_path, test, 0)
+
+
+def test_an_executor_looks_for_a_project_among_the_folders_of_the_system(tmp_path, install):
+    install("a", "os.path.exists(PATH := '/usr/src/app/absent.ini')")
+
+    async def test(h):
+        paths = "__import__('swarm.adapter.workers').adapter.workers.shared_lookups().paths"
+        assert await values(h, f"m.PATH in {paths}", "a") == [True]
+
+    run_with_pool(tmp_path, test, 0)
+
+
 UNSHARED = [
     "import threading; threading.Thread(target=threading.Event().wait, daemon=True).start()",
-    "import random; R = random.Random(os.getpid())",
+    "import random; R = random.Random(1)",
     "import random; random.seed(1)",
     "import numpy; numpy.random.seed(1)",
     "import uuid; ID = uuid.uuid4().hex",
@@ -145,6 +179,17 @@ UNSHARED = [
     "import logging; logging.basicConfig()",
     "import pkgutil; list(pkgutil.iter_modules())",
     "import ctypes; ctypes.CDLL(None).access(b'settings.ini', 0)",
+    "import ctypes; c = ctypes.CDLL(None); c.srand(c.getpid())",
+    "import socket; socket.setdefaulttimeout(500)",
+    "import time; os.environ['TZ'] = 'XYZ-9'; time.tzset()",
+    "import tempfile; tempfile.tempdir = '/'",
+    "sys.stdout.reconfigure(encoding='latin1')",
+    "NAME = f'part-{os.getpid()}'",
+    "E = os.environ.copy()",
+    "E = dict(os.environb)",
+    "P = os.path.join(sys.path[0], 'data')",
+    "from sys import path",
+    "import swarm.pools.options",
     "F = open(__file__)",
     "D = os.getcwd()",
     "A = sys.argv[1:]",

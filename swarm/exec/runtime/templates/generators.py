@@ -23,9 +23,10 @@ _MAY_DRAW: Final = frozenset(
         "pyarrow",
         "cryptography",
         "trio",
+        "psutil",
     ]
 )
-"""Their imports draw only for generators, examples, allocators, and names that forks may share."""
+"""Their imports draw only for generators, examples, allocators, probes, and names that forks may share."""
 _SOURCES: Final = ((os, "urandom"), (secrets, "token_bytes"), (secrets, "randbits"))
 """Since glibc 2.41 these need no system call, so the tracer may miss them. NumPy seeds from the last."""
 
@@ -61,7 +62,7 @@ class Generators:
     def on_draw(self) -> None:
         """Refuse a package that may keep its random bytes where no fork can replace them."""
         if (module := self._importing()) and module.partition(".")[0] not in _MAY_DRAW:
-            self._refuse(f"{module} draws random numbers")
+            self._refuse(f"{module} draws random numbers or reads its process id")
 
     def check(self, objects: list[Any]) -> None:
         """Take the new objects; refuse unless each generator is as the system has seeded it."""

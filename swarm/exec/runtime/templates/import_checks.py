@@ -7,7 +7,10 @@ import gc
 import logging
 import os
 import signal
+import socket
 import sys
+import tempfile
+import time
 from collections.abc import Callable, Collection, Iterator
 from pathlib import Path
 from traceback import walk_stack
@@ -21,6 +24,8 @@ from swarm.exec.runtime.templates.import_tracer import DIRECTORY, ENTROPY, PROJE
 
 _MAY_ASK_DIRECTORY: Final = frozenset(["multiprocessing", "rich"])
 """They keep it only to complete the relative path of a script."""
+_MAY_LIST_VARIABLES: Final = frozenset(["dask", "fsspec", "networkx"])
+"""They pick those that begin with their own names."""
 _FORKABLE_THREADS: Final = ("jemalloc_bg_thd\n",)
 """The allocator of PyArrow does without its thread in a fork."""
 
@@ -48,19 +53,19 @@ class ImportChecks:
     def watching(self) -> Iterator[None]:
         """Watch a block, which calls :meth:`check` after each import."""
         finder: Any = self
-        argv, environ = sys.argv, type(os.environ)
+        argv, path, environ = sys.argv, sys.path, type(os.environ)
         for number in (ENTROPY, DIRECTORY, SCAN):
             signal.signal(number, self._on_signal)
-        sys.argv, os.environ.__class__ = self._guarded_arguments(), self._guarded_variables(environ)
+        sys.argv, sys.path = self._guarded_arguments(), self._guarded_path()
+        os.environ.__class__ = os.environb.__class__ = self._guarded_variables(environ)
         sys.meta_path.insert(0, finder)
-        sys.path.insert(0, PROJECT)
         sys.path_importer_cache[PROJECT] = finder
         self._state = _process_state()
         with self.generators.watching():
             yield
-        sys.path.remove(PROJECT)
         sys.meta_path.remove(finder)
-        sys.argv, os.environ.__class__ = argv, environ
+        sys.argv, sys.path = argv, path
+        os.environ.__class__ = os.environb.__class__ = environ
         for number in (ENTROPY, DIRECTORY, SCAN):
             signal.signal(number, signal.SIG_DFL)
 
@@ -95,7 +100,8 @@ class ImportChecks:
     def _on_signal(self, number: int, frame: FrameType | None) -> None:
         module, callers = _importing(frame), {one.f_globals.get("__name__") for one, _ in walk_stack(frame)}
         if number == ENTROPY:
-            self.generators.on_draw()
+            if "fsspec.spec" not in callers:  # each class of a file system notes the id, to notice forks
+                self.generators.on_draw()
         elif number == DIRECTORY and module.partition(".")[0] not in _MAY_ASK_DIRECTORY:
             self._refuse(f"{module} uses the current directory")
         elif number == SCAN and callers.isdisjoint(["importlib.metadata", "importlib_metadata"]):
@@ -108,19 +114,33 @@ class ImportChecks:
         readers = ("__getitem__", "__iter__", "__len__", "__contains__", "__eq__", "__repr__", "__getattr__")
         return type("Arguments", (), dict.fromkeys(readers, read))()
 
+    def _guarded_path(self) -> Any:
+        def read(path: list[str], index: Any) -> Any:
+            if (entry := list.__getitem__(path, index)) == PROJECT:
+                self._refuse("it reads the project's folder from sys.path")
+            return entry
+
+        return type("SearchPath", (list,), {"__getitem__": read})([PROJECT, *sys.path])
+
     def _guarded_variables(self, base: Any) -> Any:
-        def read(variables: object, name: str) -> Any:
-            if name in self._private:
-                self._refuse(f"it reads the variable {name}")
+        def read(variables: object, name: str | bytes) -> Any:
+            if (text := os.fsdecode(name)) in self._private:
+                self._refuse(f"it reads the variable {text}")
             return base.__getitem__(variables, name)
 
-        return type(base.__name__, (base,), {"__getitem__": read})
+        def read_all(variables: object) -> Any:
+            module = _importing(sys._getframe())  # noqa: SLF001 - documented
+            if module.partition(".")[0] not in _MAY_LIST_VARIABLES:
+                self._refuse(f"{module} reads all variables")
+            return base.__iter__(variables)
+
+        return type(base.__name__, (base,), {"__getitem__": read, "__iter__": read_all})
 
 
 def _importing(frame: FrameType | None) -> str:
     """Return the innermost module that is being imported, "" between imports."""
     for one, _ in walk_stack(frame):
-        if one.f_code is ImportChecks.check.__code__:
+        if one.f_code is ImportChecks.check.__code__ or one.f_globals.get("__name__") == "__main__":
             break
         if one.f_code.co_name == "<module>":
             return str(one.f_globals.get("__name__"))
@@ -131,9 +151,15 @@ def _process_state() -> dict[str, object]:
     """Return what a new executor sets up for itself, and what forks would share through the kernel."""
     mappings = Path("/proc/self/maps").read_bytes().splitlines()
     return {
-        "sys.path": sys.path[:],
+        "sys.path": (sys.path[:], sys.getrefcount(sys.path)),
         "sys.argv": (id(sys.argv), sys.getrefcount(sys.argv)),
         "the standard streams": (sys.stdin, sys.stdout, sys.stderr),
+        "their encodings": [
+            getattr(one, name, None) for one in (sys.stdout, sys.stderr) for name in ("encoding", "errors")
+        ],
+        "the time zone": (time.tzname, time.timezone),
+        "the temporary folder": tempfile.tempdir,
+        "the timeout of sockets": socket.getdefaulttimeout(),
         "the limits of Python": (sys.getrecursionlimit(), sys.get_int_max_str_digits()),
         "the root logger": (logging.root.handlers[:], logging.root.level, logging.root.manager.disable),
         "the signal handlers": list(map(signal.getsignal, (ENTROPY, DIRECTORY, SCAN))),

@@ -31,8 +31,8 @@ from swarm.workspace.tracing.system_calls import harmless
 PROJECT: Final = "/dev/null/project"
 """Stands for the project's folders in a template's `sys.path`."""
 ENTROPY, DIRECTORY, SCAN = signal.SIGVTALRM, signal.SIGXCPU, signal.SIGIO
-"""Tell the template that it has drawn random bytes, asked for its current directory, or looked at `PROJECT`.
-Only it can see who has done so."""
+"""Tell the template that it has asked for random bytes or its process id, or for its current directory,
+or has looked at `PROJECT`. Only it can see who has done so."""
 
 _END, _PAUSE = "/dev/null/end", "/dev/null/pause"
 _OF_THE_KERNEL: Final = ("/proc/", "/sys/")
@@ -178,6 +178,8 @@ class _Tracer:
         elif name == "getrandom":
             if not arguments[2] & _FOR_HASHES:
                 self._tell(ENTROPY)
+        elif name == "getpid":  # for a seed, or a name that is meant to be unique
+            self._tell(ENTROPY)
         elif action == opens.WHERE:
             self._tell(DIRECTORY)
         elif name in _NOT_INHERITED or not (action in (None, opens.LIST) or name in ("fcntl", "clone")):

@@ -69,7 +69,7 @@ class Lookups(NamedTuple):
         preloaded: those that swarm had imported before, which they may have used.
         missing: the modules that were not found, or are mere folders.
         distributions: their names, "" for all.
-        paths: those outside the installation, none of which exists.
+        paths: those outside Python's folders, none of which exists.
     """
 
     modules: frozenset[str] = frozenset()

@@ -107,7 +107,8 @@ class Registry:
                 self._refused.append((refused, time.monotonic() + lasting_s, reason))
 
     def close(self) -> None:
-        """In a fork of the server: close the sockets."""
+        """In a fork of the server: close the sockets, and forget the variables of other programs."""
+        self._refused.clear()
         while self._templates:
             self._templates.popitem()[1].line.close()
 

@@ -41,6 +41,8 @@ from swarm.workspace.observer import installation
 
 IDLE_S: Final = 60.0
 """How long a template stays after its last fork has ended."""
+_AGE_MAX_S: Final = 600.0
+"""Imports read the clock and /proc unnoticed, and one lasting fork would keep their template for weeks."""
 _POLL_S: Final = 5.0
 _GAPS_BYTES, _FRESH_BYTES = 1024 * 1024, 14 * 1024
 """So much is filled for each size at most, or until so much lies in a row."""
@@ -73,6 +75,7 @@ class Template:
     ) -> None:
         self._settings, self._requests, self._status = settings, requests, status
         self._server, self._leave_group, self._pid = server, leave_group, os.getpid()
+        self._began_at, self._is_fork = time.time(), False
         self._before = dict(os.environ), sys.path[:], {one: getattr(sys, one) for one in _OF_THE_ENVIRONMENT}
         self._checks = ImportChecks(self._refuse, settings.private)
         self._count, self._absent, self._forks = 0, set[str](), list[int]()
@@ -119,6 +122,10 @@ class Template:
 
     def _is_outdated(self) -> bool:
         """Compare the files in a child: each page that is written here is no longer shared with the forks."""
+        began, now = self._began_at, time.time()
+        is_new_day = any([date(began)[:3] != date(now)[:3] for date in (time.localtime, time.gmtime)])
+        if is_new_day or abs(now - began) > _AGE_MAX_S:
+            return True
         if pid := os.fork():
             return os.waitpid(pid, 0)[1] != 0
         os._exit(any([_version(path) != one for path, one in self._versions.items()]))
@@ -144,6 +151,7 @@ class Template:
 
     def _leave(self) -> tuple[tuple[str, str | None], ...]:
         """In a fork, which enters its environment as any executor; return what the imports did to that."""
+        self._is_fork = True
         names = {name for name, _ in os.environ.items() ^ set(self._settings.variables)}
         changed = tuple([(name, os.environ.get(name)) for name in names])
         variables, sys.path[:], attributes = self._before
@@ -178,6 +186,9 @@ class Template:
             version, prefix = _version(path), self._settings.prefix
             if (version and stat.S_ISREG(version[0])) or not (prefix and path.startswith(prefix)):
                 self._versions[path] = version
+            is_of_system = not path.startswith((*folders, f"{sys.prefix}/lib/", f"{sys.base_prefix}/lib/"))
+            if is_of_system and not os.path.lexists(path):  # a client's project may be at /usr/src/app
+                self._absent.add(path)
         preload.note_imported(self._checks.modules & sys.modules.keys())
         set_aside_loaded()
         for folder, finder in list(sys.path_importer_cache.items()):
@@ -229,7 +240,7 @@ class Template:
         return ""
 
     def _refuse(self, reason: str, lasting_s: float = REFUSAL_S) -> None:
-        if os.getpid() == self._pid:  # a package may keep a guard, and use it in a fork
+        if not self._is_fork:  # a package may keep a guard, and use it in a fork
             self._status.explain(reason, lasting_s)
             os._exit(1)
 

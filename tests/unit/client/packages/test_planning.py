@@ -216,7 +216,7 @@ def test_a_node_installs_counts_and_evicts(laptop, monkeypatch):
     made = MadeFolders(store.with_name("environments"))
     description, packages = (
         Description({}, b"", [], [LOCKED]),
-        TaskPackages(laptop.root, made, store, pytest.fail),
+        TaskPackages(laptop.root, made, store, pytest.fail, lambda _name, compute: compute()),
     )
     with monkeypatch.context() as full:
         full.setenv(STORE_MAX_VARIABLE, "200000")
