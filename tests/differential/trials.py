@@ -78,7 +78,7 @@ class Trial:
             return "env NAP=0 " + ("make -k -j3" if self._command.is_pool else "sh -e local.sh")
         if self._command.name == "map":
             return f"sh -ec 'for i in $(seq 0 {self.program.count - 1}); do {self.files.call} $i 0; done'"
-        return f"{self._call()} 0"
+        return f"{self.files.call} 0"
 
     def line(self):
         """Return the command with swarm. Calls sleep to meet the fault, and to make a map spread."""
