@@ -57,6 +57,10 @@ class Original(NamedTuple):
             return False
 
 
+NEW_MODE: Final = Original(b"", 0)
+"""The original of a folder whose mode the task has changed. Other folders that exist keep theirs."""
+
+
 def digest_and_size(file: IO[bytes], size_max: int = 1 << 62) -> tuple[bytes, int]:
     """Read up to `size_max` bytes, and return their digest and their number."""
     digest, size = hashlib.blake2b(digest_size=DIGEST_SIZE), 0

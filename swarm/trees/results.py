@@ -13,7 +13,7 @@ from typing import Final, final
 from swarm.trees.attributes import inherit_attributes
 from swarm.trees.changes import has_changed_since, version_at
 from swarm.trees.descriptors import reading
-from swarm.trees.originals import APPENDED, CLAIMED, DELETED, Original
+from swarm.trees.originals import APPENDED, CLAIMED, DELETED, NEW_MODE, Original
 from swarm.trees.save_log import SaveLog
 from swarm.trees.staging import Staged, naming
 from swarm.trees.walk import Entry
@@ -92,7 +92,9 @@ class ResultWriter:
             name = entry.name
             try:
                 if entry.is_folder:
-                    self._writer.folder(name, entry.status.st_mode & 0o777 or 0o777)
+                    self._writer.folder(
+                        name, entry.status.st_mode & 0o777 or 0o777, originals.get(name) == NEW_MODE
+                    )
                 else:
                     saved.append(
                         self._put(entry, label, key, originals.get(name), is_output(name), is_forced(name))

@@ -59,10 +59,13 @@ class TreeWriter:
             raise PermissionError(errno.EPERM, "the name leads out of the folder", name)
         return self._names.place(self._root, name)
 
-    def folder(self, name: str, mode: int = 0o777) -> Path:
-        """Make a folder and return it."""
+    def folder(self, name: str, mode: int = 0o777, sets_mode: bool = False) -> Path:
+        """Make a folder and return it. With `sets_mode`, one that exists gets its rights for others."""
         path = self.place(name)
         path.mkdir(mode | stat.S_IRWXU, parents=True, exist_ok=True)
+        if sets_mode and not path.is_symlink():
+            with contextlib.suppress(OSError):  # FAT has no modes
+                path.chmod(path.stat().st_mode & 0o7700 | mode & 0o077)
         return path
 
     def write(self, name: str, mode: int, pieces: Pieces, label: str) -> Path:

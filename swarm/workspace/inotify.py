@@ -49,7 +49,7 @@ class FolderEvents:
             self._prefixes[number] = f"{name}/" if name else ""
             self.is_complete = number >= 0
 
-    def take(self) -> set[str] | None:
+    def take(self, with_folder_modes: bool = False) -> set[str] | None:
         """Return the names that were touched since the last call; None if any may have been."""
         names: set[str] = set()
         is_complete = self.is_complete
@@ -65,6 +65,8 @@ class FolderEvents:
                 is_complete &= not mask & _OVERFLOW
                 if mask & _UNWATCHED:
                     self._prefixes.pop(number, None)
-                elif size and mask != _IS_FOLDER | _ATTRIB and number in self._prefixes:
+                elif (
+                    size and (with_folder_modes or mask != _IS_FOLDER | _ATTRIB) and number in self._prefixes
+                ):
                     names.add(self._prefixes[number] + os.fsdecode(data[at - size : at].rstrip(b"\0")))
         return names if is_complete else None

@@ -68,6 +68,7 @@ class Tree:
         self.twins: dict[str, list[str]] = {}
         self._events, self._device = events, -1
         self._signatures: dict[str, int] = {}
+        self._folder_modes: dict[str, int] = {}
         self._digests: dict[str, bytes] = {}
         self._adopted: dict[str, Original | None] = {}
         self._unfinished: set[str] = set()
@@ -106,6 +107,7 @@ class Tree:
             self._signatures[name] = _signature(status)
             if stat.S_ISDIR(status.st_mode):
                 self._events.watch(path, name)
+                self._folder_modes[name] = status.st_mode
             elif with_digests and stat.S_ISREG(status.st_mode) and not self.placeholder_at(path, status):
                 with contextlib.suppress(PermissionError), open(path, "rb") as file:
                     self._adopted[name] = Original(
@@ -206,7 +208,7 @@ class Tree:
 
     def take_changes(self) -> Changes:
         """Return what has changed since the last call. The caller restores or adopts it."""
-        names, signatures = self._events.take(), self._signatures
+        names, signatures = self._events.take(with_folder_modes=True), self._signatures
         if names is None or any([signatures.get(name) == _FOLDER for name in names]):
             return self.all_changes()
         found: Changes = {}
@@ -226,11 +228,16 @@ class Tree:
         self._events.watch(self.root, "")
         for name, status in self._walk(""):
             found[name] = status
-            if self._signatures.get(name) == _signature(status):
+            if self._signatures.get(name) == _signature(status) and not self._has_new_mode(name, status):
                 del found[name]
                 if stat.S_ISDIR(status.st_mode) and name not in self.sealed:  # it may have been made anew
                     self._events.watch(f"{self.root}/{name}", name)
         return dict(sorted(found.items()))
+
+    def _has_new_mode(self, name: str, status: os.stat_result) -> bool:
+        """Return whether others' rights to a given folder have changed. Its owner always keeps all."""
+        is_given = stat.S_ISDIR(status.st_mode) and name in self.entries and name not in self.sealed
+        return is_given and bool((status.st_mode ^ self._folder_modes[name]) & 0o077)
 
     def _walk(self, top: str) -> Iterator[tuple[str, os.stat_result]]:
         waiting = [top]
@@ -238,7 +245,7 @@ class Tree:
             path = f"{self.root}/{folder}"
             try:
                 if not os.access(path, os.R_OK | os.W_OK | os.X_OK):
-                    os.chmod(path, 0o700)
+                    os.chmod(path, os.stat(path).st_mode | 0o700)
                 names = os.listdir(path)
             except (FileNotFoundError, NotADirectoryError):  # a running task has just removed it
                 continue
@@ -309,8 +316,8 @@ class Tree:
         parent = name.rpartition("/")[0]
         if (parent and self._signatures.get(parent) != _FOLDER) or (status := _status(path)) is None:
             return
-        if not os.access(f"{self.root}/{parent}", os.W_OK):
-            os.chmod(f"{self.root}/{parent}", 0o700)
+        if not os.access(above := f"{self.root}/{parent}", os.W_OK):
+            os.chmod(above, os.stat(above).st_mode | 0o700)
         if stat.S_ISDIR(status.st_mode):
             os.chmod(path, 0o700)
             if entry is None or not entry.is_folder or entry.state in WITHHELD:
@@ -340,7 +347,9 @@ class Tree:
                 os.close(descriptor)
         status = os.lstat(path)
         self._signatures[name] = _signature(status)
-        if entry.is_file and entry.size:
+        if entry.is_folder:
+            self._folder_modes[name] = status.st_mode
+        elif entry.is_file and entry.size:
             self.placeholders[status.st_ino] = name
             self._device = status.st_dev  # on overlayfs, that of the folders differs
             if entry.state == AHEAD:

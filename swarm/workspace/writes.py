@@ -11,7 +11,7 @@ from typing import final
 
 from swarm.trees.changes import STAGING_PREFIX, Written, written_at
 from swarm.trees.layout import Layout
-from swarm.trees.originals import APPENDED, DELETED, Original
+from swarm.trees.originals import APPENDED, DELETED, NEW_MODE, Original
 from swarm.workspace.tree import LOCKED, Changes, Tree
 
 
@@ -58,8 +58,9 @@ class Writes:
             else:
                 self.warnings.append(f"{name!r} is not returned: it is not a readable file")
                 continue
-            if name in self._tree.entries and not self._tree.entries[name].is_file:
-                original = Original(b"", 0, DELETED)  # a folder or a link has made way
+            if (given := self._tree.entries.get(name)) and not given.is_file:
+                has_stayed = given.is_folder and status is not None and stat.S_ISDIR(status.st_mode)
+                original = NEW_MODE if has_stayed else Original(b"", 0, DELETED)
             if original is not None:
                 self.originals[self._rename(name)] = original
 

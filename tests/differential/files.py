@@ -84,6 +84,8 @@ class Files:
                 kind = "exotic" if i in self._program.rare_calls else "plain"
                 texts[inputs / f"{i}.txt"] = f"item {i} is {kind}\nZebra\napple\néclair\n"
                 texts[out / f"old/{i}.txt"] = f"old {i}\n"
+                if out.name == "chmod-folder":
+                    texts[out / f"albums/{i}/cover"] = "cover\n"
         return texts
 
     def reset(self):

@@ -192,6 +192,7 @@ CHILDREN = {
     "mv": shell('mv "$source" "$target"', is_idempotent=False),
     "tar": shell('mkdir -p "$target"; tar -C "$inputs" -cf - album | tar -C "$target" -xf -'),
     "find": shell('find "$inputs" -name "*$i.txt" | wc -l > "$target"'),
+    "chmod-folder": shell('chmod 700 "$out/albums/$i"'),
     "mktemp": shell('draft=$(mktemp); cat "$source" > "$draft"; mv "$draft" "$target"'),
     "background": shell('cat "$source" > "$target" & wait'),
     "sort": shell('sort "$source" > "$target"', unlike="sort", weight=2),

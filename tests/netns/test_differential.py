@@ -25,10 +25,10 @@ SHRUNK = (
     "map/each convert pipeline",
     "map-files/each activated sort stat:ignored overwrite:ignored",
     "map-boards/each hard-link:beside cp:beside",
-    "submit/loop same-time keep-time clear-first",
+    "submit/loop same-time keep-time clear-first chmod-folder",
     "mended/imap write append",
     "detached/loop print-table write:ignored +offline",
-    "flow/split/new-input write",
+    "flow/split/new-input write chmod-folder",
 )
 """Programs that swarm once got wrong."""
 

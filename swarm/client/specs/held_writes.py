@@ -20,7 +20,7 @@ from swarm.exec.isolation.open_in_children import open_in_children
 from swarm.formats.file_names import IS_WINDOWS, allowed_name
 from swarm.trees.attributes import inherit_attributes
 from swarm.trees.descriptors import inode_of, open_inodes, reading
-from swarm.trees.originals import APPENDED, CLAIMED, DELETED, Original, digest_and_size
+from swarm.trees.originals import APPENDED, CLAIMED, DELETED, NEW_MODE, Original, digest_and_size
 from swarm.trees.staging import Staged, naming
 from swarm.trees.walk import Entry
 from swarm.trees.writer import TreeWriter, append_once
@@ -186,6 +186,8 @@ class HeldWrites:
             is_valid = not is_there or (is_unconditional and path.is_dir())
             if is_there and is_valid:
                 return
+        elif entry is not None and entry.is_folder and original == NEW_MODE:
+            is_valid = is_folder
         elif is_folder:
             inside = [f"{name}/{one.name}" for one in path.iterdir()]
             is_valid = self._is(name, DELETED) and all([self._is(one, DELETED) for one in inside])
@@ -227,7 +229,7 @@ class HeldWrites:
             for name, entry in self._entries.items():
                 path, is_new = root / name, name not in self._originals or self._is(name, APPENDED)
                 try:
-                    if f"{name}/".startswith(retyped):
+                    if f"{name}/".startswith(retyped) or self._originals.get(name) == NEW_MODE:
                         rest.append(entry)
                     elif entry.is_folder:
                         path.mkdir(entry.status.st_mode & 0o777 | stat.S_IRWXU)
@@ -253,7 +255,9 @@ class HeldWrites:
                         _remove(root / name)
                         deleted.remove(name)
                 if entry.is_folder:
-                    writer.folder(entry.name, entry.status.st_mode & 0o777)
+                    writer.folder(
+                        entry.name, entry.status.st_mode & 0o777, self._originals.get(entry.name) == NEW_MODE
+                    )
                 elif self._is(entry.name, APPENDED):
                     (root / entry.name).touch(entry.status.st_mode & 0o777)
                     append_once(entry.path, 0, root / entry.name, lambda: None)
