@@ -65,6 +65,7 @@ from swarm.net.server import Server
 from swarm.net.session import Sessions
 from swarm.net.transfer.object_client import ObjectClient
 from swarm.net.transfer.object_server import ObjectServer
+from swarm.net.transfer.ranges import fetch_range
 from swarm.net.udp import UdpEndpoint
 from swarm.node.views import hardware_notices
 from swarm.version import __version__, is_compiled
@@ -165,6 +166,7 @@ class Daemon:
         driver, credentials = parts.driver, parts.keys.tls
         self.pool = parts.make_pool()
         self.pool.fetch_wheels = lambda wanted: self._wheels.fetch(wanted)  # noqa: PLW0108 - made when needed
+        self.pool.fetch_range = self._fetch_range
         self.pool.members = parts.living_members
         self.links = PeerLinks(credentials, driver.receive_message, driver.on_peer_lost)
         self._on_session = (parts.inputs.on_session_opened, driver.receive_client, driver.on_client_closed)
@@ -555,6 +557,11 @@ class Daemon:
             *rules,
             self.pool.programs_of,
         )
+
+    async def _fetch_range(self, fields: list[object]) -> bytes | str:
+        if reason := self._assembly.owner.why_no_transfers():
+            return f"its owner lets it copy nothing now: {reason}"
+        return await fetch_range(self.object_client, self._assembly.node.gossip.addresses_of, fields)
 
     async def _answer_watcher(self, subject: str) -> object:
         from swarm.daemon.watchers import answer_watcher  # most nodes are never watched

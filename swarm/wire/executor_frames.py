@@ -18,6 +18,9 @@ executor is killed because this task broke a limit.
 With ``[WHEELS, [[digest, size], ...]]`` an executor asks for wheels in the store. The node answers ``[WHEELS,
 reason]``, with "" when they are there.
 
+With ``[RANGE, start, size, remote layer]`` it asks for bytes that other nodes have. The node answers
+``[RANGE, bytes | reason]``.
+
 With ``[CLAIM, 0, name, is it wanted?]`` a process takes a unit of a resource or gives it back. The node
 answers ``[CLAIM, names, job]``: all that the process has claimed, and a job that holds that resource.
 
@@ -73,7 +76,9 @@ WITHDRAWN: Final = 17
 SNAPSHOT: Final = 18
 SEEK: Final = 19
 EVIDENCE: Final = 20
+RANGE: Final = 21
 
+RANGE_BYTES_MAX: Final = 2 * 1024 * 1024
 GRACE_S: Final = 10.0
 
 CANCELLED: Final = "cancelled"

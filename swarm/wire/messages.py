@@ -380,6 +380,8 @@ ENCODING_LAYER: Final = 12
 """the changes that steps of a graph have made to its workspace (`swarm.workspace.steps.layers`)"""
 ENCODING_STEP: Final = 13
 """the last output of such a step: what it has used (`swarm.workspace.steps.records`)"""
+ENCODING_REMOTE_LAYER: Final = 14
+"""in orders only: ``[size, job, task, output, digest, holders]`` of a layer from which a step reads ranges"""
 
 ENCODINGS: Final = (
     ENCODING_RAW,

@@ -29,6 +29,8 @@ if TYPE_CHECKING:
 
 LISTING_S: Final = 0.001
 """The most that listing one task costs a leader. A longer wait for its answer has other causes."""
+STEPS_PAUSE_S: Final = 2.0
+"""Between the listings of a graph, whose files nobody sees before its end."""
 AHEAD_COUNT: Final = 6
 AHEAD_BYTES_MAX: Final = 4 * 1024 * 1024
 
@@ -107,8 +109,10 @@ class Delivery:
             pause_s = max(pause_s, PAUSE_FACTOR * min(time.monotonic() - begun, done * LISTING_S))
             self.expect(tasks)
             if self.is_tree and (steps := [one[-1] for one in tasks if one[-1].step]):
+                has_node = opened.engine.session.node in opened.engine.local_nodes() and not is_last
+                pause_s = max(pause_s, STEPS_PAUSE_S)
                 for step in steps:  # they are saved together, once their edges are checked
-                    self._step_results(opened).source_of(step.step[0])
+                    self._step_results(opened).fetch_early(step, has_node)
                 self.deliver_steps(opened, job.job, "cancelled", tasks if is_last else ())
             for listed in (
                 self._fetched_ahead(opened, tasks) if self.save or self.output or self.folders else ()

@@ -12,6 +12,7 @@ from collections.abc import Callable, Hashable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, final
 
+from swarm.client.jobs.building.groups import MEMBERS_MIN
 from swarm.client.jobs.building.nested_tasks import inner_tasks
 from swarm.client.jobs.graphs import naming_task, nodes_used
 from swarm.client.specs.environments import on_top_of, with_variables
@@ -135,8 +136,10 @@ class Steps:
         if not self._records:  # where the first step can run, and has an executor already
             self._own_options = changed(make_options(), environment=options.environment, tags=options.tags)
         order = order._replace(is_compared=options.validation is not None)
-        tasks = fan_out(attributes, replace(work, options=options), order, self._workspace)
-        layers = self._bounded(layers, is_kept=True) if len(tasks) > 1 else layers
+        width = sum([len(self._nodes[one].own) for one in needs])
+        tasks = fan_out(attributes, replace(work, options=options), order, self._workspace, width)
+        # More would become a group, whose members each node copies whole.
+        layers = self._bounded(layers, is_kept=True, most=MEMBERS_MIN - 1) if len(tasks) > 1 else layers
         futures = [self._add_task(*one, awaited, layers) for one in tasks]
         self._job.table.pin([one.task for one in futures])
         count = len(work.output_names()) or 1
@@ -165,9 +168,9 @@ class Steps:
         own = self._bounded(node.own, is_kept=True) if self._children[key] > 1 else node.own
         return self._bounded(node.inherited, is_kept=False) + own
 
-    def _bounded(self, layers: Sources, is_kept: bool) -> Sources:
+    def _bounded(self, layers: Sources, is_kept: bool, most: int = LAYERS_MAX) -> Sources:
         """Return few layers in place of many. A retry repeats the users of one that is not kept."""
-        if len(layers) > LAYERS_MAX and layers not in self._merged:
+        if len(layers) > most and layers not in self._merged:
             task = self._add_own(MERGE, MERGE_NAME, layers).task
             self._job.table.pin([task] * is_kept)
             self._merged[layers] = ((task, 0),)

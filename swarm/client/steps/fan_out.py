@@ -26,15 +26,20 @@ if TYPE_CHECKING:
 
 BATCHES: Final = 64
 """Four for each core of a laptop and three boards. One without items costs a few milliseconds."""
+WIDTH_MAX: Final = 1024
+"""Up to so many, it has a task for each of its parents' tasks, which mostly make a file each."""
 BATCHES_MAX: Final = 100_000
 
 
 def fan_out(
-    attributes: Mapping[str, Any], work: Call | Program, order: StepOrder, workspace: Workspace
+    attributes: Mapping[str, Any], work: Call | Program, order: StepOrder, workspace: Workspace, width: int
 ) -> list[tuple[Call | Program, StepOrder]]:
-    """Return the tasks of a node with some attributes; raises GraphError and ConfigError."""
+    """Return the tasks of a node with some attributes, whose parents have `width` tasks.
+
+    Raises GraphError and ConfigError.
+    """
     patterns, (values, columns) = patterns_of(attributes), values_of(attributes)
-    batches = attributes.get("batches", BATCHES)
+    batches = attributes.get("batches", min(max(BATCHES, width), WIDTH_MAX))
     if "batches" in attributes and not (patterns and order.parents):
         raise GraphError("'batches' applies only to a step with 'for_files' that needs others; leave it out")
     if type(batches) is not int or not 1 <= batches <= BATCHES_MAX:

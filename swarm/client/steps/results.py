@@ -14,6 +14,7 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import TYPE_CHECKING, final
 
+from swarm.client.errors import Refused
 from swarm.client.management.queries import ASK_TIMEOUT_S, asker, job_details
 from swarm.client.management.results import Result
 from swarm.core.errors import StorageError
@@ -64,9 +65,22 @@ class StepResults:
         """Return where the bytes of any output are."""
         if output.data is not None:
             return output.data
-        if (key := (output.job, output.task, output.output, output.path)) not in self._fetched:
+        if (key := _key_of(output)) not in self._fetched:
             self._fetched[key] = self.spooled(output.fetched(self._opened).content())
         return self._fetched[key]
+
+    def fetch_early(self, files: Result, has_node: bool) -> None:
+        """Fetch a layer while its job runs, through the attached node if this computer `has_node`.
+
+        It then crosses the network once: as the result, as its replica, and for later steps here.
+        """
+        layer = files.step[0]
+        if has_node and layer.data is None and _key_of(layer) not in self._fetched:
+            with contextlib.suppress(Refused):  # its store may be full
+                self._opened.call(
+                    "fetch", {"job": layer.job, "task": layer.task, "output": layer.output}, ASK_TIMEOUT_S
+                )
+        self.source_of(layer)
 
     def records(self, files: Result) -> list[StepRecord]:
         """Return those of a task's runs."""
@@ -123,6 +137,10 @@ class StepResults:
                 [one for one in some if one.kind == TAIL and last[one.name][0].kind in TAILS]
             ):
                 yield _archive(step, tails, dict.fromkeys(tails, Original(b"", 0, APPENDED)), {})
+
+
+def _key_of(output: Result) -> object:
+    return output.job, output.task, output.output, output.path
 
 
 def _archive(

@@ -16,7 +16,8 @@ _LABEL_SIZE_MAX: Final = 120
 
 def rows_of(files: Sequence[str], values: Sequence[Sequence[str]]) -> list[Row]:
     """Return every combination of a file and a row of values; either may be missing."""
-    firsts: list[Row] = [(Item(name, Path()),) for name in files] or [()]
+    here = Path()
+    firsts: list[Row] = [(Item(name, here),) for name in files] or [()]
     return [(*first, *map(Item, row)) for first in firsts for row in values or [()]]
 
 

@@ -69,6 +69,7 @@ from swarm.wire.executor_frames import (
     GRACE_S,
     HIBERNATE,
     LEFT,
+    RANGE,
     READY,
     STOP_REASONS,
     STOPPED,
@@ -110,6 +111,7 @@ class ExecutorPool:
 
     Attributes:
         fetch_wheels: copies wheels into the store, given digests and sizes; returns why not, else "".
+        fetch_range: returns the answer to the fields of a frame RANGE.
         members: returns a value that changes with the living members of the mesh and their tags.
     """
 
@@ -156,6 +158,7 @@ class ExecutorPool:
         self._share = 1.0
         self._is_frozen = False
         self.fetch_wheels: Callable[[list[tuple[bytes, int]]], Awaitable[str]] | None = None
+        self.fetch_range: Callable[[list[object]], Awaitable[bytes | str]] | None = None
         names = (
             "spawned",
             "killed",
@@ -577,6 +580,9 @@ class ExecutorPool:
         if link.wanted and self._nursery is not None:
             self._nursery.start_soon(self._bring_wheels, link, link.wanted)
             link.wanted, frames = [], [frame for frame in frames if frame[0] != WHEELS]
+        if link.wanted_range and self._nursery is not None:
+            self._nursery.start_soon(self._bring_range, link, link.wanted_range)
+            link.wanted_range, frames = [], [frame for frame in frames if frame[0] != RANGE]
         if link.has_told_grace:
             link.has_told_grace, frames = False, [frame for frame in frames if frame[0] != GRACE]
             self._on_grace(link)
@@ -615,6 +621,9 @@ class ExecutorPool:
 
     async def _bring_wheels(self, link: ExecutorLink, wanted: list[tuple[bytes, int]]) -> None:
         link.answer([WHEELS, await self.fetch_wheels(wanted) if self.fetch_wheels else "it has no peers"])
+
+    async def _bring_range(self, link: ExecutorLink, fields: list[object]) -> None:
+        link.answer([RANGE, await self.fetch_range(fields) if self.fetch_range else "it has no peers"])
 
     def _on_ended(self, frame: list[Any]) -> None:
         _, generation, status, words = frame

@@ -40,6 +40,7 @@ from swarm.wire.executor_frames import (
     HIBERNATE,
     LEFT,
     OUTPUT,
+    RANGE,
     READY,
     RECALLED,
     SEEK,
@@ -154,6 +155,7 @@ class ExecutorLink:
         self.claimed: list[str] = []
         self.wanted: list[tuple[bytes, int]] = []
         """digests and sizes of the wheels that it has just asked for"""
+        self.wanted_range: list[object] = []
         self.offence: tuple[int, str, float, int] | None = None
         self._recalled: list[int] = []
         self._child_ends = [theirs.detach(), out[1], err[1], page, theirs_reader]
@@ -235,7 +237,7 @@ class ExecutorLink:
         return True
 
     def answer(self, frame: list[object]) -> None:
-        """Answer a frame WHEELS or CLAIM."""
+        """Answer a frame WHEELS, RANGE or CLAIM."""
         self._backlog += pack_executor_frame(frame)
         self._wake.set()
 
@@ -382,6 +384,9 @@ class ExecutorLink:
                 is_known = isinstance(kind, int) and size == _FRAME_SIZES.get(kind)
                 lowest = 0
             if not is_known or not isinstance(frame[1], int) or frame[1] < lowest:
+                if kind == RANGE and size == 4:
+                    self.wanted_range = frame[1:]
+                    continue
                 if kind != WHEELS:
                     raise DecodeError(f"kind {kind} with {size} fields")
                 rows = Body(frame[1:]).take_body()

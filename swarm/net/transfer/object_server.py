@@ -41,6 +41,7 @@ from swarm.net.transfer.block_fetch import (
 from swarm.net.transfer.block_sender import BlockGiver, Wait, pack_if_worth
 from swarm.net.transfer.hard_links import HEADER_FILE, write_place
 from swarm.net.transfer.partial_downloads import Drafts
+from swarm.net.transfer.ranges import HEADER_DIGEST
 from swarm.wire.files import is_block
 from swarm.wire.messages import ENCODINGS
 
@@ -267,6 +268,12 @@ class ObjectServer:
             headers = [(b"content-type", b"application/octet-stream"), (b"accept-ranges", b"bytes")]
             if is_head and http.is_near:
                 headers.append((HEADER_FILE, write_place(self._store / file_name)))
+            if wanted := http.headers.get(HEADER_DIGEST):
+                path = str(self._store / file_name)
+                digest = await trio.to_thread.run_sync(slices.digest_of_object, path, file.fileno())
+                if digest.hex().encode() != wanted:
+                    raise missing
+                headers.append((HEADER_DIGEST, wanted))
             # RFC 9110: ranges are for GET only, and no If-Range can match, since objects have no validators.
             asked = b"" if is_head or b"if-range" in http.headers else http.headers.get(b"range", b"")
             try:

@@ -57,7 +57,7 @@ from swarm.scheduler.placement.second_runs import (
     waiting_tasks,
     without_paused,
 )
-from swarm.scheduler.placement.shared_inputs import prefer_peers
+from swarm.scheduler.placement.shared_inputs import leave_layers_remote, prefer_peers
 from swarm.scheduler.placement.shares import Shares
 from swarm.scheduler.workers import CUT_S, Worker, nearest_miss
 from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
@@ -545,6 +545,8 @@ class Dispatcher:
         saved = self.checkpoints[job.job].get(task.index) if may_resume else None
         self._describe_groups(job, task, worker.node)
         order = make_assignment(job, task, attempt, worker.node, is_lent, saved)
+        if job.has_steps:
+            leave_layers_remote(job, task, worker, order)
         if job.home and job.has_commands():
             prefer_peers(job, task, worker, order)
         row = order.to_wire()

@@ -18,6 +18,7 @@ from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.node_choice import missing_bytes
 from swarm.scheduler.placement.planning.forecast import LARGE_BYTES
 from swarm.scheduler.placement.planning.links import Links
+from swarm.scheduler.placement.shared_inputs import unread_bytes
 from swarm.scheduler.workers import Given, Worker
 from swarm.wire.facts import Completion
 
@@ -36,7 +37,11 @@ SHARE_RUNS: Final = 3.0
 
 def size_of(job: Job, task: Task) -> float:
     """Return what a task's run time is taken to be proportional to: its input bytes, and some more."""
-    return float(LARGE_BYTES + missing_bytes(job, task, b""))
+    return float(LARGE_BYTES + _fetched_bytes(job, task, b""))
+
+
+def _fetched_bytes(job: Job, task: Task, node: NodeId) -> int:
+    return missing_bytes(job, task, node) - (unread_bytes(job, task, node) if job.has_steps else 0)
 
 
 def _stage_of(task: Task) -> str:
@@ -147,7 +152,7 @@ class MapTimes:
 
     def fetch_s(self, worker: Worker, task: Task) -> float:
         """Return how long a node needs for the inputs, workspace and packages that it lacks of a task."""
-        return self._carry_s(worker.node, float(missing_bytes(self.job, task, worker.node)))
+        return self._carry_s(worker.node, float(_fetched_bytes(self.job, task, worker.node)))
 
     def return_s(self, worker: Worker) -> float:
         """Return how long a result needs from a node to the submitter."""

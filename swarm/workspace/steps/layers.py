@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import io
 import os
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from hashlib import blake2b
 from pathlib import Path
-from typing import IO, Any, Final, NamedTuple
+from typing import IO, Any, Final, NamedTuple, TypeAlias
 
 import msgpack
 
@@ -25,6 +25,9 @@ FILE, FOLDER, LINK, REMOVED, TAIL, SAVED_TAIL = range(6)
 TAILS: Final = (TAIL, SAVED_TAIL)
 """Appended bytes. A reused step's are `SAVED_TAIL` if the submitted file has them already."""
 _PIECE_BYTES: Final = 1 << 20
+
+Source: TypeAlias = Path | bytes | Callable[[], IO[bytes]]
+"""A file, its bytes, or what opens one that other nodes have."""
 
 
 class Change(NamedTuple):
@@ -48,21 +51,28 @@ class Change(NamedTuple):
     digest: bytes = b""
     original: tuple[Any, ...] = ()
     offset: int = 0
-    source: Path | bytes = b""
+    source: Source = b""
 
     def pieces(self) -> Iterator[bytes]:
         """Yield its content; raises OSError."""
+        digest = blake2b(digest_size=DIGEST_SIZE) if callable(self.source) else None  # others came checked
         with _opened(self.source) as file:
             file.seek(self.offset)
             for at in range(0, self.size, _PIECE_BYTES):
-                yield file.read(min(_PIECE_BYTES, self.size - at))
+                yield (piece := file.read(min(_PIECE_BYTES, self.size - at)))
+                if digest is not None:
+                    digest.update(piece)
+        if digest is not None and digest.digest() != self.digest:
+            raise OSError(f"{self.name!r} has arrived damaged")
 
     def read(self) -> bytes:
         """Return its content; raises OSError."""
         return b"".join(self.pieces())
 
 
-def _opened(source: Path | bytes) -> IO[bytes]:
+def _opened(source: Source) -> IO[bytes]:
+    if callable(source):
+        return source()
     return io.BytesIO(source) if isinstance(source, bytes) else source.open("rb")
 
 
@@ -78,7 +88,7 @@ def packed_layer(changes: Iterable[Change]) -> Iterator[bytes]:
         yield index + len(index).to_bytes(8, "little")
 
 
-def layer_untrusted(source: Path | bytes) -> list[Change]:
+def layer_untrusted(source: Source) -> list[Change]:
     """Return the changes in a layer, without reading their content; raises DecodeError and OSError."""
     with _opened(source) as file:
         if not (size := file.seek(0, os.SEEK_END)):

@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
 import posixpath
 import stat
 import time
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, cast, final
+from typing import IO, TYPE_CHECKING, Any, Final, cast, final
 
+from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE
+from swarm.trees.descriptors import reading
 from swarm.trees.layout import is_within, steps_to
 from swarm.wire.facts import digest_of
+from swarm.workspace.folders.identity import is_same
 from swarm.workspace.manifest import AHEAD, ON_DEMAND, Entry, Manifest
 from swarm.workspace.observations import Observations, version_of
 from swarm.workspace.steps import layers
@@ -26,32 +30,48 @@ if TYPE_CHECKING:
     from swarm.workspace.cache import ContentCache
     from swarm.workspace.tree import Tree
 
+_LOCAL_BYTES_MAX: Final = 16 * 1024 * 1024
+"""Of a file that is read from the client's own folder: it is in memory until its digest is known."""
+
 
 @final
 class Overlay:
     """Serves the steps of one job, and stands in for the tree's `ContentCache`.
 
     Changes and records have the client's names, and all else has the tree's.
+
+    Args:
+        open_remote: opens a layer that other nodes have, given its digest and description.
     """
 
-    def __init__(self, tree: Tree, manifest: Manifest) -> None:
+    def __init__(
+        self, tree: Tree, manifest: Manifest, open_remote: Callable[[bytes, bytes], IO[bytes]]
+    ) -> None:
         self._tree, self._content, self._base = tree, tree.content, manifest.entries
         self._layout = manifest.header.layout
-        self._digests: list[bytes] = []
+        self._digests, self._open_remote = [b""], open_remote
+        self._client_folders = [
+            one for one in manifest.header.roots.splitlines()[:1] if is_same(one, manifest.header.inode)
+        ]
+        self._matches: dict[tuple[str, ...], list[str]] = {}
         self._inherited: dict[str, list[Change]] = {}
         self.listings = Listings(tree.root)
-        self._read_layer = functools.lru_cache(64)(lambda _digest, source: layers.layer_untrusted(source))
+        self._read_layer = functools.lru_cache(64)(self._changes_in)
         # What steps write is newer than the submitted files, whatever this node's clock says.
         self._since_ns = max([time.time_ns() - 10**8, *[one.mtime_ns for one in self._base.values()]])
 
-    def show(self, given: list[tuple[bytes, Path | bytes]]) -> None:
-        """Bring the tree to the state after some layers, given their digests; raises as `Tree.update`."""
+    def show(self, given: list[tuple[bytes, Path | bytes, bool]]) -> None:
+        """Bring the tree to the state after some layers; raises as `Tree.update`.
+
+        Args:
+            given: the digest and source of each, and whether that only describes a remote one.
+        """
         self.listings = Listings(self._tree.root)
         if self._digests == (digests := [digest_of(ascii(one).encode()) for one in given]):
             return
         changes = layers.combined([change for one in given for change in self._read_layer(*one)])
         self._inherited = {self._layout.tree_name(name): parts for name, parts in changes.items()}
-        entries, self._digests = self._base.copy(), [b""]
+        entries, self._digests, self._matches = self._base.copy(), [b""], {}
         for name in sorted(self._inherited):
             folder, _, last = name.rpartition("/")
             has_place = (entries.get(folder, Entry(0)).is_folder or name == last) and last not in (
@@ -65,6 +85,15 @@ class Overlay:
                 entries.pop(name, None)
         self._tree.update(entries, cast("ContentCache", self))
         self._digests = digests
+
+    def _changes_in(self, digest: bytes, source: Path | bytes, is_remote: bool) -> list[Change]:
+        if not is_remote:
+            return layers.layer_untrusted(source)
+        place = source if isinstance(source, bytes) else source.read_bytes()
+        try:
+            return layers.layer_untrusted(functools.partial(self._open_remote, digest, place))
+        except DecodeError as error:  # the node's fault, so the next attempt gets a whole copy
+            raise OSError(str(error)) from None
 
     def _entry_of(self, name: str) -> Entry:
         (start, parts), last = self._parts_of(name), self._inherited[name][-1]
@@ -106,13 +135,21 @@ class Overlay:
     def read(self, name: str, recipe: bytes) -> Iterator[bytes]:
         """Yield the content of a file."""
         if name not in self._inherited:
-            yield from self._content.read(name, recipe)
+            yield from self._from_client_folder(name, recipe) or self._content.read(name, recipe)
             return
         start, parts = self._parts_of(name)
         if start.size:
             yield from self._content.read(name, self._content.recipe(name))
         for one in parts:
             yield from one.pieces()
+
+    def _from_client_folder(self, name: str, recipe: bytes) -> list[bytes]:
+        """Return the content of a submitted file if this node sees that very file, and it is unchanged."""
+        for folder in self._client_folders if self._base[name].size <= _LOCAL_BYTES_MAX else ():
+            with contextlib.suppress(OSError), reading(Path(folder, self._layout.own_name(name))) as file:
+                if digest_of(content := file.read(self._base[name].size)) == recipe[:DIGEST_SIZE]:
+                    return [content]
+        return []
 
     def prefetch(self, names: list[str]) -> None:
         """Fetch the submitted ones among some files."""
@@ -122,9 +159,9 @@ class Overlay:
 
     def matching(self, patterns: Sequence[str]) -> list[str]:
         """Return the items of a fan-out."""
-        return matching(
-            patterns, {self._layout.own_name(name): one for name, one in self._tree.entries.items()}
-        )
+        if (key := tuple(patterns)) not in self._matches:
+            self._matches[key] = matching(patterns, {self._layout.own_name(name): one for name, one in self._tree.entries.items()})
+        return self._matches[key]
 
     def with_uses(self, record: StepRecord, seen: Observations, private: list[str]) -> StepRecord:
         """Return a record with what a run has observed, before its files are gathered.

@@ -8,6 +8,8 @@ import importlib
 import os
 import posixpath
 import stat
+import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -35,7 +37,13 @@ from swarm.trees.originals import APPENDED, DELETED, Original
 from swarm.trees.walk import walk
 from swarm.wire.codec import pack
 from swarm.wire.facts import Failure, Output, digest_of, outputs_untrusted
-from swarm.wire.messages import ENCODING_LAYER, ENCODING_RAW, ENCODING_STEP, KIND_PROGRAM
+from swarm.wire.messages import (
+    ENCODING_LAYER,
+    ENCODING_RAW,
+    ENCODING_REMOTE_LAYER,
+    ENCODING_STEP,
+    KIND_PROGRAM,
+)
 from swarm.workspace.observations import Observations, unobserved
 from swarm.workspace.steps import layers
 from swarm.workspace.steps.earlier_runs import EarlierRun, runs_in
@@ -102,7 +110,12 @@ class StepTask:
         """Return the outputs; raises AttemptFailed, which then has the record of the run."""
         if self._order.action != RUN:
             return [run_bookkeeping(self._order.action, self._inputs, self._writer)]
-        self._tree.overlay("show", [(one.digest, source_of(one)) for one in self._layers])
+        self._tree.overlay(
+            "show",
+            [(one.digest, source_of(one), one.encoding == ENCODING_REMOTE_LAYER) for one in self._layers],
+        )
+        if sys.version_info < (3, 11, 5):  # its vfork stops the thread that fetches a remote program
+            subprocess._USE_VFORK = False  # type: ignore[misc]  # noqa: SLF001 - the documented switch
         self._finished.mkdir()
         try:
             outputs = self._run_all(self._works(), stream)

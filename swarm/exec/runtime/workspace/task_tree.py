@@ -24,6 +24,7 @@ from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.runtime import listing_order, progress_reporting
 from swarm.exec.runtime.checkpointing import frames
+from swarm.exec.runtime.claims import ask_node
 from swarm.exec.runtime.client_requests import call_watcher, is_traced, return_files, tell_waiting, ticket
 from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.data.task_data import TaskInput
@@ -47,7 +48,7 @@ from swarm.workspace.folders.identity import is_same, shared_places, shares_home
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import Header
 from swarm.workspace.paths import TREE_PREFIX, Relocation
-from swarm.workspace.tracer_process import TracerProcess, receive
+from swarm.workspace.tracer_process import TracerProcess, receive, send
 
 T = TypeVar("T")
 
@@ -456,6 +457,8 @@ class TaskTree:
                 match receive(self._side):
                     case str(waiting):
                         tell_waiting(waiting)
+                    case list(question):
+                        send(self._side, ask_node[0](question))
                     case Warning() as warning:
                         _warn(str(warning))
                     case NeedsPrivileges() if frames[0][2] == KIND_PYTHON and not self.is_managed:

@@ -43,7 +43,8 @@ from swarm.serialization.folders.directories import pack_directory
 from swarm.trees.changes import Written
 from swarm.trees.layout import Layout
 from swarm.trees.originals import CLAIMED, Original, pack_originals
-from swarm.wire.codec import pack
+from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.executor_frames import RANGE
 from swarm.wire.facts import digest_of
 from swarm.workspace.cache import ContentCache
 from swarm.workspace.errors import (
@@ -65,7 +66,7 @@ from swarm.workspace.observer import TaskObserver, installation
 from swarm.workspace.opens import LIST, LOOK, UNKNOWN, VIEW_ACTIONS, Request
 from swarm.workspace.packs import LOG, manifest_in
 from swarm.workspace.source import EXISTING, VERSION, WRITES
-from swarm.workspace.tracer_process import send
+from swarm.workspace.tracer_process import receive, send
 from swarm.workspace.tracing.trace import Trace
 from swarm.workspace.tree import Tree
 from swarm.workspace.writes import Writes, written_so_far
@@ -184,7 +185,7 @@ class Watcher(TraceServer):
         """Call a method of the job's `Overlay`."""
         from swarm.workspace.steps.overlay import Overlay  # only graphs need it
 
-        self._overlay = self._overlay or Overlay(self._tree, self._manifest)
+        self._overlay = self._overlay or Overlay(self._tree, self._manifest, self._open_layer)
         return getattr(self._overlay, method)(*arguments)
 
     def newer(self, job: str, task: int) -> bytes:
@@ -509,6 +510,20 @@ class Watcher(TraceServer):
         records: bytes = self._tracer.run_blocking(partial(ask, *place))
         keep_to_rates(self._store.parent / ENVIRONMENTS, 0, len(records))
         return records
+
+    def _open_layer(self, digest: bytes, place: bytes) -> IO[bytes]:
+        from swarm.exec.runtime.steps.remote_layer import open_remote_layer  # only graphs need it
+
+        def fetch(start: int, size: int) -> bytes:
+            send(self._side, [RANGE, start, size, place])
+            _, answer = self._tracer.run_blocking(partial(receive, self._side)) or (RANGE, "it is stopping")
+            if not isinstance(answer, bytes):
+                raise OSError(f"the files of earlier steps do not arrive: {answer}")
+            return answer
+
+        copy = self._store.parent / ENVIRONMENTS / f"files-{digest.hex()}-{self._job}" / "layer"
+        size = Body([unpack_untrusted(place)]).take_body().take_int()
+        return open_remote_layer(copy, size, fetch, partial(self._reserve, self._job, copy))
 
     def _reserve(self, job: str, log: Path, size: int, more: int) -> None:
         mark_used(self._store, job, log.parent.name)
