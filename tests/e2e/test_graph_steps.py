@@ -239,6 +239,45 @@ def test_unordered_steps_that_are_not_traced_need_unchecked():
     assert run(*words, "--unchecked").stdout == "1\n2\n"
 
 
+def test_run_graph_raises_for_unordered_steps_that_are_not_traced():
+    graph = {"tasks": [step("make", "echo {} > {}.n", for_each=[1, 2]), step("join", "cat *.n", "make")]}
+    with swarm.connect(workspace=True, environment={"env_vars": {"SWARM_WATCH_OPENS": "0"}}) as mesh:
+        with pytest.raises(GraphError, match="--unchecked"):
+            mesh.run_graph(graph).results()
+
+
+@pytest.mark.parametrize("trouble", ["none", "damage", "loss"])
+def test_a_node_fetches_only_the_files_that_its_steps_open(tmp_path, trouble):
+    wait = f"touch {tmp_path}/begun; until [ -e {tmp_path}/go ]; do sleep 0.1; done"
+    make = "mkdir parts; seq 3000000 | split -l 400000 - parts/; cp $(which cksum) ."
+    use = {"for_files": "parts/a[ab]", "batches": 3, "tags": ["reader"]}
+    flow(
+        step("split", make, tags=["maker"]),
+        step("sum", f"{wait}; cksum {{}} parts/ah", "split", **use),
+        step("own", ["./cksum", "{}"], "split", **use),
+    )
+    line = f"{make}; cksum parts/aa parts/ah parts/ab parts/ah parts/a[ab]"
+    local = subprocess.check_output(["sh", "-ec", line], cwd=tmp_path, text=True)
+    with contextlib.closing(Host()) as host:
+        options = ("--cores=2", "--listen", "127.0.0.1", "--no-multicast", "--tag")
+        reader, maker = host.node("a", *options, "reader"), host.node("b", *options, "maker")
+        maker.join(invitation := reader.join("--new")["invitation"])
+        home = f"--home={reader.home.root}"
+        job = run("submit", "--workspace", "--detach", "--json", home, "flow.json")["job"]
+        wait_for((tmp_path / "begun").exists, 120.0)
+        (copy,) = reader.home.store.parent.glob("*/files-*/layer")
+        if trouble == "damage":
+            with copy.open("r+b") as file:
+                file.write(b"\1" * copy.stat().st_size)
+        elif trouble == "loss":
+            host.node("c", *options, "maker").join(invitation)
+            maker.kill()
+        (tmp_path / "go").touch()
+        assert run("attach", home, job).stdout == local
+        if trouble == "none":
+            assert 7e6 < copy.stat().st_blocks * 512 < 9e6 < copy.stat().st_size / 2
+
+
 def test_without_the_workspace_a_dropped_file_is_named_with_the_flag():
     errors = run("submit", flow(step("s", "touch kept lost", shell=True, outputs=["kept"]))).stderr
     assert "'lost'" in errors

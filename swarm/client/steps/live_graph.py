@@ -21,7 +21,7 @@ from swarm.client.specs.tasks import Program
 from swarm.client.steps.building import Steps
 from swarm.client.steps.results import StepResults
 from swarm.client.steps.scanning import files_of, words_of
-from swarm.core.errors import SwarmError
+from swarm.core.errors import GraphError, SwarmError
 from swarm.core.ids import short
 from swarm.exec.ipc.submitter import this_shell
 from swarm.exec.ipc.variables import NODE_ID_VARIABLE
@@ -96,7 +96,7 @@ def _save(mesh: Mesh, job: bytes, workspace: Workspace, state: str) -> SwarmErro
     for edge in results.missing_edges(job, steps) if state != "done" else ():
         return error_of(Failure(ERROR_TASK, MISSING_EDGE, str(edge), "", b""), edge.user.name, "")
     if why := why_unverified([run for one in steps for run in results.records(one)]):
-        _say(f"warning: {why}")  # no error: earlier releases ran such graphs
+        return GraphError(f"{why}; order them, or run a workflow with `swarm submit --workspace --unchecked`")
     writer = ResultWriter(root, _say, Home(default_home()).saved, before_change=workspace.preserve)
     for archive in results.archives(steps, root):
         with Staged(root) as staged:
