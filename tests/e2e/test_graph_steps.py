@@ -241,9 +241,11 @@ def test_unordered_steps_that_are_not_traced_need_unchecked():
 
 def test_run_graph_raises_for_unordered_steps_that_are_not_traced():
     graph = {"tasks": [step("make", "echo {} > {}.n", for_each=[1, 2]), step("join", "cat *.n", "make")]}
-    with swarm.connect(workspace=True, environment={"env_vars": {"SWARM_WATCH_OPENS": "0"}}) as mesh:
-        with pytest.raises(GraphError, match="--unchecked"):
-            mesh.run_graph(graph).results()
+    with (
+        swarm.connect(workspace=True, environment={"env_vars": {"SWARM_WATCH_OPENS": "0"}}) as mesh,
+        pytest.raises(GraphError, match="--unchecked"),
+    ):
+        mesh.run_graph(graph).results()
 
 
 @pytest.mark.parametrize("trouble", ["none", "damage", "loss"])

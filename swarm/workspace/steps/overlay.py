@@ -160,7 +160,9 @@ class Overlay:
     def matching(self, patterns: Sequence[str]) -> list[str]:
         """Return the items of a fan-out."""
         if (key := tuple(patterns)) not in self._matches:
-            self._matches[key] = matching(patterns, {self._layout.own_name(name): one for name, one in self._tree.entries.items()})
+            self._matches[key] = matching(
+                patterns, {self._layout.own_name(name): one for name, one in self._tree.entries.items()}
+            )
         return self._matches[key]
 
     def with_uses(self, record: StepRecord, seen: Observations, private: list[str]) -> StepRecord:

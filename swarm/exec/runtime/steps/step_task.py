@@ -109,7 +109,7 @@ class StepTask:
     def run(self, stream: Stream) -> list[Output]:
         """Return the outputs; raises AttemptFailed, which then has the record of the run."""
         if self._order.action != RUN:
-            return [run_bookkeeping(self._order.action, self._inputs, self._writer)]
+            return [self._tree.untraced(run_bookkeeping, self._order.action, self._inputs, self._writer)]
         self._tree.overlay(
             "show",
             [(one.digest, source_of(one), one.encoding == ENCODING_REMOTE_LAYER) for one in self._layers],
@@ -128,7 +128,7 @@ class StepTask:
             raise
         finally:
             last_trace[0] = functools.reduce(_joined, self._traces) if self._traces else Trace()
-            remove_folder(self._finished)
+            self._tree.untraced(remove_folder, self._finished)
         return with_unstarted(outputs, last_trace[0])
 
     def _new_record(self, item: int, name: str) -> StepRecord:
@@ -197,7 +197,7 @@ class StepTask:
                 outputs = (
                     self._run_program(payload, writer, stream) if self._is_program else self._call(stream)
                 )
-                made = list(self._gathered(self._finished / str(len(records)), began))
+                made = self._tree.untraced(list, self._gathered(self._finished / str(len(records)), began))
                 self._refuse_outside(made)
             placed = self._tree.overlay(
                 "placed", [one._replace(order=record.order) for one in made], self._record.is_reused
@@ -208,6 +208,11 @@ class StepTask:
                 data, place = outputs[0].data, self._finished / f"{len(records)}.stdout"
                 source = writer.path_of(0).rename(place) if data is None else data
                 stdouts.append(Change(record.order, "", FILE, size=outputs[0].size, source=source))
+        return self._tree.untraced(self._stored, outputs, stdouts, changes, records)
+
+    def _stored(
+        self, outputs: list[Output], stdouts: list[Change], changes: list[Change], records: list[StepRecord]
+    ) -> list[Output]:
         if self._order.batches:
             pieces = (piece for one in stdouts for piece in one.pieces())
             outputs = [self._writer.keep_stream(0, ENCODING_RAW, pieces, False)]

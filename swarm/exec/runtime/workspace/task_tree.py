@@ -319,6 +319,12 @@ class TaskTree:
         """Return what a function does that starts a process, which inherits this thread's filter."""
         return spawn()
 
+    def untraced(self, work: Callable[..., T], *arguments: object) -> T:
+        """Call a function that opens no file of the tree, without a stop for the tracer at each path."""
+        if self._unfiltered is None or self._why_unwatched:
+            return work(*arguments)
+        return self._unfiltered.submit(work, *arguments).result()
+
     def overlay(self, method: str, *arguments: object) -> Any:
         """Call a method of the `swarm.workspace.steps.overlay.Overlay` of a graph's job."""
         return self._call("overlay", method, *arguments)
