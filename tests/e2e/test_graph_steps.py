@@ -280,6 +280,23 @@ def test_a_node_fetches_only_the_files_that_its_steps_open(tmp_path, trouble):
             assert 7e6 < copy.stat().st_blocks * 512 < 9e6 < copy.stat().st_size / 2
 
 
+def test_a_node_that_sees_the_folder_takes_no_file_that_has_changed(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    for name in ("1.bin", "2.bin"):
+        Path(name).write_bytes(bytes(1_000_000))
+    signals = tmp_path.with_name(f"{tmp_path.name}-signals")
+    wait = f"mkdir {signals}; until [ -d {signals}/go ]; do sleep 0.1; done"
+    flow(step("a", f"cat $((1)).bin | wc -c; {wait}"), step("b", "cksum $((2)).bin", "a"))
+    command = [sys.executable, "-m", "swarm", "submit", "--workspace", "flow.json"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+        wait_for(signals.exists, 120.0)
+        Path("2.bin").write_bytes(b"x" * 1_000_000)
+        (signals / "go").mkdir()
+        output, errors = process.communicate()
+    assert (process.returncode, output) == (1, "1000000\n"), errors
+    assert "2.bin" in errors
+
+
 def test_without_the_workspace_a_dropped_file_is_named_with_the_flag():
     errors = run("submit", flow(step("s", "touch kept lost", shell=True, outputs=["kept"]))).stderr
     assert "'lost'" in errors

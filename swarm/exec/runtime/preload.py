@@ -2,7 +2,7 @@
 
 Importing the client costs an executor a third of a second and 8 MB more than sharing it. Once one executor
 has needed it, the fork server imports it, and those forked later share its pages. Nodes whose tasks never
-connect do not pay. The same holds for the code of workspaces, and for that of pools.
+connect do not pay. The same holds for the code of workspaces, pools and steps.
 """
 
 from __future__ import annotations
@@ -26,7 +26,11 @@ _POOLS: Final = (
     *("swarm.pools.worker.task", "swarm.exec.runtime.packages.virtual", "swarm.workspace.confinement"),
     *("importlib.metadata", "pickletools"),
 )
-_GROUPS: Final = (MODULES, _WORKSPACES, _POOLS)
+_STEPS: Final = (
+    *("swarm.exec.runtime.steps.step_task", "swarm.exec.runtime.evidence", "swarm.workspace.steps.overlay"),
+    *("swarm.exec.placeholders.fan_out", "tarfile"),
+)
+_GROUPS: Final = (MODULES, _WORKSPACES, _POOLS, _STEPS)
 
 _is_wanted: Final[list[mmap.mmap]] = []
 """A byte for each group, which the fork server shares with its executors."""
@@ -54,6 +58,12 @@ def want_pools() -> bool:
     if _is_wanted:
         _is_wanted[0][2] = 1
     return bool(_is_wanted) and not _tried.issuperset(_POOLS)
+
+
+def want_steps() -> None:
+    """Do the same for the code of a graph's steps."""
+    if _is_wanted:
+        _is_wanted[0][3] = 1
 
 
 def preload_if_wanted() -> None:

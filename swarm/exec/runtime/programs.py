@@ -197,7 +197,7 @@ def run_program(
         if created is not None and order.created is not None and 0 <= order.created < output_count:
             outputs[order.created] = created.keep(order.created, label, writer, stream)
         if step and created:
-            step.originals = created.created.gather(stream)
+            step.originals = _tree[0].untraced(created.created.gather, stream)
         return with_unstarted(outputs, run.trace)
 
 

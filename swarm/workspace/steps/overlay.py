@@ -16,6 +16,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE
 from swarm.trees.descriptors import reading
 from swarm.trees.layout import is_within, steps_to
+from swarm.trees.privacy import is_key
 from swarm.wire.facts import digest_of
 from swarm.workspace.folders.identity import is_same
 from swarm.workspace.manifest import AHEAD, ON_DEMAND, Entry, Manifest
@@ -42,17 +43,22 @@ class Overlay:
 
     Args:
         open_remote: opens a layer that other nodes have, given its digest and description.
+        has_client: whether files that were not sent ahead can be had.
     """
 
     def __init__(
-        self, tree: Tree, manifest: Manifest, open_remote: Callable[[bytes, bytes], IO[bytes]]
+        self,
+        tree: Tree,
+        manifest: Manifest,
+        open_remote: Callable[[bytes, bytes], IO[bytes]],
+        has_client: bool,
     ) -> None:
         self._tree, self._content, self._base = tree, tree.content, manifest.entries
         self._layout = manifest.header.layout
         self._digests, self._open_remote = [b""], open_remote
-        self._client_folders = [
-            one for one in manifest.header.roots.splitlines()[:1] if is_same(one, manifest.header.inode)
-        ]
+        root = manifest.header.roots.partition("\n")[0]
+        self._client_folder = root if has_client and root and is_same(root, manifest.header.inode) else ""
+        self._read_last: dict[bytes, bytes] = {}
         self._matches: dict[tuple[str, ...], list[str]] = {}
         self._inherited: dict[str, list[Change]] = {}
         self.listings = Listings(tree.root)
@@ -124,7 +130,7 @@ class Overlay:
     def recipe(self, name: str) -> bytes:
         """Return that of a file; an inherited one has only its digest."""
         if name not in self._inherited:
-            return self._content.recipe(name)
+            return self._read_at_client(name) or self._content.recipe(name)
         start, parts = self._parts_of(name)
         return (
             layers.digest_of_pieces(self.read(name, b""))
@@ -135,7 +141,8 @@ class Overlay:
     def read(self, name: str, recipe: bytes) -> Iterator[bytes]:
         """Yield the content of a file."""
         if name not in self._inherited:
-            yield from self._from_client_folder(name, recipe) or self._content.read(name, recipe)
+            content = self._read_last.pop(recipe, b"")
+            yield from [content] if content else self._content.read(name, recipe)
             return
         start, parts = self._parts_of(name)
         if start.size:
@@ -143,13 +150,23 @@ class Overlay:
         for one in parts:
             yield from one.pieces()
 
-    def _from_client_folder(self, name: str, recipe: bytes) -> list[bytes]:
-        """Return the content of a submitted file if this node sees that very file, and it is unchanged."""
-        for folder in self._client_folders if self._base[name].size <= _LOCAL_BYTES_MAX else ():
-            with contextlib.suppress(OSError), reading(Path(folder, self._layout.own_name(name))) as file:
-                if digest_of(content := file.read(self._base[name].size)) == recipe[:DIGEST_SIZE]:
-                    return [content]
-        return []
+    def _read_at_client(self, name: str) -> bytes:
+        """Read a file as the client would, if this node sees it; return its digest, else b""."""
+        entry = self._base[name]
+        if (
+            self._client_folder
+            and entry.state == ON_DEMAND
+            and not entry.data
+            and entry.size <= _LOCAL_BYTES_MAX
+        ):
+            path = f"{self._client_folder}/{self._layout.own_name(name)}"
+            with contextlib.suppress(OSError), reading(path, os.O_NONBLOCK) as file:
+                content, status = file.read(entry.size) or b"", os.fstat(file.fileno())
+                version = (len(content), status.st_size, status.st_mtime_ns)
+                if version == (entry.size, entry.size, entry.mtime_ns) and not is_key(path):
+                    self._read_last = {(digest := digest_of(content)): content}
+                    return digest
+        return b""
 
     def prefetch(self, names: list[str]) -> None:
         """Fetch the submitted ones among some files."""

@@ -26,6 +26,7 @@ from swarm.exec.runtime.data.files import wrong
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, sendable
 from swarm.exec.runtime.functions import PythonRunner
+from swarm.exec.runtime.preload import want_steps
 from swarm.exec.runtime.programs import Settle, Stream, last_trace, map_of, run_program
 from swarm.exec.runtime.reuse.task_record import digest_of_modules, record_of, task_record_untrusted
 from swarm.exec.runtime.steps.bookkeeping import run_bookkeeping, source_of
@@ -116,6 +117,7 @@ class StepTask:
         )
         if sys.version_info < (3, 11, 5):  # its vfork stops the thread that fetches a remote program
             subprocess._USE_VFORK = False  # type: ignore[misc]  # noqa: SLF001 - the documented switch
+        want_steps()
         self._finished.mkdir()
         try:
             outputs = self._run_all(self._works(), stream)
@@ -322,6 +324,12 @@ class StepTask:
         self._traces.append(trace)
         if seen is None or self._order.is_compared:
             return
+        if self._tree.header.layout.top:  # only the tracer knows where the run's paths have led
+            self._note_uses(variables, trace, seen)
+        else:
+            self._tree.untraced(self._note_uses, variables, trace, seen)
+
+    def _note_uses(self, variables: dict[str, str] | None, trace: Trace, seen: Observations) -> None:
         tree, private = self._tree, list(map(posixpath.normpath, self._described.get("inputs", ())))
         record = tree.overlay("with_uses", self._record, seen, private)
         outside = seen._replace(read=frozenset([name for name in seen.read if name[0] == "/"]))
