@@ -63,6 +63,8 @@ def test_a_chain_leaves_the_output_and_files_of_its_lines_in_a_shell(tmp_path):
         "mkdir -p work/deep empty; cp data/*.txt work/deep; ln -s deep/a.txt work/link; seq 40000 > large",
         "cat work/link; echo more >> data/a.txt; echo one > log; rm data/d.txt; chmod 755 large",
         *[f"echo {n} >> log" for n in range(36)],
+        "chmod 700 data; chmod 750 empty",
+        "stat -c %a data empty",
         "mv work/deep kept; rm -r work; ls data kept; cat data/a.txt; ln -s log last; sed -i 1d large",
         "echo file > work; test -e data/d.txt || cksum log large; rm data/b*; mkdir 'data/b c.txt'",
     ]

@@ -20,7 +20,7 @@ from swarm.client.management.results import Result
 from swarm.core.errors import StorageError
 from swarm.core.ids import DIGEST_SIZE, short
 from swarm.trees.descriptors import reading
-from swarm.trees.originals import APPENDED, DELETED, REPLACED, Original, digest_and_size
+from swarm.trees.originals import APPENDED, DELETED, NEW_MODE, REPLACED, Original, digest_and_size
 from swarm.wire.facts import completion_untrusted
 from swarm.wire.messages import ENCODING_DIRECTORY
 from swarm.workspace.steps import layers
@@ -154,7 +154,9 @@ def _original_of(parts: list[Change], path: Path, is_own: bool) -> Original | No
     """Return what some changes may replace: the submitted file, or an earlier version of their own."""
     present = LINK if path.is_symlink() else FOLDER if path.is_dir() else FILE
     kind = layers.kind_of(parts)
-    if not os.path.lexists(path) or not (is_own or parts[0].original) or kind == present == FOLDER:
+    if kind == present == FOLDER:
+        return NEW_MODE if parts[-1].is_new_mode else None
+    if not os.path.lexists(path) or not (is_own or parts[0].original):
         return None
     change = REPLACED if kind == present == FILE else DELETED
     if is_own and present == FILE:

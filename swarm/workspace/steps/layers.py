@@ -53,6 +53,15 @@ class Change(NamedTuple):
     offset: int = 0
     source: Source = b""
 
+    def as_new_mode(self) -> Change:
+        """Return a folder's as the change of its mode. Unordered ones conflict if their digests differ."""
+        return self._replace(digest=b"mode %o" % self.mode)
+
+    @property
+    def is_new_mode(self) -> bool:
+        """Whether it changes the mode of a folder that was there."""
+        return self.kind == FOLDER and self == self.as_new_mode()
+
     def pieces(self) -> Iterator[bytes]:
         """Yield its content; raises OSError."""
         digest = blake2b(digest_size=DIGEST_SIZE) if callable(self.source) else None  # others came checked

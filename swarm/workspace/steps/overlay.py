@@ -217,7 +217,8 @@ class Overlay:
         for one in changes:
             name = self._layout.tree_name(one.name)
             given, base = self._tree.entries.get(name), self._base.get(name)
-            if one.kind == FOLDER and (name == "." or (given and given.is_folder)) and not is_reused:
+            is_there = one.kind == FOLDER and (name == "." or (given and given.is_folder))
+            if is_there and not (is_reused or one.is_new_mode):
                 continue
             original: tuple[Any, ...] = () if base is None else (b"", 0, 0)
             if base is not None and base.is_file:

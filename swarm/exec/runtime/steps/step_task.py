@@ -34,7 +34,7 @@ from swarm.exec.runtime.this_task import is_last
 from swarm.exec.runtime.workspace.remaining_doubts import doubts_for_archive, with_unstarted
 from swarm.exec.runtime.workspace.task_tree import TaskTree
 from swarm.trees.layout import from_result_name, is_within
-from swarm.trees.originals import APPENDED, DELETED, Original
+from swarm.trees.originals import APPENDED, DELETED, NEW_MODE, Original
 from swarm.trees.walk import walk
 from swarm.wire.codec import pack
 from swarm.wire.facts import Failure, Output, digest_of, outputs_untrusted
@@ -389,7 +389,9 @@ class StepTask:
                 change = change._replace(
                     kind=kind, mtime_ns=status.st_mtime_ns * is_dated, size=status.st_size, source=entry.path
                 )
-            if entry.name != state:
+            if change.kind == FOLDER and original == NEW_MODE:
+                yield change.as_new_mode()
+            elif entry.name != state:
                 yield change._replace(digest=layers.digest_of_pieces(change.pieces()))
         for name in [name for name, one in originals.items() if one.change == DELETED]:
             yield Change((0, 0), from_result_name(name), REMOVED)
