@@ -514,7 +514,7 @@ class Watcher(TraceServer):
         return records
 
     def _open_layer(self, digest: bytes, place: bytes) -> IO[bytes]:
-        from swarm.exec.runtime.steps.remote_layer import open_remote_layer  # only graphs need it
+        from swarm.exec.runtime.workspace.remote_layer import open_remote_layer  # only graphs need it
 
         def fetch(start: int, size: int) -> bytes:
             send(self._side, [RANGE, start, size, place])
