@@ -111,7 +111,7 @@ class House(Household):
         """Form the mesh at full speed, then apply the quotas and shape the link."""
         package = str(_site_of(self.client.python) / "swarm")
         compiling = self.client.spawn("python", "-m", "compileall", "-q", package)  # as pip does
-        super().start(laptop_node=True)
+        super().start(laptop_node=True, laptop_options=[f"--cores={WORKERS}"])
         finished(compiling)
         self.lab.share(f"{self.layout.mbit}mbit")
         if self._round_trip_ms:

@@ -32,7 +32,7 @@ CHECKS = {
     "A pool": ("LINE", "9592 primes\n"),
     "A loop over files": ("LINE && gzip -dc a.log.gz b.log.gz", "2\n1\n4\n3\n"),
     "A loop over values": ("LINE && cat model-*", "123"),
-    "A Makefile": ("LINE && make -q && cat *.sorted", "1\n2\n3\n4\n"),
+    "A Makefile": ("LINE > recipes && make -q && cat *.sorted", "1\n2\n3\n4\n"),
     "Tests": ("LINE > report && grep -c '1 passed' report && ls .pytest_cache/v/cache", "2\nnodeids\n"),
     "A notebook": ("""python cells.py 'LINE' "$(cat primes.py)" """, "9592 primes\n"),
     "A night": ("swarm attach $(LINE)", "9592 primes\n"),

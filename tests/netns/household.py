@@ -136,15 +136,16 @@ class Household(boards.Boards):
         home = self.client.folder / "laptop"
         _log_in(self.client, venv / "bin/python", home, f"PIP_INDEX_URL={self.index.as_uri()}")
 
-    def start(self, *invite_options: str, laptop_node: bool = False) -> None:
+    def start(self, *invite_options: str, laptop_node: bool = False, laptop_options=()) -> None:
         """Create the mesh on the laptop, and paste its install line on every board.
 
         Args:
             invite_options: more arguments of `swarm invite --install`.
             laptop_node: keep the laptop's node, "laptop". By default it leaves and the laptop logs in as a
                 client, so that only boards can do the work.
+            laptop_options: of its `swarm join`.
         """
-        founder = self.client.node("laptop" if laptop_node else "founder")
+        founder = self.client.node("laptop" if laptop_node else "founder", *laptop_options)
         founder.join("--new")
         home = f"--home={founder.home.root}"
         invite = ("invite", "--install", "--json", "--offline", f"--wheels={self._offered}", home)

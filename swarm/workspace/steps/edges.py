@@ -14,7 +14,7 @@ from typing import Final, NamedTuple, final
 
 from swarm.trees.layout import steps_to
 from swarm.workspace.steps.layers import FILE, FOLDER, LINK, REMOVED, TAIL, TAILS
-from swarm.workspace.steps.records import Seen, StepRecord
+from swarm.workspace.steps.records import DECLARED, Seen, StepRecord
 from swarm.workspace.steps.wildcards import matches
 
 EDGES_MAX: Final = 20
@@ -70,7 +70,11 @@ def why_unverified(runs: list[StepRecord]) -> str:
     ordered = _ordered_with(
         dict(sorted({one.order[0]: one.parents for one in runs}.items())) if untraced else {}
     )
-    writers = [one for one in runs if one.changes]
+    writers = [
+        one
+        for one in runs
+        if any([kind != FOLDER and digest != DECLARED for kind, digest, _ in one.changes.values()])
+    ]
     for run in untraced:
         for other in writers:
             if other is not run and not ordered[run.order[0]] >> other.order[0] & 1:

@@ -11,6 +11,9 @@ from swarm.core.errors import DecodeError
 
 _PLAIN_BYTES_MAX: Final = 256 * 1024 * 1024
 
+DECLARED: Final = b"declared"
+"""Stands for the digest of an output that a program passes on as a result."""
+
 
 class Seen(NamedTuple):
     """What a run has found at a name.

@@ -49,7 +49,7 @@ from swarm.workspace.observations import Observations, unobserved
 from swarm.workspace.steps import layers
 from swarm.workspace.steps.earlier_runs import EarlierRun, runs_in
 from swarm.workspace.steps.layers import FILE, FOLDER, LINK, REMOVED, TAIL, Change
-from swarm.workspace.steps.records import StepRecord, packed_records
+from swarm.workspace.steps.records import DECLARED, StepRecord, packed_records
 from swarm.workspace.tracing.trace import Trace
 
 
@@ -245,7 +245,7 @@ class StepTask:
         return {
             one.name: (
                 one.kind,
-                b"declared"
+                DECLARED
                 if one.kind == FILE and any([is_within(one.name, path) for path in declared])
                 else one.digest,
                 is_renamed,

@@ -53,7 +53,8 @@ class ImportChecks:
     def watching(self) -> Iterator[None]:
         """Watch a block, which calls :meth:`check` after each import."""
         finder: Any = self
-        argv, path, environ = sys.argv, sys.path, type(os.environ)
+        argv, path = sys.argv, sys.path
+        environ: Any = type(os.environ)
         for number in (ENTROPY, DIRECTORY, SCAN):
             signal.signal(number, self._on_signal)
         sys.argv, sys.path = self._guarded_arguments(), self._guarded_path()
