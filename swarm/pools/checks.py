@@ -102,6 +102,10 @@ class Check:
         here, there = self._contents(writes)
         local = parts_of(_single([one for _, some in sorted(self._values.items()) for one in some]), here)
         remote = parts_of(_single([one for some in values for one in some]), there)
+        for place, (_, part) in remote.items():
+            # It varies at home. No repetition would show that, since a node's forks all have one address.
+            if type(part.value) is int and part.value == reply.identity and place in local:
+                local[place] = remote[place]
         texts = self._statuses(trace) | self._names(writes, reply) | self._outputs(reply)
         for place, pair in texts.items():
             local[place], remote[place] = [(place, parts_of(one, {})["result"][1]) for one in pair]

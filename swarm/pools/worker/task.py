@@ -92,6 +92,7 @@ class Reply(NamedTuple):
         is_first, is_changed: whether it was its worker's first of the function, and may have changed it.
         locale: of its worker and the programs that it starts.
         imports: in the first reply of an executor, that argument of :func:`import_ahead`.
+        identity: the `id` of its `current_process`, by which programs such as pylint name a worker.
     """
 
     results: Sequence[tuple[bytes, ...]] = ()
@@ -111,6 +112,7 @@ class Reply(NamedTuple):
     is_changed: bool = False
     locale: str = ""
     imports: Sequence[str] = ()
+    identity: int | None = None
 
 
 class _Raised(NeedsClient):
@@ -217,6 +219,7 @@ class _Worker:
             is_first=is_first,
             is_changed=self.is_changed,
             locale=_locale(),
+            identity=id(multiprocessing.current_process()),
         )
 
     def _run_calls(
