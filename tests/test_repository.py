@@ -233,7 +233,9 @@ def test_no_import_cycle_between_files() -> None:
 
 def test_swarm_never_draws_from_the_global_generator() -> None:
     """It belongs to the program or task in whose process swarm runs."""
-    names = "|".join(name for name in random.__all__ if name.islower())
+    names = "|".join(
+        name for name in random.__all__ if name.islower() and name != "getstate"
+    )  # it only reads
     draw = re.compile(rf"(?<![\w.])random\.({names})\(|from random import .*\b({names})\b")
     assert [
         path for path in ROOT.glob("swarm/**/*.py") if draw.search(path.read_text(encoding="utf-8"))

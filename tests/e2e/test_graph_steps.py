@@ -250,6 +250,12 @@ def test_run_graph_raises_for_unordered_steps_that_are_not_traced():
         mesh.run_graph(graph).results()
 
 
+def test_steps_that_are_not_traced_may_have_declared_outputs():
+    steps = [step(name, f"echo {name} > out", outputs=["out"]) for name in "ab"]
+    with swarm.connect(workspace=True, environment={"env_vars": {"SWARM_WATCH_OPENS": "0"}}) as mesh:
+        assert mesh.run_graph({"tasks": steps}).results().keys() == {"a", "b"}
+
+
 @pytest.mark.parametrize("trouble", ["none", "damage", "loss"])
 def test_a_node_fetches_only_the_files_that_its_steps_open(tmp_path, trouble):
     wait = f"touch {tmp_path}/begun; until [ -e {tmp_path}/go ]; do sleep 0.1; done"

@@ -24,7 +24,7 @@ import traceback
 from collections.abc import Hashable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from swarm import builtins
 from swarm.client.jobs.building.nested_tasks import arguments_of
@@ -49,9 +49,23 @@ if TYPE_CHECKING:
 
     from swarm.client.jobs.futures import Future
     from swarm.client.jobs.graph_import import GraphTask
-    from swarm.client.steps.building import Steps
 
 PRIORITY_MAX: Final = 1_000_000_000
+
+
+class StepBuilder(Protocol):
+    """Adds the nodes of a graph as steps in the workspace; see `swarm.client.steps.building`."""
+
+    def begin(
+        self, tasks: list[GraphTask], built: list[Call | Program], works: Mapping[Call | Program, Hashable]
+    ) -> None:
+        """Take the whole graph."""
+
+    def add(self, task: GraphTask, work: Call | Program, needs: list[Hashable], is_kept: bool) -> Future[Any]:
+        """Add one node."""
+
+    def finish(self) -> None:
+        """Add what follows all nodes."""
 
 
 def new_job(
@@ -134,7 +148,7 @@ def add_graph(
     source: object,
     keep: Iterable[Hashable],
     defaults: Mapping[str, Any],
-    steps: Steps | None = None,
+    steps: StepBuilder | None = None,
 ) -> dict[Hashable, Future[Any]]:
     """Add every node of a graph to an empty job and return the futures of its sinks and of `keep`.
 

@@ -7,7 +7,7 @@ import threading
 from collections.abc import Callable, Hashable, Iterable, Mapping
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from swarm.client.console.stderr import say
 from swarm.client.jobs.graphs import add_graph, read_graph
@@ -15,6 +15,7 @@ from swarm.client.jobs.task_errors import error_of, unsaved_error
 from swarm.client.management.kept_originals import KeptOriginals
 from swarm.client.management.result_files import stage_result
 from swarm.client.management.results import list_results
+from swarm.client.management.session import Session
 from swarm.client.packages.commands import needs_of_command
 from swarm.client.specs.environments import seeing, workspace_of
 from swarm.client.specs.tasks import Program
@@ -37,14 +38,32 @@ from swarm.workspace.steps.edges import why_unverified
 from swarm.workspace.tracing.builds import absent_here
 
 if TYPE_CHECKING:
+    from swarm.client.connection.engine import Engine
     from swarm.client.jobs.futures import Future
     from swarm.client.jobs.job import ClientJob
-    from swarm.client.mesh import Mesh
     from swarm.workspace.project import Workspace
 
 
+class LiveSession(Session, Protocol):
+    """An open mesh that sends what its work needs."""
+
+    environment: bytes
+
+    @property
+    def engine(self) -> Engine:
+        """Its connection."""
+
+    @property
+    def following(self) -> Any:
+        """Chooses the packages."""
+
+    @property
+    def shell_settings(self) -> Any:
+        """Chooses the variables; may be None."""
+
+
 def add_live_graph(
-    mesh: Mesh,
+    mesh: LiveSession,
     job: ClientJob,
     source: object,
     keep: Iterable[Hashable],
@@ -78,7 +97,11 @@ def add_live_graph(
 
 
 def _end(
-    mesh: Mesh, job: ClientJob, workspace: Workspace, state: str, go_on: Callable[[SwarmError | None], None]
+    mesh: LiveSession,
+    job: ClientJob,
+    workspace: Workspace,
+    state: str,
+    go_on: Callable[[SwarmError | None], None],
 ) -> None:
     try:
         error = _save(mesh, job.job, workspace, state)
@@ -88,7 +111,7 @@ def _end(
     mesh.in_session(mesh.engine.notify)
 
 
-def _save(mesh: Mesh, job: bytes, workspace: Workspace, state: str) -> SwarmError | None:
+def _save(mesh: LiveSession, job: bytes, workspace: Workspace, state: str) -> SwarmError | None:
     """Save the files of the finished steps, and return any error about a missing edge or program."""
     results, root = StepResults(mesh), workspace.root
     listing = list_results(mesh, job)[1]

@@ -40,7 +40,7 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager, ExitStack, closing, nullcontext, suppress
 from functools import cache, partial
 from pathlib import Path, PurePosixPath
-from typing import IO, TYPE_CHECKING, Any, Final
+from typing import IO, TYPE_CHECKING, Any, Final, Protocol
 
 from swarm.core.errors import DecodeError
 from swarm.core.variants import first_met, why_no_variant
@@ -93,9 +93,9 @@ from swarm.workspace.tracing.judge import unstarted
 from swarm.workspace.tracing.trace import Trace
 
 if TYPE_CHECKING:
-    from swarm.exec.runtime.steps.step_task import StepTask
     from swarm.exec.runtime.workspace.plain_commands import PlainCommands
     from swarm.exec.runtime.workspace.task_tree import TaskTree
+    from swarm.trees.originals import Original
     from swarm.workspace.observations import Observations
 
 TAIL_SIZE_MAX: Final = 4096
@@ -130,6 +130,15 @@ Settle = Callable[[resource.struct_rusage | None], None]
 """Takes what a program used that ended well, and may fail it; see `swarm.exec.runtime.checks.usage_check`."""
 
 
+class StepObserver(Protocol):
+    """The step of a graph for which a program runs."""
+
+    originals: dict[str, Original]
+
+    def observe(self, variables: dict[str, str] | None, trace: Trace, seen: Observations | None) -> None:
+        """Take what the program has done."""
+
+
 def run_program(
     payload: bytes,
     inputs: list[TaskInput],
@@ -138,7 +147,7 @@ def run_program(
     writer: OutputWriter,
     stream: Stream,
     settle: Settle | None = None,
-    step: StepTask | None = None,
+    step: StepObserver | None = None,
 ) -> list[Output]:
     """Run the program that `payload` describes in `folder`, an existing empty one, and return its outputs.
 
