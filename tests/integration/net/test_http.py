@@ -352,7 +352,7 @@ async def _put(path: Path) -> None:
         # The same again is fine, other bytes under the name are not.
         await client.put_object(a.address, NAME, DATA, 1)
         with pytest.raises(StorageError, match="other content"):
-            await client.put_object(a.address, NAME, DATA[:-1] + b"?", 1)
+            await client.put_object(a.address, NAME, DATA[:-1] + bytes([DATA[-1] ^ 1]), 1)
         assert (a.store / FILE).read_bytes() == DATA
         await client.put_object(a.address, (JOB, 4, 0), DATA[:1000], 0)
         await client.put_object(a.address, (JOB, 5, 0), b"", 0)
