@@ -5,13 +5,17 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import pickle
 import signal
+import sqlite3
 import sys
 import time
 import urllib.request
+import zlib
 from datetime import datetime
 from pathlib import Path
 
+import msgpack
 import psutil
 import pytest
 
@@ -323,6 +327,14 @@ def test_runs_of_a_schedule_do_not_overlap(command, tmp_path):
     assert command("cron", "list") == []
 
 
+def knows_of_a_started_run(node, due):
+    """A command does not wait for its checkpoint to be replicated, and only that names the earlier node."""
+    with contextlib.closing(sqlite3.connect(f"{node.home.journal.as_uri()}?mode=ro", uri=True)) as journal:
+        rows = journal.execute("SELECT value FROM rows WHERE tab = 'task_checkpoints'").fetchall()
+    saved = [msgpack.unpackb(value)[2][2] for (value,) in rows]
+    return datetime.fromisoformat(due).timestamp() in [pickle.loads(zlib.decompress(one[1:]))[1] for one in saved]
+
+
 @pytest.mark.slow
 def test_a_run_happens_although_its_node_is_killed_at_the_due_time(nodes, command, tmp_path: Path):
     """It is last, because it kills a node. The run on the first node never ends."""
@@ -335,8 +347,9 @@ def test_a_run_happens_although_its_node_is_killed_at_the_due_time(nodes, comman
             break
         command("cron", "remove", added["name"])
     first = wait_for(lambda: lines_of(log))[0].split()[0]
-    nodes[first].kill()
     (other,) = set(nodes) - {first}
+    wait_for(lambda: knows_of_a_started_run(nodes[other], added["next"]))
+    nodes[first].kill()
     home = ("--home", str(nodes[other].home.root))
     wait_for(lambda: len(lines_of(log)) == 2, 40)
     wait_for(lambda: "exited with 0" in command("cron", "list", *home)[0]["status"])
