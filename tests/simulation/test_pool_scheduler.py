@@ -240,3 +240,9 @@ def test_a_doubted_batch_runs_here_is_compared_and_gets_no_credit():
     assert (core.COMPARE, pool.batch) in pool.core.effects
     pool.core.stop(pool.now)
     assert (pool.away.frontier, pool.account.remote_s, pool.account.nodes) == (1, 0, set())
+
+
+def test_the_first_batches_of_very_slow_nodes_count():
+    house = House(1, [Machine(f"n{at}", 1 / 30, 4) for at in range(3)])
+    outcome = PoolSimulation(house, Workload([[1.0] * 70]), Faults()).run()
+    assert len([place for _, _, place in outcome.effects if place]) >= 11

@@ -79,6 +79,8 @@ _OVERRUN: Final = 2
 _OVERDUE: Final = 4
 _OVERDUE_MIN_S: Final = 5.0
 """After so many estimates and seconds it may hang, and must not hold up the results behind it."""
+_SLOWDOWN: Final = 16
+"""Of a node that is not measured yet, as a small board beside a new laptop. Less loses its first batches."""
 _LINGER_S: Final = 120.0
 """For so long a pool that has ended goes on warming a worker for later ones."""
 _TIMEOUT_SHARE: Final = 0.25
@@ -329,7 +331,8 @@ class Policy:
         if batch.is_trial or batch.function.is_remote:
             return not self._backlog.functions and now > batch.started_at + _LINGER_S
         local_s = max(self.local_s(batch.function, now), costs.longest_s)
-        expected_s = max(batch.due_at - batch.started_at or _OVERDUE * local_s, local_s)
+        guess_s = (_OVERDUE if batch.function.is_ordered else _SLOWDOWN) * local_s
+        expected_s = max(batch.due_at - batch.started_at or guess_s, local_s)
         return now > batch.started_at + _OVERDUE * expected_s + max(batch.node.start_s, _OVERDUE_MIN_S)
 
     def _is_long(self, function: Function, now: float) -> bool:
