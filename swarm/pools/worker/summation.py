@@ -17,7 +17,7 @@ from typing import Any, Final, final
 
 _FLOATS_SINCE: Final = 12
 _ALL_SINCE: Final = 14
-_BLOCK: Final = 256
+_BLOCK: Final = 1024
 _LONG: Final = range(-(2**63), 2**63)
 _native: Final = sum
 
@@ -60,7 +60,7 @@ def _add_integers(total: Any, items: Iterator[Any]) -> tuple[Any, Iterator[Any]]
         total = total + item
         if type(total) is not int:
             break
-        block = list(islice(items, _BLOCK))  # keeps nearly the speed of C
+        block = tuple(islice(items, _BLOCK))  # keeps nearly the speed of C
         if type(ahead := _native(block, total)) is not int:
             rest = chain(block, items)
             while type(total) is int:

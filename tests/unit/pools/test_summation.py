@@ -19,7 +19,7 @@ def test_it_equals_this_pythons_sum_to_the_last_bit():
         lambda: draw.choice([True, Fraction(1, 3), -0.0, float("inf")]),
     ]
     for _ in range(2000):
-        items = [1] * draw.choice([0, 1, 300])
+        items = [1] * draw.choice([0, 1, 1100])
         items += [make() for make in draw.choices(draw.choices(makers, k=2), k=draw.randrange(20))]
         start = draw.choice([0, 0, -0.0, 0.1, 1j])
         assert repr(ours(iter(items), start)) == repr(sum(items, start)), items
