@@ -80,6 +80,20 @@ def test_later_steps_of_a_graph_see_only_the_runs_that_count(unlike, line):
     assert (ended, output) == (0, unlike.sh(f"for one in in/*; do {line.format('$one')}; done")[0]), errors
 
 
+def test_a_step_that_would_leave_its_output_on_a_board_fails(unlike):
+    path = f"/var/tmp/swarm-step-{os.getpid()}"
+    submit = "swarm submit --workspace {} flow.json; echo $?"
+    try:
+        for end, option, code in [(f"rm {path}", "", "0"), (":", "", "1"), (":", "--unchecked", "0")]:
+            task = {"id": "out", "tags": ["node=n0"], "command": f"seq 3 > {path}; {end}"}
+            unlike.write("flow.json", json.dumps({"tasks": [task]}))
+            output, errors = unlike.sh("set +e; " + submit.format(option))
+            assert output.split() == [code], errors
+            assert code == "0" or path in errors
+    finally:
+        Path(path).unlink(missing_ok=True)
+
+
 def test_a_board_takes_the_locale_and_a_repeated_id_gains_nothing(unlike):
     options = "--workspace --id once --tag node=n1"
     for is_first in (True, False):

@@ -26,7 +26,6 @@ from swarm.exec.runtime.data.files import wrong
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, sendable
 from swarm.exec.runtime.functions import PythonRunner
-from swarm.exec.runtime.preload import want_steps
 from swarm.exec.runtime.programs import Settle, Stream, last_trace, map_of, run_program
 from swarm.exec.runtime.reuse.task_record import digest_of_modules, record_of, task_record_untrusted
 from swarm.exec.runtime.steps.bookkeeping import run_bookkeeping, source_of
@@ -117,7 +116,6 @@ class StepTask:
         )
         if sys.version_info < (3, 11, 5):  # its vfork stops the thread that fetches a remote program
             subprocess._USE_VFORK = False  # type: ignore[misc]  # noqa: SLF001 - the documented switch
-        want_steps()
         self._finished.mkdir()
         try:
             outputs = self._run_all(self._works(), stream)
@@ -232,10 +230,11 @@ class StepTask:
             if one.kind != FOLDER and is_within(header.layout.tree_name(one.name), "..")
         ]
         if not (header.is_live or is_home()):  # programs for earlier releases may keep data on nodes
-            lost += [one for one in self._record.left_outside if one.startswith("~/")]
+            lost += [one for one in self._record.left_outside if not one.startswith("/var/cache/")]
         if lost:
             cure = "write it into the current folder"
             cure += "" if header.is_live else ", or make its folder and add that with --with"
+            cure += "; --unchecked leaves it on the node" * (lost[0] in self._record.left_outside)
             raise wrong(f"the step writes {lost[0]!r} outside the workspace; {cure}")
 
     def _shared(self, placed: list[tuple[Change, bool]]) -> dict[str, tuple[int, bytes, bool]]:
