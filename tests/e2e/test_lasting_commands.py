@@ -332,7 +332,9 @@ def knows_of_a_started_run(node, due):
     with contextlib.closing(sqlite3.connect(f"{node.home.journal.as_uri()}?mode=ro", uri=True)) as journal:
         rows = journal.execute("SELECT value FROM rows WHERE tab = 'task_checkpoints'").fetchall()
     saved = [msgpack.unpackb(value)[2][2] for (value,) in rows]
-    return datetime.fromisoformat(due).timestamp() in [pickle.loads(zlib.decompress(one[1:]))[1] for one in saved]
+    return datetime.fromisoformat(due).timestamp() in [
+        pickle.loads(zlib.decompress(one[1:]))[1] for one in saved
+    ]
 
 
 @pytest.mark.slow

@@ -6,6 +6,7 @@ import importlib
 from collections.abc import Callable
 from typing import Any, Final
 
+from swarm.exec.runtime.preload import want_client
 from swarm.exec.runtime.progress_reporting import offer_slot, progress
 from swarm.wire.live import WAITS_FOR
 from swarm.workspace.errors import ClientGone
@@ -51,6 +52,7 @@ def ask_client(topic: str, payload: bytes, label: str, tell: Callable[[str], obj
         tell(WAITS_FOR + label + _AWAY * is_away)
 
     # With its first request an executor becomes a client of the mesh, as with a task that connects.
+    want_client()  # first, since a slow node may lose the task during the import
     desk = importlib.import_module("swarm.client.processes.desk")
     try:
         return bytes(desk.ask_desk(ticket[0], topic, payload, on_wait))

@@ -43,7 +43,7 @@ from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.packages.env_cache import EnvironmentFailed, MadeFolders, remove_unmarked
 from swarm.exec.runtime.packages.pip_packages import build_failure, collect_wheels
 from swarm.exec.runtime.packages.task_packages import TaskPackages
-from swarm.exec.runtime.preload import unload_shadowed, want_pools, want_workspaces
+from swarm.exec.runtime.preload import unload_shadowed, want_pools, want_steps, want_workspaces
 from swarm.exec.runtime.templates.handover import handover
 from swarm.packages.catalog import PLUGINS_VARIABLE
 from swarm.serialization import serialize
@@ -59,6 +59,7 @@ if TYPE_CHECKING:
 __all__ = ["ExecutorEnvironment", "collect_wheels"]  # clients of all releases name the latter here
 
 _LIBRARY: Final = str(Path(os.__file__).parent)
+_PRELOADED: Final = ((POOL_VARIABLE, want_pools), (listing_order.STEP_VARIABLE, want_steps))
 _REPEATED_MAX_S: Final = 1.0
 """The fork of a template makes the working directory again, which must take less CPU than imports do."""
 
@@ -141,8 +142,8 @@ class ExecutorEnvironment:
 
     def is_outdated(self, stem: str, packed: bytes) -> bool:
         """Return whether the task of some stem and environment needs a new executor."""
-        if not self._entered and POOL_VARIABLE.encode() in packed and want_pools():
-            return True  # all slots of a pool start together, and each would import the same
+        if not self._entered and any([mark.encode() in packed and want() for mark, want in _PRELOADED]):
+            return True  # all slots start together, and each would import the same
         is_reserved = self.tree is not None and not stem.startswith(self.tree.only_job)
         return is_reserved or self.packages.is_outdated(stem)
 

@@ -43,27 +43,28 @@ _of_tasks: Final[set[str]] = set()
 
 def want_client() -> None:
     """Ask the fork server to preload the client for later executors; does nothing outside an executor."""
-    if _is_wanted:
-        _is_wanted[0][0] = 1
+    _want(MODULES)
 
 
 def want_workspaces() -> None:
     """Do the same for the code of workspaces."""
-    if _is_wanted:
-        _is_wanted[0][1] = 1
+    _want(_WORKSPACES)
 
 
 def want_pools() -> bool:
     """Do the same for the code of pools; return whether only a new executor would have it."""
-    if _is_wanted:
-        _is_wanted[0][2] = 1
-    return bool(_is_wanted) and not _tried.issuperset(_POOLS)
+    return _want(_POOLS)
 
 
-def want_steps() -> None:
-    """Do the same for the code of a graph's steps."""
+def want_steps() -> bool:
+    """Do as `want_pools` for the code of a graph's steps."""
+    return _want(_STEPS)
+
+
+def _want(group: tuple[str, ...]) -> bool:
     if _is_wanted:
-        _is_wanted[0][3] = 1
+        _is_wanted[0][_GROUPS.index(group)] = 1
+    return bool(_is_wanted) and not _tried.issuperset(group)
 
 
 def preload_if_wanted() -> None:
