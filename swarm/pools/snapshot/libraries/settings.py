@@ -45,7 +45,7 @@ class Settings(NamedTuple):
     """The state of some libraries.
 
     Attributes:
-        modules: those that the program has loaded of the libraries that it has changed.
+        modules: those that the program has loaded of the libraries that it has changed, and that these use.
         standard: changes within the standard library, each apart: another Python may lack what one names.
         native: by module; see `NATIVE_STATE`.
     """
@@ -165,7 +165,8 @@ class Libraries:
             found, paths = self._compare(modules, modules)
             self._paths |= paths
             changed = {package_of(one.path[0]) for one in found if STATE not in one.assigned}
-            self._pending.modules.extend(self._modules_of(changed))
+            # SciPy counts as changed in some runs only, and a template serves only the same imports.
+            self._pending.modules.extend(self._modules_of(changed | (self._closure(changed) & installed)))
             self._pending.changes.extend(found)
             self._pending.calls.extend(self._program.native_calls(installed - NATIVE_STATE.keys()))
             self._take_native_state(installed)
