@@ -174,7 +174,7 @@ WRITES = {
     "second-stage": Part(
         "target.write_text(str(i * i))",
         top="def second(path):\n    return path.read_text()",
-        between="print(sorted(run(second, sorted(out.glob('*.out')))))",
+        between="print(sorted(map(str, run(second, sorted(out.glob('*.out'))))))",
         needs="process",
         weight=2,
     ),
