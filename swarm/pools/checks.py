@@ -8,6 +8,7 @@ import difflib
 import locale
 import os
 import re
+import tempfile
 from collections import Counter
 from pathlib import Path, PurePosixPath
 from typing import Any, Final, final
@@ -217,7 +218,24 @@ class Check:
         # A file that is named by chance, or after its worker, has a counterpart that does not exist here.
         if len(lacked) > len([one for one in writes.files() if not (self._root / one).exists()]):
             pairs |= dict.fromkeys(lacked, ("written", "unwritten"))
+        pairs |= dict.fromkeys(self._changed_outside(reply), ("changed", "unchanged"))
         return {repr(name): pair for name, pair in pairs.items()}
+
+    def _changed_outside(self, reply: Reply) -> list[str]:
+        """Return the files of the local calls for which the node, had it done the same, would be refused."""
+        footprint, root = reply.record.footprint, self._root.resolve()
+        spared = [root / name for name in footprint.seen.written]
+        if footprint.temporary:  # their names are random
+            spared += [
+                Path(tempfile.gettempdir()).resolve(),
+                *{Path(one).parent for one in footprint.temporary},
+            ]
+        return [
+            str(path)
+            for path in sorted({Path(one) for sample in self._samples for one in sample.files})
+            if path.parts[1:2] not in (("dev",), ("proc",)) and self._workspace.would_lose(path)
+            if not (self._is_stream(str(path)) or any(map(path.is_relative_to, spared)))
+        ]
 
     def _local_changes(self) -> dict[str, int]:
         found, root = dict[str, int](), self._root.resolve()

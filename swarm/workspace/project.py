@@ -31,6 +31,7 @@ from swarm.workspace.errors import CHANGED
 from swarm.workspace.folder_orders import ORDERS
 from swarm.workspace.folders.added import AddedFolders, folders_among, is_above
 from swarm.workspace.folders.advice import entry_to_send, is_users, path_to_send
+from swarm.workspace.folders.library_caches import is_library_cache
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import (
     AHEAD,
@@ -218,6 +219,10 @@ class Workspace:
         """Return whether an absolute path lies in the project, or in what was included."""
         places = [*[self.root] * (not self._is_partial), *self._folders.places, *self._folders.outputs]
         return any(map(path.is_relative_to, places)) or any(map(path.resolve().is_relative_to, places))
+
+    def would_lose(self, path: Path) -> bool:
+        """Return whether a node could not return a file that matters, given its real path here."""
+        return not (self.covers(path) or "__pycache__" in path.parts or is_library_cache(path))
 
     def included(self) -> list[Path]:
         """Return the folders and files that were included from outside the project."""

@@ -21,6 +21,7 @@ SHRUNK = (
     "python/starmap finalizer",
     "python/imap_unordered/forkserver collected",
     "python/map remove-old:cache",
+    "python/executor older-skips:cache",
     "map/each missing older convert:project:rare",
     "map/each convert pipeline",
     "map-files/each activated sort stat:ignored overwrite:ignored",

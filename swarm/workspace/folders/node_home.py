@@ -1,7 +1,7 @@
 """What work may use of the home folder of a node's owner, where ``~`` means the client's.
 
-It may read installed programs, and the caches of the libraries that are listed here. What it writes to those
-caches goes to a folder of swarm's, which lies over them. All other names are the client's.
+It may read installed programs, and the caches of the libraries in `library_caches`. What it writes to
+them goes to a folder of swarm's, which lies over them. All other names are the client's.
 """
 
 from __future__ import annotations
@@ -18,28 +18,14 @@ from typing import Final, final
 
 from swarm.trees.layout import is_within, steps_to
 from swarm.trees.walk import walk
+from swarm.workspace.folders.library_caches import CACHES, IN_CACHE_FOLDER
 from swarm.workspace.opens import LOOK, READ_LINK, REMOVE, Request
 
-_IN_CACHE_FOLDER: Final = (
-    *("fontconfig", "matplotlib", "ImageMagick", "gstreamer-1.0", "babl", "gegl-0.4", "dconf", "inkscape"),
-    *("mesa_shader_cache", "mesa_shader_cache_db", "nvidia", "pocl", "pyopencl", "pytools", "blender"),
-    *("huggingface", "torch", "torch_extensions", "whisper", "clip", "scikit-image", "scipy-data", "seaborn"),
-    *("numba", "cython", "jedi", "parso", "black", "pylint", "arviz", "astropy", "pint", "python-tldextract"),
-    *("pip", "uv", "python-entrypoints", "ccache", "go-build", "zig", "deno", "typst", "R", "yt-dlp"),
-    *("ms-playwright", "YAPF", "pyright-python", "sunpy", "pytensor", "librosa", "vispy", "warp", "taichi"),
-)
-_CACHES: Final = (
-    *(".nv", ".triton", ".cupy", ".keras", ".pytensor", ".astropy/cache", ".EasyOCR", ".u2net", ".duckdb"),
-    *(".ccache", ".npm", ".cargo", ".m2", ".gradle", ".java", ".julia", ".fontconfig", ".dbus", ".parallel"),
-    *(".config/libreoffice", ".config/inkscape", ".config/Ultralytics", ".wget-hsts", ".local/state/swarm"),
-    *[f".texlive{year}" for year in range(2020, 2032)],
-    *[f"{folder}/{name}" for folder in (".cache", "Library/Caches") for name in _IN_CACHE_FOLDER],
-)
 _SETTINGS: Final = (".config/matplotlib", ".matplotlib", ".astropy/config", ".ipython", ".local/share")
 """Folders that libraries make when they are imported. The files in them are the client's."""
 _CONTAINERS: Final = frozenset(
-    [step for name in (*_CACHES, *_SETTINGS) for step in steps_to(name) if step[0] == "."]
-).difference(_CACHES)
+    [step for name in (*CACHES, *_SETTINGS) for step in steps_to(name) if step[0] == "."]
+).difference(CACHES)
 _INSTALLED: Final = (
     *(".local/lib", ".local/libexec", ".local/pipx", ".pyenv", ".rbenv", ".rustup", ".nvm", ".asdf"),
     *(".sdkman", ".nix-profile", ".fonts", ".fonts.conf", ".config/fontconfig", ".terminfo"),
@@ -80,10 +66,10 @@ class NodeHome:
             homes += [account] * (os.stat(account).st_uid == os.getuid())
         self.spellings: Final = tuple(sorted({*prefixes(homes)} - {"/"}, reverse=True))
         self._caches = {
-            f"{home}{name}/": name for home in {f"{self.path}/", *self.spellings} for name in _CACHES
+            f"{home}{name}/": name for home in {f"{self.path}/", *self.spellings} for name in CACHES
         }
         for folder in prefixes([os.environ.get("XDG_CACHE_HOME", ""), "/var/cache"]):
-            self._caches |= {f"{folder}{name}/": f".cache/{name}" for name in _IN_CACHE_FOLDER}
+            self._caches |= {f"{folder}{name}/": f".cache/{name}" for name in IN_CACHE_FOLDER}
         self._starts, self._own = tuple(self._caches), prefixes(own)
         # An isolated node gives its tasks a scratch folder as their home.
         self._hidden_in_scratch = (f"{self.path}/.",) if self.path.startswith(self._own) else ()
