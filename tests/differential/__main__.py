@@ -70,7 +70,7 @@ def main():
             print(shrink(house, trial).report(), flush=True)
     print(f"{counts.total()} programs, {helped} with work from a board:", end=" ")
     print(", ".join(f"{counts[outcome]} {outcome}" for outcome in oracle.OUTCOMES))
-    return bool(wrong)
+    return bool(wrong or counts[oracle.INVALID])
 
 
 if __name__ == "__main__":

@@ -11,12 +11,13 @@ from tests.differential.faults import CTRL_C
 from tests.differential.pipelines import CONFLICT, UNORDERED
 from tests.differential.runners import COMMANDS
 
-WITH_NODES, AT_HOME, REFUSED, WRONG, OUTSIDE = OUTCOMES = (
+WITH_NODES, AT_HOME, REFUSED, WRONG, OUTSIDE, INVALID = OUTCOMES = (
     "right with nodes",
     "right at home",
     "refused",
     "wrong",
     "outside the promise",
+    "failing without swarm",
 )
 _RESULTS_FOLDER = re.compile(r"/swarm-[a-z2-7]+(-failed|-partial)?(/|$)")
 

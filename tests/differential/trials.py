@@ -43,7 +43,7 @@ def _processes_of(name):
 
 
 class Trial:
-    """One program. Making it runs the program locally; then call :meth:`start` and :meth:`finish`.
+    """One program. Making it runs the program locally; without an outcome, start and finish it.
 
     Attributes:
         outcome, reasons: the oracle's.
@@ -61,7 +61,12 @@ class Trial:
             with self._before_edit():
                 self._end(self._type(self._local_line()))
         self._local = self._end(self._type(self._local_line()))
-        assert self._local.code == 0, f"{program} fails without swarm:\n{self._local.errors}"
+        self.outcome = None
+        if self._local.code != 0:  # such as a pool that forks while another thread holds a lock
+            self.outcome, self.reasons = oracle.INVALID, [f"exit code {self._local.code}"]
+            self.ran, self.seconds = self._local, time.monotonic() - self._began
+            self.files.remove()
+            return
         self.files.reset()
         self.files.give_owners()
         self._owners = self.files.owners_states()
@@ -207,13 +212,16 @@ class Trial:
 
 def _run_alone(house, program):
     trial = Trial(house, program)
-    trial.start()
-    return trial.finish()
+    if trial.outcome is None:
+        trial.start()
+        trial.finish()
+    return trial
 
 
 def _run_with_fault(house, programs, fault):
     with ThreadPoolExecutor(GROUP) as threads:
-        trials = list(threads.map(lambda program: Trial(house, program), programs))
+        made = list(threads.map(lambda program: Trial(house, program), programs))
+        trials = [one for one in made if one.outcome is None]
         list(threads.map(Trial.start, trials))
         if fault == AFTERWARDS:
             _until(lambda: all(map(Trial.has_ended, trials)), HANG_S)
@@ -227,7 +235,7 @@ def _run_with_fault(house, programs, fault):
                 time.sleep(DURATION_S)
             list(threads.map(Trial.finish, trials))
     leader_of(house)
-    return trials
+    return made
 
 
 def run_all(house, programs):

@@ -47,6 +47,6 @@ def unlike():
 def test_no_program_is_wrong(unlike, programs):
     # A program's own timeouts would measure the other lanes of tests.
     trials = list(run_all(unlike, [one for one in programs if one.runner != "timed"]))
-    wrong = [trial.report() for trial in trials if trial.outcome == oracle.WRONG]
+    wrong = [trial.report() for trial in trials if trial.outcome in (oracle.WRONG, oracle.INVALID)]
     assert not wrong, "\n\n".join(wrong)
     assert 3 * sum(trial.outcome == oracle.WITH_NODES for trial in trials) >= len(trials)
