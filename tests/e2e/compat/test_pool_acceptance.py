@@ -39,13 +39,14 @@ def test_what_only_one_side_does_is_noticed(rig):
         def derived(n): subprocess.run(["true" if is_node() else "gzip", "-nk", f"{n}.out"])
         def kept(n): is_node() or os.remove(f"{n}.out")
         def removed(n): is_node() and os.remove(f"{n}.mp3")
+        def outside(n): is_node() or add(os.path.join(os.pardir, "beside"), n)
         def printed(n): os.system(f"echo {is_node()}")
         def status(n): subprocess.run(["test", str(is_node()), "=", "True"])
         for n in range(4): add(f"{n}.wav", n)
-        run(late_failure, late_program, no_file, derived, kept, removed, printed, status)
+        run(late_failure, late_program, no_file, derived, kept, removed, outside, printed, status)
     """
     errors = rig.compare(START + source, ["--remote"])
-    assert stopped(errors).keys() >= {"no_file", "kept", "removed", "printed", "status"}, errors
+    assert stopped(errors).keys() >= {"no_file", "kept", "removed", "outside", "printed", "status"}, errors
 
 
 @pytest.mark.parametrize("mode", [["--remote"], ON_MESH], ids=["checked", "unchecked"])
