@@ -9,6 +9,7 @@ import mmap
 import os
 import pickle
 import re
+import shutil
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final, final
@@ -20,6 +21,7 @@ UNOBSERVED: Final = "/././."
 """Ends the path of a folder that Python's importer or swarm lists, and not the task."""
 _BEFORE: Final = r"(?:(?<![\w.~)}-])|(?<=-[A-Za-z]))"
 _AFTER: Final = r"(?![\w.+@~-])"
+_CONTROL: Final = re.compile(rb"[\0-\7\x0e-\x1a]")
 _PICKLE_START: Final = pickle.PROTO + b"\5"
 
 
@@ -71,6 +73,26 @@ class Relocation:
     def printed(self, data: bytes) -> bytes:
         """Return output with the paths replaced, unless it is binary."""
         return os.fsencode(self.text(os.fsdecode(data))) if self.is_in(data) and b"\0" not in data else data
+
+    def rewrite(self, path: Path) -> None:
+        """Replace the paths in a text file, which keeps its mode and times; raises OSError."""
+        with path.open("rb") as file:
+            # JSON and the like would need such a target escaped.
+            if not (head := file.read(4096)) or _CONTROL.search(head) or {"\\", '"'} & {*self.target}:
+                return
+            with mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
+                if not self.is_in(data) or _CONTROL.search(data):
+                    return
+            file.seek(0)
+            draft = path.with_name(os.urandom(8).hex())
+            try:
+                with draft.open("xb") as copy:
+                    copy.writelines(self.text(line.decode()).encode() for line in file)
+            except UnicodeError:  # a binary format may have the lengths of its strings
+                draft.unlink()
+            else:
+                shutil.copystat(path, draft)
+                draft.replace(path)
 
     def unfinished_at(self, data: bytes) -> int:
         """Return where such a path may begin that goes on in the next piece of output; else the length."""

@@ -5,13 +5,14 @@ from __future__ import annotations
 import os
 import shutil
 import stat
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import final
 
 from swarm.trees.changes import STAGING_PREFIX, Written, written_at
 from swarm.trees.layout import Layout
 from swarm.trees.originals import APPENDED, DELETED, NEW_MODE, Original
+from swarm.workspace.paths import Relocation
 from swarm.workspace.tree import LOCKED, Changes, Tree
 
 
@@ -37,8 +38,12 @@ class Writes:
         self.originals: dict[str, Original] = {}
         self.warnings: list[str] = []
 
-    def gather(self, changes: Changes) -> None:
-        """Gather some changes; FileUnavailable if a renamed placeholder cannot be filled."""
+    def gather(self, changes: Changes, outward: Sequence[Relocation] = ()) -> None:
+        """Gather some changes, with the paths in text files relocated `outward`.
+
+        Raises:
+            FileUnavailable: a renamed placeholder cannot be filled.
+        """
         for name, status in changes.items():
             if STAGING_PREFIX in name:  # a script was killed while its own calls returned files
                 continue
@@ -50,6 +55,8 @@ class Writes:
                     self._place(name).chmod(status.st_mode & 0o777 | stat.S_IRWXU)
             elif stat.S_ISREG(status.st_mode):
                 original = self._take_file(name, path, status)
+                for one in outward if (place := self._target / self._rename(name)).exists() else ():
+                    one.rewrite(place)
             elif stat.S_ISLNK(status.st_mode) and self._can_return_link(name, path):
                 goal = path.readlink()
                 self._place(name).symlink_to(

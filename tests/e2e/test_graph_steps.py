@@ -305,6 +305,22 @@ def test_a_node_that_sees_the_folder_takes_no_file_that_has_changed(tmp_path, mo
     assert "2.bin" in errors
 
 
+@pytest.mark.parametrize("is_visible", [False, True])
+def test_steps_pass_absolute_paths_in_a_file(tmp_path, monkeypatch, is_visible):
+    monkeypatch.chdir(tmp_path if is_visible else ".")
+    Path("made").write_text("stale\n")
+    Path("given").write_text("one\n")
+    flow(
+        step("list", 'echo new > made; printf "$(pwd -P)/%s\\n" made given > list'),
+        step("use", "xargs cat < list > all", "list"),
+    )
+    job = run("submit", "--workspace", "--json", "flow.json")["job"]
+    assert (text("list"), text("all")) == (f"{Path.cwd()}/made\n{Path.cwd()}/given\n", "new\none\n")
+    Path("given").write_text("other\n")
+    run("retry", "--update", job)
+    assert text("all") == "new\nother\n"
+
+
 def test_without_the_workspace_a_dropped_file_is_named_with_the_flag():
     errors = run("submit", flow(step("s", "touch kept lost", shell=True, outputs=["kept"]))).stderr
     assert "'lost'" in errors

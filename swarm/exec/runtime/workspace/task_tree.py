@@ -342,7 +342,7 @@ class TaskTree:
     ) -> dict[str, Original]:
         """Move what the task wrote into a folder, and return the versions that it had."""
         open_files = open_to_write() if self.header.is_in_place else {}
-        originals, warnings = self._call("gather", target, goes_on, open_files)
+        originals, warnings = self._call("gather", target, goes_on, open_files, relocated.outward)
         for line in warnings:
             warn(line)
         return dict(originals)

@@ -65,6 +65,7 @@ from swarm.workspace.observations import Footprint, Observations
 from swarm.workspace.observer import TaskObserver, installation
 from swarm.workspace.opens import LIST, LOOK, UNKNOWN, VIEW_ACTIONS, Request
 from swarm.workspace.packs import LOG, manifest_in
+from swarm.workspace.paths import Relocation
 from swarm.workspace.source import EXISTING, VERSION, WRITES
 from swarm.workspace.tracer_process import receive, send
 from swarm.workspace.tracing.trace import Trace
@@ -188,6 +189,7 @@ class Watcher(TraceServer):
         self._overlay = self._overlay or Overlay(
             self._tree, self._manifest, self._open_layer, bool(client_requests.ticket[0])
         )
+        self._gate.submitted = self._manifest.entries
         return getattr(self._overlay, method)(*arguments)
 
     def newer(self, job: str, task: int) -> bytes:
@@ -349,7 +351,7 @@ class Watcher(TraceServer):
         return files
 
     def gather(
-        self, target: Path, goes_on: bool, open_files: OpenFiles
+        self, target: Path, goes_on: bool, open_files: OpenFiles, outward: list[Relocation]
     ) -> tuple[dict[str, Original], list[str]]:
         """Move what the task wrote to a folder, and restore the tree unless it `goes_on`; see `Writes`."""
         tree, is_in_place = self._tree, self._manifest.header.is_in_place
@@ -364,7 +366,7 @@ class Watcher(TraceServer):
         layout = Layout() if self._manifest.header.is_live else self._manifest.header.layout
         writes = Writes(tree, target, appends if is_in_place else None, layout)
         try:
-            writes.gather(changes)
+            writes.gather(changes, outward)
             for name in self._gate.claims & changes.keys():
                 writes.originals.setdefault(layout.result_name(name), Original(b"", 0, CLAIMED))
         finally:
