@@ -25,6 +25,7 @@ SHRUNK = (
     "map/each missing older convert:project:rare",
     "map/each convert pipeline write-path",
     "map-files/each activated sort stat:ignored overwrite:ignored",
+    "map-files/each sort older-succeeds",
     "map-boards/each hard-link:beside cp:beside",
     "submit/loop same-time keep-time clear-first chmod-folder write-path",
     "mended/imap write append",

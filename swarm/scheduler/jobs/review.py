@@ -293,6 +293,8 @@ class Review:
         if runs[0].status != reference.status:
             there, here = runs[0].status or 0, reference.status or 0
             self._note_check(runs[0], f"the exit code is {there} there and {here} here")
+        elif failures := _failures_at_home(reference, runs[0]):
+            self._note_check(runs[0], f"{failures[0]} here and not there")
         elif sampled := [one for one in runs if self._is_comparable(one, reference)]:
             found = _differences(sampled, reference)
             texts = [str(one) for one in found if not one.is_binary]
@@ -346,6 +348,14 @@ def _extra_doubts(run: Run, other: Run) -> list[Doubt]:
     if other.status and not (other.evidence.builds or shared):  # of an untraced run, only this end is known
         shared = [one.text for one in run.evidence.doubts if one.text.endswith(f" {other.status}")]
     return [one for one in run.evidence.doubts if one.text not in shared]
+
+
+def _failures_at_home(reference: Run, run: Run) -> list[str]:
+    """Return the exit codes of children that only home has had, unless it lacks a program."""
+    extra = _extra_doubts(reference, run)
+    if any([one.missing or one.is_crash for one in extra]):
+        return []
+    return [one.text for one in extra if " exited with " in one.text]
 
 
 def _differences(runs: list[Run], reference: Run) -> list[Difference]:

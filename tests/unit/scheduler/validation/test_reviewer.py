@@ -277,3 +277,9 @@ def test_held_runs_count_when_home_goes_and_still_do_when_it_is_back():
     run.env.join(HOME)
     run.change_leader()
     run.step([])
+
+
+def test_a_node_is_left_out_if_a_child_fails_only_at_home():
+    run = Map(lambda node, *_: {"builds": OLDER["builds"]} if node == ODD else {"doubts": NO_MATCH["doubts"]})
+    run.finish()
+    assert (set(run.shares()), run.left_out()) == ({GOOD, HOME}, [ODD])
