@@ -22,6 +22,7 @@ from swarm.core.comparison import (
     text_of,
 )
 from swarm.core.float_tolerance import Rounding
+from swarm.formats.machine_code import origins_of
 
 __all__ = [
     "ELEMENTS_MAX",
@@ -36,6 +37,7 @@ __all__ = [
     "Text",
     "differences",
     "is_same",
+    "origins_of",
     "parts_of_files",
     "repeated",
     "sample_step",

@@ -1,1 +1,1 @@
-"""Reading the files that users write: text in its usual encodings, JSON and TOML."""
+"""Reading the files of users: text in its usual encodings, JSON, TOML and machine code."""

@@ -26,6 +26,7 @@ from swarm.adapter.comparison import (
     Text,
     differences,
     is_same,
+    origins_of,
     parts_of_files,
     repeated,
     sample_step,
@@ -33,7 +34,6 @@ from swarm.adapter.comparison import (
     shown,
     text_of,
 )
-from swarm.pools.machine_code import origins_of
 
 __all__ = ["Difference", "Parts", "Uncompared", "differences", "parts_of", "repeated"]
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import IO, Final, NamedTuple
 
@@ -77,17 +77,30 @@ def original_of(path: Path, digest: bytes, size: int) -> Original:
     return Original(digest, size, APPENDED) if has_grown and original.begins(path) else original
 
 
-def pack_originals(originals: Mapping[str, Original], doubts: Mapping[str, str] | None = None) -> str:
+def pack_originals(
+    originals: Mapping[str, Original],
+    doubts: Mapping[str, str] | None = None,
+    unrelocated: Sequence[str] = (),
+) -> str:
     """Return the comment for an archive; equal arguments give equal text, and empty ones give "".
 
     Args:
         originals: by name.
         doubts: why the task may have gone wrong, in words. The key of a doubt is a program, if it stands
             only where the client has that; otherwise "".
+        unrelocated: the files that have the path of the task's folder on its node.
     """
     rows = {name: [one.digest.hex(), *one[1:]] for name, one in sorted(originals.items())}
-    fields = {"originals": rows, **({"doubts": doubts} if doubts else {})}
-    return json.dumps(fields, separators=(",", ":")) if rows or doubts else ""
+    more = {key: one for key, one in {"doubts": doubts, "unrelocated": sorted(unrelocated)}.items() if one}
+    return json.dumps({"originals": rows, **more}, separators=(",", ":")) if rows or more else ""
+
+
+def read_unrelocated(comment: str) -> list[str]:
+    """Return the unrelocated files in the comment of an archive; any other text has none."""
+    try:
+        return list(map(str, json.loads(comment)["unrelocated"]))
+    except (ValueError, TypeError, LookupError, RecursionError):
+        return []
 
 
 def read_doubts(comment: str) -> dict[str, str]:

@@ -39,13 +39,14 @@ class Staged:
 
     Attributes:
         originals: the versions that the task had, by name; also of what it deleted.
-        doubts: about the task, as for `pack_originals`.
+        doubts, unrelocated: as for `pack_originals`.
     """
 
     def __init__(self, root: Path, apart: Iterable[Path] = ()) -> None:
         self._apart = list(apart)
         self.originals: dict[str, Original] = {}
         self.doubts: dict[str, str] = {}
+        self.unrelocated: list[str] = []
         self._root, self._count = root, 0
         self._entries: dict[str, Entry] = {}
         self._links: dict[str, str] = {}

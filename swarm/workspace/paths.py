@@ -76,12 +76,11 @@ class Relocation:
 
     def rewrite(self, path: Path) -> None:
         """Replace the paths in a text file, which keeps its mode and times; raises OSError."""
+        if {"\\", '"'} & {*self.target}:  # JSON and the like would need it escaped
+            return
         with path.open("rb") as file:
-            # JSON and the like would need such a target escaped.
-            if not (head := file.read(4096)) or _CONTROL.search(head) or {"\\", '"'} & {*self.target}:
-                return
-            with mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
-                if not self.is_in(data) or _CONTROL.search(data):
+            while piece := file.read(1 << 18):
+                if _CONTROL.search(piece):
                     return
             file.seek(0)
             draft = path.with_name(os.urandom(8).hex())

@@ -7,13 +7,16 @@ import shutil
 import stat
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import final
+from typing import Final, final
 
+from swarm.formats.machine_code import is_only_for_debuggers
 from swarm.trees.changes import STAGING_PREFIX, Written, written_at
 from swarm.trees.layout import Layout
 from swarm.trees.originals import APPENDED, DELETED, NEW_MODE, Original
 from swarm.workspace.paths import Relocation
 from swarm.workspace.tree import LOCKED, Changes, Tree
+
+_PIECE_BYTES: Final = 256 * 1024
 
 
 @final
@@ -30,6 +33,7 @@ class Writes:
     Attributes:
         originals: by name.
         warnings: about what cannot travel, such as sockets and links that lead outside.
+        unrelocated: the files that still have the path of the tree, which means nothing to the client.
     """
 
     def __init__(self, tree: Tree, target: Path, appends: Mapping[str, bool] | None, layout: Layout) -> None:
@@ -37,6 +41,7 @@ class Writes:
         self._tree, self._target, self._appends = tree, target, appends
         self.originals: dict[str, Original] = {}
         self.warnings: list[str] = []
+        self.unrelocated: list[str] = []
 
     def gather(self, changes: Changes, outward: Sequence[Relocation] = ()) -> None:
         """Gather some changes, with the paths in text files relocated `outward`.
@@ -55,8 +60,8 @@ class Writes:
                     self._place(name).chmod(status.st_mode & 0o777 | stat.S_IRWXU)
             elif stat.S_ISREG(status.st_mode):
                 original = self._take_file(name, path, status)
-                for one in outward if (place := self._target / self._rename(name)).exists() else ():
-                    one.rewrite(place)
+                for one in outward:
+                    self._relocate(name, one)
             elif stat.S_ISLNK(status.st_mode) and self._can_return_link(name, path):
                 goal = path.readlink()
                 self._place(name).symlink_to(
@@ -70,6 +75,25 @@ class Writes:
                 original = NEW_MODE if has_stayed else Original(b"", 0, DELETED)
             if original is not None:
                 self.originals[self._rename(name)] = original
+
+    def _relocate(self, name: str, outward: Relocation) -> None:
+        root, place = Path(self._tree.root), self._target / self._rename(name)
+        # The tree's name also shows in a path that is split or escaped. A client that is a task may share it.
+        mark = os.fsencode(root if root.name in outward.target else root.name)
+        if mark in os.fsencode(outward.target) or not (place.exists() and _contains(place, mark)):
+            return
+        outward.rewrite(place)
+        if _contains(place, mark) and not self._is_cached(Path(name)):
+            with place.open("rb") as file:
+                if not is_only_for_debuggers(file, mark):
+                    self.unrelocated.append(self._rename(name))
+
+    def _is_cached(self, name: Path) -> bool:
+        tags = [str(one / "CACHEDIR.TAG") for one in name.parents if one.name.startswith(".")]
+        places = [
+            one for tag in tags for one in (Path(self._tree.root, tag), self._target / self._rename(tag))
+        ]
+        return name.suffix == ".pyc" or "__pycache__" in name.parts or any(map(Path.exists, places))
 
     def _can_return_link(self, name: str, path: Path) -> bool:
         """Return whether a link leads into the tree, and the same way among the gathered files."""
@@ -129,6 +153,12 @@ class Writes:
         place = self._target / self._rename(name)
         place.parent.mkdir(parents=True, exist_ok=True)
         return place
+
+
+def _contains(path: Path, mark: bytes) -> bool:
+    with path.open("rb", 0) as file:
+        starts = range(0, path.stat().st_size, _PIECE_BYTES)
+        return any(mark in os.pread(file.fileno(), _PIECE_BYTES + len(mark), at) for at in starts)
 
 
 def written_so_far(tree: Tree, tails: Path) -> dict[str, Written | None]:

@@ -72,7 +72,10 @@ READS = {
     "chdir": Part("with contextlib.chdir(inputs):\n    return Path(source.name).read_text()", needs="pool"),
     "linecache": Part("return linecache.getline(str(source), 2)"),
     "resolve": Part("return str(source.resolve())", weight=0.5),
-    "write-path": Part("target.write_text(str(source.resolve()))", weight=0.5),
+    "write-path": Part("target.write_text(str(source.resolve()))", weight=0.25),
+    "pickle-path": Part(
+        "target.write_bytes(pickle.dumps(str(source.resolve())))", refusal=".out", weight=0.25
+    ),
     "follow-link": Part("return (inputs / 'latest').read_text(), os.readlink(inputs / 'latest')"),
     "fallback": Part(
         "try:\n    return (inputs / f'{2 * i}.txt').read_text()\nexcept FileNotFoundError:\n"

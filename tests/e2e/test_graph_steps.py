@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -319,6 +320,28 @@ def test_steps_pass_absolute_paths_in_a_file(tmp_path, monkeypatch, is_visible):
     Path("given").write_text("other\n")
     run("retry", "--update", job)
     assert text("all") == "new\nother\n"
+
+
+def test_a_saved_file_with_a_nodes_path_is_an_error():
+    line = 'head -c 262120 /dev/zero > index; pwd -P >> index; pwd -P | tr / " " > words; pwd -P > plain'
+    steps = [step("make", line), step("clean", "rm words", "make")]
+    report = run("submit", "--workspace", "--json", flow(*steps), code=1)
+    assert (report["unrelocated"], text("plain")) == (["index"], f"{Path.cwd()}\n")
+    assert run("retry", "--update", "--json", report["job"], code=1)["unrelocated"] == ["index"]
+    with swarm.connect(workspace=True) as mesh, pytest.raises(swarm.SwarmError, match="'index'"):
+        mesh.run_graph({"tasks": steps}).results()
+    report = run("map", "--workspace", "--json", "data/a.txt", "--", "sh", "-c", line, code=1)
+    assert report["unrelocated"] == ["index", "words"]
+    run("results", report["job"], "--save=.", "--tree", code=1)
+    run("results", report["job"], "--save=.", "--tree", "--allow-missing")
+
+
+@pytest.mark.skipif(not shutil.which("gcc"), reason="gcc is not installed")
+def test_debugging_information_and_caches_may_have_a_nodes_path():
+    Path("a.c").write_text("char source[] = __FILE__;")
+    build = 'gcc -g -c a.c; ar rc a.a a.o; gcc -g -c "$(pwd -P)/a.c" -o b.o'
+    flow(step("build", f"{build}; mkdir .kept; touch .kept/CACHEDIR.TAG; cp b.o .kept"))
+    assert run("submit", "--workspace", "--json", "flow.json", code=1)["unrelocated"] == ["b.o"]
 
 
 def test_without_the_workspace_a_dropped_file_is_named_with_the_flag():

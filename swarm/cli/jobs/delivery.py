@@ -79,6 +79,7 @@ class Delivery:
     missing_edges: list[MissingEdge] = field(default_factory=list)
     is_unverified: bool = False
     _steps: StepResults | None = None
+    _unrelocated: Collection[str] = ()
     _saved: set[int] = field(default_factory=set)
     _folder: ResultFolder | None = None
     _tree: ResultTree | None = None
@@ -154,6 +155,18 @@ class Delivery:
             tree = ResultTree(self.save, (), math.inf if is_own else self.submitted_at)
             for archive in results.archives(steps, self.save):
                 tree.save(replace(archive, origins=origins))
+            self._unrelocated = results.unrelocated(steps)
+
+    def report_unrelocated(self) -> list[str]:
+        """Name the saved files that have a node's path of the folder, and return them."""
+        from swarm.cli.jobs.detached.missed_data import allows_missing
+        from swarm.trees.walk import listed
+
+        found = {name for tree in (self._tree, self._named) if tree for name in tree.unrelocated}
+        if names := [] if allows_missing() else sorted(found.union(self._unrelocated)):
+            what = f"tasks stored a path that exists only on their node in {listed(names, 3)}"
+            complain(f"{what}; store a relative path; --allow-missing accepts the results as they are")
+        return names
 
     def deliver(self, opened: Mesh, tasks: Iterable[list[Result]]) -> None:
         """Fetch, save and print results. One that the mesh has lost is reported, and the others go on.

@@ -113,12 +113,14 @@ def show_end(
         drop_partial_files(name, None if delivery.save == default_folder(job.job) else delivery.save)
     missed = report_missed(opened, tasks, job.news.missed_data or (), delivery.origins)
     stale = report_stale_reads(opened, tasks, delivery.save) if row.get("is_map") else []
+    unrelocated = delivery.report_unrelocated()
     if delivery.as_json:
         counts = {"total": total, "done": done, "failed": failed}
         report = {"job": name, "state": job.state, "tasks": counts, "attempts": job.attempts}
         report["usage"] = row.get("usage")
         report.update({"missed": missed} if missed else {})
         report.update({"stale": stale} if stale else {})
+        report.update({"unrelocated": unrelocated} if unrelocated else {})
         report.update(_report_of_steps(delivery))
         saved = {} if delivery.save is None else {"saved": str(delivery.save)}
         print_json({**report, "results": to_json(delivery.values_by_task()), **saved, **(more or {})})
@@ -134,7 +136,7 @@ def show_end(
             complain(
                 f"after a fix, `swarm retry --update {name}` goes on, and reuses the work that still counts"
             )
-    is_faulty = failed or delivery.lost or missed or stale or delivery.is_unverified
+    is_faulty = failed or delivery.lost or missed or stale or unrelocated or delivery.is_unverified
     return 0 if job.state == "done" and not is_faulty else 1
 
 

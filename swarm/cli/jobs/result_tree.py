@@ -33,6 +33,7 @@ class ResultTree:
 
     Attributes:
         filled: those of `only` that have received a file.
+        unrelocated: the files that have the path of a task's folder on its node.
     """
 
     def __init__(
@@ -49,6 +50,7 @@ class ResultTree:
         from swarm.trees.results import ResultWriter
 
         self.filled: Final[set[str]] = set()
+        self.unrelocated: Final[set[str]] = set()
         self._root, self._only, self._is_output, self._was_sent = root, only, is_output, was_sent
         self._originals = KeptOriginals(root, complain)
         log = Home(default_home()).saved
@@ -103,6 +105,7 @@ class ResultTree:
         if outside:
             self._save_outside(result, outside)
         self.filled.update(filled)
+        self.unrelocated.update(map(from_result_name, staged.unrelocated))
         return bool(others)
 
     def _place_outside(self, name: str, origins: tuple[str, ...]) -> Path | None:

@@ -109,6 +109,7 @@ def results_command(
         if task is None and state != "running":
             delivery.report_fetched(opened, tasks)
         missed = report_missed(opened, listing) + (report_stale_reads(opened, listing, save) if save else [])
+        missed += delivery.report_unrelocated()
     if as_json:
         rows = [described(result, value) for pairs in delivery.values for result, value in pairs]
         more = {"unfinished": str(unfinished)} if unfinished else {}

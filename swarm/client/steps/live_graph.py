@@ -128,6 +128,10 @@ def _save(mesh: LiveSession, job: bytes, workspace: Workspace, state: str) -> Sw
             keep = KeptOriginals(root, _say).keeper(archive, staged.doubts)
             writer.commit(staged, archive.name, f"{archive.job.hex()} {archive.task}", keep=keep)
             workspace.note_returned(new)
+    if state == "done" and (stored := results.unrelocated(steps)):
+        return GraphError(
+            f"the files are saved, but {stored[0]!r} has a node's path of the folder; store a relative path"
+        )
     names = {one.task: one.name for one in steps}
     for task, program in listing.unstarted(job) if state == "done" else ():
         if not absent_here([program], root):

@@ -104,6 +104,12 @@ class StepResults:
                 records += step_records_untrusted(failure.records)
         return missing_edges(records)
 
+    def unrelocated(self, steps: list[Result]) -> list[str]:
+        """Return the files whose last version has the path of the project on a node."""
+        found = {(run.order, name) for one in steps for run in self.records(one) for name in run.unrelocated}
+        last = layers.combined([change for one in steps for change in self.changes(one)]) if found else {}
+        return [name for name, parts in last.items() if any([(one.order, name) in found for one in parts])]
+
     def archives(self, steps: list[Result], root: Path) -> Iterator[Result]:
         """Yield what is to be saved in a folder, as the results of a map's tasks.
 

@@ -155,14 +155,14 @@ def stage_directory(
     Raises:
         ValueError, OSError: as :func:`unpack_directory`.
     """
-    from swarm.trees.originals import read_doubts, read_originals  # nodes stage nothing
+    from swarm.trees.originals import read_doubts, read_originals, read_unrelocated  # nodes stage nothing
 
     if top and is_wanted(top, True):
         staged.add(top, stat.S_IFDIR)
     for number, (member, file) in enumerate(_members(source)):
         if not number:
             originals = read_originals(comment := member.pax_headers.get("comment", ""))
-            staged.doubts = read_doubts(comment)
+            staged.doubts, staged.unrelocated = read_doubts(comment), read_unrelocated(comment)
             staged.originals = {new: one for name, one in originals.items() if (new := rename(name)) != "."}
         name = rename(posixpath.normpath(posixpath.join(top, member.name)))
         mode = stat.S_IFREG | 0o600 | member.mode & 0o777

@@ -54,6 +54,7 @@ class StepRecord(NamedTuple):
         is_checked: False under ``--unchecked``.
         left_outside, used_outside: the files that it has left on its node, and the paths there at which it
             may have expected an ancestor's. They begin with ``/`` or ``~/``.
+        unrelocated: its files that have the path of the project on its node.
     """
 
     order: tuple[int, int]
@@ -76,6 +77,7 @@ class StepRecord(NamedTuple):
     is_checked: bool = True
     left_outside: tuple[str, ...] = ()
     used_outside: tuple[str, ...] = ()
+    unrelocated: tuple[str, ...] = ()
 
 
 def packed_records(records: list[StepRecord]) -> bytes:
@@ -89,7 +91,7 @@ def step_records_untrusted(data: bytes) -> list[StepRecord]:
     try:
         plain = zlib.decompressobj().decompress(data, _PLAIN_BYTES_MAX)
         rows: Any = msgpack.unpackb(plain, use_list=False, unicode_errors="surrogatepass") if data else ()
-        records = [StepRecord._make(row[: len(types)]) for row in rows]
+        records = [StepRecord(*row[: len(types)]) for row in rows]
         for one in records:
             if list(map(type, one)) != types or list(map(type, one.order)) != [int, int]:
                 raise TypeError("a field has the wrong type")

@@ -24,7 +24,8 @@ def allow_missing_option(command: C) -> C:
         is_flag=True,
         expose_value=False,
         callback=lambda ctx, _option, value: ctx.meta.update({__name__: value}),
-        help="Succeed even if tasks looked in vain for files or programs that only this computer has.",
+        help="Succeed even if tasks looked in vain for files or programs that only this computer has, "
+        "or stored a path that only their node has.",
     )(command)
 
 

@@ -199,6 +199,8 @@ class StepTask:
                 )
                 made = self._tree.untraced(list, self._gathered(self._finished / str(len(records)), began))
                 self._refuse_outside(made)
+                unrelocated = tuple(map(from_result_name, self._tree.unrelocated))
+                self._record = self._record._replace(unrelocated=unrelocated)
             placed = self._tree.overlay(
                 "placed", [one._replace(order=record.order) for one in made], self._record.is_reused
             )

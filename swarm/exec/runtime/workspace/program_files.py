@@ -60,6 +60,5 @@ class TreeFiles:
         originals = self.gather(stream)
         if not originals and not any(self._scratch.iterdir()):
             return writer.keep(index, ENCODING_RAW, b"")
-        return keep_place(
-            self._scratch, index, label, ".", writer, pack_originals(originals, self.doubts()), self._since
-        )
+        comment = pack_originals(originals, self.doubts(), self._tree.unrelocated)
+        return keep_place(self._scratch, index, label, ".", writer, comment, self._since)

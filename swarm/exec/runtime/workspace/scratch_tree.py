@@ -35,6 +35,7 @@ class ScratchTree:
 
     def __init__(self, folder: Path, as_sent: AsSent, working_dir: Path | None = None) -> None:
         self.named: list[str] = []
+        self.unrelocated: list[str] = []
         self._as_sent = as_sent
         self._trees = [Tree(one, FolderEvents(is_wanted=False)) for one in (folder, working_dir) if one]
         for tree in self._trees:

@@ -36,7 +36,7 @@ from swarm.exec.runtime.workspace.open_files import open_to_write
 from swarm.exec.runtime.workspace.watcher import Watcher
 from swarm.trees.changes import Written
 from swarm.trees.layout import FOLDERS_VARIABLE, is_within
-from swarm.trees.originals import Original
+from swarm.trees.originals import Original, pack_originals
 from swarm.trees.walk import listed, walk
 from swarm.wire.facts import CANNOT_FETCH, Failure, digest_of
 from swarm.wire.live import WARNING
@@ -76,6 +76,7 @@ class TaskTree:
         is_newer: whether the tree has another version than the last task was submitted with.
         is_managed: whether the function itself gathers what it wrote, and handles `NeedsPrivileges`.
         named: the outside paths that the running program names. Where nothing sees it, they count as used.
+        unrelocated: as in `Writes`, of the files that were gathered last.
         tracer, watcher: that process, and its id.
         only_job: how the stems of a job's tasks begin, if it cannot be traced. Others need a new executor.
     """
@@ -87,6 +88,7 @@ class TaskTree:
         self.header, self.is_entered, self._path = Header(), False, os.fsencode(self.folder)
         self._store, self._fetch, self._returned = store, fetch, home / "returned"
         self._originals: dict[str, Original] | None = None
+        self.unrelocated: list[str] = []
         self._version: tuple[str, bytes] | None = None
         self._given: tuple[TaskInput, TaskInput, bool] | None = None
         self.is_newer, self._hooks = False, home / locked_opens.FOLDER
@@ -279,7 +281,7 @@ class TaskTree:
         try:
             self._returned.mkdir(exist_ok=True)
             about = [task.job, task.number, task.attempt, task.node, is_done, call]
-            self._call("upload", self._returned, originals, about)
+            self._call("upload", self._returned, pack_originals(originals, None, self.unrelocated), about)
         except AttemptFailed as error:
             names = [one.name for one in walk(self._returned) if not one.is_folder] or [*originals]
             text = f"the changes to {listed(names) or 'folders'} are not saved: {error.failure.message}"
@@ -342,7 +344,9 @@ class TaskTree:
     ) -> dict[str, Original]:
         """Move what the task wrote into a folder, and return the versions that it had."""
         open_files = open_to_write() if self.header.is_in_place else {}
-        originals, warnings = self._call("gather", target, goes_on, open_files, relocated.outward)
+        originals, warnings, self.unrelocated = self._call(
+            "gather", target, goes_on, open_files, relocated.outward
+        )
         for line in warnings:
             warn(line)
         return dict(originals)

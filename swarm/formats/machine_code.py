@@ -1,4 +1,4 @@
-"""Reads from an object file, a library or a program which platform it is for, and which compiler made it."""
+"""Reads the platform, compiler and debugging information of an object file, a library or a program."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import contextlib
 import struct
 import zlib
 from collections.abc import Iterator
-from typing import Final, NamedTuple
+from typing import IO, Final, NamedTuple
 
 _ELF: Final = b"\x7fELF"
 _ARCHIVE: Final = b"!<arch>\n"
@@ -33,6 +33,17 @@ def origins_of(content: bytes) -> set[Origin]:
         if platform := _platform(one):
             found.add(Origin(platform, _compiler(one) or f"unnamed (checksum {zlib.crc32(one):08x})"))
     return found
+
+
+def is_only_for_debuggers(file: IO[bytes], text: bytes) -> bool:
+    """Return whether an ELF file or an archive of them has some text only in its debugging sections."""
+    if not (content := file.read(len(_ARCHIVE))).startswith((_ELF, _ARCHIVE)):
+        return False
+    content += file.read()
+    members = _members(content) if content.startswith(_ARCHIVE) else [content]
+    return content.count(text) == sum(
+        part.count(text) for one in members for part in _sections(one, b".debug_")
+    )
 
 
 def _members(archive: bytes) -> Iterator[bytes]:
@@ -64,15 +75,19 @@ def _platform(content: bytes) -> str:
 
 def _compiler(content: bytes) -> str:
     """Return what the tools have written into the section ``.comment`` of an ELF file, else ""."""
+    comments = next(_sections(content, b".comment\0"), b"").decode(errors="replace").split("\0")
+    return ", ".join(sorted(set(comments) - {""}))
+
+
+def _sections(content: bytes, prefix: bytes) -> Iterator[bytes]:
+    """Yield those of an ELF file whose names have a prefix."""
     if not content.startswith(_ELF):
-        return ""
-    order = "<>"[content[5] == 2]
-    header, row = ("40xQ10x3H", "I20x2Q") if content[4] == 2 else ("32xI10x3H", "I12x2I")
+        return
     with contextlib.suppress(struct.error, IndexError, OverflowError):  # it is damaged or cut off
+        order = "<>"[content[5] == 2]
+        header, row = ("40xQ10x3H", "I20x2Q") if content[4] == 2 else ("32xI10x3H", "I12x2I")
         table, step, count, names = struct.unpack_from(order + header, content)
         sections = [struct.unpack_from(order + row, content, table + at * step) for at in range(count)]
         for name, start, size in sections:
-            if content.startswith(b".comment\0", sections[names][1] + name):
-                comments = content[start : start + size].decode(errors="replace").split("\0")
-                return ", ".join(sorted(set(comments) - {""}))
-    return ""
+            if content.startswith(prefix, sections[names][1] + name):
+                yield content[start : start + size]
