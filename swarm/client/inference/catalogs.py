@@ -79,19 +79,22 @@ class Catalog:
         return b""
 
     def _made(self) -> bytes:
+        """Of commands that make one at once, all take the first: another counts as a change of packages."""
+        shutil.rmtree(self._folder, ignore_errors=True)
         from swarm.client.inference.entries import catalog_of  # it reads every list of files
         from swarm.packages.installed import installed_here
 
-        data = catalog_of(installed_here())
+        data, draft = catalog_of(installed_here()), self._folder.with_name(os.urandom(8).hex())
         with contextlib.suppress(OSError):
-            older = sorted(map(str, self._folder.parent.glob("*")), key=_modified_ns)[:-_CACHED_MAX]
-            for folder in (str(self._folder), *older):
+            for folder in sorted(map(str, self._folder.parent.glob("*")), key=_modified_ns)[:-_CACHED_MAX]:
                 shutil.rmtree(folder, ignore_errors=True)
             self._folder.parents[1].mkdir(0o700, parents=True, exist_ok=True)
-            self._folder.mkdir(parents=True)
-            (self._folder / "sent").touch()
-            (self._folder / "catalog").write_bytes(digest_of(data)[:16] + data)
-        return data
+            draft.mkdir(parents=True)
+            (draft / "sent").touch()
+            (draft / "catalog").write_bytes(digest_of(data)[:16] + data)
+            draft.rename(self._folder)
+        shutil.rmtree(draft, ignore_errors=True)
+        return self._cached() or data
 
 
 def _stamps_in(entry: str) -> list[tuple[str, int]]:
