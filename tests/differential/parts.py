@@ -74,7 +74,7 @@ READS = {
     "resolve": Part("return str(source.resolve())", weight=0.5),
     "write-path": Part("target.write_text(str(source.resolve()))", weight=0.25),
     "pickle-path": Part(
-        "target.write_bytes(pickle.dumps(str(source.resolve())))", refusal=".out", weight=0.25
+        "target.write_bytes(pickle.dumps(str(source.resolve()), 4))", refusal=".out", weight=0.25
     ),
     "follow-link": Part("return (inputs / 'latest').read_text(), os.readlink(inputs / 'latest')"),
     "fallback": Part(

@@ -89,6 +89,8 @@ class Program(NamedTuple):
             names += [PARTS[step.part].unlike for step in self.steps if PARTS[step.part].unlike != "python"]
             names += ["No space left"] * (self.fault == "full-disk")
         if not COMMANDS[self.command].is_pool:
+            # A pipeline redirects both into one file, which then has the path and is not UTF-8.
+            names += ["made/call."] * ({"resolve", "print-bytes"} <= {step.part for step in self.steps})
             places = [PLACES[step.place] for step in self.steps if not PLACES[step.place].is_served]
             names += ["Thumbs-" if place.added else place.inputs for place in places]
         return [name for name in names if name]

@@ -114,7 +114,8 @@ class Trial:
         return self._house.client.spawn("env", "--default-signal=INT", "setsid", "sh", "-ec", script)
 
     def _streams(self):
-        return [self._house.client.folder / f".host/{self.files.name}.{name}" for name in ("out", "err")]
+        # Not in a folder of PYTHONPATH, where any new file makes steps run again.
+        return [self._house.client.folder / f".host/tmp/{self.files.name}.{name}" for name in ("out", "err")]
 
     def _end(self, process):
         try:
