@@ -142,7 +142,7 @@ test-phone: $(PURE)/.dev $(PURE)/.swarm  ## a pure node without what phones and 
 bench: $(VENV)/.bench $(VENV)/.swarm  ## benchmarks, such as tasks beside the process pool, Ray and dask
 	$(call run_tests,1,$(BIN),tests -m bench -s)
 
-gain: $(VENV)/.dev $(VENV)/.swarm  ## measure and draw the README's plot (as root; 25 minutes; resumes; ARGS=--help)
+gain: $(VENV)/.dev $(VENV)/.swarm  ## measure and draw the README's plot (as root; over an hour; resumes; ARGS=--help)
 	@rm -rf $(RUN) && mkdir -p $(RUN) && cp -R tests examples $(RUN)
 	env PYTHONPATH=$(abspath $(RUN)) SWARM_REPOSITORY=$(ROOT) $(BIN)/python -P -m tests.bench.gain --json docs/figures/gain.json $(ARGS)
 	$(BIN)/python tools/plot_gain.py

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import statistics
 import sys
 from pathlib import Path
 from typing import Any
@@ -29,23 +30,20 @@ def gain_of(figures: dict[str, float]) -> float:
 
 def label_of(row: dict[str, Any]) -> str:
     """Return the name of a program with its time on the laptop alone."""
-    first, count = row["medians"]["first"], len(row["pairs"])
-    alone_s = first["seconds"] * gain_of(first)
+    alone_s, count = statistics.median([one["python"] for one in row["pairs"]]), len(row["pairs"])
     label = f"{row['title']}, {alone_s:.{int(alone_s < 10)}f} s"
     return label + f"\n(median of {count})" * (count > 1)
 
 
-def draw_house(axes: Axes, rows: dict[str, Any], height: int) -> None:
-    """Draw the runs of one house by program, in a panel with room for `height` programs."""
+def draw_house(axes: Axes, rows: dict[str, Any]) -> None:
+    """Draw the runs of one house by program."""
     for place, row in enumerate(rows.values()):
         for number, (run, figures) in enumerate(row["medians"].items()):
             middle = place + 0.42 * (number - (len(row["medians"]) - 1) / 2)
             bars = axes.barh(middle, gain_of(figures), 0.4, color=COLOURS[run])
             axes.bar_label(bars, fmt="%.1f", padding=7, fontsize=8)
-    if not rows:
-        axes.text(0.6, 0.5, "not measured", transform=axes.transAxes, ha="center", color="grey")
     axes.set_yticks(range(len(rows)), list(map(label_of, rows.values())))
-    axes.set_ylim(height - 0.4, -0.6)
+    axes.set_ylim(len(rows) - 0.4, -0.6)
     axes.axvline(1, color="black", linewidth=0.8)
     axes.tick_params(left=False, labelbottom=True)
     axes.spines[["top", "right", "left"]].set_visible(False)
@@ -54,13 +52,12 @@ def draw_house(axes: Axes, rows: dict[str, Any], height: int) -> None:
 def draw(results: dict[str, Any]) -> Figure:
     """Return the plot, with a panel for each house."""
     houses = [{name: row for name, row in results.items() if name.split()[0] == house} for house in HOUSES]
-    heights = [max(2, *map(len, pair)) for pair in (houses[:2], houses[2:])]
-    figure = Figure((9, 1.9 + 0.42 * sum(heights)), layout="constrained")
-    figure.subplots(2, 2, sharex=True, height_ratios=heights)
-    for number, (axes, title, rows) in enumerate(zip(figure.axes, HOUSES.values(), houses, strict=True)):
+    figure = Figure((9, 4.4), layout="constrained")
+    figure.subplots(2, 2, sharex=True)
+    for axes, title, rows in zip(figure.axes, HOUSES.values(), houses, strict=True):
         axes.margins(x=0.15)
         axes.set_title(title, loc="left", fontsize=10, fontweight="bold")
-        draw_house(axes, rows, heights[number // 2])
+        draw_house(axes, rows)
     figure.suptitle("Times as fast as the laptop alone, with swarm python in imitated houses")
     figure.axes[0].legend(
         handles=[Patch(color=colour, label=f"{run} run") for run, colour in COLOURS.items()], frameon=False

@@ -1,4 +1,4 @@
-"""Compares `swarm sim predict` with measured runs in a house of `tests.bench.houses`, in about 6 minutes.
+"""Compares `swarm sim predict` with measured runs in a house of `tests.bench.houses`, in about 9 minutes.
 
 Each program runs on the house's laptop without a mesh. The prediction gets that record, and the quotas and
 link of the house. Then the program runs twice with the nodes. The programs were chosen before any was
