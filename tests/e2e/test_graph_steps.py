@@ -332,7 +332,7 @@ def test_a_saved_file_with_a_nodes_path_is_an_error():
         mesh.run_graph({"tasks": steps}).results()
     report = run("map", "--workspace", "--json", "data/a.txt", "--", "sh", "-c", line, code=1)
     assert report["unrelocated"] == ["index", "words"]
-    run("results", report["job"], "--save=.", "--tree", code=1)
+    run("results", report["job"], "--save=apart", code=1)
     run("results", report["job"], "--save=.", "--tree", "--allow-missing")
 
 

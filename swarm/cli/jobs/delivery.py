@@ -162,7 +162,7 @@ class Delivery:
         from swarm.cli.jobs.detached.missed_data import allows_missing
         from swarm.trees.walk import listed
 
-        found = {name for tree in (self._tree, self._named) if tree for name in tree.unrelocated}
+        found = {name for one in (self._tree, self._named, self._folder) if one for name in one.unrelocated}
         if names := [] if allows_missing() else sorted(found.union(self._unrelocated)):
             what = f"tasks stored a path that exists only on their node in {listed(names, 3)}"
             complain(f"{what}; store a relative path; --allow-missing accepts the results as they are")

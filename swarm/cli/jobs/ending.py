@@ -118,9 +118,8 @@ def show_end(
         counts = {"total": total, "done": done, "failed": failed}
         report = {"job": name, "state": job.state, "tasks": counts, "attempts": job.attempts}
         report["usage"] = row.get("usage")
-        report.update({"missed": missed} if missed else {})
-        report.update({"stale": stale} if stale else {})
-        report.update({"unrelocated": unrelocated} if unrelocated else {})
+        faults = {"missed": missed, "stale": stale, "unrelocated": unrelocated}
+        report.update({key: names for key, names in faults.items() if names})
         report.update(_report_of_steps(delivery))
         saved = {} if delivery.save is None else {"saved": str(delivery.save)}
         print_json({**report, "results": to_json(delivery.values_by_task()), **saved, **(more or {})})

@@ -48,10 +48,14 @@ class ResultFolder:
         root: the directory; files that are there already are overwritten.
         say: hears of files that got other names.
         option: how the user chose the directory, for errors.
+
+    Attributes:
+        unrelocated: the files that have the path of a task's folder on its node.
     """
 
     def __init__(self, root: Path, say: Say = warn, option: str = "--save") -> None:
         self.root: Final = root
+        self.unrelocated: Final[set[str]] = set()
         self._say, self._option = say, option
         self._taken: dict[str, int] = {}
         self._folders: dict[tuple[int, str], str] = {}
@@ -94,6 +98,7 @@ class ResultFolder:
                     continue
                 with Staged(writer.folder("")) as staged:
                     stage_result(result, name, staged)
+                    self.unrelocated.update(staged.unrelocated)
                     for entry in staged.entries():
                         paths.add(entry.name)
                         try:
