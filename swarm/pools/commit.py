@@ -51,8 +51,6 @@ class Committer:
         """Raise NeedsClient or UnfitNode if a batch cannot count, or Conflict if it has lacked a name."""
         if record.must_not_write and (names := writes.names()):
             raise UnfitNode(f"it writes {min(names)!r}, and the node cannot observe that")
-        if stored := writes.unrelocated():
-            raise NeedsClient(f"it stores the folder's absolute path in {stored[0]!r}; use a relative one")
         trace = record.footprint.trace
         for doubt in judge(trace, absent_here([one.name for one in trace.missing], self._workspace.root)):
             if doubt.kind == LEFT_ALIVE:

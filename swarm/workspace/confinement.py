@@ -153,9 +153,8 @@ class Confinement:
                 raise Refused(f"it writes {name!r}, which is a hard link")
             if stat.S_ISREG(mode) and os.path.getsize(path) > start:
                 with open(path, "rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
-                    if any(
-                        [data.find(os.fsencode(one), start) >= 0 for one in (self._tree.root, *temporary)]
-                    ):
+                    marks = (os.path.basename(self._tree.root), *temporary)  # pickle splits a `Path`
+                    if any([data.find(os.fsencode(one), start) >= 0 for one in marks]):
                         raise Refused(f"it writes an absolute path into {name!r}")
                     return len(data) - start
         return 0

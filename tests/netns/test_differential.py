@@ -19,7 +19,6 @@ SHRUNK = (
     "python/sized initializer-clears",
     "python/executor/forkserver worker-name move:ignored",
     "python/starmap finalizer",
-    "python/map pickle-path:project:rare",
     "python/imap_unordered/forkserver collected",
     "python/map remove-old:cache",
     "python/executor older-skips:cache",

@@ -80,10 +80,6 @@ class HeldWrites:
         """Return all that the task has made, changed or deleted."""
         return {*self._entries, *self._originals}
 
-    def unrelocated(self) -> list[str]:
-        """Return the files that have the path of the task's folder on its node."""
-        return self._staged.unrelocated if self._staged else []
-
     def removed(self) -> set[str]:
         """Return what the task has deleted without a replacement."""
         with self._lock:

@@ -187,6 +187,7 @@ Path('out/deep/last').write_text('3'); add('log', 'N'); add('out/rows', 'N')
         ("with open('a', 'r+') as file: file.write('x')", "'a'"),
         ("with sqlite3.connect('db') as db: db.execute('insert into t values (1)')", "'db'"),
         ("sh('pwd > where')", "'where'"),
+        ("sh('pwd | tr / , > where')", "'where'"),
         ("with tempfile.NamedTemporaryFile(dir='..'): pass", "'../tmp"),
         ("kept = tempfile.NamedTemporaryFile(); result = kept.name", "temporary"),
     ],

@@ -36,7 +36,7 @@ from swarm.exec.runtime.workspace.open_files import open_to_write
 from swarm.exec.runtime.workspace.watcher import Watcher
 from swarm.trees.changes import Written
 from swarm.trees.layout import FOLDERS_VARIABLE, is_within
-from swarm.trees.originals import Original, pack_originals
+from swarm.trees.originals import Original
 from swarm.trees.walk import listed, walk
 from swarm.wire.facts import CANNOT_FETCH, Failure, digest_of
 from swarm.wire.live import WARNING
@@ -281,7 +281,7 @@ class TaskTree:
         try:
             self._returned.mkdir(exist_ok=True)
             about = [task.job, task.number, task.attempt, task.node, is_done, call]
-            self._call("upload", self._returned, pack_originals(originals, None, self.unrelocated), about)
+            self._call("upload", self._returned, originals, about)
         except AttemptFailed as error:
             names = [one.name for one in walk(self._returned) if not one.is_folder] or [*originals]
             text = f"the changes to {listed(names) or 'folders'} are not saved: {error.failure.message}"

@@ -42,7 +42,7 @@ from swarm.exec.runtime.workspace.trace_server import TraceServer
 from swarm.serialization.folders.directories import pack_directory
 from swarm.trees.changes import Written
 from swarm.trees.layout import Layout
-from swarm.trees.originals import CLAIMED, Original
+from swarm.trees.originals import CLAIMED, Original, pack_originals
 from swarm.wire.codec import Body, pack, unpack_untrusted
 from swarm.wire.executor_frames import RANGE
 from swarm.wire.facts import digest_of
@@ -400,11 +400,11 @@ class Watcher(TraceServer):
         sizes = locked_opens.take_appends(str(Path(tree.root).parent / locked_opens.FOLDER))
         return {name: size == (tree.original(name) or Original(b"", 0)).size for name, size in sizes.items()}
 
-    def upload(self, folder: Path, comment: str, about: list[object]) -> None:
+    def upload(self, folder: Path, originals: dict[str, Original], about: list[object]) -> None:
         """Send the client what a function wrote, given which attempt that was."""
         packed = folder.with_suffix(".tar")
         try:
-            pack_directory(folder, packed, comment, self._started)
+            pack_directory(folder, packed, pack_originals(originals), self._started)
             with packed.open("rb") as file:
                 for offset in range(0, size := packed.stat().st_size, _PIECE_BYTES):
                     piece = pack([*about, offset, size, file.read(_PIECE_BYTES)])
