@@ -20,6 +20,8 @@ import time
 from collections import deque
 
 _WRONG_USE = 2
+# Handlers run in the main thread, and a signal that another thread gets does not end its wait.
+_SIGNAL_POLL_S = 0.2
 _REPEATED_LINES = 120  # of a command that failed; a summary of pytest with one or two tracebacks
 
 
@@ -55,7 +57,8 @@ class Lane:
 
     def join(self) -> int:
         """Wait for the end, and return its exit code."""
-        self._thread.join()
+        while self._thread.is_alive():
+            self._thread.join(_SIGNAL_POLL_S)
         return self._process.wait()
 
     def send_signal(self, number: int) -> None:
@@ -107,7 +110,8 @@ def main(arguments: list[str]) -> int:
         if signal.getsignal(number) is not signal.SIG_IGN:
             signal.signal(number, forward)
     for name, command in zip(names, commands, strict=True):
-        room.acquire()
+        while not room.acquire(timeout=_SIGNAL_POLL_S):
+            pass
         if received:
             break
         lanes.append(Lane(name, command, width, room))

@@ -48,12 +48,18 @@ def test_what_failed_is_said_again_at_the_end() -> None:
     assert lines[-1] == "bad  | the cause"
 
 
+@pytest.mark.parametrize("queued", [[], ["c", "true"]])
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_each_lane_has_a_session_and_a_signal_ends_them_all(number):
-    lane = f"{sys.executable} -uc 'import os, time; print(os.getsid(0)); time.sleep(200)'"
-    with subprocess.Popen([sys.executable, TOOL, "a", lane, "b", lane], stdout=subprocess.PIPE) as tool:
+def test_each_lane_has_a_session_and_a_signal_ends_them_all(number, queued):
+    # Python's own handler would miss a signal that arrives just before the sleep.
+    code = "import os, signal, time; signal.signal(2, signal.SIG_DFL); print(os.getsid(0)); time.sleep(200)"
+    lane = f"{sys.executable} -uc '{code}'"
+    command = [sys.executable, TOOL, "--at-most=2", "a", lane, "b", lane, *queued]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as tool:
         sessions = {int(tool.stdout.readline().split()[-1]) for _ in "ab"}
-        tool.send_signal(number)
+        # Any thread may get a signal. Linux prefers the one that is named.
+        threads = {int(path.name) for path in Path(f"/proc/{tool.pid}/task").glob("*")}
+        os.kill(max(threads - {tool.pid}, default=tool.pid), number)
         tool.communicate(timeout=100)
     assert (tool.returncode, len(sessions - {os.getsid(0)})) == (128 + number, 2)
     for session in sessions:
