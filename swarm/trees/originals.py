@@ -21,6 +21,12 @@ DELETED: Final = 2
 CLAIMED: Final = 3
 """There was no such file, and the task created it on that condition (``O_EXCL``)."""
 
+UNRELOCATED: Final = (
+    "a node's path of the folder, a link that leads outside, a pipe or a socket; "
+    "store relative paths, and let the task remove the rest"
+)
+"""What such files are or have, and the fix."""
+
 _PIECE_BYTES: Final = 1 << 20
 
 
@@ -88,7 +94,7 @@ def pack_originals(
         originals: by name.
         doubts: why the task may have gone wrong, in words. The key of a doubt is a program, if it stands
             only where the client has that; otherwise "".
-        unrelocated: the files that have the path of the task's folder on its node.
+        unrelocated: the files that work only on the task's node; see `UNRELOCATED`.
     """
     rows = {name: [one.digest.hex(), *one[1:]] for name, one in sorted(originals.items())}
     more = {key: one for key, one in {"doubts": doubts, "unrelocated": sorted(unrelocated)}.items() if one}

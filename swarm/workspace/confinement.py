@@ -6,7 +6,6 @@ import contextlib
 import ipaddress
 import mmap
 import os
-import re
 import stat
 import time
 from collections import Counter
@@ -31,7 +30,11 @@ _NAME_SERVICES: Final = (
     *("/run/uuidd/", "/lib/sss/", "/dev/socket/"),
 )
 """The C library asks these sockets for users, hosts and unique ids."""
-_OPEN_ALREADY: Final = re.compile(r"/dev/(?:std(?:in|out|err)|fd/[012])")
+_OPEN_ALREADY: Final = {
+    path: number
+    for number, name in enumerate(["stdin", "stdout", "stderr"])
+    for path in (f"/dev/{name}", f"/dev/fd/{number}", f"/proc/self/fd/{number}")
+}
 _DNS_PORT: Final = 53
 _POLL_COUNT: Final = 3
 _POLL_S: Final = 2.0
@@ -184,7 +187,9 @@ class Confinement:
             self._importers.add(request.pid)
         elif request.given.endswith(_PYTHON_STARTED):
             self._early.pop(request.pid, None)
-        elif not _OPEN_ALREADY.fullmatch(request.given):
+        elif request.given in _OPEN_ALREADY:
+            _judge_reopening(request, _OPEN_ALREADY[request.given])
+        else:
             if request.action == RUN:
                 self._note_listings(request.pid)
             self._importers.discard(request.pid)
@@ -277,6 +282,14 @@ class Confinement:
                     if is_there != os.path.lexists(self._root + one):
                         raise Outdated(f"it uses {one!r}, which changes while it runs")
                 self._polled, self._poll_due_s = set(), time.monotonic() + _POLL_S
+
+
+def _judge_reopening(request: Request, number: int) -> None:
+    """Output is captured in files without a name. Unlike a terminal or a pipe, they can be overwritten."""
+    if request.action == OPEN and request.is_change and not request.flags & os.O_APPEND:
+        status = os.stat(f"/proc/{request.pid}/fd/{number}") if request.pid else os.fstat(number)
+        if stat.S_ISREG(status.st_mode) and not status.st_nlink:
+            raise Refused(f"it opens {request.given}; append to that, or write to descriptor {number}")
 
 
 def _is_local(host: str) -> bool:

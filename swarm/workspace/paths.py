@@ -21,6 +21,7 @@ UNOBSERVED: Final = "/././."
 """Ends the path of a folder that Python's importer or swarm lists, and not the task."""
 _BEFORE: Final = r"(?:(?<![\w.~)}-])|(?<=-[A-Za-z]))"
 _AFTER: Final = r"(?![\w.+@~-])"
+_PIECE_BYTES: Final = 256 * 1024
 _CONTROL: Final = re.compile(rb"[\0-\7\x0e-\x1a]")
 _PICKLE_START: Final = pickle.PROTO + b"\5"
 
@@ -79,7 +80,11 @@ class Relocation:
         if {"\\", '"'} & {*self.target}:  # JSON and the like would need it escaped
             return
         with path.open("rb") as file:
-            while piece := file.read(1 << 18):
+            starts = range(0, path.stat().st_size, _PIECE_BYTES)
+            size = _PIECE_BYTES + max(map(len, self._marks), default=0)
+            if not any(self.is_in(os.pread(file.fileno(), size, at)) for at in starts):
+                return
+            while piece := file.read(_PIECE_BYTES):
                 if _CONTROL.search(piece):
                     return
             file.seek(0)

@@ -107,6 +107,7 @@ class Recorder:
             self._denied: dict[str, None] = {}
             self._unknown: dict[str, None] = {}
             self._probes: dict[str, None] = {}
+            self._own_pipes: set[str] = set()  # of the command as a whole, which make no pipeline
 
     def keep_children(self) -> None:
         """Let the processes that run now outlive the work."""
@@ -225,6 +226,8 @@ class Recorder:
             self._threads.pop(thread, None)
         if (process := self._threads.get(pid)) is None or not self._is_on:
             return
+        if self._is_command and not self._programs:
+            self._own_pipes = _pipes_of(pid)
         executable = path
         with contextlib.suppress(OSError):
             executable = os.readlink(f"/proc/{pid}/exe")
@@ -241,7 +244,9 @@ class Recorder:
         if process.executable in _SHELLS:
             process.shell = pid
         if self._misses.is_waiting and program.name not in _SHELLS and not process.is_probe:
-            self._misses.note_start(pid, program.name, process.arguments, _is_piped(pid))
+            self._misses.note_start(
+                pid, program.name, process.arguments, bool(_pipes_of(pid) - self._own_pipes)
+            )
 
     def on_end(self, thread: int, status: int) -> None:
         """Take the end of a thread, with a status as `subprocess` has it."""
@@ -332,10 +337,10 @@ def _status_of(thread: int) -> tuple[bytes, int, int] | None:
     return None
 
 
-def _is_piped(pid: int) -> bool:
+def _pipes_of(pid: int) -> set[str]:
     with contextlib.suppress(OSError):
-        return any([os.readlink(f"/proc/{pid}/fd/{one}").startswith("pipe:") for one in (0, 1)])
-    return False
+        return {goal for one in (0, 1) if (goal := os.readlink(f"/proc/{pid}/fd/{one}")).startswith("pipe:")}
+    return set()
 
 
 def _is_alive(pid: int) -> bool:

@@ -33,7 +33,7 @@ class Writes:
     Attributes:
         originals: by name.
         warnings: about what cannot travel, such as sockets and links that lead outside.
-        unrelocated: the files that still have the path of the tree, which means nothing to the client.
+        unrelocated: those, and the files that still have the path of the tree, which the client lacks.
     """
 
     def __init__(self, tree: Tree, target: Path, appends: Mapping[str, bool] | None, layout: Layout) -> None:
@@ -69,6 +69,7 @@ class Writes:
                 )
             else:
                 self.warnings.append(f"{name!r} is not returned: it is not a readable file")
+                self.unrelocated += [] if self._is_cached(Path(name)) else [self._rename(name)]
                 continue
             if (given := self._tree.entries.get(name)) and not given.is_file:
                 has_stayed = given.is_folder and status is not None and stat.S_ISDIR(status.st_mode)

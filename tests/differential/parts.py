@@ -187,7 +187,8 @@ WRITES = {
 _IF_NEWER = 'case $(stamp "$source") in "version 2"*)'
 CHILDREN = {
     "pipeline": shell('tr a-z A-Z < "$source" | head -n 2 > "$target"'),
-    "sigpipe": shell('yes "$i" | head -n 3 > "$target"'),
+    "sigpipe": shell('yes "$i" | head -n 3 > "$target"', weight=0.5),
+    "named-stdout": shell('echo "call $i by name" >> /dev/stdout', weight=0.5),
     "grep": shell('if grep -q exotic "$source"; then echo "call $i is exotic"; fi'),
     "gzip": shell('gzip -n "$source"', is_idempotent=False),
     "sed": shell('sed -i s/item/piece/ "$source"', is_idempotent=False),

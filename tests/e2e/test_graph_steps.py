@@ -336,6 +336,30 @@ def test_a_saved_file_with_a_nodes_path_is_an_error():
     run("results", report["job"], "--save=.", "--tree", "--allow-missing")
 
 
+@pytest.mark.parametrize("line", ["ln -s /dev/null odd", "mkfifo odd"])
+def test_what_cannot_return_is_an_error(line):
+    for words in (["submit", flow(step("make", line))], ["map", "data/a.txt", "--", "sh", "-c", line]):
+        report = run(words[0], "--workspace", "--json", *words[1:], code=1)
+        assert report["unrelocated"] == ["odd"]
+        run("results", report["job"], "--save=.", "--tree", "--allow-missing")
+
+
+def test_a_command_may_reopen_its_standard_output():
+    line = "echo a; echo b > /dev/stdout; echo c >> /dev/fd/1; seq 99999; echo d"
+    local = subprocess.check_output(["sh", "-c", line], text=True)
+    assert run("map", "data/a.txt", "--", "sh", "-c", line).stdout == local
+    assert run("submit", "--workspace", flow(step("print", line))).stdout == local
+    call = {"id": "call", "call": "os:system", "args": [line]}
+    assert "/dev/stdout" in run("submit", "--workspace", flow(call), code=1).stderr
+    flow(call | {"args": [line.replace(" > ", " >> ")]})
+    assert run("submit", "--workspace", "flow.json").stdout.startswith(local)
+
+
+def test_long_output_has_the_clients_paths():
+    done = run("map", "--workspace", "data/a.txt", "--", "sh", "-c", "seq 900000; pwd -P")
+    assert done.stdout.splitlines()[899999:] == ["900000", str(Path.cwd())]
+
+
 @pytest.mark.skipif(not shutil.which("gcc"), reason="gcc is not installed")
 def test_debugging_information_and_caches_may_have_a_nodes_path():
     Path("a.c").write_text("char source[] = __FILE__;")

@@ -23,7 +23,7 @@ SHRUNK = (
     "python/map remove-old:cache",
     "python/executor older-skips:cache",
     "map/each missing older convert:project:rare",
-    "map/each convert pipeline write-path",
+    "map/each convert pipeline write-path named-stdout",
     "map-files/each activated sort stat:ignored overwrite:ignored",
     "map-files/each sort older-succeeds",
     "map-boards/each hard-link:beside cp:beside",

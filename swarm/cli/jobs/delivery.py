@@ -158,14 +158,15 @@ class Delivery:
             self._unrelocated = results.unrelocated(steps)
 
     def report_unrelocated(self) -> list[str]:
-        """Name the saved files that have a node's path of the folder, and return them."""
+        """Name the files that work only on a node, and return them."""
         from swarm.cli.jobs.detached.missed_data import allows_missing
+        from swarm.trees.originals import UNRELOCATED
         from swarm.trees.walk import listed
 
         found = {name for one in (self._tree, self._named, self._folder) if one for name in one.unrelocated}
         if names := [] if allows_missing() else sorted(found.union(self._unrelocated)):
-            what = f"tasks stored a path that exists only on their node in {listed(names, 3)}"
-            complain(f"{what}; store a relative path; --allow-missing accepts the results as they are")
+            what = f"in {listed(names, 3)}, tasks left {UNRELOCATED}"
+            complain(f"{what}; --allow-missing accepts the results as they are")
         return names
 
     def deliver(self, opened: Mesh, tasks: Iterable[list[Result]]) -> None:

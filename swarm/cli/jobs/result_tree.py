@@ -33,7 +33,7 @@ class ResultTree:
 
     Attributes:
         filled: those of `only` that have received a file.
-        unrelocated: the files that have the path of a task's folder on its node.
+        unrelocated: the files that work only on a node.
     """
 
     def __init__(

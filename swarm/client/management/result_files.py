@@ -50,7 +50,7 @@ class ResultFolder:
         option: how the user chose the directory, for errors.
 
     Attributes:
-        unrelocated: the files that have the path of a task's folder on its node.
+        unrelocated: the files that work only on a node.
     """
 
     def __init__(self, root: Path, say: Say = warn, option: str = "--save") -> None:

@@ -27,6 +27,7 @@ from swarm.core.ids import short
 from swarm.exec.ipc.submitter import this_shell
 from swarm.exec.ipc.variables import NODE_ID_VARIABLE
 from swarm.home.directory import Home, default_home
+from swarm.trees.originals import UNRELOCATED
 from swarm.trees.results import ResultWriter
 from swarm.trees.scripts import script_texts
 from swarm.trees.selection import Selection, mentions_of
@@ -129,9 +130,7 @@ def _save(mesh: LiveSession, job: bytes, workspace: Workspace, state: str) -> Sw
             writer.commit(staged, archive.name, f"{archive.job.hex()} {archive.task}", keep=keep)
             workspace.note_returned(new)
     if state == "done" and (stored := results.unrelocated(steps)):
-        return GraphError(
-            f"the files are saved, but {stored[0]!r} has a node's path of the folder; store a relative path"
-        )
+        return GraphError(f"the files are saved, but in {stored[0]!r} a step left {UNRELOCATED}")
     names = {one.task: one.name for one in steps}
     for task, program in listing.unstarted(job) if state == "done" else ():
         if not absent_here([program], root):

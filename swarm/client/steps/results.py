@@ -105,10 +105,10 @@ class StepResults:
         return missing_edges(records)
 
     def unrelocated(self, steps: list[Result]) -> list[str]:
-        """Return the files whose last version has the path of the project on a node."""
+        """Return the files whose last version works only on its node."""
         found = {(run.order, name) for one in steps for run in self.records(one) for name in run.unrelocated}
         last = layers.combined([change for one in steps for change in self.changes(one)]) if found else {}
-        return [name for name, parts in last.items() if any([(one.order, name) in found for one in parts])]
+        return sorted({name for order, name in found if name not in last or last[name][0].order <= order})
 
     def archives(self, steps: list[Result], root: Path) -> Iterator[Result]:
         """Yield what is to be saved in a folder, as the results of a map's tasks.

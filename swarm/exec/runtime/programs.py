@@ -192,8 +192,10 @@ def run_program(
             stack.enter_context(_checkpointing(order, folder, created, stdout))
             tracer = _tracer_for(order.environment, writer.store.parent, created is not None)
             guarded = _guard_output(scratch.parent, tracer is not None, stream)
-            run = _Run(label, argv, folder, environment, order.is_shell, stdin, stdout, guarded, tracer)
-            run.files, run.home = created, scratch.parent
+            run = _Run(
+                label, argv, folder, environment, order.is_shell, stdin, stdout, guarded, tracer, created
+            )
+            run.home = scratch.parent
             if created is not None:
                 run.cpu_share = stack.enter_context(closing(CpuShare(run.pid(), scratch.parent)))
             stack.callback(lambda: step.observe(environment, run.trace, run.seen) if step else None)
@@ -302,7 +304,9 @@ def _left_out(state: Path, files: TaskFiles | None, stdout: Path | None) -> str:
     """Return why the task of a map must not resume from its state alone, "" if it may; raises OSError."""
     if files is None or stdout is None:
         return ""
-    if stdout.stat().st_size:
+    with files.stdout.reading:
+        has_printed = not files.stdout.is_drained() or stdout.stat().st_size
+    if has_printed:
         return "a task that resumed would lose its standard output so far; print progress to standard error"
     try:
         with files.written() as written:
@@ -448,8 +452,10 @@ def run_script(
                 environment |= {**saver.variables, CHECKPOINT_VARIABLE: str(folder / path)}
                 inherited += [line.fileno() for line in saver.lines]
             tracer = _tracer_for(environment, writer.store.parent, returns_files=False)
-            run = _Run(label, argv, folder, environment, False, stdin, None, stream, tracer, inherited)
-            run.files, run.home = created, scratch.parent
+            run = _Run(
+                label, argv, folder, environment, False, stdin, None, stream, tracer, created, inherited
+            )
+            run.home = scratch.parent
             run.finish(settle)
         files = (
             writer.keep(0, ENCODING_RAW, b"") if created is None else created.keep(0, label, writer, stream)
@@ -616,6 +622,7 @@ class _Run:
         stdout: Path | None,
         stream: Stream,
         tracer: TaskTree | PlainCommands | None = None,
+        created: TaskFiles | None = None,
         inherited: Sequence[int] = (),
     ) -> None:
         self._label, self._tracer = label, tracer
@@ -624,7 +631,8 @@ class _Run:
         self._command = (["sh", "-c", *argv] if is_shell else argv, folder, environment)
         self._stream = stream
         self.cpu_share: CpuShare | None = None
-        self.files: TaskFiles | None = None
+        self.files = created
+        self._write_error: OSError | None = None
         self.home: Path | None = None
         self._kill_at, self._serve_at = 0.0, time.monotonic() + _SERVE_S
         self._tail = {1: b"", 2: b""}
@@ -640,7 +648,9 @@ class _Run:
                 source = files.enter_context(stdin.open("rb"))
                 files.callback(stdin.unlink if _tree else tuple)  # else it would return as a result
             if stdout is not None:
-                target = files.enter_context(stdout.open("wb"))
+                file = files.enter_context(stdout.open("wb"))
+                # Output that the client prints needs a pipe: `> /dev/stdout` would empty a file.
+                target = target if created else file
             try:
                 spawn = partial(
                     subprocess.Popen,
@@ -736,12 +746,16 @@ class _Run:
                 raise AttemptFailed(not_found(name, said, status_text(127), may_move))
 
     def _check_files(self) -> None:
-        """Fail a program that has missed a file of its workspace; give its output the client's paths."""
+        """Fail a program that has lost output or missed a file; give its output the client's paths."""
+        if self._write_error is not None:
+            raise self._write_error
         for tree in _tree:
             tree.printed(self._tail[2])  # a line may have come in pieces
             if self._stdout is not None and self._stdout.stat().st_size <= FAILED_STDOUT_SIZE_MAX:
                 if (text := tree.printed(printed := self._stdout.read_bytes())) != printed:
                     self._stdout.write_bytes(text)
+            elif self._stdout is not None and relocated.outward:
+                relocated.outward[0].rewrite(self._stdout)
             tree.check()
 
     def _reap(self, options: int) -> bool:
@@ -785,11 +799,23 @@ class _Run:
         with self.files.stdout.reading if self.files else nullcontext():
             if not (data := os.read(pipe, _PIECE_SIZE)):
                 return False
+            if number == 1 and self._stdout is not None:
+                return self._append(self._stdout, data)
             self._tail[number] = (self._tail[number] + data)[-TAIL_SIZE_MAX:]
             self._stream(number, data := _tree[0].printed(data) if _tree else data)
         if stopping.is_requested[0] and number == 1 and self.files is not None:
             self.files.printed = (self.files.printed + data)[-_PIECE_SIZE:]
         return True
+
+    def _append(self, path: Path, data: bytes) -> bool:
+        """Return whether a piece of output could be kept; if not, the program is killed."""
+        try:
+            with path.open("ab") as file:
+                file.write(data)
+        except OSError as error:
+            self._write_error = error
+            self._process.kill()
+        return self._write_error is None
 
     def _serve(self, home: Path) -> None:
         """Take the node's request for the files so far, if there is one."""

@@ -27,8 +27,12 @@ class Capture(logging.Handler):
     """Collects the output of this process and its children."""
 
     def __init__(self) -> None:
+        import fcntl  # a Windows client has none
+
         super().__init__()
         self._files = {number: tempfile.TemporaryFile("w+b", 0) for number in (1, 2)}  # noqa: SIM115 - they last
+        for file in self._files.values():  # /dev/stdout has an offset of its own
+            fcntl.fcntl(file, fcntl.F_SETFL, os.O_APPEND)
         self._streams = [open(one, "w", 1, "utf-8", "surrogateescape", closefd=False) for one in (1, 2)]  # noqa: SIM115
         self._flush_c_streams = ctypes.CDLL(None).fflush
         self._offsets = {1: 0, 2: 0}

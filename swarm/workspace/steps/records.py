@@ -54,7 +54,7 @@ class StepRecord(NamedTuple):
         is_checked: False under ``--unchecked``.
         left_outside, used_outside: the files that it has left on its node, and the paths there at which it
             may have expected an ancestor's. They begin with ``/`` or ``~/``.
-        unrelocated: its files that have the path of the project on its node.
+        unrelocated: its files that work only on its node.
     """
 
     order: tuple[int, int]

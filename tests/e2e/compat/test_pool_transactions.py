@@ -232,6 +232,18 @@ def test_a_file_that_only_the_node_has_stops_no_other_node(batches, laptop, line
     assert (type(verdict), "--with" in str(verdict), own.read_text()) == (UnfitNode, False, "1")
 
 
+@pytest.mark.parametrize("name", ["/dev/stdout", "/dev/fd/1", "/proc/self/fd/1", "/dev/stderr"])
+def test_captured_output_is_not_overwritten_through_its_name(batches, name):
+    code = (
+        "from swarm.pools.worker.output import Capture\n"
+        "with Capture().capturing() as output: sh('exec >&{}; echo a; echo b {}; echo c')\n"
+        "assert output[0][1].split() == [b'a', b'b', b'c'], output"
+    )
+    number = 2 if "err" in name else 1
+    batches.run(code.format(number, f">> {name}"))
+    assert name in str(batches.refusal(code.format(number, f"> {name}")))
+
+
 def test_a_shell_and_common_packages_depend_on_nothing_outside(batches):
     pytest.importorskip("sklearn")
     assert batches.run("sh('bash -c true')")[0].footprint.outside == ()

@@ -308,17 +308,20 @@ class StepTask:
     def _capturing(self, stream: Stream) -> Iterator[None]:
         """Keep a function's standard output in its record, since another run may be the one that counts."""
         path, before = self._finished / "printed", os.dup(1)
+        path.write_bytes(mark := os.urandom(16))  # opening /dev/stdout overwrites it, and what was printed
         try:
             with path.open("a", 1, "utf-8", "surrogateescape") as file, contextlib.redirect_stdout(file):
                 os.dup2(file.fileno(), 1)
                 yield
         except AttemptFailed:
-            stream(2, path.read_bytes())
+            stream(2, path.read_bytes().removeprefix(mark))
             raise
         finally:
             os.dup2(before, 1)
             os.close(before)
-        self._record = self._record._replace(printed=self._tree.printed(path.read_bytes()))
+        if not (printed := path.read_bytes()).startswith(mark):
+            raise wrong("the step has overwritten its output through /dev/stdout; append to that, as with >>")
+        self._record = self._record._replace(printed=self._tree.printed(printed.removeprefix(mark)))
 
     def observe(self, variables: dict[str, str] | None, trace: Trace, seen: Observations | None) -> None:
         """Take what a run with some variables has done, while its files are still in the tree."""

@@ -58,7 +58,7 @@ class TreeFiles:
     ) -> Output:
         """Return what the task has changed as output `index`, empty for nothing; raises AttemptFailed."""
         originals = self.gather(stream)
-        if not originals and not any(self._scratch.iterdir()):
+        if not (originals or self._tree.unrelocated or any(self._scratch.iterdir())):
             return writer.keep(index, ENCODING_RAW, b"")
         comment = pack_originals(originals, self.doubts(), self._tree.unrelocated)
         return keep_place(self._scratch, index, label, ".", writer, comment, self._since)
