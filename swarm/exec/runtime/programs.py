@@ -191,10 +191,8 @@ def run_program(
                 argv = [word.replace(SLOT_MARK, str(slot)) for word in argv]
             stack.enter_context(_checkpointing(order, folder, created, stdout))
             tracer = _tracer_for(order.environment, writer.store.parent, created is not None)
-            guarded = _guard_output(scratch.parent, tracer is not None, stream)
-            run = _Run(
-                label, argv, folder, environment, order.is_shell, stdin, stdout, guarded, tracer, created
-            )
+            log = _guard_output(scratch.parent, tracer is not None, stream)
+            run = _Run(label, argv, folder, environment, order.is_shell, stdin, stdout, log, tracer, created)
             run.home = scratch.parent
             if created is not None:
                 run.cpu_share = stack.enter_context(closing(CpuShare(run.pid(), scratch.parent)))
