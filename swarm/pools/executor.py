@@ -115,7 +115,7 @@ class ProcessPoolExecutor(_Standard):  # type: ignore[misc]  # its protected mem
         """Start the real workers, which the standard executor also does for its first call."""
         placement = self._placement
         standby = Standby(self._mp_context, self._initializer, self._initargs, placement.is_remote)
-        self._initializer, self._initargs = stand_by, standby.initargs
+        self._initializer, self._initargs = stand_by, (*standby.initargs, self._call_queue._rlock)
         if standby.is_forked:  # before any thread of ours
             self._start_executor_manager_thread()
         for _ in range(min(self._max_workers, 2) if placement.is_remote else 0):  # it may start one for each

@@ -14,6 +14,7 @@ import signal
 import sys
 from collections.abc import Callable, Iterable, Mapping
 from multiprocessing.connection import wait
+from multiprocessing.util import Finalize
 from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.pools.calls import NeedsClient, initializer_errors, is_lack
@@ -116,12 +117,16 @@ class Standby:
         return answer
 
 
-def stand_by(posts: Any, start: Any, end: Any, is_forked: bool, initializer: Any, initargs: Any) -> None:
+def stand_by(
+    posts: Any, start: Any, end: Any, is_forked: bool, initializer: Any, initargs: Any, queue_lock: Any = None
+) -> None:
     """Be the initializer of a real worker. Nobody reads `start` and `end`, so later workers see them too."""
     for at, (lock, line) in enumerate(posts):
         if lock.acquire(False):
             _fork_spare(at, line, end, is_forked, initializer, initargs)
             break
+    if queue_lock is not None:
+        Finalize(None, _release_if_held, (queue_lock,), exitpriority=0)
     if start is not None:
         parent: Any = multiprocessing.parent_process()
         handler = signal.signal(signal.SIGINT, signal.SIG_IGN)  # the program gets it too, and decides
@@ -139,6 +144,12 @@ def stand_by(posts: Any, start: Any, end: Any, is_forked: bool, initializer: Any
         if not is_lack(error):
             raise
         initializer_errors.append(error)
+
+
+def _release_if_held(lock: Any) -> None:
+    """Ctrl-C can end an idle worker just as it gets the lock. The others would then never read their end."""
+    if lock._semlock._is_mine():
+        lock.release()
 
 
 def _fork_spare(at: int, line: Any, end: Any, *rest: Any) -> None:

@@ -157,3 +157,29 @@ def test_a_pool_ends_although_a_worker_has_died_with_the_lock_of_its_queue(tmp_p
     command = [sys.executable, "-m", "swarm", "python", "-c", ORPHANED_LOCK]
     variables = os.environ | {"SWARM_HOME": str(tmp_path), "SWARM_REMOTE": ""}
     assert subprocess.call(command, cwd=tmp_path, env=variables) == 0
+
+
+INTERRUPTED_WITH_THE_LOCK = """
+import concurrent.futures, multiprocessing, signal, time
+signal.alarm(90)
+context = multiprocessing.get_context("fork")
+turns, is_busy, is_held = context.Semaphore(1), context.Event(), context.Event()
+def die_with_the_lock():
+    if turns.acquire(False):
+        is_busy.wait()
+        multiprocessing.current_process()._args[0]._rlock.acquire()
+        is_held.set()
+        time.sleep(2)  # an executor that is shutting down no longer looks for dead workers
+        raise KeyboardInterrupt
+def call():
+    is_busy.set()
+    is_held.wait()
+with concurrent.futures.ProcessPoolExecutor(2, context, die_with_the_lock) as pool:
+    pool.submit(call)
+"""
+
+
+def test_an_executor_ends_although_a_worker_is_interrupted_with_the_lock_of_its_queue(tmp_path):
+    command = [sys.executable, "-m", "swarm", "python", "-c", INTERRUPTED_WITH_THE_LOCK]
+    variables = os.environ | {"SWARM_HOME": str(tmp_path), "SWARM_REMOTE": ""}
+    assert subprocess.call(command, cwd=tmp_path, env=variables) == 0
