@@ -304,11 +304,11 @@ def _plot_sweep(source: Path, metrics: Sequence[str], over: str, folder: Path, e
     from sims.plotting import draw_sweep
     from sims.runs.comparing import usual_metrics
     from sims.runs.metrics import column_of
-    from sims.runs.sweeping import read_sweep
+    from sims.runs.sweeping import read_own_metrics, read_sweep
 
     rows, settings = read_sweep(source)
-    metrics = [column_of(metric) for metric in metrics]
-    paths = {metric: str(folder / f"{metric}.{ending}") for metric in metrics or usual_metrics(rows)}
+    metrics = [column_of(metric) for metric in metrics] or [*usual_metrics(rows), *read_own_metrics(source)]
+    paths = {metric: str(folder / f"{metric}.{ending}") for metric in metrics}
     for metric, path in paths.items():
         draw_sweep(rows, settings, metric, over, path)
     return list(paths.values())
@@ -598,7 +598,7 @@ def _complain_of_cases(errors: Sequence[tuple[Any, int, str]]) -> int:
 
 
 def _report(outcome: Outcome, is_json: bool, folder: str) -> None:
-    from sims.lab.measures import missed_deaths, undone_jobs
+    from sims.lab.measures import missed_deaths, missed_faults, undone_jobs
 
     summary = outcome.summary
     if is_json:
@@ -610,6 +610,8 @@ def _report(outcome: Outcome, is_json: bool, folder: str) -> None:
         click.echo(f"no makespan: {undone}")
     if missed := missed_deaths([summary]):
         click.echo(f"detection times are incomplete: {missed}")
+    if missed := missed_faults([summary]):
+        click.echo(f"{missed}: move the fault later, or let your protocol emit LeaderChanged")
     if folder:
         click.echo(f"written into {folder}")
 

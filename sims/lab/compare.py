@@ -16,7 +16,15 @@ from statistics import fmean
 from typing import Any, Final
 
 from sims.csv_cells import as_text
-from sims.lab.measures import Result, measure, missed_deaths, total, undetected_share, undone_jobs
+from sims.lab.measures import (
+    Result,
+    measure,
+    missed_deaths,
+    missed_faults,
+    total,
+    undetected_share,
+    undone_jobs,
+)
 from sims.lab.statistics import CONFIDENCE, Interval, geometric_ratio, paired_difference
 from swarm.core.errors import ConfigError
 
@@ -126,6 +134,7 @@ class Comparison:
         lines = [head]
         for row in self.rows:
             is_baseline = row.name == self.baseline
+            verdict = "too few runs" if row.runs < 2 and not row.objection else row.verdict()
             lines.append(
                 [
                     row.name,
@@ -133,7 +142,7 @@ class Comparison:
                     "-" if row.mean is None else f"{row.mean:.4g}",
                     "-" if row.ratio is None else str(row.ratio),
                     "-" if is_baseline or row.difference is None else f"{row.lower}/{row.equal}/{row.higher}",
-                    ("baseline" if is_baseline else row.verdict()) + (f" ({row.note})" if row.note else ""),
+                    ("baseline" if is_baseline else verdict) + (f" ({row.note})" if row.note else ""),
                 ]
             )
         widths = [max([len(line[column]) for line in lines]) for column in range(len(head))]
@@ -228,7 +237,7 @@ def _judged_row(
     values, base_values = [
         [value for one in runs if (value := measure(one, metric)) is not None] for runs in (own, base)
     ]
-    notes = [undone_jobs(own), missed_deaths(own, metric)]
+    notes = [undone_jobs(own), missed_deaths(own, metric), missed_faults(own)]
     if len(values) < len(own):
         row = ComparedRow(name=name, runs=len(own), mean=None, objection="incomplete")
     elif len(base_values) < len(base):

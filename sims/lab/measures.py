@@ -51,6 +51,12 @@ def missed_deaths(results: Sequence[Result], metric: str = "detection_") -> str:
     return f"{100 * share:.3g} % of deaths not seen by all" if share else ""
 
 
+def missed_faults(results: Sequence[Result]) -> str:
+    """Return how many faults were aimed at a leader while there was none, as words; "" for none."""
+    count = total(results, "faults_without_leader")
+    return f"{count} {'fault' if count == 1 else 'faults'} found no leader" if count else ""
+
+
 def total(results: Sequence[Result], key: str) -> int:
     """Return the sum of a counter of summaries; other results have none."""
     return sum([result.get(key, 0) for result in results if "jobs_done" in result])

@@ -21,12 +21,12 @@ class CustomNode(Node):
     """Its own cores are never started.
 
     Attributes:
-        driver: a `sims.protocol.driver.Driver`.
+        driver: a `sims.protocol.driver.Driver`; the host sets a new one at each start.
     """
 
-    def __init__(self, config: NodeConfig, driver: Any) -> None:
+    def __init__(self, config: NodeConfig) -> None:
         super().__init__(config, [], Rng(""))
-        self.driver = driver
+        self.driver: Any = None
 
     def start(self, seeds: Sequence[Address], now: float) -> None:
         """Start the protocol, which knows all hosts and needs no seeds."""

@@ -131,6 +131,7 @@ class Host:
         self.is_moved = False
         self.is_renewing = False
         self.make_driver: Callable[[], object] | None = None
+        self._custom: CustomNode | None = None
         self.factors: dict[tuple[bytes, int], float] = {}
 
     def is_leader(self) -> bool:
@@ -229,7 +230,12 @@ class Host:
         if make_driver is None:
             node = Node(config, rows, Rng(f"{self.seed}:{spec.name}:{self.epoch}"))
         else:
-            node = CustomNode(config, make_driver())
+            # Only the driver has state, and a long trace would spend its time on building unused cores.
+            custom = self._custom
+            if custom is None:
+                custom = self._custom = CustomNode(config)
+            custom.driver = make_driver()
+            node = custom
         self.node = node
         return node
 

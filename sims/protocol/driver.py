@@ -25,7 +25,8 @@ KIND: Final = 0
 """Of all its datagrams: none of swarm's kinds, some of which may overtake a durable write."""
 STATES: Final = ("alive", "suspect", "dead", "left")
 REPEATS_MAX: Final = 10_000
-"""Deadlines in one instant after which a protocol is taken to have stopped the clock."""
+INSTANT_S: Final = 0.1
+"""`REPEATS_MAX` deadlines within this time mean that a protocol has all but stopped the clock."""
 
 
 def install(cluster: Cluster, kind: type, parameters: Mapping[str, object]) -> None:
@@ -83,10 +84,13 @@ class Driver:
 
     def handle_deadline(self, now: float) -> None:
         """Wake it."""
-        self._woken_at, self._repeats = now, self._repeats + 1 if now == self._woken_at else 0
+        if now - self._woken_at > INSTANT_S:
+            self._woken_at, self._repeats = now, 0
+        self._repeats += 1
         if self._repeats > REPEATS_MAX:
             self._refuse(
-                f"next_deadline() stays at {self.deadline:g}, which is due; handle_deadline() must move it on"
+                f"next_deadline() is {self.deadline:g}, due {REPEATS_MAX} times within {INSTANT_S} s; "
+                "handle_deadline() must move it further on"
             )
         self._input("handle_deadline", now)
 
@@ -97,7 +101,9 @@ class Driver:
 
     def sample(self) -> dict[str, float]:
         """Check its invariants, and return its statistics."""
-        self._call("check_invariants")
+        verdict = self._call("check_invariants")
+        if str(verdict) not in ("None", "True"):  # as text, because numpy has a True of its own
+            self._refuse(f"check_invariants() returned {verdict!r:.60}; return None or True if they hold")
         found = self._call("statistics")
         if found is None:
             return {}

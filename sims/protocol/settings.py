@@ -12,6 +12,7 @@ from sims.lab.user_code import load_name
 from swarm.core.errors import ConfigError
 
 SWARM: Final = "swarm"
+NODE_TABLES: Final = ("gossip", "election", "scheduler", "exec")
 REQUIRED: Final = (
     "start(self, now)",
     "receive_packet(self, sender, body, now)",
@@ -41,6 +42,10 @@ class ProtocolSettings:
     def is_custom(self) -> bool:
         """Return whether it is a user's class."""
         return self.name not in GOSSIP_SETTINGS
+
+    def ignores(self, key: str) -> bool:
+        """Return whether a key of a scenario has no effect on this protocol."""
+        return key.startswith(NODE_TABLES if self.is_custom() else "protocol.parameters")
 
     def load(self) -> type:
         """Return the user's class; its file is executed anew.

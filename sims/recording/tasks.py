@@ -19,12 +19,14 @@ class TaskRecorder(Observer):
 
     Attributes:
         numbers: job ids -> numbers of jobs, as told by whoever submits them.
+        added: jobs with `inputs_at` -> attempts of their added task 0, which only the trace shows.
         recalled: tasks taken back from executors before they began.
         events: rows for the trace since they were taken last.
     """
 
     def __init__(self) -> None:
         self.numbers: Final[dict[bytes, int]] = {}
+        self.added: Final[dict[int, int]] = {}
         self.recalled = 0
         self.events: list[Event] = []
         self._runs: Final[list[TaskRun]] = []
@@ -43,11 +45,14 @@ class TaskRecorder(Observer):
             self.recalled += 1
             return
         job = self.numbers.get(task.job, -1)
-        self._runs.append(
-            TaskRun(job, task.task, task.attempt, task.name, host.index, 0, begin_s, end_s, how)
-        )
-        if how == DONE:
-            self._last_s[job] = end_s
+        if task.task == 0 and job in self.added:
+            self.added[job] += 1
+        else:
+            self._runs.append(
+                TaskRun(job, task.task, task.attempt, task.name, host.index, 0, begin_s, end_s, how)
+            )
+            if how == DONE:
+                self._last_s[job] = end_s
         detail = f"{task.name} job {job} task {task.task} attempt {task.attempt} from {begin_s:.6f}"
         self.events.append(Event(end_s, host.index, f"task_{how}", -1, 0, detail))
 

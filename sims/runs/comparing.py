@@ -14,7 +14,7 @@ from sims.lab.compare import compare as compare_results
 from sims.lab.measures import OF_ALL_JOBS, missed_deaths, total, undone_jobs
 from sims.runs.metrics import column_of, with_metrics
 from sims.runs.outcome import PROTOCOL, Summary
-from sims.runs.sweeping import Case, SweepResult, case_key, check_axes, run_cases, seeded_cases
+from sims.runs.sweeping import Case, SweepResult, case_key, check_axes, own_metrics, run_cases, seeded_cases
 from sims.scenario.model import Scenario
 from sims.scenario.parts import MESH
 from sims.scenario.policy import IDEAL, PolicySettings
@@ -149,7 +149,7 @@ def compare(
         [({VARIANT: name, **swept[name]}, with_metrics(one, functions)) for name, one in variants.items()],
         seeds,
     )
-    own = list({column_of(name): True for case in cases for name in case.scenario.metrics})
+    own = own_metrics(cases)
     _check_models(cases)
     axes = {
         key: list({str(one[key]): one[key] for one in swept.values()}.values())

@@ -137,6 +137,7 @@ def _outcome_of(scenario: Scenario, stage: Stage, rows: Sequence[Event], wall_s:
             "packets_overflowed": cluster.overflowed,
             "moved_bytes": round(cluster.network.flows.moved_bytes(cluster.engine.now)),
             "recalled": stage.tasks.recalled,
+            **stage.actor.counts,
         },
         rows=rows,
     )
@@ -160,8 +161,6 @@ def _run_ideal(
     digest = blake2b(digest_size=16)
     for row in rows:
         digest.update(repr(tuple(row)).encode())
-    # Hosts idle on after the last job, as on the mesh and under faults: else energies could not be compared.
-    on_until_s = max(stage.seconds, scenario.seconds) if scenario.end == "time" else stage.seconds
     return Outcome(
         scenario=scenario,
         digest=digest.hexdigest(),
@@ -171,7 +170,7 @@ def _run_ideal(
         compiled=is_compiled(),
         tasks=stage.tasks,
         uptimes=stage.uptimes(),
-        energies_wh=energies_wh(scenario, stage.uptimes(), stage.tasks + stage.running, on_until_s),
+        energies_wh=energies_wh(scenario, stage.uptimes(), stage.tasks + stage.running, stage.seconds),
         jobs=stage.jobs,
         hosts=HostNames(scenario.groups()).names,
         counts=stage.counts,

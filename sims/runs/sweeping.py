@@ -25,6 +25,7 @@ from typing import Any, Final
 
 from sims.csv_cells import as_text
 from sims.interrupts import HeldInterrupts, results_as_they_end
+from sims.runs.metrics import column_of
 from sims.runs.models import in_one_model
 from sims.runs.outcome import Summary
 from sims.runs.running import run
@@ -114,11 +115,24 @@ def cases_of(
 
 def seeded_cases(variants: Sequence[tuple[Settings, Scenario]], seeds: Sequence[int]) -> list[Case]:
     """Return a case of each variant on each seed, all in one model unless they name theirs."""
+    _check_used(variants)
     scenarios = in_one_model([replace(scenario, seed=seed) for _, scenario in variants for seed in seeds])
     return [
         Case(settings=variants[place // len(seeds)][0], scenario=scenario, key=case_key(scenario))
         for place, scenario in enumerate(scenarios)
     ]
+
+
+def _check_used(variants: Sequence[tuple[Settings, Scenario]]) -> None:
+    """Refuse a varied key that every variant's protocol ignores: equal runs would get different labels."""
+    for key in dict.fromkeys([key for settings, _ in variants for key in settings]):
+        values = dict.fromkeys([str(settings.get(key)) for settings, _ in variants])
+        if len(values) > 1 and all(scenario.protocol.ignores(key) for _, scenario in variants):
+            name = Path(variants[0][1].protocol.name).name
+            raise ScenarioError(
+                f"{key} is varied over {', '.join(values)}, but the protocol {name!r} ignores it; "
+                "remove it, or change protocol.name"
+            )
 
 
 def check_axes(axes: Mapping[str, Sequence[object]]) -> None:
@@ -222,7 +236,9 @@ def run_cases(
     summaries: dict[str, Summary] = {}
     errors: dict[str, str] = {}
     if folder is not None:
-        text = json.dumps(about or {}, indent=1, ensure_ascii=False, default=_json_value)
+        own = own_metrics(cases)
+        about = {**(about or {}), **({"metrics": own} if own else {})}
+        text = json.dumps(about, indent=1, ensure_ascii=False, default=_json_value)
         write_whole(folder / SWEEP, text + "\n")
         for case in cases:
             ended = _read_case(folder, case.key)
@@ -258,6 +274,11 @@ def run_cases(
             _write_results(folder, rows)
     failed = [(case.settings, case.scenario.seed, errors[case.key]) for case in cases if case.key in errors]
     return SweepResult(rows=rows, errors=failed, total=len(cases), resumed=resumed)
+
+
+def own_metrics(cases: Sequence[Case]) -> list[str]:
+    """Return the columns that users' functions add to the rows of these cases."""
+    return list({column_of(name): True for case in cases for name in case.scenario.metrics})
 
 
 def _row(case: Case, summary: Summary) -> Summary:
@@ -310,6 +331,13 @@ def read_sweep(folder: Path) -> tuple[list[Summary], list[str]]:
         if all([isinstance(row, dict) and row.keys() >= {"name", *axes} for row in rows]):
             return rows, list(axes)
     raise OutputError(f"{folder}: {RESULTS}.json has no results of its {SWEEP}; run it again")
+
+
+def read_own_metrics(folder: Path) -> list[str]:
+    """Return the `own_metrics` of a folder that `read_sweep` accepts."""
+    about = parse_json(read_text(folder / SWEEP, DATA_SIZE_MAX), str(folder / SWEEP))
+    names = about.get("metrics") if isinstance(about, dict) else None
+    return [str(name) for name in names] if isinstance(names, list) else []
 
 
 def _json_value(value: object) -> object:

@@ -126,6 +126,10 @@ class HostGroup:
         if self.board and self.board not in BOARDS:
             raise ConfigError(f"board is {self.board!r}, it must be one of {', '.join(BOARDS)}")
         idle, busy = self.watts()
+        if idle > 0 and not busy:
+            raise ConfigError(
+                f"idle_watts is {idle:g}, but the power under load is not given; add busy_watts"
+            )
         if not 0 <= idle <= busy:
             raise ConfigError(f"idle_watts is {idle:g}, it must be in 0 to busy_watts, which is {busy:g}")
 

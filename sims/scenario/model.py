@@ -23,7 +23,7 @@ from sims.network.presets import preset
 from sims.network.topology import Topology
 from sims.protocol.settings import SWARM, ProtocolSettings
 from sims.scenario.binding import shown, with_floats
-from sims.scenario.churn import read_churn
+from sims.scenario.churn import DOWN, read_churn
 from sims.scenario.faults import Fault
 from sims.scenario.graphs import load_graph
 from sims.scenario.mesh import FOLLOWERS, HOSTS_MAX, LEADER, HostGroup, HostNames
@@ -45,6 +45,8 @@ if TYPE_CHECKING:
 
 ENDS: Final = ("time", "jobs")
 SAMPLES_MAX: Final = 1_000_000
+UNIX_TIME_MIN_S: Final = 1e8
+"""A trace that begins later holds dates. A short run may end before any other one begins."""
 STORE_CORES: Final = 0.001
 """What a host of inputs without cores offers: a node with none would refuse the task that makes them."""
 NODES_DEFAULT: Final = 5
@@ -395,9 +397,16 @@ class Scenario:
                     raise BadValue((*path, key, place), problem)
         if fault.file:
             try:
-                read_churn(fault.file, names)
+                events = read_churn(fault.file, names)
             except ConfigError as error:
                 raise BadValue((*path, "file"), str(error)) from None
+            first_s = next((time_s for time_s, _, event in events if time_s or event != DOWN), 0.0)
+            if first_s > max(self.seconds, UNIX_TIME_MIN_S):
+                raise BadValue(
+                    (*path, "file"),
+                    f"{fault.file} begins at {first_s:.0f} s, after the end of the run at {self.seconds:g}; "
+                    "if this is Unix time, subtract it from all times",
+                )
 
     def _check_workload(self, path: Path, workload: Workload, names: HostNames) -> None:
         problem = names.problem_of(workload.at)

@@ -21,6 +21,7 @@ from swarm.core.rng import Rng
 
 Method: TypeAlias = Callable[[Fault, list[int], float, Rng], Undo | None]
 
+MISSED: Final = "faults_without_leader"
 GOODBYE_STEP_S: Final = 0.1
 """So often it is looked whether a node that is to start again has said its goodbye."""
 
@@ -38,6 +39,7 @@ class Actor:
 
     Attributes:
         events: rows for the trace since they were taken last.
+        counts: for the summary, if a fault names the leader: how often there was none.
     """
 
     def __init__(
@@ -62,6 +64,7 @@ class Actor:
         ]
         self._lies: Final = [Latest(host.set_lying_disk, False) for host in hosts]
         self.events: list[Event] = []
+        self.counts: Final = {MISSED: 0} if any(map(_names_leader, scenario.faults)) else {}
         self._methods: Final[dict[str, Method]] = {
             "crash": self._end,
             "power-off": self._end,
@@ -159,6 +162,8 @@ class Actor:
 
     def _perform(self, fault: Fault, rng: Rng, now: float) -> None:
         targets = self._chosen(fault.targets, rng, fault.kind != "start")
+        if _names_leader(fault) and not self._cluster.leaders():
+            self.counts[MISSED] += 1
         for host in targets or [-1]:
             self._tell(now, host, "fault", _detail(fault))
         undo = self._methods[fault.kind](fault, targets, now, rng)
@@ -338,6 +343,10 @@ class Actor:
             self._start(host, now)
         else:
             self._end_one(host, event, disk)
+
+
+def _names_leader(fault: Fault) -> bool:
+    return LEADER in (*fault.targets, *fault.others)
 
 
 def _undo_all(undos: Sequence[Undo], now: float) -> None:

@@ -21,7 +21,9 @@ from swarm.core.errors import ConfigError
 
 @final
 class IdealStage:
-    """Runs every job by itself, each from its arrival on. With faults, jobs queue, within a time limit.
+    """Runs every job by itself, each from its arrival on. With faults, jobs queue.
+
+    The run ends with the last job. Only with faults, or with watts until a time, does `time.seconds` count.
 
     Args:
         scenario: with a policy.
@@ -40,7 +42,9 @@ class IdealStage:
         self._topology: Final = self._platform.topology
         self._on_progress: Final = on_progress
         self._shown_s = 0.0
-        self._limit_s: Final = scenario.seconds if scenario.faults else math.inf
+        # Energies can be compared only over equal times, in which hosts idle on after the last job.
+        is_metered = scenario.end == "time" and any(group.watts()[1] for group in scenario.groups())
+        self._limit_s: Final = scenario.seconds if scenario.faults or is_metered else math.inf
         self._changes: Final = host_changes(scenario) if scenario.faults else _starts(scenario)
         self._to_come: Final = deque(one for one in self._changes if one.host in self._platform.workers)
         self._states: Final[dict[int, str]] = {}
@@ -67,7 +71,7 @@ class IdealStage:
             rows[number] = self._run(number, plan)
         self.jobs = [rows[number] for number in sorted(rows)]
         self.tasks = with_lanes(self.tasks)
-        if self._scenario.faults and self._scenario.end == "time":
+        if self._limit_s < math.inf and self._scenario.end == "time":
             self.seconds = self._limit_s
         return True
 
@@ -91,7 +95,7 @@ class IdealStage:
         return sorted(found)
 
     def _run(self, number: int, plan: PlannedJob) -> JobRun:
-        scenario, count, now = self._scenario, len(plan.base), max(plan.time_s, self.seconds)
+        scenario, count, now = self._scenario, plan.task_count(), max(plan.time_s, self.seconds)
         came_s = plan.time_s if plan.time_s <= self._limit_s else NEVER
         row = JobRun(plan.name, count, came_s, came_s, NEVER, NEVER, "", "", 0, 0, 0)
         if now >= self._limit_s:

@@ -49,6 +49,10 @@ class PlannedJob(NamedTuple):
         """Return its graph with noise on the run times."""
         return with_noise(self.base, self.workload.noise, self.noise_seed)
 
+    def task_count(self) -> int:
+        """Return the number of its tasks, without the one that is added for `inputs_at`."""
+        return len(self.base) - bool(self.base.inputs_at)
+
 
 @final
 class _Job:
@@ -120,19 +124,20 @@ class Jobs:
         for number, job in enumerate(self._jobs):
             client = job.client
             counts = [0, 0, 0, 0] if client is None else client.counts
+            added = self._tasks.added.get(number, 0)
             found.append(
                 JobRun(
                     job.plan.name,
-                    len(job.plan.base),
+                    job.plan.task_count(),
                     job.submitted_s,
                     job.accepted_s,
                     job.ended_s,
                     self._tasks.last_s(number) if job.ended_s == NEVER else job.last_s,
                     "" if client is None else ("refused" if client.refused else client.state),
                     "" if client is None else (client.refused or client.reason),
-                    counts[1],
+                    max(0, counts[1] - bool(added)),
                     counts[2],
-                    0 if client is None else client.attempts,
+                    0 if client is None else max(0, client.attempts - added),
                 )
             )
         return found
@@ -162,6 +167,8 @@ class Jobs:
                     self._cluster.hosts[host].factors[job.client.job, task] = factor
         job.submitted_s = now
         self._tasks.numbers[job.client.job] = number
+        if graph.inputs_at:
+            self._tasks.added[number] = 0
         self._following[number] = job
         self.events.append(Event(now, attached, "job_submitted", -1, 0, f"job {number} {job.plan.name}"))
         job.client.poll()

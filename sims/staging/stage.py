@@ -42,6 +42,7 @@ class Stage:
 
     Attributes:
         cluster: the mesh.
+        actor: performs the faults.
         membership, leaders, traffic, tasks, jobs: what is noted.
         samples: the whole mesh from time to time.
         statistics: of a user's protocol, at the same times.
@@ -64,8 +65,8 @@ class Stage:
         self.tasks: Final = TaskRecorder()
         own: list[Observer] = [self.membership, self.leaders, self.traffic, self.tasks]
         self.cluster.observers.extend([*observers, *own])
-        self._actor: Final = Actor(self.cluster, scenario, names, self._agenda, excuses)
-        self.jobs: Final = Jobs(self.cluster, scenario, self._agenda, self.tasks, self._actor.choose)
+        self.actor: Final = Actor(self.cluster, scenario, names, self._agenda, excuses)
+        self.jobs: Final = Jobs(self.cluster, scenario, self._agenda, self.tasks, self.actor.choose)
         if scenario.policy.placement not in (MESH, SWARM):
             self.cluster.observers.append(Placing(scenario, self.cluster, self.jobs))
         self.samples: Final[list[Sample]] = []
@@ -83,9 +84,9 @@ class Stage:
         """
         self._on_sample = on_sample
         if self._scenario.formed:
-            self._actor.form()
+            self.actor.form()
             self.membership.note_formed()
-        self._actor.plan()
+        self.actor.plan()
         self.jobs.plan()
         self._agenda.note(0.0, self._sample)
         self._agenda.run(self.cluster, self._scenario.seconds, self._is_over)
@@ -95,8 +96,8 @@ class Stage:
     def take_rows(self) -> list[Event]:
         """Return and forget the rows of the trace since the last call, by time."""
         # Of one time, causes come first: a fault before the end of the node that it kills.
-        rows = self._actor.events
-        self._actor.events = []
+        rows = self.actor.events
+        self.actor.events = []
         # The mesh notes some faults itself; the actor has told them all.
         rows.extend([Event(*row) for row in self.cluster.trace.rows if row[2] != FAULT])
         self.cluster.trace.rows = []
@@ -125,7 +126,7 @@ class Stage:
         self._look(now)
         if not self._keeps_rows:
             # Rows that nobody writes would only take memory.
-            for recorder in (self._actor, self.membership, self.leaders, self.tasks, self.jobs):
+            for recorder in (self.actor, self.membership, self.leaders, self.tasks, self.jobs):
                 recorder.events = []
         self._samples_due += 1
         self._agenda.note(self._samples_due * self._scenario.sample_s, self._sample)

@@ -159,6 +159,8 @@ def test_a_crashed_host_refuses_datagrams() -> None:
         ("self.out = [MemberChanged(1, 'gone')]", "'gone'"),
         ("self.seen = {'a': 'b'}", "'b'"),
         ("self.check_invariants = lambda: [][0]", "IndexError"),
+        ("self.check_invariants = lambda: False", "False"),
+        ("self.check_invariants = lambda: ['two leaders']", "two leaders"),
     ],
 )
 def test_a_faulty_class_is_reported_with_the_seed(code: str, named: str) -> None:
@@ -204,3 +206,43 @@ def test_wrong_arguments_are_shown_beside_the_right_ones() -> None:
 def test_a_run_explains_a_metric_that_is_no_function(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["run", "--metric", "deaths"]) == 2
     assert "summary" in capsys.readouterr().err
+
+
+def test_a_deadline_may_be_frequent_but_not_creep() -> None:
+    run(mine("self.due = now + 1e-4 if now < 2.1 else None; self.check_invariants = lambda: True"))
+    with pytest.raises(UserCodeError, match="next_deadline"):
+        run(mine("self.due = now + 1e-9 if now < 1.00002 else None"))
+
+
+@pytest.mark.parametrize(
+    ("name", "key", "values"),
+    [
+        ("phi.py:Phi", "gossip.preset", "swim,lifeguard"),
+        ("phi.py:Phi", "election.preset", "lan,wan"),
+        ("swim", "protocol.parameters.threshold", "1,2"),
+    ],
+)
+@pytest.mark.parametrize("command", ["compare", "sweep"])
+def test_a_varied_key_must_be_used(
+    capsys: pytest.CaptureFixture[str], command: str, name: str, key: str, values: str
+) -> None:
+    line = f"{command} --seconds 1 --seeds 0 --processes 1 --out o"
+    line += f" --set {key}={values} --set protocol.name={name}"
+    assert main(line.split()) == 2
+    assert key in capsys.readouterr().err
+    assert main(f"{line},{'phi.py:Phi' if name == 'swim' else 'swarm'}".split()) == 0
+
+
+@pytest.mark.parametrize(("code", "missed"), [("pass", 1), ("self.out = [LeaderChanged(2)]", 0)])
+def test_a_fault_that_finds_no_leader_is_marked(code: str, missed: int) -> None:
+    summary = run(mine(code, Fault(at_s=3, kind="crash", targets=("leader",)))).summary
+    assert summary["faults_without_leader"] == missed
+    assert bool(compare([summary], "name", "deaths").rows[0].note) == bool(missed)
+
+
+def test_the_plots_of_a_sweep_include_its_own_metric() -> None:
+    pytest.importorskip("matplotlib", reason="plots need matplotlib")
+    Path("m.py").write_text("def size(outcome): return len(outcome.hosts)")
+    sweep(Scenario(seconds=1, metrics=("m.py:size",)), {"mesh.nodes": [1, 2]}, out="swept", processes=1)
+    assert main(["plot", "swept", "--format", "svg"]) == 0
+    assert Path("swept/size.svg").exists()

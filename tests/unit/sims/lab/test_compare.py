@@ -53,6 +53,7 @@ def test_values_of_zero_have_differences_and_no_ratio() -> None:
 def test_one_pair_decides_nothing() -> None:
     found = compare(results(base=[10.0], other=[1.0]))
     assert found.rows[1].verdict() == "no difference"
+    assert found.table().endswith("too few runs")
     assert found.records()[1]["ratio"] == pytest.approx(0.1)
     assert found.records()[1]["ratio_low"] is None
     assert found.records()[1]["difference_high"] is None

@@ -30,3 +30,14 @@ def test_hosts_are_absent_as_the_trace_says_and_the_gantt_chart_shows_it(tmp_pat
 def test_a_mistake_is_named_by_its_line(tmp_path, row):
     with pytest.raises(SwarmError, match=r"up\.csv: line 3"):
         scenario_of(tmp_path, f"host,start,end\nn0,0,1\n{row}\n")
+
+
+@pytest.mark.parametrize("text", ["host,start,end\nn1,1700000000,1700050000\n", "1700000000,n1,down\n"])
+def test_a_trace_in_unix_time_is_refused(tmp_path, text):
+    with pytest.raises(SwarmError, match="1700000000"):
+        scenario_of(tmp_path, text)
+
+
+@pytest.mark.parametrize("row", ["n1,0,9999999999", "n1,300,"])
+def test_a_trace_may_reach_beyond_the_run(tmp_path, row):
+    scenario_of(tmp_path, f"host,start,end\n{row}\n")

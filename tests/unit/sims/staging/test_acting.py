@@ -23,7 +23,7 @@ def staged(*faults: Fault, nodes: int = 4, seconds: float = 30.0, hosts: tuple[H
         contacts=("n0",) * (not hosts),
     )
     stage = Stage(scenario, keeps_rows=True)
-    stage._actor.plan()
+    stage.actor.plan()
     return stage
 
 
@@ -37,11 +37,11 @@ def up(stage: Stage) -> list[int]:
 
 def told(stage: Stage) -> list[tuple[float, int, str, str]]:
     """Return time, host, event and detail of what the actor told so far."""
-    return [(row.time_s, row.node, row.event, row.detail) for row in stage._actor.events]
+    return [(row.time_s, row.node, row.event, row.detail) for row in stage.actor.events]
 
 
 def test_every_kind_of_fault_is_performed() -> None:
-    assert sorted(staged()._actor._methods) == sorted(KINDS)
+    assert sorted(staged().actor._methods) == sorted(KINDS)
 
 
 def test_actions_happen_in_order_and_those_of_one_time_as_they_were_noted() -> None:

@@ -27,11 +27,14 @@ from sims import (
     with_settings,
 )
 from sims.lab.scheduling.policies import POLICIES
+from sims.protocol.driver import install
+from sims.staging.availability import _Silent
 from sims.staging.jobs import planned_jobs
+from sims.staging.stage import build_cluster
 from sims.workload.arrivals import Arrivals
 from sims.workload.convert import networkx_of_graph
 from sims.workload.generators import generate
-from swarm.core.errors import GraphError
+from swarm.core.errors import ConfigError, GraphError
 
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[4]))
 MODELS = [("heft", "ideal"), ("swarm", "ideal"), ("heft", "mesh"), ("mesh", "mesh")]
@@ -113,6 +116,16 @@ def test_a_host_of_inputs_without_cores_adds_no_power(how: tuple[str, str]) -> N
     assert (outcome.summary["bound_s"], outcome.summary["makespan_s"]) == pytest.approx((30, 31), abs=0.3)
 
 
+@pytest.mark.parametrize("faults", [[], [outage("store", 20, 100)]])
+@pytest.mark.parametrize("how", MODELS)
+def test_the_task_that_makes_the_inputs_is_not_counted(how: tuple[str, str], faults: list[Fault]) -> None:
+    graph = tasks(1, duration_s=60, input_files={"table": 12.5e6})
+    outcome = run(scenario(graph, (STORE, PAIR[0]), how, *faults, inputs_at="store"))
+    assert outcome.summary["makespan_s"] == pytest.approx(61, abs=0.5)
+    (job,) = outcome.jobs
+    assert (outcome.summary["runs"], job.tasks, job.done, job.attempts) == (1, 1, 1, 1)
+
+
 def test_tasks_that_would_fit_a_host_without_cores_are_refused() -> None:
     with pytest.raises(ScenarioError, match="store"):
         scenario(tasks(1, cpus=0, input_files={"table": 1}), (STORE, *PAIR), inputs_at="store")
@@ -123,7 +136,35 @@ def test_tasks_that_would_fit_a_host_without_cores_are_refused() -> None:
 def test_energy_covers_the_same_time_in_every_model(how: tuple[str, str], faults: list[Fault]) -> None:
     host = HostGroup(name="a", start_s=2, idle_watts=3600, busy_watts=7200)
     outcome = run(replace(scenario(tasks(1), (host,), how, *faults), seconds=50, end="time"))
-    assert outcome.summary["energy_wh"] == pytest.approx(48 + 10)
+    assert (outcome.seconds, outcome.summary["energy_wh"]) == pytest.approx((50, 48 + 10))
+
+
+@pytest.mark.parametrize("how", MODELS[::2])
+def test_a_long_job_does_not_extend_the_time_of_the_energy(how: tuple[str, str]) -> None:
+    host = HostGroup(name="a", idle_watts=3600, busy_watts=7200)
+    summary = run(replace(scenario(tasks(1), (host,), how), seconds=15, end="time")).summary
+    assert (summary["seconds"], summary["jobs_unfinished"]) == (15, 1)
+    assert summary["energy_wh"] == pytest.approx(15 + 5, abs=0.2)
+
+
+def test_without_watts_or_faults_the_ideal_model_ends_with_its_jobs() -> None:
+    assert run(replace(scenario(tasks(1), PAIR), seconds=15, end="time")).seconds == 20
+
+
+def test_idle_watts_ask_for_busy_watts() -> None:
+    with pytest.raises(ConfigError, match="add busy_watts"):
+        HostGroup(name="a", idle_watts=2)
+
+
+def test_an_outage_builds_no_new_node() -> None:
+    cluster = build_cluster(Scenario(nodes=1))
+    install(cluster, _Silent, {})
+    lives = []
+    for disk in ("keep", "destroyed", "keep"):
+        cluster.start(0)
+        lives.append((cluster.hosts[0].node, cluster.hosts[0].node.driver))
+        cluster.kill(0, True, disk)
+    assert [len({id(one) for one in column}) for column in zip(*lives, strict=True)] == [1, 3]
 
 
 def test_workflows_keep_the_sizes_of_their_inputs(tmp_path: Path) -> None:
