@@ -117,6 +117,10 @@ class ResultWriter:
         if errors:
             raise errors[0]
         self._delete(deleted)
+        for entry in entries:  # last, since each name that comes or goes gives its folder the present time
+            if entry.is_folder and (mtime := entry.status.st_mtime):
+                with contextlib.suppress(OSError, OverflowError):  # a time that this disk cannot store
+                    os.utime(self._writer.place(entry.name), (mtime, mtime))
         return saved
 
     def _without_spare_caches(

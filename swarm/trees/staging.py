@@ -71,7 +71,7 @@ class Staged:
         name, self._count = posixpath.normpath(name), self._count + 1
         self._check_inside(name, name)
         if stat.S_ISDIR(mode):
-            self._entries[name] = Entry(name, self._root / name, os.stat_result((mode, *[0] * 9)))
+            self._entries[name] = Entry(name, self._root / name, os.stat_result((mode, *[0] * 7, mtime, 0)))
             return
         try:
             path = self._folder_for(posixpath.dirname(name)) / str(self._count)

@@ -53,6 +53,7 @@ class Tree:
         sealed: the folders whose inside is unknown.
         twins: all names of each file that has several, by name; the first one gives the content.
         held: files that the executor keeps open from task to task; they are never replaced.
+        folder_times: of the given folders that `take_changes` has last found with another time.
     """
 
     content: ContentCache
@@ -66,6 +67,7 @@ class Tree:
         self.sealed: set[str] = set()
         self.held: set[str] = set()
         self.twins: dict[str, list[str]] = {}
+        self.folder_times: dict[str, int] = {}
         self._events, self._device = events, -1
         self._signatures: dict[str, int] = {}
         self._folder_modes: dict[str, int] = {}
@@ -210,7 +212,9 @@ class Tree:
         """Return what has changed since the last call. The caller restores or adopts it."""
         names, signatures = self._events.take(with_folder_modes=True), self._signatures
         if names is None or any([signatures.get(name) == _FOLDER for name in names]):
+            self._note_times(self._folder_modes)
             return self.all_changes()
+        self._note_times({name.rpartition("/")[0] for name in names})
         found: Changes = {}
         for name in sorted(names):
             status = _status(f"{self.root}/{name}")
@@ -220,6 +224,14 @@ class Tree:
                     found.update(self._walk(name))
         has_links = any([one and stat.S_ISREG(one.st_mode) and one.st_nlink > 1 for one in found.values()])
         return self.all_changes() if has_links or found.keys() & self.twins.keys() else found
+
+    def _note_times(self, folders: Iterable[str]) -> None:
+        self.folder_times = {
+            name: status.st_mtime_ns
+            for name in folders
+            if name in self.entries and (status := _status(f"{self.root}/{name}"))
+            if stat.S_ISDIR(status.st_mode) and status.st_mtime_ns != self.entries[name].mtime_ns
+        }
 
     def all_changes(self) -> Changes:
         """Return what differs from what the task was given, by a walk. The task may be running."""
@@ -267,7 +279,8 @@ class Tree:
         names -= self._with_twins(self.held) | {
             str(folder) for name in self.held for folder in Path(name).parents
         }
-        if not names:
+        dated, self.folder_times = self.folder_times, {}
+        if not (names or dated):
             return
         if any(
             [name not in self._digests for name in names if name in self._signatures or name in self._adopted]
@@ -284,7 +297,7 @@ class Tree:
             if name in entries and name not in links:
                 self._make(name, entries[name], was_filled and self.is_locked)
         self._link(links)
-        for name in {*names, *[name.rpartition("/")[0] for name in names]}:
+        for name in {*names, *dated, *[name.rpartition("/")[0] for name in names]}:
             if name in entries and entries[name].is_folder:
                 os.utime(f"{self.root}/{name}", ns=(entries[name].mtime_ns,) * 2)
         self._events.take()

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import shutil
 import stat
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Final, final
+from typing import Final, NamedTuple, final
 
 from swarm.formats.machine_code import is_only_for_debuggers
 from swarm.trees.changes import STAGING_PREFIX, Written, written_at
@@ -17,6 +18,18 @@ from swarm.workspace.paths import Relocation
 from swarm.workspace.tree import LOCKED, Changes, Tree
 
 _PIECE_BYTES: Final = 256 * 1024
+
+
+class Notes(NamedTuple):
+    """What gathered files do not tell.
+
+    Attributes:
+        folder_times: of the folders that are new or have another time.
+        links: the names of each file that has several, and whether the task was given it at that name.
+    """
+
+    folder_times: dict[str, int]
+    links: dict[int, dict[str, bool]]
 
 
 @final
@@ -31,7 +44,7 @@ class Writes:
         layout: gives the files their names in that folder.
 
     Attributes:
-        originals: by name.
+        originals, notes: by name.
         warnings: about what cannot travel, such as sockets and links that lead outside.
         unrelocated: those, and the files that still have the path of the tree, which the client lacks.
     """
@@ -40,6 +53,7 @@ class Writes:
         self._rename = layout.result_name
         self._tree, self._target, self._appends = tree, target, appends
         self.originals: dict[str, Original] = {}
+        self.notes = Notes({self._rename(name): one for name, one in tree.folder_times.items()}, {})
         self.warnings: list[str] = []
         self.unrelocated: list[str] = []
 
@@ -53,6 +67,8 @@ class Writes:
             if STAGING_PREFIX in name:  # a script was killed while its own calls returned files
                 continue
             path, original = Path(self._tree.root, name), self._tree.original(name)
+            if status is not None:
+                self._note(name, status)
             if status is None or stat.S_ISDIR(status.st_mode):
                 original = original and original._replace(change=DELETED)
                 if status is not None:
@@ -76,6 +92,17 @@ class Writes:
                 original = NEW_MODE if has_stayed else Original(b"", 0, DELETED)
             if original is not None:
                 self.originals[self._rename(name)] = original
+        for name, time_ns in self.notes.folder_times.items():
+            with contextlib.suppress(OSError):  # nothing was gathered in it
+                os.utime(self._target / name, ns=(time_ns, time_ns))
+
+    def _note(self, name: str, status: os.stat_result) -> None:
+        given = self._tree.entries.get(name)
+        if stat.S_ISDIR(status.st_mode) and not (given and given.is_folder):
+            self.notes.folder_times[self._rename(name)] = status.st_mtime_ns
+        elif stat.S_ISREG(status.st_mode) and status.st_nlink > 1:
+            names = self.notes.links.setdefault(status.st_ino, {})
+            names[self._rename(name)] = self._tree.has_inode(name, status)
 
     def _relocate(self, name: str, outward: Relocation) -> None:
         root, place = Path(self._tree.root), self._target / self._rename(name)

@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import shutil
 import subprocess
 import sys
@@ -69,11 +70,57 @@ def test_a_chain_leaves_the_output_and_files_of_its_lines_in_a_shell(tmp_path):
         "mv work/deep kept; rm -r work; ls data kept; cat data/a.txt; ln -s log last; sed -i 1d large",
         "echo file > work; test -e data/d.txt || cksum log large; rm data/b*; mkdir 'data/b c.txt'",
     ]
+    run_as_chain(lines, tmp_path)
+
+
+def run_as_chain(lines, copy):
     flow(*[step(at, line, *[at - 1] * (at > 0)) for at, line in enumerate(lines)])
-    subprocess.run(["cp", "-a", ".", tmp_path], check=True)
-    local = subprocess.check_output(["sh", "-ec", "\n".join(lines)], cwd=tmp_path, text=True)
+    subprocess.run(["cp", "-a", ".", copy], check=True)
+    local = subprocess.check_output(["sh", "-ec", "\n".join(lines)], cwd=copy, text=True)
     assert run("submit", "--workspace", "flow.json").stdout == local
-    assert files(".") == files(tmp_path)
+    assert files(".") == files(copy)
+
+
+def test_a_folder_keeps_its_date_until_a_name_comes_or_goes(tmp_path):
+    os.utime("data", (10**9, 10**9))
+    look = "find . -mindepth 1 -type d -mtime +9 -printf '%p %TF\\n' | sort; echo"
+    lines = [
+        "for to in kept edited grown shrunk anew; do cp -a data $to; done; mkdir late",
+        look,
+        "echo >> edited/a.txt; echo > grown/new; rm shrunk/a.txt; touch -d 2002-02-02 late; echo > data/new",
+        "rm -r anew; chmod 700 kept",
+        f"mkdir anew; {look}",
+        look,
+    ]
+    run_as_chain(lines, tmp_path)
+
+
+def test_hard_links_stay_one_file_between_steps(tmp_path):
+    lines = [
+        "echo 1 > a; ln a b; ln data/d.txt d",
+        "echo 2 >> a; echo 3 >> data/d.txt",
+        "cat b d; ln b c; mv d e",
+        "sed -i s/1/4/ a; echo 5 > e",
+        "echo 6 >> c; ln a f",
+        "echo 7 >> f",
+        "cat a b c e f data/d.txt",
+    ]
+    run_as_chain(lines, tmp_path)
+
+
+def test_an_update_takes_a_new_time_for_a_change():
+    os.utime("data/a.txt", (10**9, 10**9))
+    flow(
+        step("copy", "cp -p data/a.txt copy"),
+        step("date", "date -r copy +%Y", "copy"),
+        step("other", "cat data/d.txt > other"),
+        step("stamp", "touch data/d.txt", "other"),
+    )
+    job = run("submit", "--workspace", "--json", "flow.json")["job"]
+    os.utime("data/a.txt", (11 * 10**8, 11 * 10**8))
+    second = run("retry", "--update", "--json", job)
+    assert second["ran"] == ["copy", "date"]
+    assert run("retry", "--update", second["job"]).stdout == "2004\n"
 
 
 def test_a_detached_graph_fans_out_over_new_files_and_is_saved_once(tmp_path):
@@ -191,12 +238,14 @@ def test_a_networkx_graph_fails_for_a_misspelled_fan_out_or_an_ignored_missing_p
 def test_a_fan_out_matches_what_a_shell_does():
     Path("data/sub").mkdir()
     Path("data/link").symlink_to("sub")
-    patterns = ["data/*/", "data/[^ab]*.txt"]
+    patterns = ["data/*/", "data/[^ab]*.txt", "**/*.x"]
+    for name in ("a.x", "B.x", "data/sub/c.x"):
+        Path(name).touch()
     flow(
         step("here", "echo {/}", for_files=patterns),
         step("there", "echo {/}", "here", for_files=patterns, batches=1),
     )
-    assert run("submit", "--workspace", "flow.json").stdout == "link\nsub\nd.txt\n" * 2
+    assert run("submit", "--workspace", "flow.json").stdout == "link\nsub\nd.txt\nB.x\na.x\nc.x\n" * 2
 
 
 def test_a_networkx_graph_passes_files_between_commands_and_functions():

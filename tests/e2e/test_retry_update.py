@@ -157,13 +157,22 @@ def test_a_map_reruns_the_tasks_whose_paths_or_programs_have_changed(project):
     project.install("encoder", ": new")
     second = project.run("retry", "--update", first.job)
     assert list(second.tokens()) == items
-    assert second.reused_from(first) == {"same", "rewritten", "top", "python"}, second.err
+    assert second.reused_from(first) == {"same", "top", "python"}, second.err
     assert "".join([(project.folder / "out" / one).read_text() for one in items]) == second.out
     third = project.run("retry", "--update", second.job, "--json")
     assert "reused 9 of 9" in third.err
     assert list(json.loads(third.out)["results"]) == items
     assert project.run("results", third.job).out == second.out
     assert not project.run("retry", "--update", third.job, "--env", "MODE=fast").reused_from(second)
+
+
+def test_a_map_reruns_the_task_of_an_item_with_a_new_time(project):
+    project.write({"a": "1", "b": "2"})
+    script = f"echo $0 $(date -r $0 +%Y) {TOKEN}"
+    first = project.run("map", "--workspace", "--unchecked", "a", "b", "--", "sh", "-c", script, "{}")
+    os.utime(project.folder / "a", (10**9, 10**9))
+    second = project.run("retry", "--update", first.job)
+    assert (second.tokens()["a"][0], second.reused_from(first)) == ("2001", {"b"}), second.err
 
 
 def test_a_map_does_not_run_on_its_own_results(project):

@@ -141,7 +141,7 @@ class FinishedSteps:
         if (now := version_at(path := self._root / name)) == seen.version:
             return False
         if now[:2] == seen.version[:2] and digest_at(path) == seen.digest:
-            return True
+            return now[2] == seen.version[2] or self._is_own(name)  # a program may use the time
         if name not in record.changes:
             return not now and self._is_own(name)
         if name in self.appended:

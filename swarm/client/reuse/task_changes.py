@@ -38,11 +38,13 @@ class Command(NamedTuple):
         key: equal for equal commands.
         inputs: by their paths.
         linked: those that may be links into a node's store, where their use is not observed.
+        times: of those that have the time of the user's file.
     """
 
     key: str
     inputs: dict[str, Content]
     linked: set[str]
+    times: dict[str, int]
 
 
 def command_of(payload: bytes, inputs: list[Output | None]) -> Command:
@@ -58,7 +60,8 @@ def command_of(payload: bytes, inputs: list[Output | None]) -> Command:
         for place, at in places.items()
         if (one := inputs[at]) and one.data is None and one.encoding == ENCODING_RAW
     }
-    return Command(key, {place: given[at] for place, at in places.items()}, large - {*order.get("write", ())})
+    contents = {place: given[at] for place, at in places.items()}
+    return Command(key, contents, large - {*order.get("write", ())}, order.get("times", {}))
 
 
 def content_of(given: Output) -> Content:
@@ -109,7 +112,7 @@ class Folder:
             return before == () and name not in record.read and is_unlisted(self.root, name)
         return (
             name in record.digests
-            and before[:2] == now[:2]
+            and before[:3] == now[:3]  # with the time, which a program may use
             and digest_at(self.path_of(name)) == record.digests[name]
         )
 
@@ -136,6 +139,7 @@ class FileChanges:
     def __init__(self, before: Command, now: Command, folder: Folder, fetch: Callable[[], bytes]) -> None:
         self._before, self._now, self._folder, self._fetch = before.inputs, now.inputs, folder, fetch
         self._linked = before.linked
+        self._redated = {place for place, _ in before.times.items() ^ now.times.items()}
         self._differing = sorted({place for place, _ in before.inputs.items() ^ now.inputs.items()})
 
     def first(self, record: TaskRecord, has_workspace: bool) -> str:
@@ -171,7 +175,7 @@ class FileChanges:
             is_known = has_workspace and bool(record.versions.get(name))
             return is_known and self._folder.is_as_seen(name, record)
         if any([is_within(name, place) for place in self._now]):
-            return True
+            return name not in self._redated or (name in self._before and self._is_folder(name))
         if has_workspace:
             return self._folder.is_as_seen(name, record)
         before, now = [_names_below(name, some) for some in (self._before, self._now)]

@@ -25,7 +25,7 @@ from swarm.wire.facts import completion_untrusted
 from swarm.wire.messages import ENCODING_DIRECTORY
 from swarm.workspace.steps import layers
 from swarm.workspace.steps.edges import MissingEdge, missing_edges
-from swarm.workspace.steps.layers import FILE, FOLDER, LINK, REMOVED, TAIL, TAILS, Change
+from swarm.workspace.steps.layers import FILE, FOLDER, LINK, NOTE, REMOVED, TAIL, TAILS, Change
 from swarm.workspace.steps.records import StepRecord, step_records_untrusted
 
 if TYPE_CHECKING:
@@ -121,7 +121,10 @@ class StepResults:
         histories, last = layers.histories(every), layers.combined(every)
         files, originals, doubts = {}, {}, dict[str, str]()
         for name, parts in last.items():
-            if parts[0].kind in TAILS:
+            is_dated = parts[0].kind == NOTE and parts[0].mtime_ns
+            if is_dated and (name[:-1] not in last or layers.kind_of(last[name[:-1]]) == FOLDER):
+                files[name] = parts
+            if parts[0].kind in (*TAILS, NOTE):
                 continue
             at = saved_position(histories[name], root / name)
             is_saved = at == len(histories[name]) - 1 and layers.kind_of(parts) != FOLDER

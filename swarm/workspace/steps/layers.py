@@ -21,7 +21,9 @@ from swarm.core.ids import DIGEST_SIZE
 from swarm.trees.layout import Layout
 from swarm.trees.originals import DELETED, Original, pack_originals
 
-FILE, FOLDER, LINK, REMOVED, TAIL, SAVED_TAIL = range(6)
+FILE, FOLDER, LINK, REMOVED, TAIL, SAVED_TAIL, NOTE = range(7)
+"""A note has the time of a folder, or a digest that the hard links to one file share. It conflicts with
+nothing. Its name ends with a slash, so that it does not replace the change of the folder or file."""
 TAILS: Final = (TAIL, SAVED_TAIL)
 """Appended bytes. A reused step's are `SAVED_TAIL` if the submitted file has them already."""
 _PIECE_BYTES: Final = 1 << 20
@@ -166,12 +168,15 @@ def as_archive(
     comment = pack_originals({rename(name): one for name, one in originals.items()}, doubts)
     yield tarfile.TarInfo.create_pax_global_header({"comment": comment})
     types = {FILE: tarfile.REGTYPE, FOLDER: tarfile.DIRTYPE, LINK: tarfile.SYMTYPE}
+    times = {name[:-1]: one[-1].mtime_ns for name, one in files.items() if one[-1].kind == NOTE}
+    dated = {name: [Change((0, 0), name, FOLDER)] for name in times if times[name]}
     # A header must be followed by a member.
-    for name, parts in {".": [Change((0, 0), ".", FOLDER, 0o755)], **files}.items():
+    for name, parts in {**dated, ".": [Change((0, 0), ".", FOLDER, 0o755)], **files}.items():
         if (kind := kind_of(parts)) not in types:
             continue
         member = tarfile.TarInfo(rename(name))
-        member.type, member.mode, member.mtime = types[kind], parts[-1].mode, parts[-1].mtime_ns / 1e9 or 0
+        mtime_ns = times.get(name, 0) if kind == FOLDER else parts[-1].mtime_ns
+        member.type, member.mode, member.mtime = types[kind], parts[-1].mode, mtime_ns / 1e9 or 0
         member.linkname = os.fsdecode(parts[-1].read()) if kind == LINK else ""
         member.size = sum([one.size for one in parts]) if kind == FILE else 0
         yield member.tobuf(tarfile.PAX_FORMAT)

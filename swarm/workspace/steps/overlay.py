@@ -8,7 +8,7 @@ import os
 import posixpath
 import stat
 import time
-from collections.abc import Callable, Container, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, Final, cast, final
 
@@ -22,7 +22,7 @@ from swarm.workspace.folders.identity import is_same
 from swarm.workspace.manifest import AHEAD, ON_DEMAND, Entry, Manifest
 from swarm.workspace.observations import Observations, version_of
 from swarm.workspace.steps import layers
-from swarm.workspace.steps.layers import FOLDER, LINK, REMOVED, TAIL, TAILS, Change
+from swarm.workspace.steps.layers import FOLDER, LINK, NOTE, REMOVED, TAIL, TAILS, Change
 from swarm.workspace.steps.listings import Listings
 from swarm.workspace.steps.records import Seen, StepRecord
 from swarm.workspace.steps.wildcards import matching
@@ -61,6 +61,7 @@ class Overlay:
         self._read_last: dict[bytes, bytes] = {}
         self._matches: dict[tuple[str, ...], list[str]] = {}
         self._inherited: dict[str, list[Change]] = {}
+        self._notes: dict[str, Change] = {}
         self.listings = Listings(tree.root)
         self._read_layer = functools.lru_cache(64)(self._changes_in)
         # What steps write is newer than the submitted files, whatever this node's clock says.
@@ -76,6 +77,8 @@ class Overlay:
         if self._digests == (digests := [digest_of(ascii(one).encode()) for one in given]):
             return
         changes = layers.combined([change for one in given for change in self._read_layer(*one)])
+        notes = [changes.pop(name)[-1] for name in list(changes) if changes[name][-1].kind == NOTE]
+        self._notes = {self._layout.tree_name(one.name[:-1]): one for one in notes}
         self._inherited = {self._layout.tree_name(name): parts for name, parts in changes.items()}
         entries, self._digests, self._matches = self._base.copy(), [b""], {}
         for name in sorted(self._inherited):
@@ -89,8 +92,26 @@ class Overlay:
                 entries[name] = self._entry_of(name)
             else:
                 entries.pop(name, None)
+        self._apply_notes(entries)
         self._tree.update(entries, cast("ContentCache", self))
         self._digests = digests
+
+    def _apply_notes(self, entries: dict[str, Entry]) -> None:
+        links: dict[bytes, list[str]] = {}
+        for name in self._notes.keys() & entries.keys():
+            if not (note := self._notes[name]).digest and entries[name].is_folder:
+                entries[name] = entries[name]._replace(mtime_ns=self._time_of(note))
+            elif note.digest and note.order >= self._last_order(name):  # else it was replaced since
+                links.setdefault(note.digest, []).append(name)
+        for digest, names in links.items():
+            inode, mtime_ns = int(digest), min([entries[name].mtime_ns for name in names])
+            entries.update({name: entries[name]._replace(inode=inode, mtime_ns=mtime_ns) for name in names})
+
+    def _last_order(self, name: str) -> tuple[int, int]:
+        return self._inherited[name][-1].order if name in self._inherited else (-1, 0)
+
+    def _time_of(self, change: Change) -> int:
+        return change.mtime_ns or self._since_ns + 1000 * (1 + change.order[0])
 
     def _changes_in(self, digest: bytes, source: Path | bytes, is_remote: bool) -> list[Change]:
         if not is_remote:
@@ -103,8 +124,7 @@ class Overlay:
 
     def _entry_of(self, name: str) -> Entry:
         (start, parts), last = self._parts_of(name), self._inherited[name][-1]
-        mtime_ns = last.mtime_ns or self._since_ns + 1000 * (1 + last.order[0])
-        rank = self._base.get(name, Entry(0)).rank
+        mtime_ns, rank = self._time_of(last), self._base.get(name, Entry(0)).rank
         if last.kind == FOLDER:
             return Entry(stat.S_IFDIR | last.mode, mtime_ns=mtime_ns, rank=rank)
         if last.kind == LINK:
@@ -190,9 +210,10 @@ class Overlay:
             private: its declared inputs, which are no files of the workspace.
         """
         own, (read, missed) = self._layout.own_name, map(self._behind_links, (seen.read, seen.missed))
+        twins = self._twins_of(self._behind_links(seen.written))
         uses = {
             own(name): self._seen_at(name)._replace(is_read=name in read, is_missed=name in missed)
-            for name in sorted(self._behind_links(frozenset(seen.versions)) - {"."})
+            for name in sorted(self._behind_links(frozenset(seen.versions)) - {"."} | twins)
             if not any([is_within(own(name), one) for one in private])
         }
         moved = [name for name in read & seen.written if self._tree.entries.get(name, Entry(0)).is_folder]
@@ -211,6 +232,17 @@ class Overlay:
         made = sorted(map(own, self._behind_links(seen.created)))
         return record._replace(seen=uses, listed=listed, wildcards=wildcards, made=tuple(made))
 
+    def link_notes(self, order: tuple[int, int], files: list[dict[str, bool]]) -> list[Change]:
+        """Return those for `Notes.links`. Unordered runs that link the same file give it the same digest."""
+        found = []
+        for names in files:
+            given = self._layout.tree_name(min([one for one in names if names[one]] or names))
+            is_given = any(names.values()) and given in self._tree.entries
+            origin = digest_of(ascii((given, self._last_order(given) if is_given else order)).encode())
+            inode = (is_given and self._tree.entries[given].inode) or int.from_bytes(origin[:7], "little")
+            found += [Change(order, f"{name}/", NOTE, digest=b"%d" % inode) for name in names]
+        return found
+
     def placed(self, changes: list[Change], is_reused: bool) -> list[tuple[Change, bool]]:
         """Return those that change anything, with their originals, and whether a name comes or goes."""
         found = []
@@ -228,6 +260,9 @@ class Overlay:
 
     def is_as_seen(self, record: StepRecord, unchanged: Container[str]) -> bool:
         """Return whether a run would observe the same again, given submitted names that count as before."""
+        twins = self._twins_of(map(self._layout.tree_name, record.changes))
+        if any([self._layout.own_name(name) not in record.seen for name in twins]):
+            return False
         for name, before in record.seen.items():
             now = self._seen_at(self._layout.tree_name(name))
             if before.is_inherited or now.is_inherited:
@@ -245,14 +280,20 @@ class Overlay:
                     return False
         return True
 
+    def _twins_of(self, names: Iterable[str]) -> set[str]:
+        """Return the hard links that a write at some names may change."""
+        return {one for name in names for one in self._tree.twins.get(name, ())}
+
     def _seen_at(self, name: str) -> Seen:
         entry, is_inherited = self._tree.entries.get(name), name in self._inherited
         if entry is None or entry.is_folder:
-            return Seen(version_of(entry), b"", is_inherited)
+            time_ns = self._notes[name].mtime_ns if entry and name in self._notes else 0
+            return Seen(version_of(entry), b"%d" % time_ns if time_ns else b"", is_inherited or bool(time_ns))
         if not entry.is_file:
             return Seen((entry.mode, *entry.data), digest_of(entry.data), is_inherited)
         if is_inherited:
-            return Seen((entry.mode, entry.size), entry.data, True)
+            time_ns, twins = self._inherited[name][-1].mtime_ns, self._tree.twins.get(name, ())
+            return Seen((entry.mode, entry.size, time_ns, len(twins)), entry.data, True)
         original = self._tree.original(name)
         return Seen(version_of(entry), original.digest if original and entry.size else digest_of(b""), False)
 

@@ -19,8 +19,9 @@ class Seen(NamedTuple):
     """What a run has found at a name.
 
     Attributes:
-        version: as `swarm.workspace.observations.version_of`; only the mode and size if it is inherited.
-        digest: of the content; b"" if that has not come to the node.
+        version: as `swarm.workspace.observations.version_of`; for an inherited file the mode, the size,
+            a time that a step has set, and the number of its hard links.
+        digest: of the content; b"" if that has not come to the node. For a folder, a time that a step set.
         is_inherited: whether an ancestor has changed it.
         is_read, is_missed: whether the run has opened it for its content, and has looked for it in vain.
     """

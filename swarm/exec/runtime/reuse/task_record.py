@@ -23,7 +23,7 @@ from swarm.workspace.observations import Observations, unobserved
 from swarm.workspace.tracing.trace import Trace
 
 _HASHED_BYTES_MAX: Final = 256 * 1024
-"""Editors and git write such files again unchanged. Larger ones count by their size and times."""
+"""Such a file may be restored with its content and time. For a larger one, the ctime counts too."""
 _PLAIN_BYTES_MAX: Final = 64 * 1024 * 1024
 
 

@@ -47,7 +47,7 @@ from swarm.wire.messages import (
 from swarm.workspace.observations import Observations, unobserved
 from swarm.workspace.steps import layers
 from swarm.workspace.steps.earlier_runs import EarlierRun, runs_in
-from swarm.workspace.steps.layers import FILE, FOLDER, LINK, REMOVED, TAIL, Change
+from swarm.workspace.steps.layers import FILE, FOLDER, LINK, NOTE, REMOVED, TAIL, Change
 from swarm.workspace.steps.records import DECLARED, StepRecord, packed_records
 from swarm.workspace.tracing.trace import Trace
 
@@ -78,6 +78,7 @@ class StepTask:
 
     Attributes:
         originals: those of the files that the last run has left in `scratch`.
+        fan_out: the name of its step if that has several tasks, else "".
     """
 
     def __init__(
@@ -101,6 +102,7 @@ class StepTask:
         self._record = self._new_record(self._order.item, frame[3])
         self._traces: list[Trace] = []
         self.originals: dict[str, Original] = {}
+        self.fan_out = self._order.step * (self._order.step != frame[3])
 
     def logging_to(self, stream: Stream) -> Stream:
         """Return a stream on which a failed command prints no standard output: a second run may count."""
@@ -199,6 +201,7 @@ class StepTask:
                 )
                 made = self._tree.untraced(list, self._gathered(self._finished / str(len(records)), began))
                 self._refuse_outside(made)
+                made += self._notes(began)
                 unrelocated = tuple(map(from_result_name, self._tree.unrelocated))
                 self._record = self._record._replace(unrelocated=unrelocated)
             placed = self._tree.overlay(
@@ -252,6 +255,7 @@ class StepTask:
                 is_renamed,
             )
             for one, is_renamed in placed
+            if one.kind != NOTE
         }
 
     def _may_reuse(self, run: EarlierRun) -> bool:
@@ -388,17 +392,31 @@ class StepTask:
                 target = os.fsencode(entry.path.readlink())
                 change = change._replace(kind=LINK, size=len(target), source=target)
             elif entry.is_file:
-                is_dated = not (is_compared or began - 2 <= status.st_mtime <= time.time() + 2)  # FAT's steps
+                mtime_ns = 0 if is_compared else _set_time(status.st_mtime_ns, began)
                 kind = TAIL if original and original.change == APPENDED else FILE
-                change = change._replace(
-                    kind=kind, mtime_ns=status.st_mtime_ns * is_dated, size=status.st_size, source=entry.path
-                )
+                change = change._replace(kind=kind, mtime_ns=mtime_ns, size=status.st_size, source=entry.path)
             if change.kind == FOLDER and original == NEW_MODE:
                 yield change.as_new_mode()
             elif entry.name != state:
                 yield change._replace(digest=layers.digest_of_pieces(change.pieces()))
         for name in [name for name, one in originals.items() if one.change == DELETED]:
             yield Change((0, 0), from_result_name(name), REMOVED)
+
+    def _notes(self, began: float) -> list[Change]:
+        """Return those of the run that has ended."""
+        times, links = self._tree.notes
+        files = [{from_result_name(name): one for name, one in names.items()} for names in links.values()]
+        found: list[Change] = self._tree.overlay("link_notes", self._record.order, files) if files else []
+        return found + [
+            Change((0, 0), f"{from_result_name(name)}/", NOTE, mtime_ns=_set_time(one, began))
+            for name, one in sorted(times.items())
+            if name != "." and not self._order.is_compared
+        ]
+
+
+def _set_time(time_ns: int, began: float) -> int:
+    """Return a time that a run has set, 0 for one of this node's clock."""
+    return 0 if began - 2 <= time_ns / 1e9 <= time.time() + 2 else time_ns  # FAT's steps
 
 
 def _joined(one: Trace, other: Trace) -> Trace:

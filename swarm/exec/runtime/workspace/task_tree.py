@@ -49,6 +49,7 @@ from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import Header
 from swarm.workspace.paths import TREE_PREFIX, Relocation
 from swarm.workspace.tracer_process import TracerProcess, receive, send
+from swarm.workspace.writes import Notes
 
 T = TypeVar("T")
 
@@ -76,7 +77,7 @@ class TaskTree:
         is_newer: whether the tree has another version than the last task was submitted with.
         is_managed: whether the function itself gathers what it wrote, and handles `NeedsPrivileges`.
         named: the outside paths that the running program names. Where nothing sees it, they count as used.
-        unrelocated: as in `Writes`, of the files that were gathered last.
+        unrelocated, notes: as in `Writes`, of the files that were gathered last.
         tracer, watcher: that process, and its id.
         only_job: how the stems of a job's tasks begin, if it cannot be traced. Others need a new executor.
     """
@@ -89,6 +90,7 @@ class TaskTree:
         self._store, self._fetch, self._returned = store, fetch, home / "returned"
         self._originals: dict[str, Original] | None = None
         self.unrelocated: list[str] = []
+        self.notes = Notes({}, {})
         self._version: tuple[str, bytes] | None = None
         self._given: tuple[TaskInput, TaskInput, bool] | None = None
         self.is_newer, self._hooks = False, home / locked_opens.FOLDER
@@ -344,7 +346,7 @@ class TaskTree:
     ) -> dict[str, Original]:
         """Move what the task wrote into a folder, and return the versions that it had."""
         open_files = open_to_write() if self.header.is_in_place else {}
-        originals, warnings, self.unrelocated = self._call(
+        originals, warnings, self.unrelocated, self.notes = self._call(
             "gather", target, goes_on, open_files, relocated.outward
         )
         for line in warnings:

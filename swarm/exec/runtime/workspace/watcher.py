@@ -70,7 +70,7 @@ from swarm.workspace.source import EXISTING, VERSION, WRITES
 from swarm.workspace.tracer_process import receive, send
 from swarm.workspace.tracing.trace import Trace
 from swarm.workspace.tree import Tree
-from swarm.workspace.writes import Writes, written_so_far
+from swarm.workspace.writes import Notes, Writes, written_so_far
 
 if TYPE_CHECKING:
     from swarm.workspace.confinement import Confinement
@@ -352,7 +352,7 @@ class Watcher(TraceServer):
 
     def gather(
         self, target: Path, goes_on: bool, open_files: OpenFiles, outward: list[Relocation]
-    ) -> tuple[dict[str, Original], list[str], list[str]]:
+    ) -> tuple[dict[str, Original], list[str], list[str], Notes]:
         """Move what the task wrote to a folder, and restore the tree unless it `goes_on`; see `Writes`."""
         tree, is_in_place = self._tree, self._manifest.header.is_in_place
         changes, was_held = tree.take_changes(), tree.held
@@ -376,7 +376,7 @@ class Watcher(TraceServer):
                 tree.restore(changes)
             self._gate.appends.clear()
             self._gate.claims.clear()
-        return writes.originals, writes.warnings, writes.unrelocated
+        return writes.originals, writes.warnings, writes.unrelocated, writes.notes
 
     def written(self, tails: Path) -> dict[str, Written | None]:
         """Return what `written_so_far` does."""
