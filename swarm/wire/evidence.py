@@ -45,6 +45,7 @@ class Evidence(NamedTuple):
         unstarted: the programs that it could not start, and for which no fallback ran.
         sample: excerpts of its standard output and files, by name. Most runs have none.
         effect: a clause that names its first effect outside its folders, "" for none.
+        fan_out: the step of which it is an item, else "". Each is checked by itself, as a map is.
     """
 
     home: tuple[NodeId, ...]
@@ -57,10 +58,11 @@ class Evidence(NamedTuple):
     unstarted: tuple[str, ...] = ()
     sample: tuple[tuple[str, bytes], ...] = ()
     effect: str = ""
+    fan_out: str = ""
 
     def kind(self) -> tuple[object, ...]:
         """Return what is equal for runs that one check covers."""
-        return (self.platform, self.builds, tuple(sorted([one.text for one in self.doubts])))
+        return (self.platform, self.builds, tuple(sorted([one.text for one in self.doubts])), self.fan_out)
 
     def packed(self) -> bytes:
         """Return the bytes for `Completion.evidence`."""
@@ -82,6 +84,7 @@ def evidence_untrusted(data: bytes) -> Evidence:
         ),
         tuple([one.take_text() for one in _items(body)]),
         tuple([(row.take_text(), row.take_bytes()) for row in _rows(body)]),
+        body.take_text(),
         body.take_text(),
     )
 

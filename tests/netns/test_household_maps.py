@@ -34,9 +34,9 @@ def set_gates(house, state):
         (host.folder / ".host/system/mnt/gate").write_text(f"{state}\n")
 
 
-def has_begun(board):
+def has_begun(board, gate=GATE):
     with contextlib.suppress(OSError):
-        return any(GATE in Path(f"/proc/{pid}/cmdline").read_text() for pid in descendants(board.node.pid))
+        return any(gate in Path(f"/proc/{pid}/cmdline").read_text() for pid in descendants(board.node.pid))
 
 
 def mapped(house, script, options="--workspace", code=0):
@@ -78,6 +78,23 @@ def test_later_steps_of_a_graph_see_only_the_runs_that_count(unlike, line):
     set_gates(unlike, "open")
     ended, output, errors = finished(process)
     assert (ended, output) == (0, unlike.sh(f"for one in in/*; do {line.format('$one')}; done")[0]), errors
+
+
+def test_the_check_of_one_fan_out_does_not_cover_another(unlike):
+    first, names = GATE.replace("!= xopen", "= xshut"), sorted(os.listdir(unlike.work / "in"))
+    tasks = [
+        {"id": "alike", "for_files": "in/*", "command": f"{first}; sort /dev/null; : {{}}"},
+        {"id": "unlike", "needs": ["alike"], "for_each": names, "command": f"{GATE}; sort in/{{}}"},
+    ]
+    unlike.write("flow.json", json.dumps({"tasks": tasks}))
+    set_gates(unlike, "shut")
+    process = unlike.client.spawn("sh", "-ec", "cd work; swarm submit --workspace flow.json")
+    wait_for(lambda: has_begun(unlike[0], first), 60.0, "the first step on the board without the locale")
+    set_gates(unlike, "ajar")
+    wait_for(lambda: has_begun(unlike[0]), 60.0, "the second step there")
+    set_gates(unlike, "open")
+    ended, output, errors = finished(process)
+    assert (ended, output) == (0, unlike.sh("for one in in/*; do sort $one; done")[0]), errors
 
 
 def test_a_step_that_would_leave_its_output_on_a_board_fails(unlike):

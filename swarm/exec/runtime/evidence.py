@@ -52,7 +52,11 @@ _sampled: Final[Counter[object]] = Counter()
 
 
 def run_with_evidence(
-    run: Callable[[Stream], list[Output]], writer: OutputWriter, stream: Stream, tell: Callable[[bytes], None]
+    run: Callable[[Stream], list[Output]],
+    writer: OutputWriter,
+    stream: Stream,
+    tell: Callable[[bytes], None],
+    fan_out: str,
 ) -> list[Output]:
     """Run a command, and `tell` its evidence. Returns and raises as `run`.
 
@@ -72,14 +76,16 @@ def run_with_evidence(
         # A failure with a type is swarm's own, such as a file that cannot arrive, or an exception.
         is_of_work = not error.failure.type_name or (error.failure.traceback and not error.failure.status)
         if (last_trace[0].is_complete or is_home()) and is_of_work:
-            tell(evidence_of(last_trace[0], has_workspace, lambda: _excerpts("", io.BytesIO(printed))))
+            tell(
+                evidence_of(last_trace[0], has_workspace, lambda: _excerpts("", io.BytesIO(printed)), fan_out)
+            )
         raise
     if last_trace[0].is_complete or is_home():
-        tell(evidence_of(last_trace[0], has_workspace, lambda: sample_of(outputs, writer)))
+        tell(evidence_of(last_trace[0], has_workspace, lambda: sample_of(outputs, writer), fan_out))
     return outputs
 
 
-def evidence_of(trace: Trace, has_workspace: bool, sample: Callable[[], Sample]) -> bytes:
+def evidence_of(trace: Trace, has_workspace: bool, sample: Callable[[], Sample], fan_out: str = "") -> bytes:
     """Return the packed evidence of the running task; `sample` is called if a check may need it."""
     settings, doubts = submitter(), judge(trace)
     lasting = judge(trace, confirmed=doubts)
@@ -105,6 +111,7 @@ def evidence_of(trace: Trace, has_workspace: bool, sample: Callable[[], Sample])
         tuple(told),
         tuple(unstarted(trace)[:DOUBTS_MAX]),
         effect=trace.effect if settings.may_repeat else "",
+        fan_out=fan_out,
     )
     return evidence._replace(sample=tuple(sample().items()) if _is_sampled(evidence) else ()).packed()
 

@@ -456,7 +456,7 @@ class Runner:
                 from swarm.exec.runtime.steps.step_task import StepTask  # only graphs need it
 
                 step = StepTask(frame, inputs, tree, self._python, folder, writer, settle)
-                outputs = self._reviewed(step.run, writer, step.logging_to(self._say))
+                outputs = self._reviewed(step.run, writer, step.logging_to(self._say), step.fan_out)
             elif kind == KIND_PROGRAM:
                 command = partial(run_program, payload, inputs, output_count, folder, writer, settle=settle)
                 outputs = self._reviewed(command, writer, self._say)
@@ -481,13 +481,13 @@ class Runner:
         return self._outputs_of_other(frame, inputs, settle)
 
     def _reviewed(
-        self, run: Callable[[Stream], list[Output]], writer: OutputWriter, stream: Stream
+        self, run: Callable[[Stream], list[Output]], writer: OutputWriter, stream: Stream, fan_out: str = ""
     ) -> list[Output]:
         if not submitter().is_reviewed:
             return run(stream)
         from swarm.exec.runtime.evidence import run_with_evidence  # only maps and graphs need it
 
-        return run_with_evidence(run, writer, stream, self._tell_evidence)
+        return run_with_evidence(run, writer, stream, self._tell_evidence, fan_out)
 
     def _tell_evidence(self, evidence: bytes) -> None:
         self._outbox.put(pack_executor_frame([EVIDENCE, self._outbox.handle, evidence]))
