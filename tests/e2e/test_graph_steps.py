@@ -95,6 +95,15 @@ def test_a_folder_keeps_its_date_until_a_name_comes_or_goes(tmp_path):
     run_as_chain(lines, tmp_path)
 
 
+def test_a_saved_folder_has_the_date_that_was_set():
+    os.utime("data", (10**9, 10**9))
+    copy = "for to in kept grown gone; do cp -a data $to; done"
+    run("submit", "--workspace", flow(step("a", copy), step("b", "echo > grown/new; rm -r gone", "a")))
+    run("map", "--workspace", "--range=1", "--", "sh", "-c", "cp -a data mapped")
+    dated = {one.name for one in Path().iterdir() if one.stat().st_mtime == 10**9}
+    assert (dated, Path("gone").exists()) == ({"data", "kept", "mapped"}, False)
+
+
 def test_hard_links_stay_one_file_between_steps(tmp_path):
     lines = [
         "echo 1 > a; ln a b; ln data/d.txt d",

@@ -176,7 +176,7 @@ def stage_directory(
                 raise ValueError(f"the link {member.name!r} leads out of the directory")
             staged.add(name, mode, [found[0].path.read_bytes()], member.mtime)
         elif file is None:
-            staged.add(name, stat.S_IFDIR | member.mode & 0o777)
+            staged.add(name, stat.S_IFDIR | member.mode & 0o777, mtime=member.mtime)
         else:
             staged.add(name, mode, iter(functools.partial(file.read, 1 << 20), b""), member.mtime)
 
