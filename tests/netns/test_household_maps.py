@@ -81,7 +81,7 @@ def test_later_steps_of_a_graph_see_only_the_runs_that_count(unlike, line):
 
 
 def test_the_check_of_one_fan_out_does_not_cover_another(unlike):
-    first, names = GATE.replace("!= xopen", "= xshut"), sorted(os.listdir(unlike.work / "in"))
+    first, names = GATE.replace("!= xopen", "= xshut"), [f"{number:03}" for number in range(COUNT)]
     tasks = [
         {"id": "alike", "for_files": "in/*", "command": f"{first}; sort /dev/null; : {{}}"},
         {"id": "unlike", "needs": ["alike"], "for_each": names, "command": f"{GATE}; sort in/{{}}"},
