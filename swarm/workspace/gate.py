@@ -158,6 +158,11 @@ class Gate:
             if (tree.sealed or self._header.folds_names) and not os.path.lexists(path):
                 self._check_absent(request)
             return
+        is_read = action == OPEN and not flags & (os.O_WRONLY | os.O_TRUNC)
+        if is_read and tree.unfillable and (name := self._name_of(path)) in tree.unfillable:
+            raise FileUnavailable(
+                f"the task reads {name!r}, which an earlier task still has open to append; close it there"
+            )
         is_append = flags & (os.O_APPEND | os.O_TRUNC) == os.O_APPEND
         is_change = flags & (os.O_ACCMODE | os.O_EXCL) or action == REMOVE
         if is_change and self._header.is_in_place and (name := self._name_of(path)):

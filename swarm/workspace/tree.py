@@ -53,6 +53,7 @@ class Tree:
         sealed: the folders whose inside is unknown.
         twins: all names of each file that has several, by name; the first one gives the content.
         held: files that the executor keeps open from task to task; they are never replaced.
+        unfillable: those of them that were placeholders when another version came.
         folder_times: of the given folders that `take_changes` has last found with another time.
     """
 
@@ -66,6 +67,7 @@ class Tree:
         self.is_locked = False
         self.sealed: set[str] = set()
         self.held: set[str] = set()
+        self.unfillable: Final[set[str]] = set()
         self.twins: dict[str, list[str]] = {}
         self.folder_times: dict[str, int] = {}
         self._events, self._device = events, -1
@@ -84,6 +86,7 @@ class Tree:
         names = {name for name, entry in entries.items() if before.get(name) != entry}
         self._reordered |= names
         names = {name for name in names if name not in before or before[name][:-1] != entries[name][:-1]}
+        self.unfillable.update([name for name in names & self.held if name in self.placeholders.values()])
         self._unfinished |= self._with_twins(names | (before.keys() - entries.keys()))
         self.twins = _twins_in(entries)
         self._rebuild(set(self._unfinished))
@@ -326,6 +329,7 @@ class Tree:
         self._signatures.pop(name, None)
         self._adopted.pop(name, None)
         self.sealed.discard(name)
+        self.unfillable.discard(name)
         parent = name.rpartition("/")[0]
         if (parent and self._signatures.get(parent) != _FOLDER) or (status := _status(path)) is None:
             return

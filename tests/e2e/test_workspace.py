@@ -266,6 +266,27 @@ def test_only_the_accepted_attempt_writes_and_a_log_may_stay_open(laptop):
         mesh.map(lambda number: number > 1490 and Path(f"n{number}").touch(), range(1500))
     assert sorted(map(int, Path("log").read_text().split())) == list(range(-1, 6))
     assert len(list(Path().glob("n*"))) == 9
+    write({"log": "edited\n"})
+    with swarm.connect(workspace=True) as mesh:  # its executors must not keep the open file of that job
+        assert set(mesh.gather([mesh.submit(Path("log").read_text) for _ in range(20)])) == {"edited\n"}
+
+
+def test_a_log_that_stays_open_is_read_whole_or_not_at_all(laptop):
+    def append(is_read):
+        if not (logger := logging.getLogger("read later")).handlers:
+            logger.addHandler(logging.FileHandler("log"))
+        logger.warning("more")
+        return is_read and Path("log").read_text()
+
+    write({"log": "first\n"})
+    with swarm.connect(workspace=True) as mesh:
+        for _ in range(6):
+            mesh.submit(append, False).result()
+        future = mesh.submit(append, True)
+        if error := future.exception():
+            assert "'log'" in str(error)
+        else:
+            assert future.result().startswith("first\n")
 
 
 def test_a_file_that_has_changed_fails_a_call_that_catches_the_error(laptop):

@@ -79,7 +79,8 @@ class TaskTree:
         named: the outside paths that the running program names. Where nothing sees it, they count as used.
         unrelocated, notes: as in `Writes`, of the files that were gathered last.
         tracer, watcher: that process, and its id.
-        only_job: how the stems of a job's tasks begin, if it cannot be traced. Others need a new executor.
+        only_job: how the stems of a job's tasks begin, if it cannot be traced or keeps a file open. Others
+            need a new executor.
     """
 
     def __init__(
@@ -100,7 +101,7 @@ class TaskTree:
         self._why_unwatched = self._denied = self.only_job = ""
         self._locked: list[str] = []
         self.named: list[str] = []
-        self._checks_case = self._is_nested = False
+        self._checks_case = self._is_nested = self._has_ruled_out_tracing = False
         self._own_home: str | None = None  # while tasks use the client's paths
         self.is_managed = False
         self._unfiltered: ThreadPoolExecutor | None = None
@@ -346,9 +347,11 @@ class TaskTree:
     ) -> dict[str, Original]:
         """Move what the task wrote into a folder, and return the versions that it had."""
         open_files = open_to_write() if self.header.is_in_place else {}
-        originals, warnings, self.unrelocated, self.notes = self._call(
+        originals, warnings, self.unrelocated, self.notes, holds_files = self._call(
             "gather", target, goes_on, open_files, relocated.outward
         )
+        if holds_files:  # they are never replaced, so another job would not see its own version
+            self._reserve()
         for line in warnings:
             warn(line)
         return dict(originals)
@@ -374,7 +377,7 @@ class TaskTree:
             progress_reporting.note(misses)
         if name:
             # A task that rules out tracing by itself fares no better elsewhere.
-            why = "it cannot arrive on demand" if self.only_job else CANNOT_FETCH
+            why = "it cannot arrive on demand" if self._has_ruled_out_tracing else CANNOT_FETCH
             self._call("refuse", name, f"{why}: {self._why_unwatched}")
 
     def written(self, tails: Path) -> dict[str, Written | None]:
@@ -395,8 +398,12 @@ class TaskTree:
         relocated.inward[:] = [Relocation(roots, str(self.folder), is_nested)] if roots or is_nested else []
         relocated.outward[:] = [Relocation([str(self.folder)], roots[0])] if roots else []
 
-    def _stop_watching(self) -> None:
+    def _reserve(self) -> None:
         self.only_job = f"{RunningTask(frames[0]).job}."
+
+    def _stop_watching(self) -> None:
+        self._reserve()
+        self._has_ruled_out_tracing = True
         if self._own_home is not None:
             self._call("translate", False, [])
             os.environ["HOME"], self._own_home = self._own_home, None

@@ -352,8 +352,11 @@ class Watcher(TraceServer):
 
     def gather(
         self, target: Path, goes_on: bool, open_files: OpenFiles, outward: list[Relocation]
-    ) -> tuple[dict[str, Original], list[str], list[str], Notes]:
-        """Move what the task wrote to a folder, and restore the tree unless it `goes_on`; see `Writes`."""
+    ) -> tuple[dict[str, Original], list[str], list[str], Notes, bool]:
+        """Move what the task wrote to a folder, and restore the tree unless it `goes_on`.
+
+        Returns what `Writes` tells, and whether a file of the tree stays open for writing.
+        """
         tree, is_in_place = self._tree, self._manifest.header.is_in_place
         changes, was_held = tree.take_changes(), tree.held
         if is_in_place and (changes or was_held):  # a helper that a call has started may serve the next
@@ -376,7 +379,7 @@ class Watcher(TraceServer):
                 tree.restore(changes)
             self._gate.appends.clear()
             self._gate.claims.clear()
-        return writes.originals, writes.warnings, writes.unrelocated, writes.notes
+        return writes.originals, writes.warnings, writes.unrelocated, writes.notes, bool(kept)
 
     def written(self, tails: Path) -> dict[str, Written | None]:
         """Return what `written_so_far` does."""
