@@ -4,7 +4,16 @@ from __future__ import annotations
 
 from swarm.exec.runtime.reuse.node_files import NodeFile, programs_of, uses_packages
 from swarm.workspace.tracing.builds import absent_here, build_of
-from swarm.workspace.tracing.judge import DENIED, FAILED, LEFT_ALIVE, MISSING, UNKNOWN_CALL, Doubt, judge
+from swarm.workspace.tracing.judge import (
+    DENIED,
+    FAILED,
+    LEFT_ALIVE,
+    MISSING,
+    UNKNOWN_CALL,
+    Doubt,
+    judge,
+    unstarted,
+)
 from swarm.workspace.tracing.trace import Child, Missing, Program, Trace
 
 __all__ = [
@@ -23,5 +32,6 @@ __all__ = [
     "build_of",
     "judge",
     "programs_of",
+    "unstarted",
     "uses_packages",
 ]

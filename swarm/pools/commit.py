@@ -26,10 +26,11 @@ from swarm.adapter.files import (
     reading,
 )
 from swarm.adapter.reruns import between_checkpoints
-from swarm.adapter.traces import LEFT_ALIVE, MISSING, UNKNOWN_CALL, absent_here, judge
+from swarm.adapter.traces import LEFT_ALIVE, MISSING, UNKNOWN_CALL, absent_here, judge, unstarted
 from swarm.adapter.workers import Observations
 from swarm.pools.calls import Conflict, NeedsClient, UnfitNode
 from swarm.pools.options import options
+from swarm.pools.replay.order import script_id
 from swarm.pools.worker.transaction import Record
 
 _LINE_BYTES_MAX: Final = 4096
@@ -52,7 +53,10 @@ class Committer:
         if record.must_not_write and (names := writes.names()):
             raise UnfitNode(f"it writes {min(names)!r}, and the node cannot observe that")
         trace = record.footprint.trace
-        for doubt in judge(trace, absent_here([one.name for one in trace.missing], self._workspace.root)):
+        absent = set(absent_here([one.name for one in trace.missing], self._workspace.root))
+        if script_id():  # its submitter may have the program, and learns only of what the script has lacked
+            absent -= set(unstarted(trace))
+        for doubt in judge(trace, absent):
             if doubt.kind == LEFT_ALIVE:
                 raise NeedsClient(f"it leaves the program {doubt.subject!r} running")
             if doubt.kind in (MISSING, UNKNOWN_CALL):  # no check can settle these

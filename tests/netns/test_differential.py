@@ -51,3 +51,19 @@ def test_no_program_is_wrong(unlike, programs):
     wrong = [trial.report() for trial in trials if trial.outcome in (oracle.WRONG, oracle.INVALID)]
     assert not wrong, "\n\n".join(wrong)
     assert 3 * sum(trial.outcome == oracle.WITH_NODES for trial in trials) >= len(trials)
+
+
+def test_a_spread_script_does_not_trust_its_own_node_without_a_program(unlike):
+    source = """
+        import multiprocessing, subprocess
+        def call(number):
+            return subprocess.check_output("caption in.txt 2>/dev/null | cat", shell=True)
+        if __name__ == "__main__":
+            with multiprocessing.Pool() as pool:
+                print(set(pool.map(call, range(24), 1)))
+    """
+    unlike.write("in.txt", "this\n"), unlike.write("captions.py", source)
+    line = "swarm submit --tag node=n0 --spread captions.py || echo refused"
+    output, errors = unlike.sh(line)
+    is_refused = output.endswith("refused\n") and "caption'" in errors
+    assert is_refused or output == unlike.sh("python captions.py")[0], errors
