@@ -343,11 +343,10 @@ class Offload:
         return self._pool.is_replayed and batch.node.name == os.environ.get("SWARM_NODE")
 
     def _doubts(self, batch: Batch, reply: Reply) -> list[Any]:
-        return (
-            []
-            if self._is_home(batch)
-            else self._evidence[batch.function].doubts(reply.record.footprint.trace)
-        )
+        trace = reply.record.footprint.trace
+        # Only a doubt about the script itself, or its real workers, keeps the submitter's originals.
+        is_believed = self._is_home(batch) and not trace.replaced
+        return [] if is_believed else self._evidence[batch.function].doubts(trace)
 
     def _unchecked(self, batch: Batch, reply: Reply) -> set[tuple[str, ...]]:
         evidence, node, trace = self._evidence[batch.function], batch.node, reply.record.footprint.trace

@@ -67,3 +67,21 @@ def test_a_spread_script_does_not_trust_its_own_node_without_a_program(unlike):
     output, errors = unlike.sh(line)
     is_refused = output.endswith("refused\n") and "caption'" in errors
     assert is_refused or output == unlike.sh("python captions.py")[0], errors
+
+
+def test_a_spread_script_keeps_what_a_doubtful_call_on_its_own_node_deletes(unlike):
+    source = """
+        import glob, multiprocessing, subprocess, sys
+        def call(name):
+            program = "/bin/false" if sys.version_info < (3, 12) else "cat"
+            subprocess.run(f"{program} {name} > {name}.small; rm {name}", shell=True)
+        if __name__ == "__main__":
+            with multiprocessing.Pool() as pool:
+                pool.map(call, glob.glob("photos/*"), 1)
+    """
+    unlike.clear_work()
+    names = [unlike.write(f"photos/{number}", "a large photo\n").name for number in range(24)]
+    unlike.write("shrink.py", source)
+    _, errors = unlike.sh("swarm submit --tag node=n0 --spread --save . --tree shrink.py || true")
+    whole = {path.stem for path in unlike.work.rglob("*") if path.is_file() and path.stat().st_size}
+    assert whole >= set(names), errors
