@@ -14,6 +14,14 @@ from tests.release.recorded import RELEASES, read, recorder
 
 pytestmark = [pytest.mark.e2e, pytest.mark.slow]
 
+OPEN_POOL = """
+import multiprocessing, time
+if __name__ == "__main__":
+    with multiprocessing.Pool() as pool:
+        pool.map(abs, range(2))
+        time.sleep(3600)
+"""
+
 
 @pytest.fixture(params=RELEASES, ids=lambda path: path.name)
 def stored(request, monkeypatch):
@@ -43,6 +51,22 @@ def saved_result(node, name):
     return content
 
 
+def add_open_pool_and_cancelled_job(node):
+    """Give the reports the fields of the stored pools, which are dropped a minute after their end."""
+    folder = node.host.folder / "open"
+    folder.mkdir()
+    (folder / "open_pool.py").write_text(OPEN_POOL)
+
+    def submit(words):
+        command = ("-m", "swarm", "submit", "--detach", *words.split())
+        return recorder.run(node.home.root, *command, folder=folder.name).strip()
+
+    node.ask("cancel", {"job": submit("--name=cancelled --tag=gate=shut --command -- true")})
+    script = submit("--spread open_pool.py")
+    wait_for(lambda: job_named(node, "cancelled")["state"] == "cancelled", what="the cancelled job")
+    wait_for(lambda: any(job.get("parent") == script and "chunks" in job for job in node.ask("jobs")), 60)
+
+
 def test_a_stored_home_opens_and_finishes(stored):
     release, node = stored
     home, facts = node.home.root, read(node.host.folder / "facts.json")
@@ -58,6 +82,8 @@ def test_a_stored_home_opens_and_finishes(stored):
     described = json.loads(saved_result(node, "unfinished"))
     assert described == ["LARGE", "RED", "shelf/3", True, True, 40, 7, 10, 9]
 
+    if release in RELEASES[4:]:
+        add_open_pool_and_cancelled_job(node)
     now = recorder.reports(home)
     for command, old in read(release / "reports.json").items():
         typed = {field.partition(":")[0] for field in now[command] if ":" in field}
@@ -66,7 +92,9 @@ def test_a_stored_home_opens_and_finishes(stored):
         assert sorted(expected - set(now[command])) == [], f"swarm {command} --json lost fields"
 
     node.host.spawn(node.host.python, "-P", "-m", "swarm.daemon", "--home", str(home))  # as service files do
-    wait_for(lambda: len(node.ask("jobs")) >= len(jobs), what="the jobs after a restart")
+    # A session is named after its script, and may be dropped a minute after its end.
+    kept = {name for name in jobs if ".py" not in name}
+    wait_for(lambda: kept <= {job["name"] for job in node.ask("jobs")}, what="the jobs after a restart")
     assert saved_result(node, "finished") == bytes(range(256)) * 8192
 
 
