@@ -78,6 +78,7 @@ def advice_in(errors):
     return shlex.split(option)
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("is_detached", [False, True])
 def test_a_script_does_in_added_folders_what_it_does_at_home(laptop, home, is_detached):
     drive = laptop.project / "drive"

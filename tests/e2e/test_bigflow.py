@@ -70,6 +70,7 @@ def test_generated_pipelines_are_equal_on_all_engines(mesh, seeds):
                     check(seed, pipeline)
 
 
+@pytest.mark.gate
 def test_a_program_with_modules_files_and_counters(mesh, folder):
     (folder / "lib").mkdir()
     files = {"main.py": PROGRAM, "words.py": WORDS, "lib/stop.py": "WORDS = ['or']", "text": "to be or\nto\n"}

@@ -83,6 +83,7 @@ def job_state(page):
     return page.locator("h1 + .badge")
 
 
+@pytest.mark.gate
 def test_a_job_is_followed_from_its_progress_to_its_results(browser, site, tmp_path):
     gated_job(site, tmp_path, ["step-1", "step-2", "sum"])
     with opened(browser, f"{site.url}#/jobs") as page:

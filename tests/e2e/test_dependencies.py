@@ -47,6 +47,7 @@ def test_wrong_usage_is_no_traceback(host, module):
         assert (words[0] if words else "Usage") in out + error
 
 
+@pytest.mark.gate
 def test_the_simulator_reads_what_networkx_writes(host):
     document = nx.node_link_data(nx.path_graph(["a", "b"]), edges="edges")
     (host.folder / "hosts.json").write_text(json.dumps(document))
@@ -55,6 +56,7 @@ def test_the_simulator_reads_what_networkx_writes(host):
     assert finished_well(host.swarm("sim", "run", str(scenario)))
 
 
+@pytest.mark.gate
 def test_graphs_classes_actors_dask_and_joblib(host):
     script = host.folder / "program.py"
     script.write_text(PROGRAM)

@@ -60,6 +60,7 @@ def files(folder):
     }
 
 
+@pytest.mark.gate
 def test_a_chain_leaves_the_output_and_files_of_its_lines_in_a_shell(tmp_path):
     lines = [
         "mkdir -p work/deep empty; cp data/*.txt work/deep; ln -s deep/a.txt work/link; seq 40000 > large",
@@ -432,6 +433,7 @@ def test_without_the_workspace_a_dropped_file_is_named_with_the_flag():
     assert "--workspace" in errors
 
 
+@pytest.mark.gate
 def test_a_new_leader_finishes_a_detached_graph_and_finds_its_missing_edge(tmp_path):
     flow(
         step("split", "mkdir parts; seq 60000 | split -l 20000 - parts/"),

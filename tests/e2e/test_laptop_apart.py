@@ -98,6 +98,7 @@ def tree(root):
     return {str(path.relative_to(root)): path.read_text() for path in Path(root).rglob("*") if path.is_file()}
 
 
+@pytest.mark.gate
 def test_a_table_and_a_list_send_their_files_and_the_named_folder_gets_the_results(laptop):
     write({"in/a b.txt": "A", "in/c.txt": "C", "out/old": "old"})
     words = ("--csv", "--header", "--lines", "-", "--", "cp", "{file}", "out/{name}-{3}", ":::", "1", "2")

@@ -106,6 +106,7 @@ def test_a_file_that_was_not_sent_is_listed_and_stops_its_reader(nodes, command,
     command("service", "stop", "rates")
 
 
+@pytest.mark.gate
 @pytest.mark.slow
 def test_a_service_is_published_restarted_and_stopped(nodes, command):
     serve = [sys.executable, "-c", (EXAMPLES / "user_site.py").read_text()]

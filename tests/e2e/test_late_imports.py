@@ -96,6 +96,7 @@ def laptop(tmp_path_factory):
         yield made
 
 
+@pytest.mark.gate
 def test_hidden_imports_in_tasks_children_and_actors(laptop):
     points = "[formats]\nheif = space.one:VALUE\n"
     install(laptop.site, "one", {"space/one.py": "VALUE = 1", "INFO/entry_points.txt": points})

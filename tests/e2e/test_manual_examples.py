@@ -66,6 +66,7 @@ def test_examples(member: Host, page: str) -> None:
         assert shown in printed, f"{page} does not print {shown}"
 
 
+@pytest.mark.gate
 def test_the_pool_of_the_readme(member: Host) -> None:
     (name,) = re.findall(r"\$ swarm python (\S+)", (ROOT / "README.md").read_text("utf-8"))
     block = (ROOT / name).read_text("utf-8")
@@ -78,6 +79,7 @@ def test_the_pool_of_the_readme(member: Host) -> None:
     assert (code, output, "1 node did" in errors) == (0, "17984 primes\n", True), errors
 
 
+@pytest.mark.gate
 def test_the_graph_of_the_readme_survives_its_leader() -> None:
     (block,) = BLOCK.findall((ROOT / "README.md").read_text("utf-8"))
     assert (ROOT / "examples/pipeline.py").read_text("utf-8").endswith(block)

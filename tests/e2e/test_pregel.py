@@ -32,6 +32,7 @@ def mesh(folder):
         yield opened
 
 
+@pytest.mark.gate
 def test_files_in_and_out(mesh, folder):
     (folder / "edges.csv").write_text("source,target,weight\n1,2,0.5\n2,3,2\n4,1,1\n")
     assert pregel.bfs(folder / "edges.csv", 1) == {1: 0, 2: 1, 3: 2, 4: pregel.UNREACHABLE}

@@ -40,6 +40,7 @@ def bare_machine(host: Host) -> dict[str, str]:
     return {"PYTHONPATH": "", **{name: str(host.folder / place) for name, place in places.items()}}
 
 
+@pytest.mark.gate
 @pytest.mark.slow
 def test_a_pasted_line_adds_a_member_until_it_expires(host: Host) -> None:
     member, board = host.node("member", *LOCAL), host.node("board")

@@ -123,6 +123,7 @@ def generated(rng):
     return [sys.executable, "-c", start + "".join(guarded)]
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("watches", ["1", "0"])
 def test_a_program_gives_the_output_and_files_of_a_local_run_or_names_a_file(laptop, tmp_path, watches):
     seeds, equal = range(int(os.environ.get("SWARM_WORKSPACE_SEEDS", "25"))), 0

@@ -42,6 +42,7 @@ def unlike():
         yield house
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize(
     "programs", [list(map(draw, SEEDS)), list(map(parse, SHRUNK))], ids=["seeded", "shrunk"]
 )

@@ -131,6 +131,7 @@ def test_an_invitation_without_addresses_is_enough_where_calls_are_heard(healthy
     assert report.text("reached").count("10.93.0.") >= 1
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("ways", [EVERYBODY, ("multicast", "ipv6")])
 def test_multicast_that_is_dropped(healthy: Clinic, ways: tuple[str, ...]) -> None:
     healthy.outsider.block(*ways)

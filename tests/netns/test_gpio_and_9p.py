@@ -106,6 +106,7 @@ def refusal_of_blink(boards):
     return error.splitlines()[-1]
 
 
+@pytest.mark.gate
 def test_unchanged_programs_use_edges_pwm_and_spi(boards):
     assert boards.run((EXAMPLES / "blink.py").read_text()).split() == ["on", "off"] * 3
     code, output, error = finished(boards.spawn(DEVICES))
@@ -211,6 +212,7 @@ def stock(path, name, data=None):
     return asyncio.run(use())
 
 
+@pytest.mark.gate
 def test_a_stock_client_pauses_a_node_and_drives_a_pin(boards, served):
     assert json.loads(stock(served, "nodes/n0/status"))["name"] == "n0"
     node = boards[0].node

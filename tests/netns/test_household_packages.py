@@ -77,6 +77,7 @@ def test_a_notebook_gets_what_its_tasks_use_and_nothing_of_the_kernel(house):
     assert "jedi" not in errors
 
 
+@pytest.mark.gate
 def test_a_board_gets_only_its_own_wheel_and_only_once(house):
     size = 3_000_000
     install(house, "table", (11, 13, 14), source=f"# {os.urandom(size // 2).hex()}")

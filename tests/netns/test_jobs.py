@@ -151,6 +151,7 @@ def test_every_way_to_name_the_mesh(mesh: Mesh) -> None:
         assert json.loads(out)["state"] == "done"
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("victim", ["worker", "leader", "attached", "attached leader"])
 def test_a_node_is_killed_in_mid_job(mesh: Mesh, victim: str, record_property: Any, time_limit) -> None:
     attached = mesh.leader if victim in ("worker", "attached leader") else mesh.followers()[0]

@@ -8,6 +8,8 @@ import signal
 import sys
 from typing import Any
 
+import pytest
+
 from swarm.net.security.invitation import new_secret
 from tests.mesh_processes import (
     Node,
@@ -162,6 +164,7 @@ def test_two_rotations_at_once_end_with_one_key(lab: Lab) -> None:
     wait_for(lambda: agreed_leader(old.nodes), what="one mesh with one leader")
 
 
+@pytest.mark.gate
 def test_who_is_thrown_out_stays_out(lab: Lab) -> None:
     old = Old(lab, "a", "b", "thief")
     a, b, thief = old.nodes

@@ -34,6 +34,7 @@ def check_agreed(nodes: list[Node], timing: Timing, record: object, time_limit) 
         assert [row["name"] for row in rows if row["leader"]] == [timing.leader]
 
 
+@pytest.mark.gate
 def test_by_multicast_alone(lab: Lab, record_property: object, time_limit) -> None:
     nodes = lab.nodes(NAMES)
     timing = start_together(nodes, new_invitation())

@@ -7,6 +7,8 @@ import subprocess
 import sys
 from typing import Any
 
+import pytest
+
 from tests.mesh_processes import Node, finished, finished_json, wait_for
 from tests.netns.lab import Lab, NamespaceHost, needs_lab
 
@@ -69,6 +71,7 @@ def founded(lab: Lab, *options: str) -> Node:
     return node
 
 
+@pytest.mark.gate
 def test_devices_that_hear_a_mesh_are_let_in_by_their_codes(lab: Lab) -> None:
     """Two wait at once; a code that nobody shows lets nobody in."""
     node = founded(lab)

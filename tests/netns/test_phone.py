@@ -153,6 +153,7 @@ def company(lab: Lab, lacks: list[str]) -> Iterator[Company]:
         assert_no_leaks(lab.homes())
 
 
+@pytest.mark.gate
 def test_a_phone_that_lacks_everything_computes(lab: Lab, capsys: pytest.CaptureFixture[str]) -> None:
     left = {lack: why_not(lack) for lack in LACKS if why_not(lack)}
     with (

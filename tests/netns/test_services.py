@@ -167,6 +167,7 @@ def test_every_node_answers_marco(place: Place, command: str, group: str) -> Non
         assert answer["Params"]["node"].startswith("n")
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("spelling", ["Request-For", "Request-for"])
 def test_a_service_is_answered_by_those_that_have_it(place: Place, spelling: str) -> None:
     heard = place.ask(json.dumps({"Command": spelling, "Params": "web"}), wanted=2)

@@ -6,6 +6,8 @@ import json
 import sys
 from typing import Any
 
+import pytest
+
 from tests.mesh_processes import Node, finished, finished_json, new_invitation
 from tests.netns.lab import Lab, NamespaceHost, needs_lab, start_together
 
@@ -52,6 +54,7 @@ def survives(host: NamespaceHost, nodes: list[Node], invitation: str) -> dict[st
     return dict(told)
 
 
+@pytest.mark.gate
 def test_with_the_invitation_alone(lab: Lab) -> None:
     """Everybody is told IPv4 addresses, though hellos came by IPv6 as well."""
     nodes = lab.nodes(("a", "b"))

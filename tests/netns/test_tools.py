@@ -91,6 +91,7 @@ def test_rsh_gives_a_terminal(boards):
     os.close(slave)
 
 
+@pytest.mark.gate
 @needs("rsync", "git")
 def test_rsync_and_git_work_through_rsh(boards):
     boards.sh(
@@ -135,6 +136,7 @@ print(one.makefile("rb").read() == data, socket.create_connection(("127.0.0.1", 
 """
 
 
+@pytest.mark.gate
 def test_forward_carries_connections_that_do_not_stall_each_other(boards):
     server = boards[1].host.spawn(boards.client.python, "-c", ECHO)
     try:
@@ -422,6 +424,7 @@ def test_a_library_of_the_project_writes_one_file_with_mpi_io(boards):
     assert "--shared-disk" in errors
 
 
+@pytest.mark.gate
 @needs_open_mpi
 def test_mpirun_loses_no_file_on_either_side(boards):
     boards.sh("mkdir ../disk empty; echo old >../disk/runs; ln -s ../disk results; ln -s empty inner")
@@ -550,6 +553,7 @@ def take_objects(boards):
     return found
 
 
+@pytest.mark.gate
 @needs("distcc", "make")
 @pytest.mark.parametrize(
     ("option", "compiler"),

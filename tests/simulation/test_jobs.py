@@ -121,6 +121,7 @@ def test_an_acknowledgement_names_the_three_nodes_that_keep_the_job() -> None:
         assert host.disk.row("parts", client.job + bytes(4)) is not None
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("size", [SMALL, LARGE])
 @pytest.mark.parametrize("victim", ["worker", "leader", "attached"])
 @pytest.mark.parametrize("power", [False, True])

@@ -35,6 +35,7 @@ OTHER_SEEDS = 10 if is_compiled() else 5
 STORED = sorted((Path(__file__).parent / "stored").glob("*.json"))
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("seed", range(FIRST, FIRST + SEEDS))
 def test_a_minute_of_faults_does_no_harm(seed: int) -> None:
     verdict = run_case(draw(seed, "soak"))

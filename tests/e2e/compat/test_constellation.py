@@ -85,6 +85,7 @@ def test_fibonacci_alone(start):
 
 
 # 177 processes take a minute of processor time, which starves the nodes of tests that run beside it.
+@pytest.mark.gate
 @pytest.mark.parametrize(
     ("n", "value", "count"), [(6, 8, 25), pytest.param(10, 55, 177, marks=pytest.mark.soak)]
 )

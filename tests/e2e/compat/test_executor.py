@@ -55,6 +55,7 @@ def test_the_mesh_waits_for_the_futures_of_an_executor(mesh, tmp_path):
         list(swarm.as_completed(["text"]))
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("chunksize", [1, 7])
 def test_map(mesh, chunksize, tmp_path):
     with swarm.MeshExecutor() as executor:

@@ -95,6 +95,7 @@ def test_a_word_count_in_the_meshs_files(hadoop):
     assert hadoop("fs -ls -C").out.split() == ["books", "counts"]
 
 
+@pytest.mark.gate
 def test_secondary_sort_of_local_files_with_an_archive(hadoop):
     Path("rows").write_text("b.9.x\na.9.y\nb.10.z\na.10.w\n")
     Path("tag.sh").write_text('#!/bin/sh\nsed "s/^/$TAG$mapred_task_partition /"\n')

@@ -35,6 +35,7 @@ def joblib_jobs(mesh):
     return {job["job"]: job for job in mesh.jobs() if job["name"] == "joblib"}
 
 
+@pytest.mark.gate
 def test_calls_run_in_the_mesh_in_batches(mesh):
     parallel = Parallel(batch_size=10)
     results = parallel(delayed(lambda i: (i, swarm.this_task().node))(i) for i in range(100))

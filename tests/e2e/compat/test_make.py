@@ -89,6 +89,7 @@ def away(errors):
     return set(re.findall(r"ran away \S*\.(\w+)", errors))
 
 
+@pytest.mark.gate
 def test_stages_pass_ignored_files_and_leave_nothing_to_do(project):
     makefile = """
         SHELL = /usr/bin/env bash -o pipefail

@@ -64,6 +64,7 @@ def test_new_definitions_and_globals_are_seen(run, way):
         assert from_nodes(run(f"print({way}(f, [3] * 4))")) == str([right] * 4)
 
 
+@pytest.mark.gate
 def test_a_pool_serves_later_cells_and_each_has_its_own_line(run):
     assert run("pool = fork.Pool()")["stderr"] == ""
     assert from_nodes(run("pool.apply(print, ['hello'])")) == "hello"

@@ -332,6 +332,7 @@ if __name__ == "__main__":
 """
 
 
+@pytest.mark.gate
 def test_the_calls_of_a_pool_take_effect_once(laptop):
     code = """
 os.makedirs('out/deep', exist_ok=True)

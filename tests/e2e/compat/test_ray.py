@@ -123,6 +123,7 @@ def test_every_get_returns_a_fresh_copy():
     assert ray.get(ref) == [1]
 
 
+@pytest.mark.gate
 def test_tasks_return_references_to_what_they_started():
     @ray.remote
     def start():

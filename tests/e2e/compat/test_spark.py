@@ -62,6 +62,7 @@ def test_nodes_have_no_pyspark(mesh):
         mesh.submit(exec, "from pyspark import RDD").result()
 
 
+@pytest.mark.gate
 @pytest.mark.parametrize("name", spark_cases.CASES)
 def test_answers_are_those_of_pyspark(sc, hidden, name):
     assert spark_cases.outcome(name, sc, hidden) == RECORDED[name]

@@ -57,6 +57,7 @@ def start(mesh, projects, request, monkeypatch):
         control.Running(mesh, "test").kill(0)
 
 
+@pytest.mark.gate
 def test_example_from_the_command_line(mesh, capsys):
     def storm(*words):
         code = run(["storm", *words])

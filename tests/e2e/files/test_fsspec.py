@@ -94,6 +94,7 @@ def test_text_has_one_byte_order_mark(fs, top, encoding):
     assert fs.cat(f"{top}/text") == "wa".encode(encoding)
 
 
+@pytest.mark.gate
 def test_an_archive_is_written_as_a_stream(fs, top):
     with fs.open(f"{top}/a.zip", "wb") as file, zipfile.ZipFile(file, "w") as archive:
         archive.writestr("name", "content")

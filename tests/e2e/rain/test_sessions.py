@@ -37,6 +37,7 @@ def sleeper(session, folder):
     return int(wait_for(lambda: (folder / "pid").exists() and (folder / "pid").read_text()))
 
 
+@pytest.mark.gate
 def test_the_example(three):
     assert three.run_script(EXAMPLES / "rain_wordcount.py") == "rain 3\nthe 3\nfalls 2\n"
 
