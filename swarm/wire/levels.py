@@ -16,7 +16,8 @@ LEVEL_0_4: Final = 4
 LEVEL_0_5: Final = 5
 LEVEL_0_6: Final = 6
 LEVEL_0_7: Final = 7
-LEVEL: Final = LEVEL_0_7
+LEVEL_0_8: Final = 8
+LEVEL: Final = LEVEL_0_8
 """The level of this build."""
 PACKAGES_LEVEL: Final = LEVEL_0_5
 """What work needs that takes along packages, modules or an archive of files, or may ask for a package."""
