@@ -52,7 +52,9 @@ def start_again(mesh: Caller, job: ClientJob, parent: str) -> None:
     Raises:
         Refused: the mesh did not take it.
     """
-    job.meta.pop("submitted_at", None)  # the mesh refuses two contents under one id
+    # The mesh refuses two contents under one id, so nothing may tell the attempts apart.
+    job.meta.pop("submitted_at", None)
+    job.meta["submitter"] = f"script {parent[:8]}"
     number, content = next_graph_number(), job.builder.content()
     for life in range(LIVES_MAX):
         identity = graph_job_id(parent, content, number, life)
