@@ -21,16 +21,12 @@ LOWEST ?= $(VENV)-lowest
 DEMO ?= $(VENV)-demo
 ARGS ?=
 PART ?= 1/1
-# 1 runs only the journeys of adapters and tools that have not changed (tests/components.toml).
-JOURNEYS ?=
-# More targets that `test-slow` runs, each in a lane of its own.
-BESIDE ?=
-# How many lanes `test-slow` runs at once.
-LANES ?= 5
+# How many lanes `gate` and `test-all` run at once.
+LANES ?= 4
 WORK := .build
 # `make changed` looks at everything since it last passed, else since the upstream branch, else the last commit.
 BASE ?= $(shell cat $(WORK)/changed.passed 2>/dev/null || git merge-base HEAD @{upstream} 2>/dev/null || echo HEAD~)
-CHANGED_SECONDS ?= 300
+CHANGED_SECONDS ?= 450
 
 HASH := \#
 ROOT := $(CURDIR)
@@ -44,7 +40,7 @@ PIP := -m pip --quiet --disable-pip-version-check
 # Tests run on what is installed, never on the sources: from a copy that has no swarm beside it, where
 # executors and other child processes can import the tests' own functions.
 RUN = $(WORK)/run/$@-$(subst /,of,$(PART))
-PYTEST_ARGUMENTS = -c $(ROOT)/pyproject.toml --rootdir $(abspath $(RUN)) -p no:cacheprovider --part $(PART) --target $@ $(if $(JOURNEYS),--journeys)
+PYTEST_ARGUMENTS = -c $(ROOT)/pyproject.toml --rootdir $(abspath $(RUN)) -p no:cacheprovider --part $(PART) --target $@
 # These folders have no tests that use sockets or nodes, and take long to collect.
 WITHOUT_CORES := --ignore tests/unit --ignore tests/property --ignore tests/simulation
 define run_tests
@@ -69,14 +65,19 @@ demo: $(DEMO)/.swarm  ## a mesh of three nodes counts the words of real files, t
 test: $(PURE)/.dev $(PURE)/.swarm  ## the quick tests, on the pure build; needs no compiler and no root
 	@$(PURE_BIN)/python tools/side_by_side.py 1 "$(MAKE) pure PART=1/3" 2 "$(MAKE) pure PART=2/3" 3 "$(MAKE) pure PART=3/3"
 
-changed: $(VENV)/.dev $(PURE)/.dev $(PURE)/.docs $(PURE)/.swarm  ## all deterministic checks, and tests with real nodes near the changes since BASE
+changed: $(VENV)/.dev $(PURE)/.dev $(PURE)/.docs $(PURE)/.swarm  ## the static checks, and the tests near the changes since BASE
 	@$(PURE_BIN)/python tools/changed.py $(BASE) $(CHANGED_SECONDS) > $(WORK)/changed.txt
 	@$(PURE_BIN)/python tools/side_by_side.py checks "$(MAKE) -k static" \
-		$(foreach part,1 2 3,$(part) "$(MAKE) changed-part PART=$(part)/3 JOURNEYS=1")
+		$(foreach part,1 2 3,$(part) "$(MAKE) changed-part PART=$(part)/3")
 	@$(if $(ARGS),,git rev-parse HEAD > $(WORK)/changed.passed)
 
-test-all: test cpython  ## every check and regular test, as before a release (as root)
-	@$(MAKE) test-slow BESIDE="static lowest" JOURNEYS=
+# CPython's tests have short timeouts, so they run alone. tools/checks.mk has the parts.
+test-all: $(TEST_ENVIRONMENTS)  ## every check and regular test, or some PARTS; resumes (as root)
+	@status=0; \
+	$(if $(filter cpython,$(CHOSEN)),$(MAKE) $(PASSED)/cpython || status=1;) \
+	$(if $(filter-out cpython,$(CHOSEN)),$(call in_lanes,$(filter-out cpython,$(CHOSEN)),$(PASSED)/) || status=1;) \
+	$(if $(CHOSEN),,echo "PARTS=$(PARTS) names none of: $(ALL_PARTS)" >&2; status=2;) \
+	exit $$status
 
 fmt: $(VENV)/.dev  ## format the code and apply safe fixes
 	$(BIN)/ruff check --fix --exit-zero $(LINTED)

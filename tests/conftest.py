@@ -15,6 +15,7 @@ from hypothesis import HealthCheck, settings
 
 from tests.effort import examples
 from tests.lane_plugin import Lane
+from tests.lanes import GATE_PATHS
 
 TESTS = Path(__file__).resolve().parent
 MARKED_FOLDERS = ("bench", "e2e", "integration", "netns", "simulation")
@@ -71,7 +72,6 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--part", default="1/1", help="k/n: the k-th of n parts of equal duration")
     parser.addoption("--target", default="", help="the target of `make`, whose durations count")
     parser.addoption("--only", default="", help="a file that lists the test files to divide; by default all")
-    parser.addoption("--journeys", action="store_true", help="of unchanged components, only the journeys")
 
 
 def pytest_collection_finish() -> None:
@@ -86,8 +86,10 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Give every test below tests/<folder> the mark of that name."""
+    """Give every test below tests/<folder> the mark of that name, and those in `GATE_PATHS` `gate`."""
     for item in items:
-        folders = item.path.resolve().relative_to(TESTS).parts[:-1]
-        if folders and folders[0] in MARKED_FOLDERS:
-            item.add_marker(folders[0])
+        path = item.path.resolve().relative_to(TESTS.parent)
+        if path.parts[1] in MARKED_FOLDERS:
+            item.add_marker(path.parts[1])
+        if path.as_posix().startswith(GATE_PATHS):
+            item.add_marker("gate")

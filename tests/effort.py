@@ -15,6 +15,6 @@ def examples(count: int) -> int:
 
 
 def quick_first(batches):
-    """Return parameters of which `make test` runs the first, and `make test-slow` all."""
+    """Return parameters of which `make test` runs the first, and `make test-all` all."""
     first, *others = batches
     return [first, *(pytest.param(batch, marks=pytest.mark.slow) for batch in others)]

@@ -1,8 +1,7 @@
 """Divides test files among lanes by their recorded durations; run as a script, it updates the record.
 
 Every run by `make` leaves its measurements in its folder. `durations.json` has, for each file and target, the
-seconds on the clock and the CPU seconds. The key `journeys` has those of a component's file when only its
-journeys run, and `passed` the digest with which all its tests last passed.
+seconds on the clock and the CPU seconds. They decide in which lane a file runs, never whether it runs.
 """
 
 import json
@@ -12,8 +11,28 @@ from pathlib import Path
 
 DURATIONS = Path(__file__).with_name("durations.json")
 MEASURED = "measured.json"
-TARGETS = ("pure", "cores", "sockets", "e2e", "netns", "household")
+WHOLE_TARGETS = ("pure", "cores", "sockets", "e2e", "netns", "household")
+GATE_TARGETS = ("gate-compiled", "gate-household")
+TARGETS = WHOLE_TARGETS + GATE_TARGETS
 COLLECTION_S = 0.2
+GATE_PATHS = (
+    "tests/property/",
+    "tests/simulation/test_scenarios.py",
+    "tests/test_repository.py",
+    "tests/unit/core/",
+    "tests/unit/election/",
+    "tests/unit/exec/",
+    "tests/unit/gossip/",
+    "tests/unit/node/",
+    "tests/unit/scheduler/",
+    "tests/unit/wire/",
+)
+"""All of these have the mark `gate`: they test compiled modules, whose annotations hold at run time."""
+
+
+def has_gate_tests(folder, file):
+    """Return whether a test file is worth collecting for the gate."""
+    return file.startswith(GATE_PATHS) or "mark.gate" in (folder / file).read_text(encoding="utf-8")
 
 
 def lanes_of(files, durations, count):
@@ -25,10 +44,9 @@ def lanes_of(files, durations, count):
     return lanes
 
 
-def duration(row, target, only_journeys):
+def duration(row, target):
     """Return the expected seconds of a file in a target, given its row of the record."""
-    whole = max(row.get(one, [0])[0] for one in ([target] if target in TARGETS else TARGETS))
-    return min(whole, row.get("journeys", [whole / 4])[0]) if only_journeys else whole
+    return max(row.get(name, [0])[0] for name in ([target] if target in TARGETS else TARGETS))
 
 
 def record(runs, durations=DURATIONS):
@@ -39,13 +57,14 @@ def record(runs, durations=DURATIONS):
             rows.setdefault(file, {}).update(row)
     lines, totals = [], Counter()
     for file, row in sorted(rows.items()):
-        kept = {key: value for key, value in sorted(row.items()) if value not in ([0, 0], "")}
+        kept = {target: seconds for target, seconds in sorted(row.items()) if seconds != [0, 0]}
         if kept and (durations.parents[1] / file).exists():
             lines.append(f"{json.dumps(file)}: {json.dumps(kept)}")
-            totals.update({target: row[target][1] for target in TARGETS if target in row})
+            totals.update({target: cpu_s for target, (_, cpu_s) in kept.items()})
     durations.write_text("{\n" + ",\n".join(lines) + "\n}\n")
     return dict(totals)
 
 
 if __name__ == "__main__":
-    print("CPU seconds:", record(Path(sys.argv[1])))
+    seconds = record(Path(sys.argv[1]))
+    print("CPU seconds:", seconds, "all tests:", sum(seconds.get(target, 0) for target in WHOLE_TARGETS))

@@ -2,9 +2,9 @@
 
     python tools/changed.py BASE SECONDS
 
-Deterministic tests are always chosen. Those with real nodes are chosen by the change, which is everything
-since the commit BASE, committed or not: all that changed or quote text which the change removed, and then
-the closest to the changed files, while their recorded durations add up to at most SECONDS.
+The change is everything since the commit BASE, committed or not. The checks of the whole repository are
+always chosen. The other files follow while their recorded durations add up to at most SECONDS: first those
+that changed or quote text which the change removed, then those that are closest to the changed files.
 """
 
 from __future__ import annotations
@@ -15,11 +15,16 @@ import subprocess
 import sys
 from pathlib import Path
 
-DETERMINISTIC, ALWAYS, SAME_MODULE, SAME_AREA, UNRELATED = range(5)
-# A sample of the soak, which alone takes a third as long as all other deterministic tests.
-TRIALS = "tests/simulation/test_trials.py"
+ALWAYS, AFFECTED, SAME_MODULE, SAME_AREA, UNRELATED = range(5)
+REPOSITORY_TESTS = (
+    "tests/release/test_interface.py",
+    "tests/test_manual.py",
+    "tests/test_repository.py",
+    "tests/test_tidy.py",
+)
 MANUAL_TESTS = ("tests/e2e/test_manual_examples.py", "tests/e2e/test_quickstart.py")
-UNKNOWN_DURATION_S = 10.0
+# For files that are new, or too quick to be recorded.
+UNKNOWN_WITH_NODES_S, UNKNOWN_WITHOUT_NODES_S = 30.0, 1.0
 _PHRASE_WORDS = 4
 _DOCSTRING = re.compile(r'^\s*""".*?"""', re.DOTALL | re.MULTILINE)
 _GENERAL_WORDS = frozenset(["swarm", "test", "compat", "init", "main", "of", "on", "and", ""])
@@ -58,7 +63,7 @@ def closeness(test: str, source: str, changed: str) -> int:
     path = Path(changed).with_suffix("")
     package = ".".join(path.parent.parts)
     if test == changed:
-        return ALWAYS
+        return AFFECTED
     if changed.endswith(".md"):
         return SAME_AREA if test in MANUAL_TESTS else UNRELATED
     if path.name == "conftest":
@@ -74,7 +79,7 @@ def closeness(test: str, source: str, changed: str) -> int:
 
 
 def ranked(base: str) -> dict[str, int]:
-    """Return the rank of each test file that is deterministic, or that the change touches."""
+    """Return the rank of each test file that always runs, or that the change touches."""
     listed = git("diff", "-z", "--name-only", "--no-renames", base)
     changed = (listed + git("ls-files", "-z", "--others", "--exclude-standard")).split("\0")[:-1]
     sources = [path for path in changed if path.startswith(("swarm/", "sims/"))]
@@ -83,10 +88,10 @@ def ranked(base: str) -> dict[str, int]:
     ranks = {}
     for test in [path.as_posix() for path in Path("tests").rglob("test_*.py") if "bench" not in path.parts]:
         source = text_of(test)
-        if test != TRIALS and not has_real_nodes(test, source):
-            ranks[test] = DETERMINISTIC
-        elif removed and removed & phrases(source):
+        if test in REPOSITORY_TESTS:
             ranks[test] = ALWAYS
+        elif removed and removed & phrases(source):
+            ranks[test] = AFFECTED
         else:
             ranks[test] = min([closeness(test, source, path) for path in changed], default=UNRELATED)
     return {test: rank for test, rank in ranks.items() if rank != UNRELATED}
@@ -99,15 +104,17 @@ def main() -> None:
     if not git("rev-parse", "--verify", "--quiet", f"{base}^{{commit}}"):
         sys.exit(f"{base!r} is not a commit; name one, as in `make changed BASE=HEAD`")
     durations = {
-        test: max([value[0] for key, value in row.items() if key != "passed"], default=0)
+        test: max(clock_s for clock_s, _ in row.values())
         for test, row in json.loads(text_of("tests/durations.json")).items()
     }
-    omitted = []
-    rows = [(rank, durations.get(test, UNKNOWN_DURATION_S), test) for test, rank in ranked(base).items()]
+    rows, omitted = [], []
+    for test, rank in ranked(base).items():
+        unknown_s = UNKNOWN_WITH_NODES_S if has_real_nodes(test, text_of(test)) else UNKNOWN_WITHOUT_NODES_S
+        rows.append((rank, durations.get(test, unknown_s), test))
     for rank, seconds, test in sorted(rows):
-        if rank == DETERMINISTIC:
+        if rank == ALWAYS:
             print(test)
-        elif rank == ALWAYS or seconds <= left_s:
+        elif seconds <= left_s:
             left_s -= seconds
             print(test)
         else:

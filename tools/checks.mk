@@ -12,18 +12,40 @@ CHAOS_SEED ?=
 FUZZ_SECONDS ?= 600
 DIFFERENTIAL_SECONDS ?= 600
 
-# Real meshes mostly wait and simulations only compute, so they share two cores well. The longest lanes come first.
-test-slow: $(VENV)/.dev $(VENV)/.swarm $(PURE)/.dev $(PURE)/.docs $(PURE)/.swarm  ## the household, and the tests of the compiled build (as root)
-	@$(BIN)/python tools/side_by_side.py --at-most=$(LANES) \
-		$(foreach part,1 2,household-$(part) "$(MAKE) household PART=$(part)/2") \
-		cores-1 "$(MAKE) cores PART=1/3" \
-		$(foreach part,1 2 3,netns-$(part) "$(MAKE) netns PART=$(part)/3") \
-		$(foreach part,1 2 3 4,e2e-$(part) "$(MAKE) e2e PART=$(part)/10") \
-		cores-2 "$(MAKE) cores PART=2/3" \
-		$(foreach part,5 6 7 8 9 10,e2e-$(part) "$(MAKE) e2e PART=$(part)/10") \
-		sockets "$(MAKE) -k sockets parity" \
-		cores-3 "$(MAKE) cores PART=3/3" \
-		$(foreach target,$(BESIDE),$(target) "$(MAKE) -k $(target)")
+# The gate and the whole suite -----------------------------------------------------------------------------
+
+TEST_ENVIRONMENTS := $(VENV)/.dev $(VENV)/.swarm $(PURE)/.dev $(PURE)/.docs $(PURE)/.swarm
+
+# A part is a target, or one PART of it: e2e.3of10 stands for `make e2e PART=3/10`.
+parts = $(foreach number,$(shell seq $(2)),$(1).$(number)of$(2))
+goal_of = $(basename $(1)) PART=$(or $(subst of,/,$(subst .,,$(suffix $(1)))),1/1)
+in_lanes = $(BIN)/python tools/side_by_side.py --at-most=$(LANES) \
+	$(foreach part,$(1),$(part) "$(MAKE) -k $(if $(2),$(2)$(part),$(call goal_of,$(part)))")
+
+# The longest lanes come first. Real meshes mostly wait and simulations only compute, so they share two cores well.
+GATE_PARTS = $(call parts,gate-household,2) static $(call parts,gate-compiled,6) parity
+ALL_PARTS = $(call parts,household,4) $(call parts,netns,4) $(call parts,e2e,10) $(call parts,cores,3) \
+	$(call parts,pure,3) sockets static lowest parity cpython
+PARTS ?= $(ALL_PARTS)
+CHOSEN = $(filter $(PARTS) $(addsuffix .%,$(PARTS)),$(ALL_PARTS))
+
+gate: $(TEST_ENVIRONMENTS)  ## the static checks and the tests with the mark `gate`, as CI runs them after `test` (as root)
+	@$(call in_lanes,$(GATE_PARTS))
+
+gate-compiled: $(VENV)/.dev $(VENV)/.swarm  ## one PART of the gate's tests on the compiled build
+	$(call run_tests,1,$(BIN),tests -m "gate and not (household or cpython or bench or soak)")
+
+gate-household: $(PURE)/.dev household-cache  ## one PART of the gate's tests in the household
+	$(call run_household,gate and household)
+
+# `test-all` skips a part that has passed in this checkout, until any file changes. A run with ARGS does not count.
+PASSED := $(WORK)/passed
+TESTED := $(shell find swarm sims tests tools docs examples typings -type f -not -name '*.pyc') \
+	$(wildcard *.md *.toml .*.toml) Makefile setup.py
+$(PASSED)/%: $(TESTED)
+	@mkdir -p $(PASSED) && touch $@.began
+	@$(MAKE) $(call goal_of,$*)
+	@$(if $(ARGS),,mv $@.began $@)
 
 static: lint types contracts docs  ## every check that runs no test
 
@@ -31,10 +53,8 @@ static: lint types contracts docs  ## every check that runs no test
 changed-part:  ## one PART of the tests of `changed`
 	$(call run_tests,0,$(PURE_BIN),tests --only $(ROOT)/$(WORK)/changed.txt -m "not (cpython or bench or soak)") || [[ $$? == 5 ]]
 
-durations:  ## after .ci/run: record each test file's time, and which adapters and tools have passed
+durations:  ## record how long each test file took in the last runs; the lanes are balanced by it
 	$(PYTHON) tests/lanes.py $(WORK)/run
-
-check: test-all  ## the same as test-all
 
 # Checks of the text -------------------------------------------------------------------------------------
 
@@ -66,13 +86,18 @@ sockets: $(VENV)/.dev $(VENV)/.swarm  ## real sockets, files and child processes
 netns: $(VENV)/.dev $(VENV)/.swarm  ## whole nodes on real networks of namespaces (as root), on the compiled build
 	$(call run_tests,1,$(BIN),tests $(WITHOUT_CORES) -m "netns and not (household or bench or soak)")
 
-household: $(PURE)/.dev $(PURE)/.swarm  ## a laptop drives boards with other Pythons and no packages (as root, with micromamba)
+household-cache: $(PURE)/.swarm  ## fetch the Pythons and packages of the household (with micromamba)
 	env -u PYTHONPATH $(PURE_BIN)/python -P tests/netns/household_cache.py
-	$(call run_tests,0,$(PURE_BIN),tests/netns -m "household and not (bench or soak)" --junitxml report.xml)
-	@if grep -q '<skipped' $(RUN)/report.xml; then echo "tests of the household were skipped" >&2; exit 1; fi
 
-differential: $(PURE)/.dev $(PURE)/.swarm  ## DIFFERENTIAL_SECONDS of generated programs beside their local runs (as root; ARGS=--help)
-	env -u PYTHONPATH $(PURE_BIN)/python -P tests/netns/household_cache.py
+define run_household
+$(call run_tests,0,$(PURE_BIN),tests/netns -m "$(1) and not (bench or soak)" --junitxml report.xml)
+@if grep -q '<skipped' $(RUN)/report.xml; then echo "tests of the household were skipped" >&2; exit 1; fi
+endef
+
+household: $(PURE)/.dev household-cache  ## a laptop drives boards with other Pythons and no packages (as root, with micromamba)
+	$(call run_household,household)
+
+differential: $(PURE)/.dev household-cache  ## DIFFERENTIAL_SECONDS of generated programs beside their local runs (as root; ARGS=--help)
 	@rm -rf $(RUN) && mkdir -p $(RUN) && cp -R tests examples $(RUN)
 	env PYTHONPATH=$(abspath $(RUN)) SWARM_REPOSITORY=$(ROOT) $(PURE_BIN)/python -P -m tests.differential \
 		--seconds $(DIFFERENTIAL_SECONDS) $(ARGS)
@@ -105,6 +130,9 @@ sim: $(VENV)/.swarm  ## SEEDS random faulty runs of whole meshes in the simulato
 
 planted: $(VENV)/.swarm  ## plant known bugs in copies of the sources and see which checker finds each
 	env -u PYTHONPATH $(BIN)/python -P -m sims.planted --record sims/planted/seeds.toml
+
+faults: $(PURE)/.dev  ## plant faults in copies of the client, pools, workspace and steps, and see which tests catch each
+	$(PURE_BIN)/python tools/plant_faults.py $(ARGS)
 
 model: $(VENV)/.swarm  ## search all states of the model of elections and keeping, hold the simulator against it
 	env -u PYTHONPATH $(BIN)/python -P -m sims.model

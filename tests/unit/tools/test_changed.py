@@ -1,4 +1,4 @@
-"""`make changed` runs all deterministic tests and the others near a change, and lanes get equal work."""
+"""`make changed` runs the checks of the repository, and the tests near a change that fit its budget."""
 
 import json
 import os
@@ -8,8 +8,6 @@ import sys
 from pathlib import Path
 
 import pytest
-
-from tests.lanes import lanes_of
 
 TOOL = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).parents[3])) / "tools" / "changed.py"
 FILES = {
@@ -48,29 +46,23 @@ def choose(repository, seconds, base="HEAD"):
 
 
 def test_the_closest_tests_come_first_and_omitted_ones_are_named(repository):
-    assert choose(repository, 1000)[0] == {"tidy", "far"}
+    assert choose(repository, 1000)[0] == {"tidy"}
     with (repository / "swarm/oven/timer.py").open("a") as file:
         file.write("MINUTES = 40\n")
-    assert choose(repository, 1000)[0] == {"tidy", "far", "imports", "cold_ovens"}
+    assert choose(repository, 1000)[0] == {"tidy", "imports", "cold_ovens"}
     chosen, done = choose(repository, 50)
-    assert chosen == {"tidy", "far", "imports"}
+    assert chosen == {"tidy", "imports"}
     assert "test_cold_ovens.py" in done.stderr
 
 
-def test_new_tests_and_those_that_quote_removed_text_ignore_the_budget(repository):
+def test_new_tests_and_those_that_quote_removed_text_come_before_the_closest(repository):
     (repository / "swarm/oven/timer.py").write_text('MESSAGE = "wait"\n')
     (repository / "tests/e2e/test_new.py").touch()
-    assert choose(repository, 0)[0] == {"tidy", "far", "quotes", "new"}
+    assert choose(repository, 60)[0] == {"tidy", "quotes", "new"}
+    assert choose(repository, 0)[0] == {"tidy"}
 
 
 def test_an_unknown_base_is_refused(repository):
     chosen, done = choose(repository, 10, "nowhere")
     assert (chosen, done.returncode) == (set(), 1)
     assert "'nowhere'" in done.stderr
-
-
-def test_lanes_get_equal_work_and_new_files_move_no_long_one():
-    durations = {"a": 10, "b": 60, "c": 20, "d": 30}
-    lanes = lanes_of("abcd", durations, 2)
-    assert lanes == {"b": 0, "a": 1, "c": 1, "d": 1}
-    assert lanes_of("0abcd", durations, 2) == {**lanes, "0": 0}

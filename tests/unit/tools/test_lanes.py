@@ -1,4 +1,4 @@
-"""A component's tests run again when it changes or fails; its journey always runs."""
+"""Lanes together run every test once, get equal work, and record what they measure."""
 
 import json
 import os
@@ -9,31 +9,33 @@ from pathlib import Path
 
 import pytest
 
-from tests.components import components, files_of, journeys
-from tests.lanes import record
+from tests.lanes import GATE_PATHS, lanes_of, record
 
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).parents[3]))
 FILES = {
-    "pytest.ini": "",
-    "oven/heat.txt": "200",
-    "tests/durations.json": "{}",
-    "tests/components.toml": '[oven]\nsources = ["oven"]\ntests = ["tests/test_oven.py"]\n'
-    'journeys = ["tests/test_oven.py::test_journey"]',
-    "tests/test_oven.py": "def test_journey(): print('ran')\n"
-    "def test_heat(): print('ran'); assert int(open('oven/heat.txt').read())\n",
+    "pytest.ini": "[pytest]\nmarkers = gate",
+    "tests/durations.json": '{"tests/test_gone.py": {"e2e": [9, 9]}}',
+    "tests/test_oven.py": "import pytest, time\n"
+    "@pytest.mark.gate\ndef test_journey(): print('ran:journey'); time.sleep(1)\n"
+    "def test_heat(): print('ran:heat')\n",
+    "tests/unit/wire/test_frames.py": "def test_frames(): print('ran:frames')\n",
+    "tests/test_other.py": "raise SystemExit('the gate collects only what it needs')\n",
 }
 
 
-def test_components_name_files_and_tests_that_exist():
-    patterns = [pattern for one in components(ROOT) for pattern in one["sources"] + one["tests"]]
-    assert [pattern for pattern in patterns if not files_of(ROOT, [pattern])] == []
-    assert all(one["journeys"] for one in components(ROOT))
-    for file, name in (journey.split("::") for journey in journeys(ROOT)):
-        assert f"\ndef {name}(" in (ROOT / file).read_text(encoding="utf-8")
+def test_the_paths_of_the_gate_exist():
+    assert [path for path in GATE_PATHS if not (ROOT / path).exists()] == []
+
+
+def test_lanes_get_equal_work_and_new_files_move_no_long_one():
+    durations = {"a": 10, "b": 60, "c": 20, "d": 30}
+    lanes = lanes_of("abcd", durations, 2)
+    assert lanes == {"b": 0, "a": 1, "c": 1, "d": 1}
+    assert lanes_of("0abcd", durations, 2) == {**lanes, "0": 0}
 
 
 @pytest.mark.slow
-def test_only_a_whole_passing_run_reduces_a_component_to_its_journey(tmp_path):
+def test_the_lanes_of_the_gate_run_each_marked_test_once(tmp_path):
     folder = tmp_path / "run"
     for name, text in FILES.items():
         (folder / name).parent.mkdir(parents=True, exist_ok=True)
@@ -41,18 +43,15 @@ def test_only_a_whole_passing_run_reduces_a_component_to_its_journey(tmp_path):
     for path in ROOT.glob("tests/[cel]*.py"):
         shutil.copy(path, folder / "tests")
 
-    def count(*options):
-        words = [sys.executable, "-m", "pytest", "-qs", "--tb=no", "--target=e2e", *options]
-        variables = os.environ | {"SWARM_REPOSITORY": str(folder), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
-        words += ["-p", "pytest_timeout"]
-        done = subprocess.run(words, cwd=folder, env=variables, capture_output=True, text=True, check=False)
-        record(tmp_path, folder / "tests/durations.json")
-        return done.stdout.count("ran\n")
+    def run(part):
+        words = [sys.executable, "-m", "pytest", "-qs", "-p", "pytest_timeout", "-m", "gate"]
+        words += ["--target=gate-compiled", f"--part={part}"]
+        variables = os.environ | {"PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+        output = subprocess.check_output(words, cwd=folder, env=variables, text=True)
+        return [word.partition("ran:")[2] for word in output.split() if "ran:" in word]
 
-    assert count("--journeys", "-k", "journey") == 1
-    assert [count("--journeys"), count("--journeys"), count()] == [2, 1, 2]
-    (folder / "oven/heat.txt").write_text("0")
-    assert [count("--journeys"), count("--journeys")] == [2, 2]
-    assert "passed" not in json.loads((folder / "tests/durations.json").read_text()).get(
-        "tests/test_oven.py", {}
-    )
+    assert [run("2/2"), run("1/2")] == [["frames"], ["journey"]]
+    record(tmp_path, folder / "tests/durations.json")
+    rows = json.loads((folder / "tests/durations.json").read_text())
+    assert list(rows) == ["tests/test_oven.py"]
+    assert rows["tests/test_oven.py"]["gate-compiled"][0] >= 1
