@@ -168,7 +168,9 @@ def test_internals_name_files_that_exist(page: str) -> None:
     assert [name for name in named if not (ROOT / name).exists()] == []
 
 
-@pytest.mark.parametrize("page", ["README.md", "CONTRIBUTING.md", "CHANGELOG.md", "examples/README.md"])
+@pytest.mark.parametrize(
+    "page", ["README.md", "CONTRIBUTING.md", "SECURITY.md", "CHANGELOG.md", "examples/README.md"]
+)
 def test_links_outside_the_manual_lead_somewhere(page: str) -> None:
     """Sphinx checks the links inside docs/."""
     targets = re.findall(r"\]\(([^):#]+)[)#]", (ROOT / page).read_text(encoding="utf-8"))
