@@ -23,6 +23,7 @@ from swarm.exec.ipc.variables import PRIORITY_VARIABLE
 from swarm.home.api_client import call_local
 from swarm.home.directory import Home, running_pid
 from swarm.net.security.invitation import Invitation, new_secret
+from tests.identities import board_identity
 
 T = TypeVar("T")
 
@@ -141,22 +142,34 @@ class Host:
 
     Attributes:
         folder: a short one, because the paths of Unix sockets have to be; gone after :meth:`close`.
+        system: holds the home folders of its users, which must not be inside a folder that they submit.
         nodes: those that were started here.
         python: the interpreter that has swarm here.
+        variables: of every program here.
     """
 
     def __init__(self, prefix: Sequence[str] = (), python: str = sys.executable) -> None:
         self.prefix = list(prefix)
         self.python = python
         self.folder = Path(tempfile.mkdtemp(prefix="swt"))
+        self.system = Path(tempfile.mkdtemp(prefix="sws"))
+        self.system.chmod(0o755)
+        self.variables = {"SWARM_HOME": str(self.folder / "none")}
         self.nodes: list[Node] = []
         self._programs: list[subprocess.Popen[str]] = []
 
     def node(self, name: str, *options: str) -> Node:
         """Return a node that lives here, not started yet."""
-        made = Node(self, name, options)
+        made = Node(self, name, options, self._next_login())
         self.nodes.append(made)
         return made
+
+    def _next_login(self) -> dict[str, str]:
+        """Return the variables by which the next node differs from the others and from the clients."""
+        identity = board_identity(len(self.nodes))
+        home = self.system / identity.user
+        home.mkdir(exist_ok=True)
+        return {**identity.variables(home), "TZ": identity.zone}
 
     def homes(self) -> list[Home]:
         """Return the homes of its nodes."""
@@ -169,7 +182,7 @@ class Host:
         process = subprocess.Popen(
             [*self.prefix, *words],
             cwd=self.folder,
-            env=clean_environment(**{"SWARM_HOME": str(self.folder / "none"), **(environment or {})}),
+            env=clean_environment(**{**self.variables, **(environment or {})}),
             stdin=subprocess.PIPE if takes_input else subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
@@ -197,6 +210,7 @@ class Host:
                 node.kill()
         finally:
             shutil.rmtree(self.folder, ignore_errors=True)
+            shutil.rmtree(self.system, ignore_errors=True)
 
 
 class Node:
@@ -205,10 +219,12 @@ class Node:
     Attributes:
         home: its home directory.
         ready: what its ready file said last.
+        variables: those of its owner's login, beside its host's.
     """
 
-    def __init__(self, host: Host, name: str, options: Sequence[str]) -> None:
+    def __init__(self, host: Host, name: str, options: Sequence[str], variables: dict[str, str]) -> None:
         self.name = name
+        self.variables = variables
         self.host = host
         self.options = list(options)
         self.home = Home(host.folder / name)
@@ -226,7 +242,8 @@ class Node:
     def begin(self, *words: str, environment: Mapping[str, str] | None = None) -> None:
         """Start `swarm join`; :meth:`wait_ready` waits for its end."""
         options = ("--json", "--name", self.name, "--home", str(self.home.root), *self.options)
-        self._joining = self.host.swarm("join", *words, *options, environment=environment)
+        variables = {**self.variables, **(environment or {})}
+        self._joining = self.host.swarm("join", *words, *options, environment=variables)
 
     def wait_ready(self) -> dict[str, Any]:
         """Return what `swarm join` says when the node is ready."""

@@ -42,7 +42,18 @@ def start_sshd(boards):
         host.spawn("sh", "-c", own_run, "sh", SSHD, "-D", "-f", str(host.folder / "sshd_config"))
         wait_for(lambda host=host: ":22 " in host.run("ss", "-ltn"), what="sshd")
     known = f"UserKnownHostsFile={client.folder}/known"
-    return ["-q", "-F", "none", "-i", f"{client.folder}/key", "-o", known, "-o", "BatchMode=yes"]
+    return [
+        "-q",
+        "-F",
+        "none",
+        "-oUser=root",
+        "-i",
+        f"{client.folder}/key",
+        "-o",
+        known,
+        "-o",
+        "BatchMode=yes",
+    ]
 
 
 def make_sources(folder, megabytes, files):

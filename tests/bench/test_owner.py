@@ -194,7 +194,7 @@ def test_tasks_stop_soon_after_the_charger_is_pulled(host: Host, capsys: pytest.
     first.ask("pause", {})
     machine = Machine(host.folder / "machine", {**LAPTOP, "sys/power_supply/BAT0/status": "Charging"})
     process, home = start_on(host, machine, first.ask("invite")["invitation"])
-    laptop = Node(host, "laptop", ())
+    laptop = Node(host, "laptop", (), {})
     try:
         laptop.ask("policy_set", {"rules": {"battery": "no"}})
         begin(host, home.root)

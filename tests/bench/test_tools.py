@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.bench, needs_boards(), pytest.mark.timeout(900)]
 
 SCALE = float(os.environ.get("SWARM_BENCH_SCALE", "1"))
 SSHD = "/usr/sbin/sshd"
-SSH = "ssh -F /dev/null -i $HOME/key -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -q"
+SSH = "ssh -F /dev/null -l root -i $HOME/key -o StrictHostKeyChecking=no -o UserKnownHostsFile=/dev/null -q"
 EMPTY = "#include <mpi.h>\nint main(int c, char **v) { MPI_Init(&c, &v); return MPI_Finalize(); }\n"
 FUNCTION = (
     "double f{0}_{1}(double *v, int n) {{ double s = 0; for (int i = 0; i < n; i++) s += sin(v[i] * {1}); "

@@ -85,7 +85,7 @@ class Field:
     """
 
     def __init__(self, count: int, folder: Path, *options: str, seconds: float = 0.0) -> None:
-        self._lab = Lab()
+        self._lab = Lab(has_one_clock=True)
         self._disks: list[Disk] = []
         self._controls: list[Control] = []
         self._lock = threading.RLock()

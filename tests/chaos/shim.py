@@ -13,7 +13,8 @@ from pathlib import Path
 from typing import Final
 
 SOURCE: Final = Path(__file__).with_name("shim.c")
-LAYOUT: Final = struct.Struct("=4q")
+LAYOUT: Final = struct.Struct("=5q")
+INSTALLED_CONTROL: Final = Path("/etc/shim.control")
 NS: Final = 1_000_000_000
 
 
@@ -24,12 +25,18 @@ def compiler() -> str:
 
 
 @functools.cache
-def compiled_shim() -> Path:
-    """Return the shared library, compiled once for each process that asks and removed with it."""
+def compiled_shim(is_installed: bool = False) -> Path:
+    """Return the shared library, compiled once for each process that asks and removed with it.
+
+    Args:
+        is_installed: whether it reads `INSTALLED_CONTROL`, and not the file that a variable names.
+    """
     folder = tempfile.mkdtemp(prefix="swshim")
     atexit.register(shutil.rmtree, folder, ignore_errors=True)
     target = Path(folder) / "shim.so"
     command = [compiler(), "-O1", "-Wall", "-shared", "-fPIC", "-o", str(target), str(SOURCE), "-ldl"]
+    if is_installed:
+        command.append(f'-DINSTALLED_CONTROL="{INSTALLED_CONTROL}"')
     subprocess.run(command, check=True, capture_output=True, timeout=60)
     return target
 
@@ -54,6 +61,10 @@ class Control:
     def step_wall_clock(self, offset_s: float) -> None:
         """Let the wall clock differ from the machine's by so many seconds from now on."""
         struct.pack_into("=q", self._map, 0, int(offset_s * NS))
+
+    def shift_file_times(self, since: int) -> None:
+        """Let the times of files from this second on follow the wall clock, which must be behind."""
+        struct.pack_into("=q", self._map, 32, since)
 
     def stall_disk(self, is_stalled: bool) -> None:
         """Let no fsync return from now on, or let all of them go on."""

@@ -33,6 +33,7 @@ class Pair:
         self.nodes: list[Node] = []
         for name, folder in zip(("one", "two"), self.folders, strict=True):
             self.nodes.append(host.node(name, *ALONE, "--services", str(folder)))
+            self.nodes[-1].variables["HOME"] = str(home)
         self.invitation = self.nodes[0].join("--new")["invitation"]
         self.nodes[1].join(self.invitation)
         wait_for(lambda: agreed_leader(self.nodes))

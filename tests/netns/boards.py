@@ -25,6 +25,7 @@ import pytest
 from swarm.exec.isolation.priority import OOM_SCORE
 from swarm.home.directory import Home, running_pid
 from tests.chaos.shim import Control
+from tests.identities import LAPTOP, board_identity
 from tests.mesh_processes import (
     COMMAND_TIMEOUT_S,
     agreed_leader,
@@ -50,7 +51,7 @@ while [ "$1" != -- ]; do mount -t tmpfs -o ro hidden "$1"; shift; done; shift
 exec "$@"
 """
 """Gives a host a boot id and shared memory of its own and covers the other hosts' folders, in the mount
-namespace that `ip netns exec` has made. Open MPI names its segments after the host, and all have one name."""
+namespace that `ip netns exec` has made."""
 
 SMALL_MEMORY = """import os
 _real = os.sysconf
@@ -203,6 +204,7 @@ class Boards:
         python: the interpreter that has swarm; give another to compare with a release.
         hidden: more folders that the boards cannot see.
         card_mib: the size of a `Card` for each home; 0 uses the disk of this machine.
+        lags_s: how far each board's wall clock is behind; by default about a second, as with a time server.
 
     Attributes:
         lab: the network.
@@ -219,6 +221,7 @@ class Boards:
         python: str = sys.executable,
         hidden: Sequence[Path] = (),
         card_mib: int = 0,
+        lags_s: Sequence[float] = (),
     ) -> None:
         self._cpu = cpu
         self._boards: list[Board] = []
@@ -228,7 +231,10 @@ class Boards:
         self._refresher = threading.Thread(target=self._refresh, daemon=True)
         self.lab = Lab()
         try:
-            hosts = [self.lab.host(python) for _ in range(count + 1)]
+            identities = [board_identity(number) for number in range(count)]
+            for number, lag_s in enumerate(lags_s):
+                identities[number] = identities[number]._replace(lag_s=lag_s)
+            hosts = [self.lab.host(python, identity=identity) for identity in [*identities, LAPTOP]]
             for host in hosts:
                 others = [other.folder for other in hosts if other is not host]
                 _isolate(host, others if host is hosts[-1] else [*others, *hidden])

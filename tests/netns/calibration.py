@@ -131,7 +131,7 @@ class Diary:
 
 def real_sample(rng: random.Random) -> Sample:
     """Run the scenario in namespaces, as root, and return what the logs of the nodes say."""
-    lab = Lab()
+    lab = Lab(has_one_clock=True)
     try:
         nodes = lab.nodes(NAMES, "--cores", "1")
         start_together(nodes, new_invitation("calibration"))

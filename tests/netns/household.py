@@ -68,6 +68,7 @@ class Household(boards.Boards):
         memory_mib: as for `Boards`.
         cpu: as for `Boards`.
         mbit: as for `Boards`.
+        lags_s: as for `Boards`.
 
     Attributes:
         work: the laptop's project folder, where :meth:`sh` runs.
@@ -83,11 +84,14 @@ class Household(boards.Boards):
         memory_mib: int = 1024,
         cpu: float | None = None,
         mbit: int | None = None,
+        lags_s=(),
     ) -> None:
         self._versions = list(dict.fromkeys([laptop, *pythons]))
         self._pythons = pythons
         self._runtime = [path for one in self._versions for path in wheels_of(runtime_requirements(), one)]
-        super().__init__(len(pythons), *options, memory_mib=memory_mib, cpu=cpu, mbit=mbit, hidden=[CACHE])
+        super().__init__(
+            len(pythons), *options, memory_mib=memory_mib, cpu=cpu, mbit=mbit, hidden=[CACHE], lags_s=lags_s
+        )
         self.work = self.client.folder / "work"
         self.index = self.client.folder / "index"
         self._offered = self.client.folder / "wheels"
@@ -104,7 +108,8 @@ class Household(boards.Boards):
                     f"--regid={user.pw_gid}",
                     "--clear-groups",
                 ]
-                _log_in(host, python_of(version), board.node.home.root, "USER=nobody", "LOGNAME=nobody")
+                _log_in(host, python_of(version), board.node.home.root)
+                host.etc.set_account(user.pw_uid, user.pw_gid, host.folder, user.pw_shell)
                 host.prefix += ["GPIOZERO_PIN_FACTORY=mock", f"SHELL={user.pw_shell}"]
                 host.python = str(host.folder / ".local/share/swarm/current/bin/python")
         except BaseException:
@@ -133,6 +138,7 @@ class Household(boards.Boards):
             (self._offered / path.name).symlink_to(path)
         self.publish(*self._runtime, *(path for one in self._versions for path in wheels_of(packages, one)))
         self.client.python = str(venv / "bin/python")
+        self.client.etc.set_account(0, 0, self.client.folder, "/bin/bash")
         home = self.client.folder / "laptop"
         _log_in(self.client, venv / "bin/python", home, f"PIP_INDEX_URL={self.index.as_uri()}")
 

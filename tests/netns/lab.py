@@ -19,6 +19,7 @@ from pathlib import Path
 import pytest
 
 from swarm.home.directory import Home
+from tests.identities import Identity, System, board_identity
 from tests.mesh_processes import Host, Node, agreed_leader, wait_for
 
 _numbers = itertools.count()
@@ -122,18 +123,32 @@ class NamespaceHost(Host):
     Attributes:
         namespace: its name.
         address: its IPv4 address.
+        identity: its name, user and clocks.
+        etc: its own files in `/etc`.
         root: of the userland in which programs are spawned, "" for this machine's own.
     """
 
-    def __init__(self, namespace: str, address: str, python: str = sys.executable, root: str = "") -> None:
+    def __init__(
+        self, namespace: str, address: str, identity: Identity, python: str = sys.executable, root: str = ""
+    ) -> None:
         super().__init__(["ip", "netns", "exec", namespace], python)
         self.namespace = namespace
         self.address = address
+        self.identity = identity
         self.root = root
         self._mac = ""
         self._network_prefix = list(self.prefix)
+        home = self.folder / ".home" if root else self.system / identity.user
+        home.mkdir()
+        self.variables |= identity.variables(home)
+        self.etc = System(self.system / "etc", identity)
+        self.etc.set_account(0, 0, home, "/bin/bash")
+        self.prefix += self.etc.prefix
         if root:
             self.prefix += ["sh", "-ec", ENTER, "enter", root, str(self.folder)]
+
+    def _next_login(self) -> dict[str, str]:
+        return {}  # the whole host differs
 
     def run(self, *command: str, text: str = "", timeout_s: float = 20.0) -> str:
         """Run a command of this machine inside and return its output."""
@@ -218,11 +233,15 @@ class NamespaceHost(Host):
 class Lab:
     """A bridge in a namespace of its own, so that nothing of the real host's network matters.
 
+    Args:
+        has_one_clock: whether all hosts have this machine's clocks, for measurements that compare them.
+
     Attributes:
         hosts: the namespaces made so far.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, has_one_clock: bool = False) -> None:
+        self._has_one_clock = has_one_clock
         self._tag = f"sl{os.getpid():x}{next(_numbers)}"
         self._core = f"{self._tag}c"
         self._ends: list[str] = []
@@ -240,16 +259,22 @@ class Lab:
         """Return the homes of the nodes of all hosts."""
         return [home for host in self.hosts for home in host.homes()]
 
-    def host(self, python: str = sys.executable, root: str = "") -> NamespaceHost:
+    def host(
+        self, python: str = sys.executable, root: str = "", identity: Identity | None = None
+    ) -> NamespaceHost:
         """Return a new namespace on the bridge, with an IPv4 and an IPv6 link-local address.
 
         Args:
             python: the interpreter that has swarm there.
             root: of the userland in which its programs run, "" for this machine's own.
+            identity: by default that of the next board.
         """
         number = len(self.hosts)
+        identity = identity or board_identity(number)
+        if self._has_one_clock:
+            identity = identity._replace(lag_s=0.0, uptime_s=0)
         name, end = f"{self._tag}h{number}", f"{self._tag}v{number}"
-        made = NamespaceHost(name, f"10.93.0.{number + 1}", python, root)
+        made = NamespaceHost(name, f"10.93.0.{number + 1}", identity, python, root)
         self.hosts.append(made)
         ip("netns", "add", name)
         ip("-n", name, "link", "set", "lo", "up")

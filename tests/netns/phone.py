@@ -55,7 +55,7 @@ class PhoneHost:
         variables: list[str] = []
         if CLOCK in lacks:
             self._clock = Control(self.host.folder / "clock")
-            self._clock.step_wall_clock(-time.time())
+            self._clock.step_wall_clock(self.host.identity.lag_s - time.time())
             variables = ["env", *[f"{key}={value}" for key, value in self._clock.environment().items()]]
         script = str(Path(without.__file__).resolve())
         self.host.prefix += [sys.executable, script, str(self.host.folder), *mounted, "--", *variables]

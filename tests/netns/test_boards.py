@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import json
 import signal
+import time
 from collections.abc import Iterator
 
 import pytest
 
-from tests.mesh_processes import finished, finished_well
+from tests.mesh_processes import finished, finished_json, finished_well
 from tests.netns.boards import MIB, Board, Boards, needs_boards
 
 pytestmark = [needs_boards(), pytest.mark.slow]
+
+LAG_S = 7200
 
 LOOK_AROUND = """
 import json, os, sys
@@ -25,6 +28,25 @@ def look(folders):
 with swarm.connect() as mesh:
     seen = [mesh.submit(look, sys.argv[1:], tags=[f"node=n{number}"]).result() for number in range(2)]
 print(json.dumps([*seen, look(sys.argv[1:])]))
+"""
+
+INTRODUCE = """
+import getpass, json, os, pwd, socket, time
+name, account = socket.gethostname(), pwd.getpwuid(os.getuid())
+assert socket.gethostbyname(name) == "127.0.1.1"
+assert (account.pw_name, account.pw_dir) == (getpass.getuser(), os.environ["HOME"])
+print(json.dumps([name, account.pw_name, account.pw_dir, time.tzname[0], hash("text")]))
+"""
+
+DATE_FILES = """
+import json, multiprocessing, os, subprocess, sys, time
+began = time.monotonic()
+multiprocessing.Semaphore(0).acquire(timeout=0.2)
+assert time.monotonic() - began >= 0.19
+open("new", "w").close(), open("dated", "w").close()
+os.utime("dated", (int(sys.argv[1]),) * 2)
+assert subprocess.check_output(["env", "-i", "stat", "-c%Y", "dated"]).split() == [sys.argv[1].encode()]
+print(json.dumps([time.time(), os.stat("new").st_mtime]))
 """
 
 BURN = """
@@ -46,7 +68,7 @@ with swarm.connect() as mesh:
 
 @pytest.fixture(scope="module")
 def boards() -> Iterator[Boards]:
-    with Boards(2, memory_mib=300, cpu=None) as made:
+    with Boards(2, memory_mib=300, cpu=None, lags_s=[LAG_S]) as made:
         made.start()
         yield made
 
@@ -62,6 +84,17 @@ def test_each_host_is_a_machine_that_sees_only_its_own_folder(boards: Boards) ->
     assert len(set(boot_ids)) == len(set(shared_memory)) == 3
     assert folders == ([True, False, False], [False, True, False], [False, False, True])
     assert int(memory[0].split()[1]) == 300 * 1024
+
+
+def test_no_two_hosts_have_the_same_name_user_home_zone_or_hashes(boards: Boards) -> None:
+    told = [finished_json(host.spawn(host.python, "-c", INTRODUCE)) for host in boards.lab.hosts]
+    assert [len(set(values)) for values in zip(*told, strict=True)] == [3] * 5
+
+
+def test_files_and_timeouts_follow_a_clock_that_is_behind(boards: Boards) -> None:
+    host, before = boards[0].host, time.time()
+    now, dated_at = finished_json(host.spawn(host.python, "-c", DATE_FILES, str(int(before))))
+    assert before <= dated_at + LAG_S <= now + LAG_S <= time.time()
 
 
 def test_memory_is_limited_and_the_node_knows(boards: Boards) -> None:

@@ -87,7 +87,7 @@ class Report:
 
 @pytest.fixture(scope="module")
 def clinic() -> Iterator[Clinic]:
-    with contextlib.closing(Lab()) as lab:
+    with contextlib.closing(Lab(has_one_clock=True)) as lab:
         yield Clinic(lab)
 
 

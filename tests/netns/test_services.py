@@ -148,9 +148,8 @@ class Place:
 
 
 @pytest.fixture(scope="module")
-def place(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Place]:
-    with pytest.MonkeyPatch.context() as patch, contextlib.closing(Lab()) as lab:
-        patch.setenv("HOME", str(tmp_path_factory.mktemp("home")))
+def place() -> Iterator[Place]:
+    with contextlib.closing(Lab()) as lab:
         yield Place(lab)
 
 

@@ -5,6 +5,7 @@
 =========  ===========  =======================  ================================
 Python     3.14         3.11                     3.13
 locale     en_US.UTF-8  C.UTF-8, and no other    C, but en_US.UTF-8 is installed
+clock      right        11 minutes behind        26 hours behind
 umask      022          077                      002
 `caption`  works        is missing               works
 `stamp`    works        works                    is older, and prints other text
@@ -30,6 +31,7 @@ WORKERS = 3
 LOCALE = "en_US.UTF-8"
 PACKAGES = ("joblib", "dask")
 DISK_BYTES = 16 << 30
+LAGS_S = (11 * 60, 26 * 3600)
 
 _IS_EXOTIC = 'read -r line < "$1"; [ "${line#*exotic}" != "$line" ]'
 _PROGRAMS = {
@@ -108,7 +110,8 @@ class UnlikeHousehold(Household):
 
     def __init__(self, is_lent=True, packages=PACKAGES):
         self._disks = []
-        super().__init__(f"--cores={WORKERS}", "--tag=board", packages=packages, memory_mib=2048)
+        options = (f"--cores={WORKERS}", "--tag=board")
+        super().__init__(*options, packages=packages, memory_mib=2048, lags_s=LAGS_S)
         try:
             both = _locales("C.UTF-8", LOCALE)
             _equip(self.client, _PROGRAMS, both, LOCALE, "022")

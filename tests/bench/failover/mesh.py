@@ -98,7 +98,7 @@ def leader_deaths(rounds: int, say: Say) -> list[dict[str, float]]:
     """
     draw = random.Random(rounds)
     rows: list[dict[str, float]] = []
-    with contextlib.closing(Lab()) as lab:
+    with contextlib.closing(Lab(has_one_clock=True)) as lab:
         mesh = Mesh(lab, NODES)
         for number in range(rounds):
             leader = mesh.leader()
@@ -136,7 +136,7 @@ def lone_survivors(of: int, rounds: int, say: Say) -> list[dict[str, float]]:
         answers (`broken`).
     """
     rows: list[dict[str, float]] = []
-    with contextlib.closing(Lab()) as lab:
+    with contextlib.closing(Lab(has_one_clock=True)) as lab:
         mesh = Mesh(lab, of)
         for number in range(rounds):
             leader = mesh.leader()

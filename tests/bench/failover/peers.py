@@ -88,7 +88,7 @@ def dask_kill(say: Say) -> dict[str, Any]:
         return {"missing": "distributed is not installed"}
     import distributed
 
-    with contextlib.closing(Lab()) as lab:
+    with contextlib.closing(Lab(has_one_clock=True)) as lab:
         hosts = [lab.host() for _ in range(WORKERS + 1)]
         where = f"tcp://{hosts[0].address}:8786"
         quiet = ["--no-dashboard"]
@@ -108,7 +108,7 @@ def ray_kill(say: Say) -> dict[str, Any]:
         return {"missing": "ray is not installed: there may be no wheel for this Python"}
     import ray
 
-    with contextlib.closing(Lab()) as lab:
+    with contextlib.closing(Lab(has_one_clock=True)) as lab:
         hosts = [lab.host() for _ in range(WORKERS + 1)]
         where = f"{hosts[0].address}:6379"
         common = ["--disable-usage-stats", "--block", "--object-store-memory", "100000000"]
