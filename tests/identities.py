@@ -28,7 +28,7 @@ class Identity(NamedTuple):
 
     Attributes:
         locale: its LANG. It need not be installed, as on a board that has just been set up.
-        hash_seed: its PYTHONHASHSEED. It stands for a word size or a Python with other hashes of text.
+        hash_seed: the PYTHONHASHSEED of its user's shell.
         lag_s: how far its wall clock, and so the time of each new file, is behind this machine's.
         uptime_s: how far its monotonic clocks are ahead of this machine's.
     """

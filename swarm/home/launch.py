@@ -23,6 +23,7 @@ from pathlib import Path
 from typing import Any, Final, NoReturn, final
 
 from swarm.core.errors import ConfigError, ConnectFailed, ProtocolError, SwarmError
+from swarm.exec.ipc.variables import HASH_SEED_VARIABLE
 from swarm.home.api_client import call_local
 from swarm.home.directory import Home, default_home, other_machine, read_json_file, running_pid
 from swarm.home.options import NEXT_NODE, DaemonOptions
@@ -102,6 +103,9 @@ class Starting:
             command += [NEXT_NODE] if number else []
             command += [*options.to_arguments(), f"--mesh-fd={mesh_read}", f"--status-fd={status_write}"]
             command += [f"--lifeline-fd={lifeline_read}"] if dies_with_us else []
+        environment = _environment()
+        if dies_with_us and "PYTHONHASHSEED" in environment:  # a program's own nodes hash as it does
+            environment[HASH_SEED_VARIABLE] = environment["PYTHONHASHSEED"]
         try:
             self._process: Final = subprocess.Popen(
                 command,
@@ -111,7 +115,7 @@ class Starting:
                 start_new_session=True,
                 pass_fds=passed,
                 cwd="/",
-                env=_environment(),
+                env=environment,
             )
         except OSError as error:
             self._close_pipes()

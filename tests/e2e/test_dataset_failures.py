@@ -19,7 +19,7 @@ def start_nodes(host):
     ]
     invitation = new_invitation()
     for seed, node in enumerate(nodes, 1):
-        node.begin(invitation, environment={"PYTHONHASHSEED": str(seed)})
+        node.begin(invitation, environment={"SWARM_HASH_SEED": str(seed)})
         node.wait_ready()
         invitation = node.ask("invite")["invitation"]
     leader = wait_for(lambda: agreed_leader(nodes))

@@ -94,7 +94,7 @@ def sample_hash() -> int:
 def _warn_of_hashes() -> None:
     sys.stderr.write(
         "swarm: hash() gives other values here than in the driver: of None if this node has Python 3.11, of "
-        "text if it has 32 bits or its own PYTHONHASHSEED; use swarm.datasets.stable_hash instead\n"
+        "text if it has 32 bits or a SWARM_HASH_SEED; use swarm.datasets.stable_hash instead\n"
     )
 
 

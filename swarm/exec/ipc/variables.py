@@ -29,6 +29,9 @@ PRIORITY_VARIABLE: Final = "SWARM_EXECUTOR_PRIORITY"
 """``normal`` leaves executors their priority, for machines that do nothing else and for tests on busy ones:
 at idle priority they stand still while others use every core."""
 
+HASH_SEED_VARIABLE: Final = "SWARM_HASH_SEED"
+"""The PYTHONHASHSEED of a node's tasks, if that is not to be 0."""
+
 POOL_VARIABLE: Final = "SWARM_POOL"
 """In the environment of a pool's batches: tells apart those that must not share an executor."""
 

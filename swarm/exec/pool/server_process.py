@@ -11,6 +11,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
+from swarm.exec.ipc.variables import HASH_SEED_VARIABLE
 from swarm.exec.isolation.limits import ISOLATED, Limits
 from swarm.exec.isolation.sandbox import bubblewrap, environment_of
 
@@ -18,7 +19,7 @@ MARK_VARIABLE: Final = "SWARM_TASKS_OF"
 """Tells of every process that tasks start which home's node it belongs to."""
 
 _HASH_SEED: Final = "0"
-"""Tasks that partition by `hash` must agree on all nodes. A node's own PYTHONHASHSEED takes precedence."""
+"""Tasks that partition by `hash` must agree on all nodes, whatever their owners' shells have set."""
 _FAREWELL_S: Final = 8.0
 _ROOT: Final = str(Path(__file__).resolve().parents[3])
 _PROGRAM: Final = """
@@ -51,6 +52,7 @@ def start_server(
     """
     wrapper = bubblewrap() if limits.bubblewrap else []
     inherited = environment_of(os.environ, limits.variables) if limits.sandbox == ISOLATED else os.environ
+    hash_seed = os.environ.get(HASH_SEED_VARIABLE) or _HASH_SEED
     ours, theirs = socket.socketpair()
     ours.setblocking(False)
     with theirs, contextlib.ExitStack() as opened:
@@ -60,7 +62,7 @@ def start_server(
             stdin=subprocess.DEVNULL,
             stdout=subprocess.DEVNULL,
             pass_fds=(theirs.fileno(),),
-            env={"PYTHONHASHSEED": _HASH_SEED, **inherited, **environment},
+            env={**inherited, "PYTHONHASHSEED": hash_seed, **environment},
             start_new_session=True,
         )
         opened.pop_all()
