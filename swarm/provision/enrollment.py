@@ -35,7 +35,7 @@ from swarm.home.directory import Home, default_home, read_json_file, running_pid
 from swarm.home.launch import ready_of
 from swarm.net.fsync import full_fsync
 from swarm.provision.boot_units import add_step, start_step
-from swarm.provision.installer import LAUNCHER, activate
+from swarm.provision.installer import LAUNCHER, activate, script_shell
 from swarm.provision.removal import COMMAND_MARK, command_path, remove_program
 from swarm.provision.wheel_choice import InstallError, this_platform
 from swarm.provision.wheelhouse import build_target
@@ -231,7 +231,7 @@ def _write_command(path: Path, command: str) -> bool:
     if os.path.lexists(path) and (path.is_symlink() or COMMAND_MARK.encode() not in path.read_bytes()):
         return False
     path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(f'#!{shutil.which("sh")}\n{COMMAND_MARK}\nexec {command} "$@"\n', encoding="utf-8")
+    path.write_text(f'#!{script_shell()}\n{COMMAND_MARK}\nexec {command} "$@"\n', encoding="utf-8")
     path.chmod(0o755)
     return True
 

@@ -189,15 +189,17 @@ def make_environment(paths: Sequence[Path], folder: Path, python: Path, version:
             module, _, function = value.split("[")[0].strip().partition(":")
             script = folder / "bin" / Path(name).name
             text = _SCRIPT.format(
-                shell=_shell(), module=module, name=function.split(".")[0], function=function
+                shell=script_shell(), module=module, name=function.split(".")[0], function=function
             )
             script.write_text(text, encoding="utf-8")
             script.chmod(0o755)
     return packages
 
 
-def _shell() -> str:
-    return "/bin/sh" if Path("/bin/sh").exists() else str(shutil.which("sh"))
+def script_shell() -> str:
+    """Return the shell of the scripts that start swarm: bash if possible, as dash drops its functions."""
+    shell = Path("/bin/sh" if Path("/bin/sh").exists() else str(shutil.which("sh")))
+    return str(shell.with_name("bash") if shell.with_name("bash").exists() else shell)
 
 
 def _unpack(path: Path, packages: Path) -> None:
@@ -235,8 +237,9 @@ def activate(prefix: Path, release: Path) -> Path | None:
     try:
         before = prefix.absolute() / current.readlink() if current.is_symlink() else None
         draft.unlink(missing_ok=True)
-        if not (prefix / LAUNCHER).exists():
-            draft.write_text(f"#!{_shell()}{_LAUNCH}", encoding="utf-8")
+        launcher = f"#!{script_shell()}{_LAUNCH}".encode()
+        if not (prefix / LAUNCHER).exists() or (prefix / LAUNCHER).read_bytes() != launcher:
+            draft.write_bytes(launcher)
             draft.chmod(0o755)
             os.sync()
             draft.replace(prefix / LAUNCHER)

@@ -103,6 +103,14 @@ def test_releases_stand_side_by_side_and_a_link_chooses(tmp_path: Path) -> None:
     assert said == f"1.0 {prefix}/current a b\n"
 
 
+@pytest.mark.skipif(not Path("/bin/bash").exists(), reason="only bash exports functions")
+def test_the_launcher_passes_exported_functions_on(tmp_path: Path) -> None:
+    (tmp_path / installer.LAUNCHER).write_text("#!/bin/sh\n")  # as an earlier release has left it
+    activate(tmp_path, install([small_swarm(tmp_path, "1.0")], tmp_path))
+    words = [tmp_path / installer.LAUNCHER, "-c", "import os; print(*os.environ)"]
+    assert "BASH_FUNC_f%%" in subprocess.check_output(words, text=True, env={"BASH_FUNC_f%%": "() { :; }"})
+
+
 @pytest.mark.parametrize(
     ("daemon", "needs", "words"),
     [
