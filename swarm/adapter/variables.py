@@ -7,7 +7,7 @@ import re
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Final
 
-from swarm.client.inference.settings import OF_THIS_COMPUTER, looks_secret
+from swarm.client.inference.variables import OF_THIS_COMPUTER, is_plain_setting, looks_secret, word_for
 from swarm.exec.ipc.submitter import enter_locale
 from swarm.exec.ipc.time_zones import zone_variables
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, LIBRARIES_VARIABLE
@@ -55,6 +55,23 @@ def take_locale(variables: dict[str, str]) -> None:
 def is_secret(name: str, value: str) -> bool:
     """Return whether a variable looks like a secret, which is sent only if the user asks for that."""
     return looks_secret(name, value)
+
+
+def is_setting(name: str, value: str) -> bool:
+    """Return whether a variable may leave unnamed: it has only numbers, short words, options and paths."""
+    return not is_of_session(name) and is_plain_setting(value)
+
+
+def named_in(text: str, variables: Mapping[str, str]) -> set[str]:
+    """Return the variables that a text names. Those of exported shell functions name further ones."""
+    found, texts = set[str](), [text]
+    for source in texts:
+        words = {*re.findall(r"\w+", source), *re.findall(r"[\w.:+-]+", source)}
+        for name in [name for name in variables if word_for(name) in words and name not in found]:
+            found.add(name)
+            if not name.isidentifier():
+                texts.append(variables[name])
+    return found
 
 
 def without_secrets(mesh: Mesh, named: dict[str, str], given: Collection[str], cure: str) -> dict[str, str]:

@@ -17,7 +17,7 @@ import swarm
 from swarm.adapter import OpenJob, task_of
 from swarm.adapter.files import with_version
 from swarm.adapter.serialization import needs_in, stricter_python
-from swarm.adapter.variables import files_as_submitted, is_secret, portable_variables
+from swarm.adapter.variables import files_as_submitted, is_secret, named_in, portable_variables
 from swarm.adapter.workers import Name, dump_named
 from swarm.pools.calls import NeedsClient, UnfitNode
 from swarm.pools.core.policy import remote_budget_s
@@ -294,7 +294,7 @@ class Remote:
 
     def _check(self, mentions: Mentions, python: str) -> str:
         """Have the variables that a pickle names sent, and return the Pythons that can run it."""
-        for name in (mentions.words & self._portable.keys()) - self._variables.keys():
+        for name in named_in(" ".join(mentions.words), self._portable) - self._variables.keys():
             if is_secret(name, self._portable[name]) and "SWARM_JOB" not in os.environ:
                 raise NeedsClient(f"the variable {name} looks like a secret; to send it, add --env {name}")
             self._variables[name] = self._portable[name]

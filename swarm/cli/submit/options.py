@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import re
+import shlex
 import time
 from collections.abc import Iterable, Sequence
 from pathlib import Path
@@ -228,10 +230,31 @@ def follow_settings(opened: Mesh, words: Sequence[str], given: dict[str, Any]) -
     from swarm.client.packages.commands import needs_of_command
     from swarm.trees.scripts import script_texts
 
+    _refuse_what_only_this_shell_has(words)
     opened.following.command_needs = needs_of_command(words)
     if (settings := opened.shell_settings) is not None:
         settings.cure, settings.given = "add --env {0}", set(variables_in(given["env"]))
         settings.note(b"", script_texts(words))
+
+
+def _refuse_what_only_this_shell_has(words: Sequence[str]) -> None:
+    """Raise UsageError for a command that would mean something else on a node."""
+    from swarm.client.inference.variables import function_in
+
+    line = words[0] if len(words) == 1 else shlex.join(words)
+    functions = set(map(function_in, os.environ))
+    for program in re.findall(r"(?:^|[;|&(])\s*([\w.:+-]+)", re.sub(r"'[^']*'|\"[^\"]*\"", "", line)):
+        if program in functions:
+            cure = f"bash -c {shlex.quote(line)}"
+            raise click.UsageError(
+                f"{program} is a function of your shell, which only bash can call; use {cure}"
+            )
+    for word in words:
+        path = word.rpartition("=")[2]
+        if re.fullmatch(r"/(dev|proc/self)/fd/\d\d+", path) and Path(path).exists():
+            raise click.UsageError(
+                f"{path} exists only in this shell, as <(...) does; write its data to a file"
+            )
 
 
 def follow_submitter(opened: Mesh, given: dict[str, Any], is_map: bool) -> Submitter:

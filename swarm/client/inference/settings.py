@@ -9,25 +9,19 @@ from collections.abc import Callable, Iterable
 from typing import Final, final
 
 from swarm.client.console.stderr import say
+from swarm.client.inference.variables import OF_THIS_COMPUTER, function_in, looks_secret, word_for
 from swarm.client.specs.parts import Data
 from swarm.client.specs.sent_code import sources_of
+from swarm.core.errors import ConfigError
 from swarm.exec.ipc.environment import described
 from swarm.exec.ipc.time_zones import is_utc, zone_variables
 from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_PICKLE
 
-OF_THIS_COMPUTER: Final = (
-    r"(PYTHON|PYSPARK_|SPARK_LOCAL_|SWARM_|LD_|DYLD_|XDG_|CONDA_).*|(JAVA_|SPARK_|HADOOP_)?HOME"
-    r"|PATH|PWD|TMP|TMPDIR|TEMP|SHELL|VIRTUAL_ENV|HOSTNAME|_"
-)
 _OF_LOGIN_OR_HARDWARE: Final = (
     r"(SSH_|DBUS_|SUDO_|PIP_|UV_|SSL_CERT_|PROCESSOR_).*|.*(_NUM_THREADS|_VISIBLE_DEVICES|_PROXY|_proxy|_CA_BUNDLE)"
     r"|USER|USERNAME|USERPROFILE|LOGNAME|OLDPWD|SHLVL|TERM|(WAYLAND_)?DISPLAY|LANG|LC_CTYPE|OS|TZ|TZDIR"
     r"|(LOCAL)?APPDATA|NUMBER_OF_PROCESSORS"
 )
-_PRIVATE_NAME: Final = (
-    r"(?i)SECRET|PASSW|PASSPHRASE|CREDENTIAL|(KEY|TOKEN)(_|\d*$)|(^|_)(PASS|PWD?|PAT|AUTH|COOKIE)(_|$)"
-)
-_PRIVATE_VALUE: Final = r"(?i)://[^/\s:]*:[^/\s]*@|PRIVATE KEY|password="
 _END_BYTES: Final = 256 * 1024
 """So much of each end of a large pickle is searched."""
 _SEEN_MAX: Final = 1024
@@ -54,7 +48,7 @@ class Settings:
         self._is_mesh_utc = is_mesh_utc
         self._zone: dict[str, str] = {}
         self._names: list[str] = []
-        self._unnamed: dict[bytes, str] = {}
+        self._words: dict[str, bytes] = {}  # that stand for each variable
         self._named: set[str] = set()
         self._withheld: set[str] = set()
         self._seen: set[bytes] = set()
@@ -66,10 +60,13 @@ class Settings:
             environment: the task's; its modules are searched, and its own variables take precedence.
             texts: source code, command lines or pickles.
             values: its function and inputs.
+
+        Raises:
+            ConfigError: it calls a function of the shell that may not leave this computer.
         """
         if len(os.environ) != len(self._names) or len(self._seen) > _SEEN_MAX:
             self._names, self._seen = list(os.environ), set()
-            self._unnamed = {os.fsencode(name): name for name in self._names if _is_portable(name)}
+            self._words = {name: os.fsencode(word_for(name)) for name in self._names if _is_portable(name)}
         texts = list(texts)
         for value in values:
             if isinstance(value, Data) and value.key not in self._seen and _is_code(value):
@@ -79,11 +76,23 @@ class Settings:
             self._seen.add(environment)
             texts += sources_of(environment).values()
         text = b"\0".join([one[:_END_BYTES] + one[_END_BYTES:][-_END_BYTES:] for one in texts])
-        for word, name in [pair for pair in self._unnamed.items() if pair[0] in text] if text else ():
-            if _is_named(word, text) and self.may_send(name, os.environ.get(name, ""), environment, text):
-                self._named = self._named | {name}
+        if text:
+            self._search(text, environment, set())
         if not self._zone and not (is_utc() and self._is_mesh_utc()):
             self._zone = self._variables = zone_variables()
+
+    def _search(self, text: bytes, environment: bytes, searched: set[str]) -> None:
+        """Collect the variables and exported functions that a text names, and those that these name."""
+        for name in [name for name, word in self._words.items() if word in text and _is_named(word, text)]:
+            value, function = os.environ.get(name, ""), function_in(name)
+            if function and name not in self.given and looks_secret(name, value) and b"bash" in text:
+                cure = self.cure.format(name)
+                raise ConfigError(f"the shell function {function} seems to hold a secret; to send it, {cure}")
+            if self.may_send(name, value, environment, text):
+                self._named = self._named | {name}
+            if function and name not in searched:
+                searched.add(name)
+                self._search(b"bash " + os.fsencode(value), environment, searched)
 
     def current(self) -> dict[str, str]:
         """Return the variables that are sent: the same object for as long as they stay the same."""
@@ -122,13 +131,10 @@ class Settings:
         return False
 
 
-def looks_secret(name: str, value: str) -> bool:
-    """Return whether a variable may hold a password or a key."""
-    return bool(value and (re.search(_PRIVATE_NAME, name) or re.search(_PRIVATE_VALUE, value)))
-
-
 @functools.lru_cache(1024)
 def _is_portable(name: str) -> bool:
+    if function_in(name):
+        return True
     return name.isidentifier() and not re.fullmatch(f"{OF_THIS_COMPUTER}|{_OF_LOGIN_OR_HARDWARE}", name)
 
 
@@ -140,4 +146,4 @@ def _is_named(word: bytes, text: bytes) -> bool:
     """Pickles and bytecode put a length before a text, and any byte after it."""
     if bytes([len(word) % 256]) + word in text:
         return True
-    return bool(re.search(rb"%b(?<!\w%b)(?!\w)" % (word, word), text))
+    return bool(re.search(rb"%b(?<!\w%b)(?!\w)" % (re.escape(word), re.escape(word)), text))

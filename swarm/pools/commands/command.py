@@ -17,6 +17,7 @@ from typing import Any, Final, NamedTuple, final
 
 from swarm.pools.calls import NeedsClient
 from swarm.pools.options import options
+from swarm.pools.recording import timeline
 
 _OUTPUT_BYTES_MAX: Final = 32 * 1024 * 1024
 """It passes through the memory of a board several times."""
@@ -58,10 +59,10 @@ class Outcome:
 def _portable(command: Command) -> list[str]:
     """Return ``NAME=VALUE`` for a node. A pool would send a bare name's own value with all further calls."""
     from swarm.adapter.files import is_unlisted
-    from swarm.adapter.variables import is_of_session, is_secret, portable_variables
+    from swarm.adapter.variables import is_of_session, is_secret, is_setting, named_in, portable_variables
 
     words = set(re.findall(r"[\w./+-]+", text := " ".join(command.words)))
-    named = set(re.findall(r"\w+", text)).union(*[_names_in(Path(command.folder, one)) for one in words])
+    named = named_in(text, command.variables).union(*[_names_in(Path(command.folder, one)) for one in words])
     found, portable, root = [], portable_variables(command.variables), Path(options.root)
     withheld = {
         name: value
@@ -71,17 +72,19 @@ def _portable(command: Command) -> list[str]:
     for name, value in command.variables.items():
         is_set = value != options.environ.get(name) and not _OF_THE_DRIVER.fullmatch(name)
         is_wanted = is_set or (name in named and name in portable)
-        is_setting = _OF_THE_LOCALE.fullmatch(name) or (name in portable and not is_of_session(name))
+        is_plain = _OF_THE_LOCALE.fullmatch(name) or (name in portable and is_setting(name, value))
         if name in _SEARCH_PATHS:
             places = {one: Path(command.folder, one).resolve() for one in value.split(":")}
             inner = {one: at.relative_to(root) for one, at in places.items() if at.is_relative_to(root)}
             found.append(
                 f"{name}=" + "".join([f"{one}:" for one in inner if not is_unlisted(root, str(inner[one]))])
             )
-        elif name in options.variables or ((is_wanted or is_setting) and not is_secret(name, value)):
+        elif name in options.variables or ((is_wanted or is_plain) and not is_secret(name, value)):
             found.append(f"{name}={value}")
         elif is_wanted:
             raise NeedsClient(_WITHHELD.format(name))
+        elif name in portable and not is_of_session(name):
+            timeline.withheld.add(name)
     # make expands `$(TOKEN)` before the shell starts, and copies its command line into MAKEFLAGS.
     sent = "\0".join([text, *[one for one in found if one.partition("=")[0] not in options.variables]])
     for name, value in withheld.items():
@@ -92,10 +95,11 @@ def _portable(command: Command) -> list[str]:
 
 @functools.lru_cache(256)
 def _names_in(path: Path) -> set[str]:
+    from swarm.adapter.variables import named_in
+
     with contextlib.suppress(OSError, ValueError):
         if path.is_file() and path.stat().st_size <= _SCRIPT_BYTES_MAX:
-            content = path.read_bytes()
-            return {name for name in options.environ if os.fsencode(name) in content}
+            return named_in(os.fsdecode(path.read_bytes()), options.environ)
     return set()
 
 

@@ -16,6 +16,8 @@ PACKAGES: Final = "packages sent"
 SNAPSHOT: Final = "globals and settings copied"
 ASKED, READY, RETURNED, ACCEPTED = "asked", "worker ready", "call returned", "call accepted"
 
+withheld: Final[set[str]] = set()
+"""The variables that commands have had here and not on nodes."""
 _times: Final[dict[tuple[str, str], float]] = {}
 
 
@@ -42,3 +44,5 @@ def show(began_at: float) -> None:
     for node, reached in sorted(steps.items()) if options.timeline else ():
         end = "; no call accepted" if node and (node, ACCEPTED) not in _times else ""
         say(f"timeline of {node or 'this computer'}: {', '.join(reached)}{end}")
+    if withheld and options.timeline:
+        say(f"to send a variable, add --env NAME; nodes did not get {', '.join(sorted(withheld.copy()))}")

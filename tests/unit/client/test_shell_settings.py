@@ -8,6 +8,7 @@ import time
 import pytest
 
 from swarm.client.inference.settings import Settings
+from swarm.client.inference.variables import is_plain_setting
 from swarm.client.specs.environments import packed_environment
 from swarm.exec.ipc.environment import described
 from swarm.exec.ipc.time_zones import RULE_VARIABLE, enter_zone, zone_variables
@@ -64,3 +65,31 @@ def test_a_node_without_the_zone_has_the_same_local_time_this_year(setenv, zone)
     enter_zone()
     assert os.environ["TZ"] == os.environ[RULE_VARIABLE]
     assert list(map(time.localtime, moments)) == right
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        *("", "4", "0.000000000000000001", "release", "en_US.UTF-8", "a,b,c"),
+        *("-O2 -fno-omit-frame-pointer -I/usr/include/x86_64-linux-gnu", "--mode=fast"),
+        "/usr/share/some-data-of-a-library:~/notes/of/the/last/year",
+    ],
+)
+def test_plain_settings(value):
+    assert is_plain_setting(value)
+
+
+@pytest.mark.parametrize(
+    "value",
+    [
+        *(
+            "http://nas/a",
+            "sk_live_madeup" + "0" * 18,
+            "--key=madeup" + "0" * 18,
+            "/MadeUp+AbCd/EfGh0123",
+        ),
+        *("00000000-0000-4000-8000-000000000000", "chat.invalid/services/T0/B0/madeup"),
+    ],
+)
+def test_values_that_may_be_keys(value):
+    assert not is_plain_setting(value)

@@ -1,0 +1,51 @@
+"""What can be told of an environment variable by its name and value. It decides which ones go to nodes."""
+
+from __future__ import annotations
+
+import os
+import re
+from typing import Final
+
+OF_THIS_COMPUTER: Final = (
+    r"(PYTHON|PYSPARK_|SPARK_LOCAL_|SWARM_|LD_|DYLD_|XDG_|CONDA_).*|(JAVA_|SPARK_|HADOOP_)?HOME"
+    r"|PATH|PWD|TMP|TMPDIR|TEMP|SHELL|VIRTUAL_ENV|HOSTNAME|_"
+)
+_PRIVATE_NAME: Final = (
+    r"(?i)SECRET|PASSW|PASSPHRASE|CREDENTIAL|(KEY|TOKEN)(_|\d*$)|(^|_)(PASS|PWD?|PAT|AUTH|COOKIE)(_|$)"
+)
+_PRIVATE_VALUE: Final = r"(?i)://[^/\s:]*:[^/\s]*@|PRIVATE KEY|password="
+_READ_BY_BASH: Final = ("SHELLOPTS", "BASHOPTS", "BASH_ENV")
+_WORD_LENGTH_MAX: Final = 16
+_OPTION_LENGTH_MAX: Final = 32
+
+
+def looks_secret(name: str, value: str) -> bool:
+    """Return whether a variable may hold a password or a key."""
+    has_private_name = not function_in(name) and re.search(_PRIVATE_NAME, name)
+    return bool(value and (has_private_name or re.search(_PRIVATE_VALUE, value)))
+
+
+def function_in(name: str) -> str:
+    """Return the name of the function that bash has exported as a variable, "" for other variables."""
+    return name.removeprefix("BASH_FUNC_")[:-2] if name.startswith("BASH_FUNC_") else ""
+
+
+def word_for(name: str) -> str:
+    """Return the word by which a command or a program shows that it needs a variable."""
+    return "bash" if name in _READ_BY_BASH else function_in(name) or name
+
+
+def is_plain_setting(value: str) -> bool:
+    """Return whether a value has only numbers, short words, options and paths. A URL or a token has more."""
+    return "://" not in value and all(map(_is_plain_word, re.split(r"[\s:,=]+", value)))
+
+
+def _is_plain_word(word: str) -> bool:
+    if len(word) <= _WORD_LENGTH_MAX or re.fullmatch(r"[+-]?\d*\.\d+(e[+-]?\d+)?", word):
+        return True
+    if len(word) <= _OPTION_LENGTH_MAX and re.fullmatch(r"-[\w.+-]+", word):
+        return True
+    path = os.path.expanduser(word[2:] if word.startswith("-") else word)  # noqa: PTH111 - never raises
+    # A token in base64 has slashes too, but does not begin with a folder that exists.
+    first = re.match(r"/?[^/]+", path)
+    return bool(first and os.path.exists(first[0]))  # noqa: PTH110 - never raises
