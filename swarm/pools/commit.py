@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import shlex
+import stat
 import tempfile
 import time
 from collections.abc import Set
@@ -72,6 +73,15 @@ class Committer:
         if self._root != self._workspace.root:
             self._screen_beside(record)
         self._screen_unlisted(record.footprint.seen.missed)
+        self._screen_special(record.footprint.seen)
+
+    def _screen_special(self, seen: Observations) -> None:
+        """No workspace has a named pipe, a socket or a device, and opening one here could wait for ever."""
+        for name in sorted({*seen.missed, *seen.written}):
+            with contextlib.suppress(OSError):
+                mode = (self._root / name).stat().st_mode
+                if not (stat.S_ISREG(mode) or stat.S_ISDIR(mode)):
+                    raise NeedsClient(f"it uses {name!r}, which is a named pipe, a socket or a device")
 
     def screen_setup(self, setup: Observations, writes: HeldWrites, started_at: float) -> None:
         """Raise NeedsClient unless an initializer has acted as it would have when its pool started."""

@@ -282,8 +282,9 @@ class Dispatcher:
                 self.standby.release()
 
         timeline.mark(timeline.CONNECTING)
+        not_ready = "the work was done before a node was ready; --remote waits for them"
         summary.reasons.setdefault(
-            summary.NOT_READY, "the work was done before a node was ready; --remote waits for them"
+            summary.NOT_READY, "no node could take the work" if self.placement.is_remote else not_ready
         )
         try:
             threading.Thread(target=run, name="swarm nodes", daemon=True).start()

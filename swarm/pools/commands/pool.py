@@ -24,6 +24,7 @@ from swarm.pools import summary
 from swarm.pools.calls import IS_CHECK, MAP
 from swarm.pools.commands.command import Command, Outcome, run_as_check, run_on_node
 from swarm.pools.commands.shim import SHELLS, Shim, uninstall
+from swarm.pools.core.state import RUNNING
 from swarm.pools.dispatcher import Dispatcher
 from swarm.pools.options import options, usable_cores
 from swarm.pools.work import Done, Work
@@ -49,6 +50,8 @@ _SHORT_S: Final = 0.03
 """Sending a command costs this computer about as much, so more of shorter ones are no reason to connect."""
 _STALL_S: Final = 10.0
 """Enough for nodes to start. Commands that are idle for longer may be waiting for one in the queue."""
+_REMOTE_STALL_S: Final = 300.0
+"""Likewise if all commands are on nodes, where those that wait look like those that compute."""
 _WIDENING: Final = 4
 
 
@@ -97,7 +100,7 @@ class CommandPool:
         self._cores = self._slots = usable_cores()
         self._lock = threading.RLock()
         self._threads, self._offered = threading.Semaphore(_THREADS_MAX), set[int]()
-        self._waiting: set[Shim] = set()
+        self._waiting: dict[Shim, Work | None] = {}
         self._ready: deque[tuple[Shim, bool, Done]] = deque()
         self._running: dict[Shim, tuple[float, bool, Done]] = {}
         self._ticked_at = self._ended_at = time.monotonic()
@@ -128,7 +131,7 @@ class CommandPool:
         self._dispatcher.stop()
         with self._lock:
             while self._waiting:
-                self._waiting.pop().release()
+                self._waiting.popitem()[0].release()
         deadline = time.monotonic() + _STALL_S  # a shim that was killed may never be reaped
         while time.monotonic() < deadline and any(
             map(_exists, {int(one.stem) for one in self._folder.glob("*.up")} - self._offered)
@@ -155,7 +158,7 @@ class CommandPool:
                 shim.up.read()
             finally:
                 with self._lock:
-                    self._waiting.discard(shim)
+                    self._waiting.pop(shim, None)
                 self._end(shim)
         self._offered.discard(pid)
         self._threads.release()
@@ -167,7 +170,7 @@ class CommandPool:
             if not group or dispatcher.is_stopped or shim.pid == self._driver or shim.is_awaited(has_input):
                 shim.release()
                 return
-            self._waiting.add(shim)
+            self._waiting[shim] = None
             self._is_refilled, self._unreplaced_count = bool(dispatcher.scheduler.done_count), 0
         if _COMPILER.search(group):
             summary.say("nodes with another compiler cannot help here; for C and C++, see `swarm cc --help`")
@@ -181,6 +184,9 @@ class CommandPool:
             MAP, run_on_node, [command], partial(self._deliver, shim), partial(self._run_locally, shim)
         )
         work.claim = partial(self._waiting.__contains__, shim)
+        with self._lock:
+            if shim in self._waiting:
+                self._waiting[shim] = work
         dispatcher.add(group, [work])
 
     def _run_locally(self, shim: Shim, arguments: tuple[Any, ...], done: Done) -> None:
@@ -194,7 +200,7 @@ class CommandPool:
                 if shim not in self._waiting:
                     self._dispatcher.post(done, InterruptedError())
                     continue
-                self._waiting.remove(shim)
+                del self._waiting[shim]
                 self._running[shim] = time.monotonic(), is_check, done
                 shim.run(_check_words(shim) if is_check else None)
 
@@ -215,7 +221,7 @@ class CommandPool:
         with self._lock:
             self._ended_at, self._unreplaced_count = time.monotonic(), self._unreplaced_count + 1
             if shim in self._waiting:
-                self._waiting.remove(shim)
+                del self._waiting[shim]
                 try:
                     if isinstance(values, BaseException):
                         raise values
@@ -239,15 +245,27 @@ class CommandPool:
             self._end(shim)  # a child that it has left keeps its pipe open
         # The driver would have started them all, so commands that sleep or download get further slots.
         is_alone = summary.NO_MESH in summary.reasons or (backlog.nodes and not backlog.batches)
-        is_stalled = now > max(self._ended_at, backlog.round_at) + _STALL_S
-        if not (self._waiting and (is_alone or is_stalled) and self._is_idle()):
+        stalled_s = now - max(self._ended_at, backlog.round_at)
+        if not (self._waiting and (is_alone or stalled_s > _STALL_S) and self._is_idle()):
             slots = max(slots // 2, self._cores)
         elif len(self._running) >= slots:
             slots *= _WIDENING
+        elif stalled_s > (_STALL_S if self._running else _REMOTE_STALL_S):
+            self._start_held_back()
         if slots != self._slots:
             self._slots, summary.account.is_estimated = slots, False
             dispatcher.apply(scheduler.on_workers_replaced, slots - self._cores)
             self._start_ready()
+
+    def _start_held_back(self) -> None:
+        """Use the free slots for commands that wait for a node or a check, since those may wait for them."""
+        batches = list(self._dispatcher.scheduler.backlog.batches.values())
+        running = [piece.chunk.calls for batch in batches if batch.state == RUNNING for piece in batch.pieces]
+        with self._lock:
+            for shim in [shim for shim, work in self._waiting.items() if work not in running]:
+                if len(self._running) + len(self._ready) < self._slots:
+                    self._ready.append((shim, False, id))  # the dispatcher finds it gone, as if cancelled
+        self._start_ready()
 
 
 def _exists(pid: int) -> bool:

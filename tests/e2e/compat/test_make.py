@@ -189,6 +189,37 @@ def test_recipes_that_wait_for_each_other_all_start_without_a_mesh(project):
     project.compare(makefile, "env -i PATH=$PATH HOME=$PWD/../nobody {} -j")
 
 
+def test_recipes_that_named_pipes_join_all_start(project):
+    makefile = """
+        all: $(N:%=%.gz) $(N:%=feed-%)
+        feed-%: ; sleep 1; sort -r data/$* > $*.link
+        %.gz: ; sleep 1; gzip -n < $*.link > $@
+    """
+    project.compare(makefile, "mkfifo {{0..5}}.link; {} -s -j")
+
+
+def test_a_recipe_that_waits_for_one_behind_its_own_check_does_not_hang(project):
+    makefile = """
+        all: $(N:%=%.up)
+        %.up: ; seq $* > $@; until [ -e 5.up ]; do sleep 1; done
+    """
+    project.compare(makefile)
+
+
+def test_unnamed_variables_go_only_if_they_are_plain_settings(project):
+    makefile = """
+        all: $(N:%=%.seen)
+        %.seen: ; env | grep made-up | cut -d= -f1 >&2; echo $$NAMED | cksum > $@; PLACE
+    """
+    long, url = "made-up" + "0" * 20, "https://made-up.invalid/a"
+    before = f"LONG={long} HOOK={url} NAMED={url} MODE=made-up FLAGS='-O2 -Dmade-up'"
+    project.write(makefile)
+    _, errors = project.run(f"{before} {SWARM} --remote --unchecked --timeline -s -j")
+    assert away(errors) == {"seen"}
+    assert set(errors.splitlines()) & {"LONG", "HOOK", "NAMED", "MODE", "FLAGS"} == {"NAMED", "MODE", "FLAGS"}
+    assert {"LONG", "HOOK"} <= set(re.findall(r"\w+", errors.partition("did not get")[2]))
+
+
 @pytest.mark.parametrize(
     ("program", "line"),
     [
