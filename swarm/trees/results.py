@@ -33,6 +33,9 @@ class ResultWriter:
         keep_after: files that have changed after this `time.time` are neither replaced nor deleted.
         before_change: is called with an existing file that may be about to change.
         sources: what the files come from, in the plural.
+
+    Attributes:
+        contested: as that of `TreeWriter`.
     """
 
     def __init__(
@@ -49,6 +52,7 @@ class ResultWriter:
         self._linked: set[tuple[int, int, int]] = set()
         self._root, self._say, self._log, self._keep_after = root, say, SaveLog(log), keep_after
         self._writer = TreeWriter(root, lambda _path: NOT_SENT, say, sources)
+        self.contested: Final = self._writer.contested
         self._extended: dict[str, object] = {}
         self._repeating: set[Path] = set()
         self._caches: set[str] = set()

@@ -92,6 +92,7 @@ class TaskObserver:
         if not os.access(path, os.F_OK):
             creates = flags & os.O_CREAT or request.source
             use = use | _CREATED if creates else _MISSED | _WRITTEN * (action == REMOVE)
+            use |= _EMPTIED * bool(flags & os.O_TRUNC or request.source)
             if creates and not os.access(os.path.dirname(path.rstrip("/")), os.F_OK):
                 self._add(os.path.dirname(absolute(given, path)), _MISSED)
             if creates and not (self.is_full or os.access(os.path.dirname(path.rstrip("/")), os.W_OK)):
@@ -117,7 +118,7 @@ class TaskObserver:
             name = f"{path}/".removeprefix(self._root)[:-1] or "."
             before = self._uses.get(name, 0)
             if before & _EMPTIED and not self.is_full:  # a command reads only what it has written
-                use &= ~_READ
+                use &= ~(_READ | _TESTED * bool(before & _CREATED))
             self._uses[name] = before | (use & ~_REPLACED if before & _CREATED else use)
             self.has_news |= bool(
                 use & _MISSED or (use & _LISTED and (name == path or not self._layout.covers(name)))
@@ -207,7 +208,7 @@ class TaskObserver:
 def _use_of_existing(request: Request) -> int:
     action, flags = request.action, request.flags
     if action not in (OPEN, RUN) or flags & (os.O_PATH | os.O_EXCL):
-        return (0 if request.source else _TESTED) | _REPLACED * (action == REMOVE)
+        return (_EMPTIED if request.source else _TESTED) | _REPLACED * (action == REMOVE)
     if flags & os.O_TRUNC:
         return _REPLACED | _EMPTIED
     if flags & os.O_APPEND:

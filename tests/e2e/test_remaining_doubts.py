@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import subprocess
 import sys
 from functools import partial
 from pathlib import Path
@@ -107,3 +108,41 @@ def test_a_task_that_misses_the_new_file_of_an_earlier_one_fails_the_map(laptop)
     ]
     report = laptop.run("map", "--workspace", "--json", "--", "sh", "-c", "{}", ":::", *tasks, code=1)[0]
     assert json.loads(report)["stale"] == ["counts"]
+
+
+@pytest.mark.parametrize("exists", [True])
+def test_tasks_that_each_change_one_database_fail_the_map(laptop, exists):
+    Path("add.py").write_text(
+        "import sqlite3, sys\n"
+        "with sqlite3.connect('rows.db') as rows:\n"
+        "    rows.execute('create table if not exists t (n)')\n"
+        "    rows.execute('insert into t values (?)', sys.argv[1:])\n"
+    )
+    if exists:
+        subprocess.run([sys.executable, "add.py", "0"], check=True)
+    words = ("map", "--workspace", "--json", "--range", "1-3", "--", sys.executable, "add.py", "{}")
+    assert json.loads(laptop.run(*words, code=1)[0])["stale"] == ["rows.db"]
+    assert len(list(Path().glob("rows*.db"))) == 3
+
+
+def test_tasks_may_share_the_name_of_a_file_that_they_write_before_reading_it(laptop):
+    Path("moved").write_text("old")
+    line = "echo {} > new; cat new; echo {} > next; mv next moved; cat moved"
+    assert laptop.run("map", "--workspace", "--range", "1-2", "--", "sh", "-c", line)[0].split() == [*"1122"]
+
+
+def test_a_map_gets_exported_functions_or_refuses_them(laptop, monkeypatch):
+    monkeypatch.setenv("BASH_FUNC_sort%%", '() { by-number "$@"; }')
+    monkeypatch.setenv("BASH_FUNC_by-number%%", '() { command sort -n $DIRECTION "$@"; }')
+    monkeypatch.setenv("DIRECTION", "-r")
+    Path("rows").write_text("9\n10\n2\n")
+    assert laptop.run("map", "rows", "--", "bash", "-c", 'sort "$0"', "{}")[0] == "10\n9\n2\n"
+    assert "bash -c" in laptop.run("map", "rows", "--", "sort", "{}", code=2)[1]
+    monkeypatch.setenv("BASH_FUNC_sort%%", "() { psql password=made-up; }")
+    assert "--env BASH_FUNC_sort%%" in laptop.run("map", "rows", "--", "bash", "-c", "sort {}", code=2)[1]
+
+
+def test_a_pipe_of_the_shell_is_refused(laptop):
+    line = f"{sys.executable} -m swarm map --mesh {laptop.invitation} --range 1-2 -- cat <(seq 3)"
+    done = subprocess.run(["bash", "-c", line], capture_output=True, text=True, check=False)
+    assert (done.returncode, "/dev/fd/" in done.stderr) == (2, True)

@@ -108,6 +108,11 @@ class ResultTree:
         self.unrelocated.update(map(from_result_name, staged.unrelocated))
         return bool(others)
 
+    @property
+    def contested(self) -> set[Path]:
+        """The saved files of which tasks have returned different versions."""
+        return self._writer_for(self._root).contested
+
     def _place_outside(self, name: str, origins: tuple[str, ...]) -> Path | None:
         """Return where a name belongs that is in or beside an added folder, or in the home around it."""
         if not is_within(name, PARENT) or not origins or str(root := self._root.resolve()) != origins[0]:

@@ -1,13 +1,14 @@
 """Names the files that one task of a map has read and another has changed.
 
 Each task sees the folder as it was when the map began. A loop would have shown it the changes of the tasks
-before it, so missing one of those, or a new file, is an error. Other overlaps get a warning.
+before it, so missing one of those, or a new file, is an error. So is a file that several tasks each read and
+change, as they would a database. Other overlaps get a warning.
 """
 
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -20,21 +21,23 @@ if TYPE_CHECKING:
 
 
 class _Read(NamedTuple):
-    """The greatest read of a file matters. A task that also wrote it may have read only its own text."""
+    """A task's read of a file. That of the last task matters."""
 
-    is_certain: bool
     order: int
     task: str
     version: tuple[int, ...]
     digest: bytes
 
 
-def report_stale_reads(opened: Mesh, results: Listing, folder: Path | None) -> list[str]:
+def report_stale_reads(
+    opened: Mesh, results: Listing, folder: Path | None, contested: Container[Path] = ()
+) -> list[str]:
     """Name those files, and return the ones of which a task has missed an earlier task's change.
 
     Args:
         opened, results: the mesh, and the results of a job with those of the jobs that it retries.
         folder: the tree into which they were saved, if any. A file that is unchanged there is fine.
+        contested: the files there of which tasks have returned different versions.
     """
     from swarm.trees.walk import listed
 
@@ -46,19 +49,20 @@ def report_stale_reads(opened: Mesh, results: Listing, folder: Path | None) -> l
             writers[name] = min(writers.get(name, task), task)
         for name in record.created:
             creators[name] = min(creators.get(name, task), task)
-        missed = {name for name, version in record.versions.items() if not version} - written
-        for name in missed.union(record.read) - written.difference(record.replaced):
-            read = _Read(
-                name not in written, *task, record.versions.get(name, ()), record.digests.get(name, b"")
-            )
+        missed = {name for name, version in record.versions.items() if not version}
+        # Tasks that look for a file and then make different ones would each have added to the last.
+        rebuilt = {name for name in missed & written if folder is not None and folder / name in contested}
+        updated = {*record.read} & {*record.replaced}
+        for name in (missed.union(record.read) - written) | updated | rebuilt:
+            read = _Read(*task, record.versions.get(name, ()), record.digests.get(name, b""))
             reads[name] = max(reads.get(name, read), read)
     for name in reads.keys() & creators.keys():
-        if reads[name].is_certain and reads[name].order > creators[name][0]:
+        if reads[name].order > creators[name][0]:
             if folder is not None and (folder / name).is_file():
                 writers.setdefault(name, creators[name])
     shared = [name for name in sorted(reads.keys() & writers.keys()) if reads[name].order != writers[name][0]]
     shared = [name for name in shared if folder is None or not _is_unchanged(folder / name, reads[name])]
-    stale = [name for name in shared if reads[name].is_certain and reads[name].order > writers[name][0]]
+    stale = [name for name in shared if reads[name].order > writers[name][0]]
     if names := stale or shared:
         first, more = names[0], f" (likewise {listed(names[1:], 3)})" * (len(names) > 1)
         complain(
