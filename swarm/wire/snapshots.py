@@ -1,7 +1,8 @@
 """A snapshot of a script's files and standard output, as far as nodes and leaders read it.
 
 Its bytes are in *segments*: objects of the job that are named by their digests, and that later snapshots
-share. Its *head* lists them: `MAGIC`, then ``[segments, index, files_bytes, stdout_bytes, doubt]``. Segments
+share. Its *head* lists them: `MAGIC`, then
+``[segments, index, files_bytes, stdout_bytes, doubt, is_joined]``. Segments
 have the layout of outputs, so a small one is in the head itself.
 `swarm.serialization.folders.snapshots` reads the rest.
 """
@@ -34,10 +35,16 @@ def is_segment(task: object) -> bool:
 
 
 def pack_head(
-    segments: list[Output], index: list[list[int]], files_bytes: int, stdout_bytes: int, doubt: str = ""
+    segments: list[Output],
+    index: list[list[int]],
+    files_bytes: int,
+    stdout_bytes: int,
+    doubt: str = "",
+    is_joined: bool = False,
 ) -> bytes:
     """Return the bytes of a `Head`."""
-    return MAGIC + pack([[one.to_wire() for one in segments], index, files_bytes, stdout_bytes, doubt])
+    rows = [one.to_wire() for one in segments]
+    return MAGIC + pack([rows, index, files_bytes, stdout_bytes, doubt, is_joined])
 
 
 @final
@@ -51,6 +58,7 @@ class Head:
         files_bytes: about the size of its files as a tar archive; 0 if the task has changed nothing.
         stdout_bytes: the size of its standard output.
         doubt: why that may be wrong, "" for no reason.
+        is_joined: whether that is from several attempts. Its note then has their ``edits``.
     """
 
     def __init__(self, data: bytes) -> None:
@@ -64,6 +72,7 @@ class Head:
         self.files_bytes: Final = body.take_int()
         self.stdout_bytes: Final = body.take_int()
         self.doubt: Final = body.take_text()
+        self.is_joined: Final = body.has_more() and body.take_bool()
 
     def refs(self) -> list[InputRef]:
         """Return the stored segments, without holders."""

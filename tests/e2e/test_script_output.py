@@ -93,6 +93,8 @@ sys.exit(not done)
 """
     job = steps.detach(source, "--checkpoint", "state", "--retries", "1")
     assert steps.run("attach", job)[0] == header + "row\nrow\n"
+    unedited = [path.read_text() for path in sorted(Path(f"swarm-{job}/attempts").iterdir())]
+    assert unedited == [header + "row\n"] * 2
 
 
 def test_a_command_resumes_with_its_output_and_files(steps):  # noqa: F811

@@ -6,7 +6,7 @@ import contextlib
 import functools
 import heapq
 import sys
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import groupby
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, final
@@ -45,6 +45,7 @@ class Result:
         origins: the submitter's folders that the job's files came from.
         pieces: fetches and yields its bytes, if they are in a snapshot or a layer.
         step: for the files of a graph's step, its layer and its records as the mesh has them.
+        edits: for standard output that is joined from several attempts, those of `StdoutFile`.
     """
 
     job: bytes
@@ -61,6 +62,7 @@ class Result:
     origins: tuple[str, ...] = ()
     pieces: Callable[[], Iterator[bytes]] | None = None
     step: tuple[Result, ...] = ()
+    edits: Sequence[tuple[int, str, str]] = ()
 
     def key(self) -> str:
         """Return what it is called among the outputs of its task."""
@@ -273,7 +275,9 @@ def _printed_by(opened: Session, listed: _JobResults, say: Say) -> tuple[Result,
     job, is_kept = listed.answer["job"], "keeps_stdout" in listed.answer
     if is_kept and (results := next(listed.stored(), None)):
         result = results[0].fetched(opened)
-        return _in_snapshot(opened, result, STDOUT), Head(result.data or b"").doubt
+        head, printed = Head(result.data or b""), _in_snapshot(opened, result, STDOUT)
+        edits = open_snapshot(opened, job, head.data).note["edits"] if head.is_joined else ()
+        return replace(printed, edits=edits), head.doubt
     row = opened.call("job", {"job": job}, ASK_TIMEOUT_S)["tasks_detail"][-1]
     task, (attempt, data, is_whole) = (
         row["task"],

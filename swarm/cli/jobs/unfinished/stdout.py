@@ -9,12 +9,13 @@ from __future__ import annotations
 
 import contextlib
 import os
+import shutil
 import stat
 import sys
 import tempfile
 import time
 import weakref
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, final
 
@@ -119,6 +120,8 @@ class ScriptOutput:
 
     def _accept(self, result: Result | None, folder: Path) -> None:
         self._cut(self._merge(result.content() if result else (), 0))
+        if result and result.edits:
+            self._save_attempts(result.edits, folder / f"swarm-{short(self._job)}" / "attempts")
         if not self._void_bytes:
             return
         name, written_bytes = f"swarm-{short(self._job)}-stdout", self._size + self._void_bytes
@@ -137,6 +140,21 @@ class ScriptOutput:
             f"standard output {fate} {self._void_bytes} bytes of an attempt that did not count; "
             f"the accepted output is in {folder / name}"
         )
+
+    def _save_attempts(self, edits: Sequence[tuple[int, str, str]], folder: Path) -> None:
+        """Save what each attempt has printed, by undoing the joints from the last to the first."""
+        with writing_into(folder, "--save"):
+            folder.mkdir(parents=True, exist_ok=True)
+            with (folder / "1.stdout").open("w+b") as joined:
+                joined.writelines(self._read(at, _MEMORY_BYTES) for at in range(0, self._size, _MEMORY_BYTES))
+                for number, (offset, dropped_end, dropped_header) in reversed(list(enumerate(edits, 2))):
+                    with (folder / f"{number}.stdout").open("wb") as own:
+                        own.write(dropped_header.encode("latin-1"))
+                        joined.seek(offset)
+                        shutil.copyfileobj(joined, own)
+                    joined.truncate(joined.seek(offset))
+                    joined.write(dropped_end.encode("latin-1"))
+        complain(f"standard output is joined from {len(edits) + 1} attempts; {folder} has each one unedited")
 
     def _merge(self, pieces: Iterable[bytes], offset: int) -> int:
         """Print what is new or different of the true output from an offset on; return where it ends."""

@@ -261,7 +261,7 @@ class SnapshotWriter:
         obsolete_bytes = sum([one.size for one in self._segments if one not in numbers])
         self._files, self._segments = stored, list(numbers)
         stdout_bytes = sum([chunk.size for chunk in stored[STDOUT].chunks])
-        head = pack_head(outputs, index, tar_bytes, stdout_bytes, str(note.get("doubt", "")))
+        head = pack_head(outputs, index, tar_bytes, stdout_bytes, str(note.get("doubt", "")), "edits" in note)
         return Taken(head, published, obsolete_bytes)
 
     def _time_of(self, file: Written) -> float:

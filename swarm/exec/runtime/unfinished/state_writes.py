@@ -44,6 +44,7 @@ class StateWrites:
         self._stdout, self._version, self._seen = stdout, version, version()
         self._marks: list[Mark] = saved.get("marks", [])
         self._joints = [Joint(**one) for one in saved.get("joints", ())]
+        stdout.edits = saved.get("edits", [])
         self._opening_bytes: int = saved.get("opening_bytes", 0)
         self.buffering: str = saved.get("buffering", "")
         self._is_first, self._is_announced = True, False
@@ -58,6 +59,7 @@ class StateWrites:
         return {
             "marks": list(self._marks),
             "joints": joints,
+            "edits": list(self._stdout.edits),
             "opening_bytes": self._opening_bytes,
             "buffering": self.buffering,
         }
@@ -132,7 +134,10 @@ class StateWrites:
         if self._is_joining:
             joint = self._joints[-1]
             new = join(joint, self._read, bytes(self._new), self._unsure_bytes)
-            self._stdout.append(self._old[: joint.offset - self._stdout.size] + new)
+            kept_bytes = joint.offset - self._stdout.size
+            dropped = (self._old[kept_bytes:], self._read(0, joint.header_bytes))
+            self._stdout.edits.append([joint.offset, *[text.decode("latin-1") for text in dropped]])
+            self._stdout.append(self._old[:kept_bytes] + new)
             self._marks[-1], self._opening_bytes = joint.before[-1], min(self._opening_bytes, joint.offset)
             self._old, self._new, self._is_joining = b"", bytearray(), False
             self._unsure_bytes = min(self._unsure_bytes, len(new))

@@ -37,6 +37,8 @@ class StdoutFile:
         size: its bytes so far.
         take: gets each piece, and has it appended.
         doubt: why it may differ from that of an undisturbed run, "" for no reason.
+        edits: for each attempt that has resumed, the offset at which it was joined, what the output had from
+            there on, and the header that was dropped from the attempt's own; the last two as Latin-1.
     """
 
     def __init__(self, home: Path, store: Path) -> None:
@@ -48,6 +50,7 @@ class StdoutFile:
         self._helpers: list[int] = []
         self.take: Callable[[bytes], None] = self.append
         self.doubt = ""
+        self.edits: list[list[int | str]] = []
 
     @contextlib.contextmanager
     def kept(self, stream: Callable[[int, bytes], None]) -> Iterator[Callable[[int, bytes], None]]:

@@ -117,6 +117,7 @@ class TaskSnapshots:
                 for one in (walk(folder, skip=check_packable) if folder else ())
             }
             note = {"attempt": self._note["attempt"], "comment": comment, "doubt": self._stdout.doubt}
+            note |= {"edits": self._stdout.edits} if self._stdout.edits else {}
             head, segments, _ = self._writer.take(files, self._read, note, unsure=files)
         except OSError as error:
             raise AttemptFailed(node_failure(f"the node could not store an output: {error}")) from None

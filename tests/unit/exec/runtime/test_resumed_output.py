@@ -28,9 +28,11 @@ def attempt(folder, program, how, checkpoint=(0, b"", "{}"), stop=None):
         stdout.restore([printed])
         writes = StateWrites(stdout, lambda: state, json.loads(note))
         writes.begin()
+        own, edit_count = b"", len(stdout.edits)
         for event in [*events, "end\n"][:stop]:
             if isinstance(event, str):
-                writes.take(event.replace("@", f"@{dice.random():.5f}").encode())
+                writes.take(data := event.replace("@", f"@{dice.random():.5f}").encode())
+                own += data
             else:
                 writes.on_write() if how == "announced" else None
                 state = event
@@ -40,6 +42,9 @@ def attempt(folder, program, how, checkpoint=(0, b"", "{}"), stop=None):
         if stop is not None:
             return state, stdout.between(0, stdout.size), json.dumps(writes.note())
         doubt = writes.finish()
+        for offset, dropped_end, dropped_header in stdout.edits[edit_count:]:
+            assert stdout.between(0, offset) + dropped_end.encode("latin-1") == printed
+            assert dropped_header.encode("latin-1") + stdout.between(offset, stdout.size) == own
         return re.sub(rb"@[0-9.]+", b"", stdout.between(0, stdout.size)), doubt
 
 
