@@ -23,12 +23,14 @@ class Doubt(NamedTuple):
         build: of a program whose exit status home can confirm, else "".
         missing: the name of a program that home may lack too, else "".
         is_crash: whether a program has ended in a way that none does by design.
+        exit_code: of a program that has exited with an error, else 0.
     """
 
     text: str
     build: str = ""
     missing: str = ""
     is_crash: bool = False
+    exit_code: int = 0
 
 
 class Evidence(NamedTuple):
@@ -79,14 +81,17 @@ def evidence_untrusted(data: bytes) -> Evidence:
         body.take_bool(),
         body.take_text(),
         tuple([(row.take_text(), row.take_text()) for row in _rows(body)]),
-        tuple(
-            [Doubt(row.take_text(), row.take_text(), row.take_text(), row.take_bool()) for row in _rows(body)]
-        ),
+        tuple([_doubt(row) for row in _rows(body)]),
         tuple([one.take_text() for one in _items(body)]),
         tuple([(row.take_text(), row.take_bytes()) for row in _rows(body)]),
         body.take_text(),
         body.take_text(),
     )
+
+
+def _doubt(row: Body) -> Doubt:
+    text, build, missing, is_crash = row.take_text(), row.take_text(), row.take_text(), row.take_bool()
+    return Doubt(text, build, missing, is_crash, row.take_int() if row.has_more() else 0)
 
 
 def _plain(value: object) -> object:

@@ -96,6 +96,7 @@ def evidence_of(trace: Trace, has_workspace: bool, sample: Callable[[], Sample],
             "" if one in lasting else one.build or "?",
             one.subject * (one.kind == MISSING),
             one.is_crash and not (one.status == 127 and has_tried),
+            max(one.status, 0),
         )
         for one in doubts
     ]

@@ -346,7 +346,7 @@ def _kinds(runs: list[Run]) -> list[object]:
 def _extra_doubts(run: Run, other: Run) -> list[Doubt]:
     shared = [one.text for one in other.evidence.doubts]
     if other.status and not (other.evidence.builds or shared):  # of an untraced run, only this end is known
-        shared = [one.text for one in run.evidence.doubts if one.text.endswith(f" {other.status}")]
+        shared = [one.text for one in run.evidence.doubts if str(one.exit_code) == other.status]
     return [one for one in run.evidence.doubts if one.text not in shared]
 
 
@@ -355,7 +355,7 @@ def _failures_at_home(reference: Run, run: Run) -> list[str]:
     extra = _extra_doubts(reference, run)
     if any([one.missing or one.is_crash for one in extra]):
         return []
-    return [one.text for one in extra if " exited with " in one.text]
+    return [one.text for one in extra if one.exit_code]
 
 
 def _differences(runs: list[Run], reference: Run) -> list[Difference]:

@@ -11,8 +11,6 @@ from swarm.serialization.source.python_needs import explain_need
 
 STALL_S: Final = 3.0
 """How long a job must stand still for the same reason before that is told."""
-_CERTAIN: Final = "waiting: a quorum of"
-"""Begins a reason that is told at once."""
 
 
 @final
@@ -33,7 +31,7 @@ class Standstill:
         now = time.monotonic()
         if reason != self._reason:
             self._reason, self._since = reason, now
-        if reason and reason != self._told and (now - self._since >= STALL_S or reason.startswith(_CERTAIN)):
+        if reason and reason != self._told and now - self._since >= STALL_S:
             self._told = reason
             say(f"swarm: {readable(reason)}\n")
             if self.python and "Python" in reason:

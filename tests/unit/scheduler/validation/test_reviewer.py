@@ -23,8 +23,8 @@ from tests.unit.scheduler.scheduler_env import NODES, SchedulerEnv
 
 GOOD, HOME, ODD = NODES[:3]
 COUNT = 40
-NO_MATCH = {"status": "1", "doubts": (Doubt("'tool' exited with 1", "v1"),)}
-BROKEN = {"status": "127", "doubts": (Doubt("'tool' exited with 127", "v1", is_crash=True),)}
+NO_MATCH = {"status": "1", "doubts": (Doubt("'tool' exited with 1", "v1", exit_code=1),)}
+BROKEN = {"status": "127", "doubts": (Doubt("'tool' exited with 127", "v1", is_crash=True, exit_code=127),)}
 HIDDEN = {"text": "", "doubts": BROKEN["doubts"]}
 LACKING = {"text": "", "builds": (), "doubts": (Doubt("no tool", missing="tool"),), "unstarted": ("tool",)}
 OLDER = {"text": "older", "builds": (("tool", "v0"),)}
@@ -154,7 +154,7 @@ def test_a_crash_that_all_nodes_share_counts_after_one_more_run_at_most():
 
 
 def test_a_status_is_never_believed_in_work_that_replaces_files():
-    run = Map(lambda *_: {"doubts": (Doubt("'tool' exited with 1"),)})
+    run = Map(lambda *_: {"doubts": (Doubt("'tool' exited with 1", exit_code=1),)})
     run.finish()
     assert set(run.shares()) == {HOME}
 
