@@ -16,6 +16,7 @@ import trio
 from swarm.client.connection.known_nodes import KnownNodes
 from swarm.core.errors import ConfigError, ConnectFailed, SwarmError
 from swarm.core.ids import Address
+from swarm.exec.ipc.node_requests import SCRATCH_VARIABLE
 from swarm.exec.runtime.preload import want_client
 from swarm.exec.runtime.this_task import guest_home
 from swarm.home.api_client import call_local
@@ -115,7 +116,8 @@ def find_reach(address: str = "", mesh: str = "", home: Path | None = None) -> R
     want_client()
     first = [parse_address(address)] if address else []
     place = Home(home or guest_home() or default_home())
-    memory = None if guest_home() else place
+    # A task or a submitted script belongs to its node, and may not be allowed to write there.
+    memory = None if guest_home() or SCRATCH_VARIABLE in os.environ else place
     text = mesh or os.environ.get(MESH_VARIABLE, "")
     if text:
         return Reach(Invitation.from_text(text), first, "the invitation given", home=memory)
