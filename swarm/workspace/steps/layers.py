@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import io
 import os
+import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from hashlib import blake2b
 from pathlib import Path
@@ -22,8 +23,9 @@ from swarm.trees.layout import Layout
 from swarm.trees.originals import DELETED, Original, pack_originals
 
 FILE, FOLDER, LINK, REMOVED, TAIL, SAVED_TAIL, NOTE = range(7)
-"""A note has the time of a folder, or a digest that the hard links to one file share. It conflicts with
-nothing. Its name ends with a slash, so that it does not replace the change of the folder or file."""
+"""A note has the time of a folder. For a file, it has the offset of its time from the start of its step, and
+a digest that its hard links share. A note conflicts with nothing. Its name ends with a slash, so that it does
+not replace the change of the folder or file."""
 TAILS: Final = (TAIL, SAVED_TAIL)
 """Appended bytes. A reused step's are `SAVED_TAIL` if the submitted file has them already."""
 _PIECE_BYTES: Final = 1 << 20
@@ -79,6 +81,11 @@ class Change(NamedTuple):
     def read(self) -> bytes:
         """Return its content; raises OSError."""
         return b"".join(self.pieces())
+
+
+def is_recent(time_ns: int, began: float) -> bool:
+    """Return whether the time of a file is from this node's clock, and not a date that a run has set."""
+    return began - 2 <= time_ns / 1e9 <= time.time() + 2  # FAT's steps
 
 
 def _opened(source: Source) -> IO[bytes]:

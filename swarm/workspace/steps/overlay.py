@@ -22,7 +22,7 @@ from swarm.workspace.folders.identity import is_same
 from swarm.workspace.manifest import AHEAD, ON_DEMAND, Entry, Manifest
 from swarm.workspace.observations import Observations, version_of
 from swarm.workspace.steps import layers
-from swarm.workspace.steps.layers import FOLDER, LINK, NOTE, REMOVED, TAIL, TAILS, Change
+from swarm.workspace.steps.layers import FOLDER, LINK, NOTE, REMOVED, TAIL, TAILS, Change, is_recent
 from swarm.workspace.steps.listings import Listings
 from swarm.workspace.steps.records import Seen, StepRecord
 from swarm.workspace.steps.wildcards import matching
@@ -33,6 +33,10 @@ if TYPE_CHECKING:
 
 _LOCAL_BYTES_MAX: Final = 16 * 1024 * 1024
 """Of a file that is read from the client's own folder: it is in memory until its digest is known."""
+_STEP_NS: Final = 250_000
+"""Inherited files get times by the numbers of their steps, since the clocks of nodes differ."""
+_TICK_NS: Final = 250
+"""Between two times within a step. The floats of `os.path.getmtime` still tell them apart."""
 
 
 @final
@@ -65,7 +69,8 @@ class Overlay:
         self.listings = Listings(tree.root)
         self._read_layer = functools.lru_cache(64)(self._changes_in)
         # What steps write is newer than the submitted files, whatever this node's clock says.
-        self._since_ns = max([time.time_ns() - 10**8, *[one.mtime_ns for one in self._base.values()]])
+        self._since_ns = max([time.time_ns() - 3 * 10**9, *[one.mtime_ns for one in self._base.values()]])
+        self._until_ns = self._since_ns  # the inherited files are older
 
     def show(self, given: list[tuple[bytes, Path | bytes, bool]]) -> None:
         """Bring the tree to the state after some layers; raises as `Tree.update`.
@@ -95,6 +100,10 @@ class Overlay:
         self._apply_notes(entries)
         self._tree.update(entries, cast("ContentCache", self))
         self._digests = digests
+        last_step = max([parts[-1].order[0] for parts in changes.values()], default=-1)
+        self._until_ns = self._start_of(last_step + 1)
+        if self._since_ns < (now_ns := time.time_ns()) < self._until_ns:  # what it writes has to be newer
+            time.sleep((self._until_ns - now_ns) / 1e9)
 
     def _apply_notes(self, entries: dict[str, Entry]) -> None:
         links: dict[bytes, list[str]] = {}
@@ -111,7 +120,10 @@ class Overlay:
         return self._inherited[name][-1].order if name in self._inherited else (-1, 0)
 
     def _time_of(self, change: Change) -> int:
-        return change.mtime_ns or self._since_ns + 1000 * (1 + change.order[0])
+        return change.mtime_ns or self._start_of(change.order[0])
+
+    def _start_of(self, step: int) -> int:
+        return self._since_ns + _STEP_NS * (1 + step)
 
     def _changes_in(self, digest: bytes, source: Path | bytes, is_remote: bool) -> list[Change]:
         if not is_remote:
@@ -129,6 +141,8 @@ class Overlay:
             return Entry(stat.S_IFDIR | last.mode, mtime_ns=mtime_ns, rank=rank)
         if last.kind == LINK:
             return Entry(stat.S_IFLNK | 0o777, data=last.read(), rank=rank)
+        if not last.mtime_ns and (note := self._notes.get(name)) and note.order == last.order:
+            mtime_ns += note.mtime_ns
         size, key = start.size + sum([one.size for one in parts]), last.digest
         if start.size or len(parts) != 1:
             key = digest_of(ascii([start[:4], *[one.digest for one in parts]]).encode())
@@ -231,6 +245,26 @@ class Overlay:
         self.listings = Listings(self._tree.root)
         made = sorted(map(own, self._behind_links(seen.created)))
         return record._replace(seen=uses, listed=listed, wildcards=wildcards, made=tuple(made))
+
+    def time_offsets(self, step: int, times: dict[str, int], began: float) -> dict[str, int]:
+        """Return when a run has written its files, in nanoseconds from the start of its step.
+
+        Files that it has given a date of their own are left out.
+
+        Args:
+            step: its number.
+            times: of those files.
+            began: the `time.time` at which the run began.
+        """
+        offsets = {  # of inherited files that it has moved, or copied with their times
+            name: time_ns - self._start_of(step)
+            for name, time_ns in times.items()
+            if self._since_ns < time_ns < self._until_ns
+        }
+        own = {name: times[name] for name in times.keys() - offsets.keys() if is_recent(times[name], began)}
+        ranks = {time_ns: rank for rank, time_ns in enumerate(sorted(set(own.values())))}
+        tick_ns = min(_TICK_NS, _STEP_NS // (len(ranks) + 1))
+        return offsets | {name: ranks[time_ns] * tick_ns for name, time_ns in own.items()}
 
     def link_notes(self, order: tuple[int, int], files: list[dict[str, bool]]) -> list[Change]:
         """Return those for `Notes.links`. Unordered runs that link the same file give it the same digest."""

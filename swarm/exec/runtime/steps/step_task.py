@@ -199,9 +199,9 @@ class StepTask:
                 outputs = (
                     self._run_program(payload, writer, stream) if self._is_program else self._call(stream)
                 )
-                made = self._tree.untraced(list, self._gathered(self._finished / str(len(records)), began))
+                made = self._tree.untraced(list, self._gathered(self._finished / str(len(records))))
                 self._refuse_outside(made)
-                made += self._notes(began)
+                made = self._with_notes(made, began)
                 unrelocated = tuple(map(from_result_name, self._tree.unrelocated))
                 self._record = self._record._replace(unrelocated=unrelocated)
             placed = self._tree.overlay(
@@ -377,7 +377,7 @@ class StepTask:
         names = {f"~/{one.removeprefix(home)}" if one.startswith(home) else one for one in outside}
         return tuple(sorted([one for one in names if "/." not in one]))
 
-    def _gathered(self, folder: Path, began: float) -> Iterator[Change]:
+    def _gathered(self, folder: Path) -> Iterator[Change]:
         """Move the files of the run that has ended to a folder, and yield them from the oldest on."""
         self._scratch.rename(folder)
         self._scratch.mkdir()
@@ -392,7 +392,7 @@ class StepTask:
                 target = os.fsencode(entry.path.readlink())
                 change = change._replace(kind=LINK, size=len(target), source=target)
             elif entry.is_file:
-                mtime_ns = 0 if is_compared else _set_time(status.st_mtime_ns, began)
+                mtime_ns = 0 if is_compared else status.st_mtime_ns
                 kind = TAIL if original and original.change == APPENDED else FILE
                 change = change._replace(kind=kind, mtime_ns=mtime_ns, size=status.st_size, source=entry.path)
             if change.kind == FOLDER and original == NEW_MODE:
@@ -402,21 +402,23 @@ class StepTask:
         for name in [name for name, one in originals.items() if one.change == DELETED]:
             yield Change((0, 0), from_result_name(name), REMOVED)
 
-    def _notes(self, began: float) -> list[Change]:
-        """Return those of the run that has ended."""
-        times, links = self._tree.notes
+    def _with_notes(self, made: list[Change], began: float) -> list[Change]:
+        """Add notes to the changes of the run that has ended, in place of the times of this node's clock."""
+        (folder_times, links), order = self._tree.notes, self._record.order
         files = [{from_result_name(name): one for name, one in names.items()} for names in links.values()]
-        found: list[Change] = self._tree.overlay("link_notes", self._record.order, files) if files else []
-        return found + [
-            Change((0, 0), f"{from_result_name(name)}/", NOTE, mtime_ns=_set_time(one, began))
-            for name, one in sorted(times.items())
-            if name != "." and not self._order.is_compared
-        ]
-
-
-def _set_time(time_ns: int, began: float) -> int:
-    """Return a time that a run has set, 0 for one of this node's clock."""
-    return 0 if began - 2 <= time_ns / 1e9 <= time.time() + 2 else time_ns  # FAT's steps
+        linked: list[Change] = self._tree.overlay("link_notes", order, files) if files else []
+        notes = {note.name: note for note in linked}
+        times = {change.name: change.mtime_ns for change in made if change.mtime_ns}
+        offsets = self._tree.overlay("time_offsets", order[0], times, began) if times else {}
+        times = {name: offset_ns for name, offset_ns in offsets.items() if offset_ns}
+        for name, time_ns in sorted(folder_times.items()):
+            if name != "." and not self._order.is_compared:
+                times[from_result_name(name)] = 0 if layers.is_recent(time_ns, began) else time_ns
+        for name, time_ns in times.items():
+            note = notes.get(f"{name}/", Change(order, f"{name}/", NOTE))
+            notes[note.name] = note._replace(mtime_ns=time_ns)
+        undated = [change._replace(mtime_ns=0) if change.name in offsets else change for change in made]
+        return [*undated, *notes.values()]
 
 
 def _joined(one: Trace, other: Trace) -> Trace:
