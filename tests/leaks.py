@@ -40,7 +40,7 @@ from tests.mesh_processes import read_log, wait_for
 ANSWER_S = 2.0
 CLEARING_S = 10.0
 """Orders to release are on their way, and folders are removed by threads."""
-_OF_EXECUTORS = (TEMPORARY, "environment", "working_dir", "workspace")
+_OF_EXECUTORS = (TEMPORARY, "environment", "working_dir", "workspace", "ancestors")
 
 
 class Place(Protocol):

@@ -11,6 +11,7 @@ import os
 import signal
 import sys
 import tempfile
+from collections.abc import Iterable
 from types import FrameType
 from typing import Any, Final, final
 
@@ -31,6 +32,7 @@ __all__ = [
     "end",
     "end_setup",
     "has_connection",
+    "inodes_of",
     "is_audited_test",
     "path_to_top",
     "report",
@@ -88,6 +90,11 @@ def end_setup() -> Observations:
     """Return `Footprint.seen` so far. The processes that run now may stay, unless they are writing a file."""
     seen: Observations = call_watcher[0]("end_setup")
     return seen
+
+
+def inodes_of(names: Iterable[str]) -> set[tuple[int, int]]:
+    """Return the device and inode of some files of a footprint. Unlike ``stat``, this observes nothing."""
+    return set(call_watcher[0]("inodes_of", list(names)))
 
 
 def end() -> Footprint | Exception:

@@ -8,12 +8,11 @@ import functools
 import os
 import stat
 import unicodedata
-from collections.abc import Mapping
 from pathlib import Path
 from typing import Final, final
 
 from swarm.workspace.errors import FileUnavailable, NeedsPrivileges
-from swarm.workspace.manifest import WITHHELD, Entry, Header
+from swarm.workspace.manifest import WITHHELD, Header
 from swarm.workspace.opens import (
     CHANGE,
     LIST,
@@ -41,16 +40,14 @@ class Gate:
     Attributes:
         appends: of the names that were opened to write, whether that was only ever to append.
         claims: those among them that were created exclusively.
-        submitted: for the steps of a graph, the entries before any has run.
     """
 
     def __init__(self, tree: Tree, header: Header) -> None:
         self.appends: dict[str, bool] = {}
         self._tree, self._header = tree, header
         self.claims: set[str] = set()
-        self.submitted: Mapping[str, Entry] | None = None
         self._stored: dict[str, str] | None = None
-        self._roots = tuple([f"{root}/" for root in header.roots.splitlines()])
+        self._roots = tuple([f"{root}/" for root in header.roots.splitlines() if header.is_of_windows])
         self._by_name = {os.path.basename(one): one for one in header.layout.by_name}
 
     def answer(self, request: Request | None) -> int | None:
@@ -86,19 +83,14 @@ class Gate:
                     request.given = path
 
     def _redirect(self, request: Request, given: str) -> int | None:
-        """Answer a call with a path of the client, such as one from a data file, from the tree."""
+        """Answer a call with a path of a Windows client, such as one from a data file, from the tree."""
         name = given.removeprefix(next(filter(given.startswith, self._roots)))[:-1]
         inner = self._header.layout.tree_name(name)
         path = f"{self._tree.root}/{self._spellings.stored(inner) if self._header.folds_case else inner}"
-        is_there = os.path.lexists(path) or (
-            request.flags & os.O_CREAT and not os.path.lexists(os.path.dirname(request.path))
-        )
-        is_write = request.action == OPEN and request.flags & (os.O_ACCMODE | os.O_CREAT)
-        is_read = request.action not in (RUN, REMOVE) and not is_write
-        if (os.path.lexists(request.path) or not is_there) and not self._is_of_step(inner, is_read):
-            self._prepare(request)
+        if not (os.path.lexists(path) or request.flags & os.O_CREAT):
             return None
-        if is_read:
+        is_write = request.action == OPEN and request.flags & (os.O_ACCMODE | os.O_CREAT)
+        if request.action not in (RUN, REMOVE) and not is_write:
             request.path = path
             self._prepare(request)
             with contextlib.suppress(OSError):
@@ -107,13 +99,6 @@ class Gate:
         raise FileUnavailable(
             f"the task uses {given[:-1]!r}, a path of the client; write it as {name or '.'!r}"
         )
-
-    def _is_of_step(self, name: str, is_read: bool) -> bool:
-        """Return whether a step on the client's computer must not use the real file: it may be stale."""
-        if self.submitted is None:
-            return False
-        entry = self._tree.entries.get(name)
-        return entry != self.submitted.get(name) or bool(is_read and entry and entry.state not in WITHHELD)
 
     @functools.cached_property
     def _spellings(self) -> Spellings:

@@ -77,7 +77,8 @@ class Header(NamedTuple):
     """What holds for a whole workspace.
 
     Attributes:
-        roots: the absolute paths of the folder on the client, a line each; none if only a part is described.
+        roots: the absolute paths of the folder on the client, a line each, and first the one without links;
+            none if only a part is described.
         inode: of that folder, by which a node can tell that it sees the very same.
         cure: how the user sends a file, with ``{}`` for its name.
         is_watched: whether nodes have to watch what tasks open.

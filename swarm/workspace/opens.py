@@ -169,6 +169,8 @@ _LOCK_EX, _F_WRLCK, _O_TMPFILE = 2, 1, 0x400000
 _IS_64_BITS: Final = 0x80000000
 _PAGE_BYTES: Final = 4096
 _RED_ZONE: Final = 128
+_ARGUMENTS_FIELD: Final = 45
+"""The place of ``arg_start`` in /proc/PID/stat, counted from the state."""
 _PATH_BYTES_MAX: Final = 256
 """Of a path that is put below the caller's stack pointer. A goroutine has little more room there."""
 _OWN: Final = re.compile(r"/(?:proc/(?:thread-)?self|dev(?=/fd/))(/.*)", re.DOTALL)
@@ -388,10 +390,13 @@ class Request:
         flags: as for `os.open`.
         pid, arguments: of the calling thread.
         changed: the arguments that it is to get instead, by position.
+        keeps_name: whether :meth:`restore_script_name` is due when it has started a program.
     """
 
     given_source = source = _other = ""
+    _passed = b""
     changed: dict[int, int] | None = None
+    keeps_name = False
     _peer: tuple[str, int | None] | None = None
 
     def __init__(
@@ -555,10 +560,41 @@ class Request:
             first, second, third = struct.unpack("<III", _memory().read(self.pid, second, 12))
         return name, first, second, third
 
-    def redirect(self, path: str) -> None:
-        """Let a call use another absolute path when it goes on."""
-        self._pass(self._call.path, path)
+    def socket_path(self) -> str:
+        """Return the path to which a `NETWORK` call binds or connects a Unix socket, else ""."""
+        name, _, address, _ = self._socket_call()
+        if name not in ("bind", "connect") or name != self._call.name:
+            return ""
+        path, port = self._address(name)
+        return path if path and port is None and _memory().read(self.pid, address + 2, 1) != b"\0" else ""
+
+    def redirect_socket(self, path: str) -> None:
+        """Let such a call use another path. One that is too long for a socket makes it fail."""
+        address = struct.pack("H", socket.AF_UNIX) + os.fsencode(path) + b"\0"
+        self.changed = {1: self._push(address), 2: len(address)}
+        self.arguments = [self.arguments[0], self.changed[1], self.changed[2], *self.arguments[3:]]
+
+    def buffer(self) -> tuple[int, int]:
+        """Return the address and the size in bytes of the buffer that a `READ_LINK` call fills."""
+        return self.arguments[self._call.path + 1], self.arguments[self._call.path + 2] & 0xFFFFFFFF
+
+    def redirect(self, path: str, keeps_name: bool = False) -> None:
+        """Let a call use another absolute path when it goes on; a script may keep `given` as its name."""
+        self.keeps_name = keeps_name and self.action == RUN
+        self._passed = self._pass(self._call.path, path)
         self.path = path
+
+    def restore_script_name(self, pid: int) -> None:
+        """Undo a redirection in the arguments of a new process; raises OSError.
+
+        The kernel has given the interpreter of a script the path that was passed to `execve`.
+        """
+        with open(f"/proc/{pid}/cmdline", "rb") as file:
+            offset = file.read().find(b"\0" + self._passed + b"\0")
+        if offset >= 0:
+            with open(f"/proc/{pid}/stat", "rb") as file:
+                start = int(file.read().rpartition(b")")[2].split()[_ARGUMENTS_FIELD])
+            _memory().write(pid, start + offset + 1, os.fsencode(self.given).ljust(len(self._passed), b"\0"))
 
     def redirect_other(self, path: str) -> None:
         """Do the same for :meth:`other_path`."""
@@ -567,17 +603,24 @@ class Request:
         if self._call.renames:
             self.given_source = self.source = path
 
-    def _pass(self, at: int, path: str, may_shorten: bool = True) -> None:
+    def _pass(self, at: int, path: str, may_shorten: bool = True) -> bytes:
         if may_shorten and len(os.fsencode(path)) > _PATH_BYTES_MAX:
             above = os.path.dirname(path.rstrip("/"))
             while not os.path.isdir(above):
                 above = os.path.dirname(above)
             weakref.finalize(self, os.close, folder := os.open(above, os.O_PATH))
             path = f"/proc/{os.getpid()}/fd/{folder}/{path[len(above) :].lstrip('/')}"
-        data = os.fsencode(path) + b"\0"
+        data = os.fsencode(path)
+        if self.keeps_name:  # further slashes make room for `given`
+            data = data.rjust(len(os.fsencode(self.given)), b"/")
+        self.changed = {**(self.changed or {}), at: self._push(data + b"\0")}
+        return data
+
+    def _push(self, data: bytes) -> int:
+        """Write below the caller's stack pointer, and return the address."""
         self._stack -= len(data)
         self.write(address := self._stack - _RED_ZONE, data)
-        self.changed = {**(self.changed or {}), at: address}
+        return address
 
     def write(self, address: int, data: bytes) -> None:
         """Write into the caller's memory."""

@@ -467,7 +467,7 @@ class Workspace:
         layout = self._folders.layout(self._added, self.needs_tracing, self.is_live)
         has_local_paths |= bool(layout.top)
         return Header(
-            "\n".join(sorted(roots)),
+            "\n".join(sorted(roots, key=lambda root: (root != self.root.as_posix(), root))),
             str(self.root.stat().st_ino),
             "put a copy into the working directory, and submit again" if self.is_whole else cure,
             self.is_in_place or self.is_live or has_local_paths or folds_case or not is_complete,

@@ -272,7 +272,7 @@ class Recorder:
         return is_own and os.access(request.path, os.R_OK)
 
     def _note_look(self, request: Request) -> None:
-        folder, _, name = request.given.rpartition("/")
+        folder, _, name = request.used.rpartition("/")
         if name in ("", "pyvenv.cfg") or folder.rstrip("/") not in self._search_path or folder[0] != "/":
             return
         if os.path.isdir(request.path) or os.access(request.path, os.X_OK):

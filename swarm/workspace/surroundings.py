@@ -41,16 +41,18 @@ class Surroundings:
         root: without links.
         own: the folders that swarm keeps for the executor, each with a final slash.
         node: its home folder.
+        seen_roots: the paths at which tasks see the tree.
 
     Attributes:
         temporary: the temporary files and folders that the tasks have made.
     """
 
-    def __init__(self, root: str, own: tuple[str, ...], node: NodeHome) -> None:
+    def __init__(self, root: str, own: tuple[str, ...], node: NodeHome, seen_roots: list[str]) -> None:
         self.temporary: set[str] = set()
         self._root, self._node, self._home = root, node, node.path
         self._writable = (*own, *_HARMLESS_DEVICES)
-        self._of_shell = prefixes([os.environ.get(name, "") for name in ("PWD", "OLDPWD")])  # it tests them
+        # A shell tests these folders, and those above them.
+        self._of_shell = prefixes([*seen_roots, *[os.environ.get(name, "") for name in ("PWD", "OLDPWD")]])
         self._found: dict[str, bytes] = {}
         self._lacked: set[str] = set()
         self._given: object = None

@@ -6,6 +6,7 @@ may also read the memory of all that it traces, which Yama otherwise allows only
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import errno
 import os
@@ -98,6 +99,7 @@ class Tracer:
         self._info = ctypes.create_string_buffer(_INFO.size)
         self._stopped: deque[int] = deque()
         self._altered: dict[int, _Altered] = {}
+        self._starting: dict[int, Request] = {}  # redirected calls of `execve`
         self._libraries: tuple[bytes, ...] = ()
         self._helper = ThreadPoolExecutor(1)
 
@@ -156,6 +158,10 @@ class Tracer:
         event, number = status >> 16, status >> 8 & 0xFF
         if (altered := self._altered.pop(pid, None)) and number == _CALL_ENDED:
             self._set_registers(pid, altered.machine, altered.arguments, True, altered.result)
+        started = self._starting.pop(self._other_thread(pid) if event == _EVENT_EXEC else pid, None)
+        if started and event == _EVENT_EXEC:
+            with contextlib.suppress(OSError):  # it was killed
+                started.restore_script_name(pid)
         if event == _EVENT_SECCOMP:
             self._stopped.append(pid)
             return
@@ -204,6 +210,8 @@ class Tracer:
         if request is not None:
             with self.recorder.lock:
                 self.recorder.on_call(request)
+            if request.keeps_name:
+                self._starting[pid] = request
         # Skipping a call differs between machines and kernels. With these arguments it fails on all.
         changed = {0: -1, 1: -1, 2: -1} if result is not None else request and request.changed
         if changed:

@@ -108,10 +108,16 @@ class Writes:
         root, place = Path(self._tree.root), self._target / self._rename(name)
         # The tree's name also shows in a path that is split or escaped. A client that is a task may share it.
         mark = os.fsencode(root if root.name in outward.target else root.name)
-        if mark in os.fsencode(outward.target) or not (place.exists() and _contains(place, mark)):
+        if mark in os.fsencode(outward.target) or not place.exists():
+            return
+        if mark in os.fsencode(name):  # it is named after the folder
+            self.unrelocated.append(self._rename(name))
+        if not _contains(place, mark):
             return
         outward.rewrite(place)
-        if _contains(place, mark) and not self._is_cached(Path(name)):
+        if not _contains(place, mark):
+            self.warnings.append(f"{name!r} had the node's path of your folder, which was replaced by yours")
+        elif not self._is_cached(Path(name)):
             with place.open("rb") as file:
                 if not is_only_for_debuggers(file, mark):
                     self.unrelocated.append(self._rename(name))

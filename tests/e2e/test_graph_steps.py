@@ -18,6 +18,8 @@ from tests.mesh_processes import Host, agreed_leader, wait_for
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
+UNTRACED = "--env=SWARM_WATCH_OPENS=0"
+
 
 @pytest.fixture(scope="module")
 def top(tmp_path_factory):
@@ -365,6 +367,18 @@ def test_a_node_that_sees_the_folder_takes_no_file_that_has_changed(tmp_path, mo
     assert "2.bin" in errors
 
 
+def test_later_steps_see_the_order_in_which_files_were_written(tmp_path):
+    newest = "import glob, os; print(sorted(glob.glob('*.model'), key=os.path.getmtime))"
+    lines = [
+        "for n in c a d b; do echo $n > $n.model; sleep 0.05; done; cp -p a.model a.copy; echo >> c.model",
+        "sleep 0.05; mv d.model e.model; echo f > f.model",
+        f'ls -t *.model data/a.txt; {sys.executable} -c "{newest}"',
+        "find . -newer a.model -name 'a.*'; find . -newer a.copy -name 'a.*'; sleep 0.05; touch g.model",
+        "ls -t *.model",
+    ]
+    run_as_chain(lines, tmp_path)
+
+
 @pytest.mark.parametrize("is_visible", [False, True])
 def test_steps_pass_absolute_paths_in_a_file(tmp_path, monkeypatch, is_visible):
     monkeypatch.chdir(tmp_path if is_visible else ".")
@@ -381,18 +395,23 @@ def test_steps_pass_absolute_paths_in_a_file(tmp_path, monkeypatch, is_visible):
     assert text("all") == "new\nother\n"
 
 
-def test_a_saved_file_with_a_nodes_path_is_an_error():
+def test_a_saved_file_with_the_path_of_a_node_that_cannot_trace_is_an_error():
     line = 'head -c 262120 /dev/zero > index; pwd -P >> index; pwd -P | tr / " " > words; pwd -P > plain'
     steps = [step("make", line), step("clean", "rm words", "make")]
-    report = run("submit", "--workspace", "--json", flow(*steps), code=1)
+    report = run("submit", "--workspace", UNTRACED, "--json", flow(*steps), code=1)
     assert (report["unrelocated"], text("plain")) == (["index"], f"{Path.cwd()}\n")
     assert run("retry", "--update", "--json", report["job"], code=1)["unrelocated"] == ["index"]
-    with swarm.connect(workspace=True) as mesh, pytest.raises(swarm.SwarmError, match="'index'"):
+    with (
+        swarm.connect(workspace=True, environment={"env_vars": {"SWARM_WATCH_OPENS": "0"}}) as mesh,
+        pytest.raises(swarm.SwarmError, match="'index'"),
+    ):
         mesh.run_graph({"tasks": steps}).results()
-    report = run("map", "--workspace", "--json", "data/a.txt", "--", "sh", "-c", line, code=1)
+    report = run("map", "--workspace", UNTRACED, "--json", "data/a.txt", "--", "sh", "-c", line, code=1)
     assert report["unrelocated"] == ["index", "words"]
     run("results", report["job"], "--save=apart", code=1)
     run("results", report["job"], "--save=.", "--tree", "--allow-missing")
+    named = flow(step("name", 'touch "$(basename "$PWD").txt"'))
+    assert len(run("submit", "--workspace", UNTRACED, "--json", named, code=1)["unrelocated"]) == 1
 
 
 @pytest.mark.parametrize("line", ["ln -s /dev/null odd", "mkfifo odd"])
@@ -414,8 +433,8 @@ def test_a_command_may_reopen_its_standard_output():
     assert run("submit", "--workspace", "flow.json").stdout.startswith(local)
 
 
-def test_long_output_has_the_clients_paths():
-    done = run("map", "--workspace", "data/a.txt", "--", "sh", "-c", "seq 900000; pwd -P")
+def test_long_output_of_a_node_that_cannot_trace_has_the_clients_paths():
+    done = run("map", "--workspace", UNTRACED, "data/a.txt", "--", "sh", "-c", "seq 900000; pwd -P")
     assert done.stdout.splitlines()[899999:] == ["900000", str(Path.cwd())]
 
 
@@ -424,7 +443,7 @@ def test_debugging_information_and_caches_may_have_a_nodes_path():
     Path("a.c").write_text("char source[] = __FILE__;")
     build = 'gcc -g -c a.c; ar rc a.a a.o; gcc -g -c "$(pwd -P)/a.c" -o b.o'
     flow(step("build", f"{build}; mkdir .kept; touch .kept/CACHEDIR.TAG; cp b.o .kept"))
-    assert run("submit", "--workspace", "--json", "flow.json", code=1)["unrelocated"] == ["b.o"]
+    assert run("submit", "--workspace", UNTRACED, "--json", "flow.json", code=1)["unrelocated"] == ["b.o"]
 
 
 def test_without_the_workspace_a_dropped_file_is_named_with_the_flag():

@@ -538,7 +538,7 @@ def test_hard_links_are_one_file(laptop):
     assert "'c' is a hard link" in laptop.run("submit", "--command", "ln", "a", "c")[1]
 
 
-def test_an_absolute_path_in_a_data_file_can_be_read_and_a_write_names_it(laptop):
+def test_an_absolute_path_in_a_data_file_can_be_read_and_written(laptop):
     script = """
 import gzip, os, sys
 path = gzip.open(sys.argv[1].strip("+"), "rt").read()
@@ -548,8 +548,8 @@ open(path + "b", "w")
     write({"job.py": script, "d/e": "content"})
     Path("list").write_bytes(gzip.compress(f"{laptop.project}/d/e".encode()))
     for word in (f"{laptop.project}/list", "+list"):
-        out, err = laptop.run("submit", "job.py", word, code=1)
-        assert (out, "write it as 'd/eb'" in err) == ("7 False ['e'] content\n", True)
+        out, err = laptop.run("submit", "--save", f"saved{len(word)}", "--tree", "job.py", word)
+        assert (out, tree(f"saved{len(word)}")) == ("7 False ['e'] content\n", {"d/eb": ""})
         assert "not sending" not in err
 
 

@@ -19,24 +19,25 @@ call_watcher: Final[list[Callable[..., Any]]] = []
 """In a workspace: calls a method of its `Watcher` by name."""
 is_traced: Final = [False]
 """Whether that sees the system calls of functions."""
-_AWAY: Final = " (it does not answer)"
 
 
-def tell_waiting(text: str) -> None:
+def tell_waiting(text: str, is_away: bool) -> None:
     """In the executor: show a line of :func:`ask_client`, and give up the slot if the client is away."""
     progress(0.0, text)
-    if text.endswith(_AWAY):
+    if is_away:
         offer_slot()
 
 
-def ask_client(topic: str, payload: bytes, label: str, tell: Callable[[str], object] = tell_waiting) -> bytes:
+def ask_client(
+    topic: str, payload: bytes, label: str, tell: Callable[[str, bool], object] = tell_waiting
+) -> bytes:
     """Return the client's answer, waiting while it sleeps; safe in any thread.
 
     Args:
         topic: names the client's handler.
         payload: its argument.
         label: what is asked for, as `swarm jobs` shows it during a long wait.
-        tell: takes that line, and "" when the wait is over.
+        tell: takes that line or "" when the wait is over, and whether the client is away.
 
     Raises:
         ClientGone: the work is detached, or its client has ended.
@@ -49,7 +50,7 @@ def ask_client(topic: str, payload: bytes, label: str, tell: Callable[[str], obj
     def on_wait(is_away: bool) -> None:
         nonlocal has_waited
         has_waited = True
-        tell(WAITS_FOR + label + _AWAY * is_away)
+        tell(WAITS_FOR + label + (" (it does not answer)" if is_away else ""), is_away)
 
     # With its first request an executor becomes a client of the mesh, as with a task that connects.
     want_client()  # first, since a slow node may lose the task during the import
@@ -58,4 +59,4 @@ def ask_client(topic: str, payload: bytes, label: str, tell: Callable[[str], obj
         return bytes(desk.ask_desk(ticket[0], topic, payload, on_wait))
     finally:
         if has_waited:
-            tell("")
+            tell("", False)

@@ -239,6 +239,8 @@ class ExecutorEnvironment:
             self._import_from(self.folder, description.variables[IMPORT_FOLDERS_VARIABLE], first)
         if self.tree is not None:
             self.tree.use_client_paths()
+            self.project.insert(0, self.tree.seen_folder)
+            serialize.take_as_installed(self.tree.seen_folder)
 
     def _import_from(self, root: Path, names: str, module: str) -> None:
         """Put folders of the project before the modules."""

@@ -447,7 +447,8 @@ def run_script(
 
                 saver = ScriptCheckpoints(folder, inside(folder, path), created, order.get("resume", b""))
                 running.enter_context(saver.watching())
-                environment |= {**saver.variables, CHECKPOINT_VARIABLE: str(folder / path)}
+                seen = _tree[0].seen_folder if _tree else folder
+                environment |= {**saver.variables, CHECKPOINT_VARIABLE: str(seen / path)}
                 inherited += [line.fileno() for line in saver.lines]
             tracer = _tracer_for(environment, writer.store.parent, returns_files=False)
             run = _Run(

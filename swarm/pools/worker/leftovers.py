@@ -18,6 +18,7 @@ from traceback import walk_stack
 from types import FrameType, ModuleType
 from typing import Any, Final, final
 
+from swarm.adapter.confinement import inodes_of
 from swarm.adapter.workers import files_open_to_write
 from swarm.pools.acceptance.global_uses import definitions_in
 from swarm.pools.calls import NeedsClient
@@ -47,7 +48,7 @@ class Leftovers:
 
     def after_setup(self, written: Iterable[str]) -> None:
         """Allow the files that the initializer has opened, as long as calls flush them."""
-        if held := files_open_to_write() & {_inode(Path(self._root, name)) for name in written}:
+        if held := files_open_to_write() & inodes_of(written):
             self._of_setup |= held
             objects = gc.get_objects()
             kinds = {kind for kind in set(map(type, objects)) if issubclass(kind, io.IOBase)}

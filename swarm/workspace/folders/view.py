@@ -1,60 +1,63 @@
-"""Lets traced tasks use the client's own paths, so that those are also right in what the tasks write."""
+"""Lets traced tasks use the client's own paths, so that those are also right in what the tasks write.
+
+A task's paths are translated into its tree, and the answers of ``getcwd`` and ``readlink`` are translated
+back. Programs also test or enter each folder on the way to the project, as ``realpath`` and ``mkdir -p`` do.
+Empty folders stand in for those that the node lacks.
+"""
 
 from __future__ import annotations
 
 import contextlib
 import errno
 import os
-import shlex
 import sys
-from collections.abc import Iterable
-from typing import final
+from collections.abc import Sequence
+from typing import Final, Protocol, final
 
-from swarm.trees.layout import Layout, is_within, steps_to
-from swarm.workspace.errors import FileUnavailable
-from swarm.workspace.folders.identity import is_on_network, shared_places, shares_home
-from swarm.workspace.folders.node_home import NodeHome, only_tests, prefixes
-from swarm.workspace.opens import OPEN, RUN, WHERE, Request
+from swarm.trees.layout import is_within, steps_to
+from swarm.workspace.opens import LIST, NETWORK, READ_LINK, RUN, WHERE, Request
+
+ANCESTORS: Final = "ancestors"
+"""The folder beside the tree that has those empty folders."""
+
+
+def python_folders() -> list[str]:
+    """Return the folders of this Python and of swarm, which may lie in the project on the client's node."""
+    return [sys.prefix, sys.base_prefix, *sys.modules["swarm"].__path__]
+
+
+class PathRules(Protocol):
+    """Decides which paths lead into the tree."""
+
+    def translates_relative(self, reached: str, meant: str) -> bool:
+        """Return whether to translate a relative path, given where it leads here and on the client."""
+
+    def place_of(self, path: str, request: Request) -> str:
+        """Return where a normalized absolute path leads."""
+
+    def guard(self, request: Request, path: str, other: str) -> int | None:
+        """Check a call once its absolute paths are translated; see `Tracer` for the result."""
 
 
 @final
 class ClientView:
-    """Sends system calls into the tree at `root`.
-
-    A path in one of the workspace's folders always leads there. So does one beside such a folder, unless it
-    is hidden or the node has something there. The client's home folder is in the tree too, apart from what
-    `NodeHome` lists. Nothing in the home of the node's owner can be changed, unless that is the client's own.
+    """Sends system calls into a tree.
 
     Args:
-        root: without links.
-        layout: of the tree.
-        own: folders that the node needs for itself, which may lie in the project on the client's own node.
-        inode: of the project on the client.
-        node: its home folder.
+        root: of the tree, without links.
+        tops: the client's paths of the tree. The first has no links, and is the one that tasks are told.
+        rules: for the workspace.
     """
 
-    def __init__(self, root: str, layout: Layout, own: Iterable[str], inode: str, node: NodeHome) -> None:
-        self._root, self._layout, self._top, self._node = root, layout, layout.top, node
-        places = [self._top + name for name in layout.places]
-        self._homes = [one for one in (layout.home, layout.home_link) if one]
-        self._is_at_home, shared = shares_home(layout, inode), shared_places(layout)
-        temporary = os.environ.get("TMPDIR", "").rstrip("/")
-        python = [sys.prefix, sys.base_prefix, *sys.modules["swarm"].__path__]
-        needed = [*own, *python, "/proc", "/sys"]
-        needed += [temporary] if node.name_of(temporary) else []
-        needed = [one for one in needed if not any([is_within(place, one) for place in places])]
-        self._own = tuple([f"{one}/" for one in (*needed, *shared, os.path.dirname(root))])
-        self._writable = prefixes([one for one in self._own if one[:-1] not in (*python, *sys.path)])
-        self._installed = (*self._own, *node.installation(sys.path, os.get_exec_path()))
-        self._above_installed = {step for one in self._installed for step in steps_to(one)[:-2]}
-        self._above = {"", *[step for name in layout.places for step in steps_to(name)[:-1]]}
-        public = {"/", "/tmp", "/var/tmp", "/dev/shm", temporary, *map(os.path.dirname, shared)}  # noqa: S108
-        self._parents = set(map(os.path.dirname, places)) - public
-        # Work that uses folders as with 0.5.0, by base name or on a shared disk, may mean the node's home.
-        self._reads_node_home = bool(shared or (layout.by_name and not layout.needs_tracing))
-        if layout.home and not self._reads_node_home:
-            self._parents.add(layout.home)
-            self._above.update(steps_to(layout.home[len(self._top) :]))
+    def __init__(self, root: str, tops: Sequence[str], rules: PathRules) -> None:
+        self._root, self._top, self._rules = root, tops[0].rstrip("/"), rules
+        self._is_posix = tops[0].startswith("/")
+        self._stand_ins = f"{os.path.dirname(root)}/{ANCESTORS}"
+        posix = [top.rstrip("/") for top in tops if self._is_posix]
+        self._ancestors = {step for top in posix for step in steps_to(top) if step}
+        for path in self._ancestors:
+            os.makedirs(self._stand_ins + path, exist_ok=True)
+        self._scratch = os.open(os.path.dirname(root), os.O_PATH)
 
     def answer(self, request: Request) -> int | None:
         """Translate the paths of a call; see `Tracer`.
@@ -66,10 +69,22 @@ class ClientView:
         # The caller may have died, or have passed a bad descriptor.
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):
             if request.action == WHERE:
-                return self._tell_folder(request)
+                return self._answer_getcwd(request)
             if request.given:
-                return self._translate(request)
+                result = self._translate(request)
+                is_link = result is None and request.action == READ_LINK
+                return self._answer_readlink(request) if is_link else result
+            if request.action == LIST:
+                self._note_listing(request)
+            elif request.action == NETWORK:
+                self._translate_socket(request)
         return None
+
+    def on_node(self, folder: str) -> str:
+        """Return where the watcher finds a folder of a task's search path."""
+        if not folder.startswith("/"):
+            return folder
+        return self._rules.place_of(os.path.normpath(folder), Request.of_python(LIST, folder))
 
     def _translate(self, request: Request) -> int | None:
         other = ""
@@ -79,147 +94,76 @@ class ClientView:
                 request.redirect_other(other)
         path, is_moved = self._moved(request, request.given, request.path)
         if is_moved:
-            request.redirect(path)
-        if (result := self._node.divert(request, path.rstrip("/"), other)) is not None:
-            return result
+            request.redirect(path, keeps_name=True)
         if request.action == RUN and request.changed and not os.path.lexists(request.path):
             return -errno.ENOENT  # it would not get its registers back
-        if not self._is_at_home and not path.startswith("/dev/"):
-            self._check_change(request.new_link() or request)
-        return None
+        return self._rules.guard(request, path, other)
 
-    def _check_change(self, request: Request) -> None:
-        if not request.is_change or (request.makes_folder and os.path.lexists(request.path)):
-            return
-        for given in filter(None, (request.path, request.source)):
-            follows = request.follows_links and not request.flags & os.O_EXCL
-            folder, last = (given, "") if follows else os.path.split(given.rstrip("/"))
-            path = os.path.join(os.path.realpath(folder), last).rstrip("/")
-            if "/__pycache__" not in path and (meant := self._unsent_folder(path)):
-                cure = f"to send it, add --with {shlex.quote(meant)}"
-                raise FileUnavailable(f"it changes {meant!r}, which is outside the workspace; {cure}")
+    def _translate_socket(self, request: Request) -> None:
+        given = request.socket_path()
+        if given.startswith("/") and is_within(path := self._rules.place_of(given, request), self._root):
+            request.redirect_socket(path)
 
-    def _unsent_folder(self, path: str) -> str:
-        """Return what the client has to add before a task may change a real path of the node, else ""."""
-        if is_within(path, self._root):
-            name = self._name_in_home(self._on_client(path)) or ""
-            # The client saves no hidden file in its home unasked.
-            if not name.startswith(".") or self._layout.covers(path[len(self._root) + 1 :]):
-                return ""
-        elif f"{path}/".startswith(self._writable):
-            return ""
-        elif not (name := self._node.name_of(path) or self._name_in_home(path) or ""):
-            beside = [one for one in steps_to(path) if os.path.dirname(one) in self._parents]
-            is_namesake = beside and self._client_has(beside[-1]) and not is_on_network(beside[-1])
-            return beside[-1] if is_namesake else ""
-        tops = [one for one in steps_to(name) if not self._node.is_container(f"{self._node.path}/{one}")]
-        return f"{self._layout.home or '~'}/{tops[0] if tops else name}"
-
-    def _client_has(self, path: str) -> bool:
-        return os.path.lexists(self._in_tree(path))
-
-    def _in_tree(self, path: str) -> str:
-        return f"{self._root}/{path[len(self._top) :]}".rstrip("/")
-
-    def _name_in_home(self, path: str) -> str | None:
-        return next((path[len(one) + 1 :] for one in self._homes if is_within(path, one)), None)
-
-    def _tell_folder(self, request: Request) -> int | None:
-        folder, (address, room) = os.readlink(f"/proc/{request.pid}/cwd"), request.arguments[:2]
-        if not (self._top[0] == "/" and is_within(folder, self._root) and os.path.isdir(folder)):
+    def _answer_getcwd(self, request: Request) -> int | None:
+        folder = os.readlink(f"/proc/{request.pid}/cwd")
+        meant = self._on_client(folder)
+        if not (self._is_posix and meant and os.path.isdir(folder)):
             return None
-        data = os.fsencode(self._on_client(folder)) + b"\0"
+        data, (address, room) = os.fsencode(meant) + b"\0", request.arguments[:2]
         if len(data) > room:
             return -errno.ERANGE
         request.write(address, data)
         return len(data)
 
+    def _answer_readlink(self, request: Request) -> int | None:
+        """Hide the tree's path in the links of /proc, and in those that a task has made."""
+        try:
+            meant = self._on_client(os.readlink(request.path))
+        except OSError:  # it is no link
+            return None
+        if not (self._is_posix and meant):
+            return None
+        address, room = request.buffer()
+        request.write(address, data := os.fsencode(meant)[:room])
+        return len(data)
+
+    def _note_listing(self, request: Request) -> None:
+        """Let a listing around the project count as one of ``..``, whose names the workspace lacks."""
+        folder = os.readlink(request.path[:-1])
+        is_parent = folder == os.path.dirname(self._top) and folder not in ("/", "/tmp")  # noqa: S108
+        if is_parent or is_within(folder, self._stand_ins):
+            request.path = f"/proc/self/fd/{self._scratch}/"
+
     def _on_client(self, path: str) -> str:
-        return os.path.normpath(self._top + path[len(self._root) + 1 :])
+        """Return the client's path for one in the tree or among the stand-ins, else ""."""
+        if is_within(path, self._root):
+            return self._top + path[len(self._root) :] or "/"
+        return path.removeprefix(self._stand_ins) or "/" if is_within(path, self._stand_ins) else ""
 
     def _moved(self, request: Request, given: str, path: str) -> tuple[str, bool]:
         """Return the absolute path that a call is to use, and whether that is another than its own."""
         reached = ""
         if not given.startswith("/"):
             base = os.readlink(path[: -len(given) - 1])
-            if is_within(base, self._root):
+            if meant := self._on_client(base):
                 reached = os.path.normpath(f"{base}/{given}")
-                is_inside = is_within(reached, self._root)
-                if self._top[0] != "/" or (
-                    is_inside and (self._is_at_home or self._layout.covers(reached[len(self._root) + 1 :]))
+                is_in_tree = is_within(base, self._root)
+                if is_in_tree and not self._rules.translates_relative(
+                    reached, os.path.normpath(f"{meant}/{given}")
                 ):
                     return reached, False
-                base = self._on_client(base)
-                if is_inside and self._name_in_home(self._on_client(reached)) is None:
-                    return reached, False
-            given = os.path.join(base, given)
+            given = os.path.join(meant or base, given)
         plain = "/" + os.path.normpath(given).lstrip("/")
-        moved = plain if f"{plain}/".startswith(self._own) else self._place_of(plain, request)
+        moved = self._rules.place_of(plain, request)
+        if moved == plain and plain in self._ancestors and _needs_stand_in(plain, request):
+            moved = self._stand_ins + plain
         if moved == (reached or plain):
             return moved, False
-        literal = f"{self._root}/{given.removeprefix(self._top)}"  # in it, `..` may follow a link
+        literal = self._root + given.removeprefix(self._top)  # in it, `..` may follow a link
         return literal if os.path.normpath(literal) == moved else moved + "/" * given.endswith("/"), True
 
-    def _covers(self, path: str) -> bool:
-        return path.startswith(self._top) and self._layout.covers(path[len(self._top) :])
 
-    def _place_of(self, path: str, request: Request) -> str:
-        if not (self._is_at_home or self._covers(path)):
-            if (name := self._name_in_home(path)) is not None:
-                return self._place_in_home(path, name, f"{self._node.path}/{name}", request)
-            if self._layout.home and (name := self._node.name_of(path)) is not None:
-                return self._place_in_home(path, name, path, request)
-            if self._top[0] != "/" and not self._reads_node_home and self._is_owners(path):
-                meant = f"~/{self._node.name_of(path)}"  # the tree has no home in which to look
-                raise FileUnavailable(
-                    f"it uses {meant!r}, which is outside the workspace; add it with --with"
-                )
-        if is_within(path, self._top) and self._is_in_tree(path[len(self._top) :]):
-            return self._in_tree(path)
-        return self._root if is_within(self._top, path) and not os.path.lexists(path) else path
-
-    def _is_owners(self, path: str) -> bool:
-        node = self._node
-        if not node.name_of(path) or f"{path}/".startswith(self._installed) or path in self._above_installed:
-            return False
-        return os.path.lexists(path) and not (node.is_cache(path) or node.is_container(path))
-
-    def _place_in_home(self, path: str, name: str, on_node: str, request: Request) -> str:
-        """Return where a path leads, given its name in either home folder, and its namesake on the node."""
-        node, meant = self._node, f"{self._layout.home}/{name}"
-        if self._covers(meant) or not name:
-            return self._in_tree(meant)
-        if f"{path}/".startswith(self._installed):
-            return path
-        is_scratch = f"{node.path}/".startswith(self._own)  # the HOME of an isolated node
-        if node.is_cache(on_node) or (f"{on_node}/".startswith(self._installed) and not is_scratch):
-            return on_node
-        if self._client_has(meant):
-            return self._in_tree(meant)
-        if only_tests(request) and node.is_container(on_node):
-            return on_node
-        # Programs test or enter each folder on the way to their own.
-        if path in self._above_installed and request.action != OPEN and os.path.isdir(path):
-            if name[0] == "." or not request.is_change:
-                return path
-        return on_node if self._means_node(path, name, on_node) and not is_scratch else self._in_tree(meant)
-
-    def _means_node(self, path: str, name: str, on_node: str) -> bool:
-        """Return whether a path spells out something that only the node's home has."""
-        first = name.partition("/")[0]
-        top = on_node.removesuffix(name) + first
-        # The tasks of a Windows client keep the node's HOME.
-        is_clients = self._top[0] != "/" or self._name_in_home(path) is not None
-        if (is_clients and not self._reads_node_home) or self._node.is_container(top):
-            return False
-        return os.path.lexists(top) and not self._client_has(f"{self._layout.home}/{first}")
-
-    def _is_in_tree(self, name: str) -> bool:
-        if self._layout.covers(name):
-            return True
-        if name in self._above:
-            path = os.path.normpath(self._top + name)
-            return path in self._parents or not os.path.lexists(path)
-        path = self._top + next(step for step in steps_to(name) if step not in self._above)
-        parent, last = os.path.split(path)
-        return not os.path.lexists(path if parent in self._parents and last[0] != "." else parent)
+def _needs_stand_in(ancestor: str, request: Request) -> bool:
+    if request.is_change and not request.makes_folder:
+        return False
+    return not os.path.isdir(ancestor) or (os.path.islink(ancestor) and not request.follows_links)

@@ -64,6 +64,20 @@ def test_a_failure_counts_once_home_has_confirmed_it_unless_files_are_deleted(ri
     assert (RAN in errors, stopped(errors)) == (True, {}), errors
 
 
+def test_an_initializer_that_opens_a_report_to_append_has_not_read_it(rig):
+    source = """
+        def start(): open("report", "a").close()
+        def change(n):
+            add("report", "row")
+            is_node() and n == 0 and subprocess.run(["sleep", "2"])
+        start()
+        threading.Thread(target=lambda: [add("report", "row") or time.sleep(0.1) for _ in range(100)]).start()
+        run(change, setup=start, count=1)
+    """
+    errors = rig.compare("\n        import time" + START + source, ON_MESH)
+    assert (RAN in errors, "changes while it runs" in errors) == (True, False), errors
+
+
 def test_what_outlives_a_call_keeps_its_function_at_home(rig):
     source = """
         files, rows = [], []

@@ -186,9 +186,7 @@ Path('out/deep/last').write_text('3'); add('log', 'N'); add('out/rows', 'N')
         ("open('lock', 'x').close(); os.remove('lock')", "'lock'"),
         ("with open('a', 'r+') as file: file.write('x')", "'a'"),
         ("with sqlite3.connect('db') as db: db.execute('insert into t values (1)')", "'db'"),
-        ("sh('pwd > where')", "'where'"),
-        ("sh('pwd | tr / , > where')", "'where'"),
-        ("with tempfile.NamedTemporaryFile(dir='..'): pass", "'../tmp"),
+        ("with tempfile.NamedTemporaryFile(dir='..'): pass", "outside the workspace"),
         ("kept = tempfile.NamedTemporaryFile(); result = kept.name", "temporary"),
     ],
 )

@@ -28,7 +28,7 @@ from swarm.workspace.paths import UNOBSERVED
 
 T = TypeVar("T")
 
-_OF_THE_EXECUTOR: Final = ("TMPDIR", "PYTHONPATH")
+_OF_THE_EXECUTOR: Final = ("TMPDIR", "PYTHONPATH", "PWD")
 _REQUESTS_MAX: Final = 6
 """A template may be outdated, and the next one may end at a module that it cannot share. Either may
 get the request again while it is ending."""
@@ -128,8 +128,9 @@ class Handover:
         changed = [name for name, _ in os.environ.items() - self._of_node.items()]
         private = sorted([one for one in changed if one in _OF_THE_EXECUTOR or one.startswith("SWARM_")])
         variables = sorted([one for one in os.environ.items() if one[0] not in private])
-        for home in {self._place.home, os.path.realpath(self._place.home)}:
-            if any([home in value for _, value in variables]):
+        projects = filter(os.path.isabs, project_folders())
+        for folder in {self._place.home, os.path.realpath(self._place.home), *projects}:
+            if any([folder in value for name, value in variables if name in changed]):
                 self.obstacle = "a variable names a file of the project"
                 return None
         path, patches = filter(is_installed_folder, sys.path), pickle.dumps([*offer.setup, *setup])

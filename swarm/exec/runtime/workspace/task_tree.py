@@ -13,6 +13,7 @@ import sys
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from importlib.machinery import PathFinder
 from pathlib import Path
 from typing import Any, Final, NoReturn, TypeVar, final
 
@@ -44,7 +45,7 @@ from swarm.wire.messages import ENCODING_RAW, ERROR_TASK, KIND_PYTHON
 from swarm.workspace import opens
 from swarm.workspace.errors import NeedsPrivileges
 from swarm.workspace.folder_orders import ORDERS
-from swarm.workspace.folders.identity import is_same, shared_places, shares_home
+from swarm.workspace.folders.identity import is_same, shared_places
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import Header
 from swarm.workspace.paths import TREE_PREFIX, Relocation
@@ -74,6 +75,7 @@ class TaskTree:
     Attributes:
         root: where the tree is.
         folder: the project in it.
+        seen_folder: the path at which tasks see the project, which is the client's if they are traced.
         is_newer: whether the tree has another version than the last task was submitted with.
         is_managed: whether the function itself gathers what it wrote, and handles `NeedsPrivileges`.
         named: the outside paths that the running program names. Where nothing sees it, they count as used.
@@ -86,8 +88,9 @@ class TaskTree:
     def __init__(
         self, identity: bytes, home: Path, store: Path, fetch: Callable[[list[object]], str]
     ) -> None:
-        self.root = self.folder = home.resolve() / f"{TREE_PREFIX}{identity[:4].hex()}"
-        self.header, self.is_entered, self._path = Header(), False, os.fsencode(self.folder)
+        self.root = self.folder = self.seen_folder = home.resolve() / f"{TREE_PREFIX}{identity[:4].hex()}"
+        self.header, self.is_entered = Header(), False
+        self._entrance: tuple[int, os.stat_result] | None = None  # a descriptor of the folder
         self._store, self._fetch, self._returned = store, fetch, home / "returned"
         self._originals: dict[str, Original] | None = None
         self.unrelocated: list[str] = []
@@ -102,7 +105,8 @@ class TaskTree:
         self._locked: list[str] = []
         self.named: list[str] = []
         self._checks_case = self._is_nested = self._has_ruled_out_tracing = False
-        self._own_home: str | None = None  # while tasks use the client's paths
+        self._has_client_paths = False
+        self._own_home: str | None = None  # while tasks have the client's
         self.is_managed = False
         self._unfiltered: ThreadPoolExecutor | None = None
         self._events = FolderEvents()
@@ -144,7 +148,6 @@ class TaskTree:
         self._version = None
         self.header, lacking = self._call("load", job, ticket[0], ahead, manifest)
         self.folder, self._is_nested = self.root / self.header.layout.project, is_nested
-        self._path = os.fsencode(self.folder)
         for one in lacking:
             self._fetch([one])  # what no peer has comes from the client
         self._events.is_complete = self._call("build", job, ahead)
@@ -181,8 +184,8 @@ class TaskTree:
             self._unfiltered = ThreadPoolExecutor(1)
             self._unfiltered.submit(int).result()  # a thread inherits the filter only when it starts
             self.tracer.trace_this_thread()
-            more = opens.VIEW_ACTIONS if self.header.layout.top else ()
-            opens.install_filter((*opens.TREE_ACTIONS, *more), self.header.is_watched)
+            more = opens.VIEW_ACTIONS if self._can_have_client_paths() else ()
+            opens.install_filter((*opens.TREE_ACTIONS, *more), self.header.is_watched or bool(more))
             is_traced[0] = True
             (self.root.parent / ORDERS).with_name(sitecustomize.TRACED).touch()
         except OSError as error:
@@ -190,17 +193,26 @@ class TaskTree:
             self._lock(str(error.strerror))
 
     def use_client_paths(self) -> None:
-        """Let tasks find the folders of a workspace that has several where the client has them."""
-        layout = self.header.layout
-        has_all = shared_places(layout) and shares_home(layout, self.header.inode)
-        if layout.top and self.is_tracing() and not has_all:
-            self._call("translate", True, [one for one in sys.path if "-packages" in one])
+        """Let traced tasks find the folders of the workspace where the client has them."""
+        if not (self.is_tracing() and self._can_have_client_paths()):
+            return
+        layout, roots = self.header.layout, self.header.roots.splitlines()
+        self._call("translate", True, [one for one in sys.path if "-packages" in one])
+        self._has_client_paths = True
+        self._relocate()
+        if layout.top[:1] not in ("", "/"):  # no program takes the paths of Windows
+            return
+        _move_settings(Relocation([str(self.root)], layout.top[:-1] if layout.top else roots[0]))
+        os.environ[FOLDERS_VARIABLE] = json.dumps([layout.top + name for name in layout.places])
+        os.environ["PWD"] = roots[-1] if roots else str(self.seen_folder)
+        if layout.top:
             self._own_home = str(Path.home())
-            self._relocate()
-            if layout.top[0] == "/":
-                _relocate_variables(relocated.outward)
-                os.environ[FOLDERS_VARIABLE] = json.dumps([layout.top + name for name in layout.places])
-                os.environ["HOME"] = layout.home or self._own_home
+            os.environ["HOME"] = layout.home or self._own_home
+        # An untraced thread would find no such folder, and the importer would remember that.
+        PathFinder.find_spec("__main__", [str(self.seen_folder)])
+
+    def _can_have_client_paths(self) -> bool:
+        return bool(self.header.layout.top or (self.header.roots and not self.header.is_of_windows))
 
     def check_folders(self) -> None:
         """Leave a task to another node if it would not find the added folders here."""
@@ -215,12 +227,17 @@ class TaskTree:
 
     def enter(self) -> None:
         """Make it the current directory."""
-        try:
-            if os.getcwdb() == self._path:  # noqa: PTH109 - unlike `chdir`, it needs no watcher
-                return
-        except OSError:  # a task has removed it
-            pass
-        os.chdir(self._path)
+        if self._entrance is not None:  # unlike `chdir` and `getcwd`, these calls need no watcher
+            with contextlib.suppress(OSError):  # a task may have closed or removed it
+                descriptor, known = self._entrance
+                if os.path.samestat(status := os.fstat(descriptor), known):
+                    if status.st_nlink:
+                        os.fchdir(descriptor)
+                        return
+                    os.close(descriptor)
+        os.chdir(self.folder)
+        descriptor = os.open(self.folder, os.O_RDONLY | os.O_DIRECTORY)
+        self._entrance = (descriptor, os.fstat(descriptor))
 
     def leave(self) -> str:
         """End a call; return the path of a file that it wrote in vain, "" for none."""
@@ -387,11 +404,21 @@ class TaskTree:
     # The watcher
 
     def _relocate(self) -> None:
-        roots, is_nested, top = self.header.roots.splitlines(), self._is_nested, self.header.layout.top[:-1]
-        if self._own_home is not None:
-            of_windows = [top, top.replace("/", "\\")] if top[:1] not in ("", "/") else []
-            relocated.inward[:] = [Relocation(of_windows, str(self.root))]
+        """Decide which paths are replaced in what tasks are given, and in what they return."""
+        roots, is_nested, layout = self.header.roots.splitlines(), self._is_nested, self.header.layout
+        self.seen_folder = self.folder
+        if self._has_client_paths and layout.top[:1] not in ("", "/"):
+            top = layout.top[:-1]
+            relocated.inward[:] = [Relocation([top, top.replace("/", "\\")], str(self.root))]
             relocated.outward[:] = [Relocation([str(self.root)], top)]
+            return
+        if self._has_client_paths:
+            self.seen_folder = Path(layout.top + layout.project if layout.top else roots[0])
+            # A script on a node that cannot trace gives its tasks the path of its own tree.
+            relocated.inward[:] = [Relocation([], str(self.folder), True)] if is_nested else []
+            relocated.outward[:] = (
+                [Relocation([str(self.folder)], str(self.seen_folder))] if is_nested else []
+            )
             return
         if roots and not self.header.is_in_place and is_same(roots[0], self.header.inode):
             roots = []  # a node that sees the very folder needs no other paths
@@ -404,12 +431,16 @@ class TaskTree:
     def _stop_watching(self) -> None:
         self._reserve()
         self._has_ruled_out_tracing = True
-        if self._own_home is not None:
+        if self._has_client_paths:
             self._call("translate", False, [])
-            os.environ["HOME"], self._own_home = self._own_home, None
-            os.environ.pop(FOLDERS_VARIABLE, None)
+            self._has_client_paths = False
             self._relocate()
-            _relocate_variables(relocated.inward)
+            for name in (FOLDERS_VARIABLE, "PWD"):
+                os.environ.pop(name, None)
+            if self._own_home is not None:
+                os.environ["HOME"] = self._own_home
+            for relocation in relocated.inward:
+                _move_settings(relocation)
         self._lock("the task starts a setuid program or a debugger")
 
     def _lock(self, reason: str) -> None:
@@ -474,8 +505,8 @@ class TaskTree:
         with contextlib.suppress(EOFError, OSError):
             while True:
                 match receive(self._side):
-                    case str(waiting):
-                        tell_waiting(waiting)
+                    case (str(waiting), bool(is_away)):
+                        tell_waiting(waiting, is_away)
                     case list(question):
                         send(self._side, ask_node[0](question))
                     case Warning() as warning:
@@ -493,9 +524,10 @@ class TaskTree:
         Watcher(self.root, self._events, self._store, side, alarm).serve(calls)
 
 
-def _relocate_variables(relocations: list[Relocation]) -> None:
-    for one in relocations:
-        os.environ.update({name: one.text(value) for name, value in os.environ.items()})
+def _move_settings(relocation: Relocation) -> None:
+    """Replace paths in the variables and the import path of this process."""
+    os.environ.update({name: relocation.text(value) for name, value in os.environ.items()})
+    sys.path[:] = map(relocation.text, sys.path)
 
 
 def _warn(text: str) -> None:

@@ -91,7 +91,7 @@ class TraceServer:
         self._temporary.clear()
         self._observer = self._observer_for(folder)
         self._observer.records_all = True
-        self._tracer.recorder.begin(str(self._scratch), folder, search_path, is_command)
+        self._tracer.recorder.begin(str(self._scratch), folder, self._on_node(search_path), is_command)
         self._is_call = not is_command
 
     def end_command(self) -> tuple[Trace, Observations]:
@@ -122,6 +122,10 @@ class TraceServer:
 
     def _observer_for(self, folder: str, /) -> TaskObserver:
         return TaskObserver(folder)
+
+    def _on_node(self, search_path: list[str]) -> list[str]:
+        """Return the folders to which those of a task's search path lead."""
+        return search_path
 
     def _entries(self) -> Mapping[str, Entry]:
         return {}

@@ -41,6 +41,7 @@ from swarm.exec.runtime.workspace.open_files import OpenFiles, has_proc, held_am
 from swarm.exec.runtime.workspace.trace_server import TraceServer
 from swarm.serialization.folders.directories import pack_directory
 from swarm.trees.changes import Written
+from swarm.trees.descriptors import inode_of
 from swarm.trees.layout import Layout
 from swarm.trees.originals import CLAIMED, Original, pack_originals
 from swarm.wire.codec import Body, pack, unpack_untrusted
@@ -57,7 +58,9 @@ from swarm.workspace.errors import (
     Refused,
 )
 from swarm.workspace.folders.node_home import NodeHome
-from swarm.workspace.folders.view import ClientView
+from swarm.workspace.folders.several import SeveralFolders
+from swarm.workspace.folders.single import SingleFolder
+from swarm.workspace.folders.view import ANCESTORS, ClientView
 from swarm.workspace.gate import Gate
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import WITHHELD, Entry, Header, Manifest, manifest_untrusted
@@ -114,7 +117,8 @@ class Watcher(TraceServer):
         self._content: ContentCache | None = None
         self._overlay: Overlay | None = None
         self._events, self._alarm = events, alarm
-        own = (root.with_name("environment"), root.with_name("returned"), store, store.parent / ENVIRONMENTS)
+        beside = map(root.with_name, ("environment", "returned", ANCESTORS))
+        own = (*beside, store, store.parent / ENVIRONMENTS)
         self._own = tuple([f"{form}/" for one in own for form in {one, one.resolve()}])
         self._skipped = (*installation(), *self._own)
         self._surroundings: Surroundings | None = None
@@ -189,7 +193,6 @@ class Watcher(TraceServer):
         self._overlay = self._overlay or Overlay(
             self._tree, self._manifest, self._open_layer, bool(client_requests.ticket[0])
         )
-        self._gate.submitted = self._manifest.entries
         return getattr(self._overlay, method)(*arguments)
 
     def newer(self, job: str, task: int) -> bytes:
@@ -205,9 +208,21 @@ class Watcher(TraceServer):
     def translate(self, is_on: bool, libraries: list[str]) -> None:
         """Begin or cease to let tasks use the client's paths, given the folders of the node's packages."""
         own = [self._node_home, str(self._store.parent), *libraries]
-        header = self._manifest.header
-        self._home = self._spared_home() if is_on else None
-        self._view = self._home and ClientView(self._tree.root, header.layout, own, header.inode, self._home)
+        header, root = self._manifest.header, self._tree.root
+        if not is_on:
+            self._view = self._home = None
+        elif header.layout.top:
+            rules = SeveralFolders(root, header.layout, own, header.inode, self._spared_home())
+            self._view = ClientView(root, [header.layout.top], rules)
+        else:
+            folder = SingleFolder(self._tree, header, own, self._divert)
+            self._view = ClientView(root, header.roots.splitlines(), folder)
+
+    def _divert(self, request: Request) -> int | None:
+        return self._home.answer(request) if self._home else None
+
+    def _on_node(self, search_path: list[str]) -> list[str]:
+        return list(map(self._view.on_node, search_path)) if self._view else search_path
 
     def divert_caches(self) -> None:
         """Do `swarm.adapter.confinement.divert_caches`."""
@@ -260,15 +275,16 @@ class Watcher(TraceServer):
         from swarm.workspace.surroundings import Surroundings
 
         around = self._surroundings = self._surroundings or Surroundings(
-            self._tree.root, self._own, self._spared_home()
+            self._tree.root, self._own, self._spared_home(), self._manifest.header.roots.splitlines()
         )
-        around.begin(*places)
+        libraries, search_path, temporary = places[0], self._on_node(places[1]), places[2]
+        around.begin(self._on_node(libraries), search_path, temporary)
         processes = partial(process_tree, os.getppid())
         self._confinement = Confinement(self._tree, around, allows_network, processes, self._exist_on_client)
         self._refusal, self._stop_signal = None, stop_signal
         root = Path(self._tree.root)
         self._tracer.recorder.begin(
-            str(root.parent), str(root / self._manifest.header.layout.project), places[1], False
+            str(root.parent), str(root / self._manifest.header.layout.project), search_path, False
         )
 
     def end_setup(self) -> Observations:
@@ -276,6 +292,11 @@ class Watcher(TraceServer):
         assert self._confinement is not None, "`confine` comes first"
         self._tracer.recorder.keep_children()
         return self._confinement.observations()
+
+    def inodes_of(self, names: list[str]) -> list[tuple[int, int]]:
+        """Do `swarm.adapter.confinement.inodes_of`."""
+        paths = [Path(self._tree.root, name) for name in names]
+        return [inode_of(path.stat()) for path in paths if path.exists()]
 
     def release(self, open_files: OpenFiles) -> Footprint | Exception:
         """Do `swarm.adapter.confinement.end`."""
@@ -418,8 +439,7 @@ class Watcher(TraceServer):
     def _answer(self, request: Request | None) -> int | None:
         if request:
             self._gate.turn_backslashes(request)
-        paths = self._view or self._home
-        result = paths.answer(request) if paths and request else None
+        result = (self._view.answer if self._view else self._divert)(request) if request else None
         is_answered = result is not None or (request is not None and request.action in VIEW_ACTIONS)
         return result if is_answered else self._gate.answer(request)
 
@@ -507,10 +527,10 @@ class Watcher(TraceServer):
         keep_to_rates(self._store.parent / ENVIRONMENTS, len(payload), len(answer))
         return answer
 
-    def _tell_waiting(self, text: str) -> None:
+    def _tell_waiting(self, text: str, is_away: bool) -> None:
         if text and self._scratch is not None and is_stop_announced(self._scratch):
             raise ClientGone("the task was stopped")  # its files cannot be stored while the tracer waits
-        send(self._side, text)
+        send(self._side, (text, is_away))
 
     def _ask_peer(self, *place: object) -> bytes:
         ask = importlib.import_module("swarm.client.processes.peer_chunks").ask_peer

@@ -1,0 +1,101 @@
+"""Where the client's paths lead on a node, in a workspace that is one folder."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import shlex
+import time
+from collections.abc import Callable, Iterable
+from typing import final
+
+from swarm.trees.layout import is_within
+from swarm.workspace.errors import FileUnavailable
+from swarm.workspace.folders.identity import is_on_network, is_same
+from swarm.workspace.folders.view import ANCESTORS, python_folders
+from swarm.workspace.manifest import Header
+from swarm.workspace.opens import REMOVE, Request
+from swarm.workspace.tree import Tree
+
+
+@final
+class SingleFolder:
+    """The `PathRules` by which a path in the project leads into the tree, and any other to the node's disk.
+
+    Args:
+        tree, header: of the workspace.
+        own: folders that the node needs for itself, which may lie in the project on the client's own node.
+        divert: does `NodeHome.answer`, if the caches of the node's owner are to be spared.
+    """
+
+    def __init__(
+        self, tree: Tree, header: Header, own: Iterable[str], divert: Callable[[Request], int | None]
+    ) -> None:
+        self._tree, self._divert = tree, divert
+        self._tops = header.roots.splitlines()
+        self._parent, self._began_ns = os.path.dirname(self._tops[0]), time.time_ns()
+        self._sees_project = is_same(self._tops[0], header.inode)
+        # The results of other work are compared with what it has read in the tree.
+        self._reads_originals = self._sees_project and not header.is_in_place
+        scratch = os.path.dirname(tree.root)
+        programs = map(os.path.dirname, os.get_exec_path())
+        environments = [path for path in programs if os.path.exists(f"{path}/pyvenv.cfg")]
+        needed = [
+            *own,
+            *python_folders(),
+            *environments,
+            os.environ.get("TMPDIR", "/"),
+            os.path.expanduser("~"),
+        ]
+        inner = [path for path in needed if not any([is_within(top, path) for top in self._tops])]
+        self._own = tuple([f"{path.rstrip('/')}/" for path in (*inner, scratch)])
+        self._link = f"{scratch}/{ANCESTORS}/.project"
+        os.makedirs(os.path.dirname(self._link), exist_ok=True)
+        with contextlib.suppress(FileExistsError):
+            os.symlink(self._tops[0], self._link)
+
+    def translates_relative(self, reached: str, meant: str) -> bool:
+        """Return whether a relative path leaves the tree for a folder around the project, or to return."""
+        top = self._tops[0]
+        return not is_within(reached, self._tree.root) and (is_within(meant, top) or is_within(top, meant))
+
+    def place_of(self, path: str, request: Request) -> str:
+        """Return where an absolute path leads."""
+        top = next((top for top in self._tops if is_within(path, top)), "")
+        if not top or f"{path}/".startswith(self._own):
+            return path
+        if path == top != self._tops[0] and not request.follows_links:
+            return self._link  # the user has entered the project through a link
+        name = path[len(top) + 1 :]
+        if self._reads_originals and not request.is_change and self._is_unsent(name):
+            return path
+        return f"{self._tree.root}/{name}".rstrip("/")
+
+    def guard(self, request: Request, path: str, other: str) -> int | None:
+        """Keep a call from destroying a file of the node's owner; raises FileUnavailable and OSError."""
+        if not self._sees_project and (request.action == REMOVE or request.flags & os.O_TRUNC):
+            for target in (path, other):
+                self._check_namesake(target)
+        return None if request.changed else self._divert(request)
+
+    def _is_unsent(self, name: str) -> bool:
+        """Return whether the tree lacks the content that the client has at a name."""
+        if any([is_within(name, folder) for folder in self._tree.sealed]):
+            return True
+        with contextlib.suppress(OSError):
+            status = os.lstat(path := f"{self._tree.root}/{name}")
+            is_untouched = status.st_size == self._tree.entries.get(name, (0, -1))[1]
+            return is_untouched and self._tree.placeholder_at(path, status) == name
+        return False
+
+    def _check_namesake(self, path: str) -> None:
+        """Refuse to replace what the node has beside the project's path, as ``abspath("../out")`` would."""
+        if not is_within(path, self._parent) or f"{path}/".startswith(self._own):
+            return
+        # The home folder of the node and its public folders keep their meaning.
+        if is_within(os.path.expanduser("~"), self._parent) or not os.path.lexists(path):
+            return
+        is_public = os.stat(self._parent).st_mode & 0o002
+        if not (is_public or is_on_network(path)) and os.lstat(path).st_ctime_ns < self._began_ns:
+            cure = f"to send it, add --with {shlex.quote(path)}"
+            raise FileUnavailable(f"it changes {path!r}, which is outside the workspace; {cure}")
