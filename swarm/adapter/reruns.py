@@ -10,7 +10,6 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from swarm.adapter import mesh_or_local
 from swarm.core.errors import SwarmError
 from swarm.exec.ipc.script_checkpoints import BEGIN, END, LINE_VARIABLE, checkpoint_files
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE
@@ -26,25 +25,10 @@ _ANSWER_S: Final = 2.0
 
 _committing: Final = threading.Lock()
 _last_digest: Final[list[tuple[object, bytes]]] = [(None, b"")]
-_has_cancelled: Final = [False]
 
 
 def cancel_earlier_runs() -> None:
-    """In a submitted script that starts again, cancel what it left when its node was lost; else do nothing.
-
-    Call it before submitting anything, if the script cannot repeat its submissions exactly: the old tasks
-    would keep their cores until it ends.
-    """
-    from swarm.client.connection.script_restart import ask_patiently
-    from swarm.client.jobs.reruns import script_job
-    from swarm.client.views.scripts import ACTIVE
-
-    if (script := script_job()) and not _has_cancelled[0]:  # later, the jobs would be its own
-        with mesh_or_local() as mesh:
-            for row in ask_patiently(mesh, "jobs", {}):
-                if row.get("parent") == script and row.get("is_session") and row["state"] in ACTIVE:
-                    ask_patiently(mesh, "cancel", {"job": row["job"]})
-        _has_cancelled[0] = True
+    """Do nothing: the leader stops what the earlier attempts of a script have left."""
 
 
 def report_calls(mesh: Mesh, done: int, total: int | None, times: bytes = b"") -> None:

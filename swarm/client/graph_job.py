@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Hashable, Mapping
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, final
 
+from swarm.client.jobs.closing import cancel_job
 from swarm.client.jobs.futures import Future
+from swarm.client.jobs.reruns import is_left_to_next_attempt
 from swarm.client.jobs.task_errors import fresh
 from swarm.client.progress import Progress
 from swarm.core.ids import short
@@ -88,7 +90,16 @@ class GraphJob:
 
     def cancel(self) -> None:
         """Cancel the job: running tasks are killed, no others start."""
-        self.mesh.call("cancel", {"job": self.job.job})
+        if self.job.builder.is_found():
+            self.mesh.run_trio(self._abandon)
+        elif not is_left_to_next_attempt(self.job):
+            self.mesh.call("cancel", {"job": self.job.job})
+
+    async def _abandon(self) -> None:
+        if not self.job.is_finished():
+            self.job.state = "cancelled"
+            await cancel_job(self.mesh.engine, self.job)
+            self.mesh.engine.notify()
 
     def _repr_html_(self) -> str | None:
         from swarm.client.views.displays import job_html

@@ -33,7 +33,7 @@ from swarm.client.callback_thread import CallbackThread
 from swarm.client.connection.engine import Engine
 from swarm.client.connection.idempotency import name_work
 from swarm.client.connection.locate import find_reach
-from swarm.client.connection.script_restart import is_submitted, start_again
+from swarm.client.connection.script_restart import is_submitted
 from swarm.client.connection.session import Session
 from swarm.client.connection.session_loop import SessionLoop
 from swarm.client.connection.transport import NetTransport
@@ -44,6 +44,7 @@ from swarm.client.inference.following import Following
 from swarm.client.inference.settings import Settings
 from swarm.client.jobs import futures
 from swarm.client.jobs.building.builder import JobBuilder
+from swarm.client.jobs.building.task_keys import TaskKeys
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.futures import Future
 from swarm.client.jobs.graphs import add_graph, new_job
@@ -314,7 +315,9 @@ class Mesh:
         job = new_job(self, name, is_session=False, on_error=on_error, priority=priority)
         keep, job.builder.is_detached, job.is_graph = list(keep), id is not None, True
         job.builder.is_named, self.following.may_leave = id is not None, True
-        if id is None and not self._jobs.script:  # else its id follows from its content, on any mesh
+        if id is None and self._jobs.script:
+            job.builder.keys = TaskKeys(job.builder, is_graph=True)
+        elif id is None:  # else its id follows from its content, on any mesh
             self.allow_groups(job)
         if self.environment:
             from swarm.client.steps.live_graph import add_live_graph  # most programs have no workspace
@@ -331,7 +334,7 @@ class Mesh:
                     self._once[job.job] = GraphJob(self, job, kept)
             return self._once[job.job]
         if self._jobs.script:
-            start_again(self, job, self._jobs.script)
+            self._jobs.start_graph(job, [future.index for future in kept.values()])
         else:
             self.start_job(job)
         return GraphJob(self, job, kept)

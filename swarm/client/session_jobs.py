@@ -10,15 +10,23 @@ from typing import Any, Final, final
 import trio
 
 from swarm.client.connection.engine import Engine
-from swarm.client.connection.script_restart import ask_patiently
+from swarm.client.connection.script_restart import ask_patiently, pick_up_graph
 from swarm.client.connection.session_loop import SessionLoop
 from swarm.client.errors import Diverged
-from swarm.client.jobs.closing import CANCEL_TIMEOUT_S, cancel_job, close_job, goes_on, keep_results
+from swarm.client.jobs.closing import (
+    CANCEL_TIMEOUT_S,
+    cancel_job,
+    close_found,
+    close_job,
+    goes_on,
+    keep_results,
+    leave_when_served,
+)
 from swarm.client.jobs.futures import Future
 from swarm.client.jobs.graphs import new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.open_job import OpenJob
-from swarm.client.jobs.reruns import Rerun, caller
+from swarm.client.jobs.reruns import Rerun, caller, is_left_to_next_attempt
 from swarm.client.jobs.shown_output import show_output
 from swarm.client.management.session import Session
 from swarm.core.errors import LocalProtocolError, SwarmError
@@ -50,6 +58,7 @@ class SessionJobs:
         self._open_jobs: Final[dict[ClientJob, bool]] = {}
         self._reports: Final[dict[object, int]] = {}
         self._rerun: Rerun | None = None
+        self._picked_up: Final[list[ClientJob]] = []
         self._closer = 0
         self._lock = threading.Lock()
 
@@ -58,6 +67,20 @@ class SessionJobs:
         self._mesh.start_job(job)
         self._open_jobs[job] = True
         return OpenJob(job, self._engine.bunch, self._close_open_job, self._mesh.wait_accepted, self._report)
+
+    def start_graph(self, job: ClientJob, kept: list[int]) -> None:
+        """Submit the graph of a script, or follow the equal one of an earlier attempt."""
+        if pick_up_graph(self._mesh, job, self.script, kept):
+            self._picked_up.append(job)
+            self._follow(job)
+        else:
+            self._mesh.start_job(job)
+            self._mesh.wait_accepted(job)
+
+    def _follow(self, job: ClientJob) -> None:
+        if self._mesh.shows_output:
+            show_output(job)
+        self._mesh.in_session(lambda: self._engine.follow_job(job))
 
     def _report(self, counts: dict[str, object]) -> None:
         def send() -> None:
@@ -124,14 +147,13 @@ class SessionJobs:
         rerun = self._rerun
         if before is not None:
             rerun.older.append(before)
+            self._mesh.in_session(lambda: leave_when_served(self._engine, before))
         found = rerun.take_found()
         if found is not None:
             job = ClientJob(found.job, {}, self._mesh)
             job.builder.go_through(found.digests, found.parts)
             job.builder.record(rerun.older)
-            if self._mesh.shows_output:
-                show_output(job)
-            self._mesh.in_session(lambda: self._engine.follow_job(job))
+            self._follow(job)
         else:
             job = new_job(self._mesh, self.name, is_session=True, more=rerun.meta())
             job.builder.record(rerun.older)
@@ -163,7 +185,8 @@ class SessionJobs:
         for job in list(self._open_jobs):
             await self._end_open_job(job, cancel and not goes_on(job))
         for job in self._all():
-            await (cancel_job if cancel else close_job)(self._engine, job)
+            close = close_found if job.builder.is_found() else close_job
+            await (cancel_job if cancel else close)(self._engine, job)
 
     async def secure_results(self) -> None:
         """Fetch the results that are held, and wait until the mesh has the graphs, which go on alone."""
@@ -173,3 +196,6 @@ class SessionJobs:
             await self._engine.wait_accepted(job)
             if job.error is not None:
                 raise job.error
+        for job in self._picked_up:  # the leader lets only those outlive a script that this attempt has made
+            if not is_left_to_next_attempt(job):
+                await self._engine.wait_finished(job)

@@ -15,7 +15,7 @@ import swarm
 from swarm.adapter import current_mesh, make_private
 from swarm.adapter.files import Workspace, folders_among, inherited_folders, is_home
 from swarm.adapter.nodes import WORKSPACE_LEVEL, feature_level, own_node_id, transport_clock, why_unavailable
-from swarm.adapter.reruns import cancel_earlier_runs, report_calls
+from swarm.adapter.reruns import report_calls
 from swarm.adapter.variables import without_secrets
 from swarm.adapter.workers import own_modules
 from swarm.errors import ConnectionLost, LocalProtocolError
@@ -169,7 +169,6 @@ def current_session() -> Session:
             try:
                 mesh = make_private(swarm.connect(output=False))
                 without_secrets(mesh, {}, options.variables, "add --env {0}")
-                cancel_earlier_runs()
             except swarm.SwarmError as error:
                 _failures[:] = [(time.monotonic() + _RECONNECT_S, error)]
                 raise

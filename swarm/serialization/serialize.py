@@ -254,6 +254,27 @@ def function_fingerprint(function: object) -> tuple[bytes, int] | None:
     return None if found is None else (found, len(sys.modules))  # imported submodules travel too
 
 
+def stable_digest(value: object, input_of: InputOf) -> bytes:
+    """Return a digest of a value that is equal in any Python, folder and hash seed; b"" if it has none.
+
+    It covers what would travel with the value. A reference counts by what `input_of` returns for it.
+    """
+    from swarm.serialization.caching.stable_digests import WITH_MODULES, Fingerprints  # needs cloudpickle
+
+    id_of, reducer = _persistent_ids(input_of, None), _reducer.get()
+
+    def reduce(item: object) -> Any:
+        if (position := id_of(item)) is not None:
+            return Reference, (position,)
+        return NotImplemented if reducer is None else reducer(item)
+
+    root = "".join(_own_folder).rstrip("/") or "\0"
+    try:
+        return Fingerprints(root, WITH_MODULES, reduce, across_edits=True).of(value)
+    except Exception:  # pickling runs the user's code; whoever pickles it in earnest reports the error
+        return b""
+
+
 def function_witness(function: object) -> Witness | None:
     """Return a quicker proof than the fingerprint that a function is unchanged, None if it has none.
 

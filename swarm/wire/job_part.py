@@ -58,6 +58,10 @@ HOME: Final = "home"
 """Likewise the ids of those nodes, if the submitter waits for the job."""
 STEPS: Final = "steps"
 """Likewise True for a graph in the workspace (`swarm.client.steps.building`)."""
+KEYS: Final = "keys"
+"""In the meta of any part that a script submits: those of its tasks (the client's `task_keys`)."""
+KEYS_MAX: Final = 50_000
+"""Only the first so many tasks of a job have their keys there."""
 RECORD: Final = "record"
 """In a program's payload: its last output says what it has used (`swarm.exec.runtime.reuse.task_record`).
 It is the last key, so a leader need not decode the payload."""

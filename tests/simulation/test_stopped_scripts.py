@@ -31,6 +31,7 @@ def test_the_work_of_a_script_ends_with_it(end: str, is_pool: bool, has_new_lead
         "name": "work",
         "session": True,
         "parent": short(script.job),
+        "attempt": [1, short(cluster.hosts[own].node_id)],
         AUXILIARY: is_pool,
     }
     calls = [simulated_task(f"call {number}", 999.0, [10], [], True) for number in range(8)]
@@ -43,8 +44,6 @@ def test_the_work_of_a_script_ends_with_it(end: str, is_pool: bool, has_new_lead
     if has_new_leader:
         cluster.network.partition([[index for index in range(NODES) if index != leader], [leader]])
     pass_time(cluster, 25.0, script, work)
-    goes_on = end == "done" and not is_pool
-    assert (script.state, work.state) == (end, "running" if goes_on else "cancelled")
-    if not goes_on:
-        later = [simulated_task(f"later {number}", 1.0, [10], [], True) for number in range(8)]
-        assert SimulatedClient(cluster, "later", JobPart(0, {"name": "later"}, later), own).wait_final(20.0)
+    assert (script.state, work.state) == (end, "cancelled")
+    later = [simulated_task(f"later {number}", 1.0, [10], [], True) for number in range(8)]
+    assert SimulatedClient(cluster, "later", JobPart(0, {"name": "later"}, later), own).wait_final(20.0)

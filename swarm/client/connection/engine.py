@@ -15,7 +15,7 @@ import functools
 import math
 import random
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple, cast, final
 
@@ -333,7 +333,11 @@ class Engine:
 
     async def wait_finished(self, job: ClientJob) -> None:
         """Wait until a job has ended."""
-        while not job.is_finished():
+        await self.wait_until(job.is_finished)
+
+    async def wait_until(self, is_met: Callable[[], bool]) -> None:
+        """Wait until news of a job have made a condition true."""
+        while not is_met():
             await self._changed.wait()
 
     async def wait_lent_calls(self, job: ClientJob) -> None:

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import contextlib
 import time
 from collections.abc import Mapping
 from typing import Any, Final, Protocol
 
+from swarm.client.console.stderr import say
 from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.jobs.job import ClientJob
-from swarm.client.jobs.reruns import graph_job_id, next_graph_number
+from swarm.client.jobs.reruns import found_untrusted, next_graph_number
+from swarm.core.ids import short
 
 PATIENCE_S: Final = 60.0
 """How long a script waits for a leader: the one that was may have died with the node that ran the script."""
-LIVES_MAX: Final = 100
 
 
 class Caller(Protocol):
@@ -43,27 +45,33 @@ def ask_patiently(mesh: Caller, op: str, args: Mapping[str, object]) -> Any:
                 raise
 
 
-def start_again(mesh: Caller, job: ClientJob, parent: str) -> None:
-    """Submit the job of a graph under the id that it had in an earlier life of the script, if there was one.
+def pick_up_graph(mesh: Caller, job: ClientJob, parent: str, kept: list[int]) -> bool:
+    """Turn a script's unsent graph into the equal one of an earlier attempt; return whether there is one.
 
-    The same tasks under the same id are one job, however often they are submitted. One that was cancelled or
-    forgotten is submitted anew.
+    The n-th graph of an attempt is compared with the n-th of the others. Those that are not picked up are
+    abandoned (`swarm.scheduler.jobs.reruns`).
 
     Raises:
-        Refused: the mesh did not take it.
+        Refused: the mesh has no leader.
     """
-    # The mesh refuses two contents under one id, so nothing may tell the attempts apart.
-    job.meta.pop("submitted_at", None)
-    job.meta["submitter"] = f"script {parent[:8]}"
-    number, content = next_graph_number(), job.builder.content()
-    for life in range(LIVES_MAX):
-        identity = graph_job_id(parent, content, number, life)
-        state = _state_of(mesh, identity)
-        if state not in ("cancelled", "forgotten"):
-            job.rename(identity)
-            break
-    mesh.start_job(job)
-    mesh.wait_accepted(job)
+    assert job.builder.keys is not None, "the jobs of scripts have keys"
+    number, content = next_graph_number(), job.builder.keys.of_graph(kept, job.meta["on_error"])
+    answer = ask_patiently(mesh, "submitted", {"parent": parent, "session": number, "graph": content})
+    rows = [row for row in answer if "graph" in row]  # a leader of release 0.7.0 tells only of sessions
+    job.meta.update({"session_number": number, "life": len(rows), "graph": content})
+    equal = next((found for found in map(found_untrusted, rows) if found.digests), None)
+    if equal is not None:
+        job.job = equal.job
+        job.builder.take_over(equal.digests, equal.parts)
+    for row in rows:
+        if row["job"] != job.job:
+            with contextlib.suppress(Refused):  # it may have expired since
+                ask_patiently(mesh, "cancel", {"job": row["job"], "abandon": True})
+    if equal is None and rows and rows[-1]["graph"] != content:
+        old = f"job {short(rows[-1]['job'])}"
+        fate = "is not used" if rows[-1]["has_ended"] else "is stopped, and is cancelled when the script ends"
+        say(f"swarm: the restarted script has built another graph, so {old} {fate}\n")
+    return equal is not None
 
 
 def is_submitted(mesh: Caller, job: ClientJob) -> bool:
@@ -72,13 +80,3 @@ def is_submitted(mesh: Caller, job: ClientJob) -> bool:
         return bool(ask_patiently(mesh, "job", {"job": job.job})["tasks"]["total"] == job.builder.run_count)
     except Refused:
         return False
-
-
-def _state_of(mesh: Caller, identity: bytes) -> str:
-    """Return how a job stands, "" for one that the mesh does not know."""
-    try:
-        return str(ask_patiently(mesh, "job", {"job": identity}).get("state", ""))
-    except Refused as error:
-        if error.code == CODE_NO_MESH:
-            raise
-        return "forgotten" if error.has_ended else ""

@@ -34,8 +34,50 @@ async def cancel_job(engine: Engine, job: ClientJob) -> None:
     job.unretrieved.dismiss_all()
     job.end(TaskCancelled("its job was cancelled by the program, or by an error in it"))
     if job.builder.parts_taken and not is_left_to_next_attempt(job):
-        with trio.move_on_after(CANCEL_TIMEOUT_S), contextlib.suppress(SwarmError):
-            await engine.call("cancel", {"job": job.job})
+        await _ask_to_cancel(engine, job)
+
+
+async def _ask_to_cancel(engine: Engine, job: ClientJob) -> None:
+    """Have a job cancelled; one of another attempt of the script is only abandoned, as that may be alive."""
+    with trio.move_on_after(CANCEL_TIMEOUT_S), contextlib.suppress(SwarmError):
+        await engine.call("cancel", {"job": job.job, "abandon": job.builder.is_found()})
+
+
+def leave_when_served(engine: Engine, job: ClientJob) -> None:
+    """Abandon the rest of an earlier attempt's session as soon as all results that are wanted are here."""
+
+    def look(_: ClientJob) -> None:
+        if job.is_finished() or _awaits_found(job) or any([one.unfetched() for one in job.table.held()]):
+            return
+        job.end(TaskCancelled("the script has gone on with another job"))
+        with contextlib.suppress(SwarmError):
+            engine.session.call("cancel", {"job": job.job, "abandon": True}, lambda _answer: None)
+        engine.wake()
+
+    job.on_change.append(look)
+    look(job)
+
+
+def _awaits_found(job: ClientJob) -> bool:
+    """Return whether a task that a script has found in an earlier attempt's session has yet to end."""
+    runs = job.builder.found_runs
+    while runs and job.table.has_outcome(runs[-1]):
+        runs.pop()
+    return bool(runs)
+
+
+async def close_found(engine: Engine, job: ClientJob) -> None:
+    """Wait for the tasks that a script has found in an earlier attempt's session, and abandon the others.
+
+    Closing that job would cut off the attempt that made it, if that is alive.
+    """
+    await engine.wait_until(
+        lambda: job.is_finished() or is_left_to_next_attempt(job) or not _awaits_found(job)
+    )
+    if job.error is not None:
+        raise job.error
+    if not is_left_to_next_attempt(job):
+        await _ask_to_cancel(engine, job)
 
 
 async def close_job(engine: Engine, job: ClientJob) -> None:

@@ -10,7 +10,7 @@ import itertools
 import threading
 import weakref
 from collections import deque
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from swarm.client.jobs.futures import Future, replaces
@@ -79,6 +79,19 @@ class FutureTable:
             future.settle(outcomes[min(future.output, len(outcomes) - 1)])
         elif self._error is not None:
             future.settle(self._error)
+
+    def renumber(self, moved: Mapping[int, int]) -> None:
+        """Give the futures of a graph that has not been sent the tasks of an equal one."""
+        for future in self.held():
+            future.index = moved[future.index]
+        self._first = {moved[task]: future for task, future in self._first.items()}
+        self._others = {moved[task]: futures for task, futures in self._others.items()}
+        self._pinned = {moved[task] for task in self._pinned}
+        self.dropped.clear()
+
+    def has_outcome(self, task: int) -> bool:
+        """Return whether a task has ended, in a table that `remembers`."""
+        return task in self._outcomes
 
     def leave_bare(self, future: Future[Any]) -> None:
         """Have the outcome of the last task, which has not been sent, go to `bare` instead of its future."""

@@ -29,6 +29,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from swarm import builtins
 from swarm.client.jobs.building.nested_tasks import arguments_of
 from swarm.client.jobs.job import ClientJob, Owner
+from swarm.client.jobs.reruns import script_attempt
 from swarm.client.replay import replay
 from swarm.client.specs.external_calls import executor
 from swarm.client.specs.groups import Group
@@ -104,7 +105,7 @@ def new_job(
         "submitted_at": time.time(),
     }
     if os.environ.get("SWARM_JOB"):
-        meta["parent"] = readable(os.environ["SWARM_JOB"])
+        meta |= {"parent": readable(os.environ["SWARM_JOB"]), **script_attempt()}
     meta.update(more or {})
     return ClientJob(os.urandom(JOB_ID_SIZE), meta, owner)
 

@@ -17,10 +17,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.core.errors import DecodeError
-from swarm.core.ids import DIGEST_SIZE, JOB_ID_SIZE, JobId
+from swarm.core.ids import DIGEST_SIZE, JobId
 from swarm.exec.ipc.node_requests import SCRATCH_VARIABLE, is_stop_announced
+from swarm.exec.ipc.variables import ATTEMPT_VARIABLE, NODE_ID_VARIABLE
 from swarm.exec.runtime.this_task import this_task
-from swarm.wire.facts import digest_of
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -42,7 +42,7 @@ class Found:
     Attributes:
         job: its id.
         parts: how many it has.
-        digests: of its tasks, in order.
+        digests: the keys of its tasks, in order. Release 0.7.0 has digests of their bytes instead.
     """
 
     def __init__(self, job: JobId, parts: int, digests: list[bytes]) -> None:
@@ -71,7 +71,7 @@ class Rerun:
 
     def question(self) -> dict[str, object]:
         """Return the arguments of the question "submitted"."""
-        return {"parent": self.parent, "session": self.number}
+        return {"parent": self.parent, "session": self.number, "keys": True}
 
     def take_answer(self, answer: object) -> None:
         """Take what earlier lives left.
@@ -81,7 +81,7 @@ class Rerun:
         """
         if not isinstance(answer, list):
             raise DecodeError("what was submitted before is an array")
-        self._left = [_found(row) for row in answer]
+        self._left = [found_untrusted(row) for row in answer]
         self.life = len(self._left)
 
     def take_found(self) -> Found | None:
@@ -124,16 +124,10 @@ def script_folder() -> str:
     return str(Path(file).absolute().parent if isinstance(file, str) else Path.cwd())
 
 
-def graph_job_id(parent: str, content: bytes, number: int, life: int) -> JobId:
-    """Return the id of the job of a graph that a script submits: the same in each of its lives.
-
-    Args:
-        parent: short id of the script's job.
-        content: digest of all tasks.
-        number: of this graph among those of the script.
-        life: 0, more when the job of the life before has ended and been forgotten.
-    """
-    return digest_of(f"{parent}:{number}:{life}:".encode() + content)[:JOB_ID_SIZE]
+def script_attempt() -> dict[str, object]:
+    """Return what a job says of the attempt of the script that submits it, {} outside of scripts."""
+    number = os.environ.get(ATTEMPT_VARIABLE, "")
+    return {"attempt": [int(number), os.environ.get(NODE_ID_VARIABLE, "")]} if number.isdecimal() else {}
 
 
 def next_graph_number() -> int:
@@ -141,7 +135,8 @@ def next_graph_number() -> int:
     return next(_graphs)
 
 
-def _found(row: Any) -> Found:
+def found_untrusted(row: Any) -> Found:
+    """Return a row of the answer to "submitted"; raises DecodeError."""
     if not isinstance(row, dict):
         raise DecodeError("a job submitted before is a map")
     job, parts, digests = row.get("job"), row.get("parts"), row.get("digests")

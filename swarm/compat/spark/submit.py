@@ -14,7 +14,6 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Final, NoReturn, TypeAlias
 
-from swarm.adapter.reruns import cancel_earlier_runs
 from swarm.compat.spark import install
 from swarm.errors import ConfigError
 
@@ -115,7 +114,6 @@ def submit(words: Sequence[str], command: str, detach: Detach | None = None) -> 
         return _detached(detach, program, settings, options.program[1:])
     _fix_hash_seed(words)
     install()
-    cancel_earlier_runs()
     from swarm.compat.spark.java import jvm
 
     jvm.properties.update(settings)

@@ -16,6 +16,9 @@ NODE_VARIABLE: Final = "SWARM_NODE"
 NODE_ID_VARIABLE: Final = "SWARM_NODE_ID"
 """In the environment of every task: the id of that node, as `swarm nodes --json` shows it."""
 
+ATTEMPT_VARIABLE: Final = "SWARM_SCRIPT_ATTEMPT"
+"""In the environment of a submitted script: the number of its attempt."""
+
 TRAITS_VARIABLE: Final = "SWARM_NODE_TRAITS"
 """JSON: the node's tags, and its amounts by name, by which a program's variant is chosen."""
 

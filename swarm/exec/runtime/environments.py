@@ -220,6 +220,8 @@ class ExecutorEnvironment:
         # After pip has run, and before the paths get their folders.
         enter_submitter(description.variables)
         os.environ.update({name: given_text(value) for name, value in description.variables.items()})
+        if "PYTHONHASHSEED" in description.variables:
+            programs.tell_scripts("PYTHONHASHSEED", description.variables["PYTHONHASHSEED"])
         enter_zone()
         self.packages.activate()
         if importable:

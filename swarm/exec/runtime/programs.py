@@ -51,7 +51,7 @@ from swarm.exec.ipc.node_requests import (
     clear_snapshot_requests,
     take_snapshot_request,
 )
-from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE, SLOT_MARK, TRAITS_VARIABLE
+from swarm.exec.ipc.variables import ATTEMPT_VARIABLE, CHECKPOINT_VARIABLE, SLOT_MARK, TRAITS_VARIABLE
 from swarm.exec.ipc.withdrawal import before_effect
 from swarm.exec.isolation.killing import kill_children
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
@@ -75,6 +75,7 @@ from swarm.exec.runtime.start_errors import (
     why_not_started,
 )
 from swarm.exec.runtime.startup import with_startup
+from swarm.exec.runtime.this_task import this_task
 from swarm.exec.runtime.unfinished import stopping
 from swarm.exec.runtime.unfinished.task_files import TaskFiles
 from swarm.exec.runtime.workspace.input_status import restore, statuses_in
@@ -464,11 +465,11 @@ def run_script(
 
 def _script_environment(order: dict[str, Any], job: str, home: Path) -> dict[str, str]:
     variables = {key: str(value) for key, value in _text_map(order, "env").items()}
-    # Equal hashes in every life, so that what it submits again is written in the same order.
-    environment = {"PYTHONHASHSEED": "0", **os.environ, "PATH": path_with_own_python()}
+    # Whatever the node's own seed, every attempt goes through its sets in the same order.
+    environment = {**os.environ, "PYTHONHASHSEED": "0", "PATH": path_with_own_python()}
     environment |= _script_variables | variables
     environment.update({"SWARM_JOB": job, "SWARM_SCRIPT_PARENT": str(os.getpid())})
-    environment[SCRATCH_VARIABLE] = str(home)
+    environment.update({SCRATCH_VARIABLE: str(home), ATTEMPT_VARIABLE: str(this_task().attempt)})
     settings = {"remote": True, "unchecked": True} if order.get("spread") else None
     return with_startup(environment, settings)
 

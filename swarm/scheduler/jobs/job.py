@@ -18,10 +18,18 @@ import math
 from array import array
 from typing import Final, final
 
-from swarm.core.ids import INDEX_MAX, AttemptKey, JobId, NodeId
+from swarm.core.ids import DIGEST_SIZE, INDEX_MAX, AttemptKey, JobId, NodeId
 from swarm.scheduler.jobs.estimates import Estimates
 from swarm.scheduler.jobs.history import History
-from swarm.scheduler.jobs.parentage import NO_LIFE, account_of, caller_of, life_of, parent_of
+from swarm.scheduler.jobs.parentage import (
+    NO_LIFE,
+    ScriptAttempt,
+    account_of,
+    attempt_of,
+    caller_of,
+    life_of,
+    parent_of,
+)
 from swarm.scheduler.jobs.ranking import (
     LINKS_MAX,
     SPARE_PER_SLOT,
@@ -56,7 +64,16 @@ from swarm.scheduler.records.failure_details import FailureDetails
 from swarm.scheduler.records.job_facts import Holding
 from swarm.wire.checkpoint import Checkpoint, Scope
 from swarm.wire.facts import Completion, Failure, Output
-from swarm.wire.job_part import HOME, STEPS, JobPart, TaskOptions, TaskSpec, data_output_untrusted
+from swarm.wire.job_part import (
+    HOME,
+    KEYS,
+    KEYS_MAX,
+    STEPS,
+    JobPart,
+    TaskOptions,
+    TaskSpec,
+    data_output_untrusted,
+)
 from swarm.wire.messages import ENCODING_GROUP, ERROR_CANCELLED, KIND_DATA, KIND_GROUP
 from swarm.wire.snapshots import PAYLOAD_KEY
 
@@ -126,6 +143,7 @@ class Job:
         planned_kinds: classes of the READY tasks that a plan holds; those are in no heap meanwhile.
         is_in_order: whether ready tasks start in the order of their submission: all ranks stay 0.
         caller: the run of a function that submits it, None for others; it ends with that.
+        script, script_attempt, keys, is_abandoned: of a script's job; see `swarm.scheduler.jobs.reruns`.
         account: whose share of the mesh it uses: its submitter's, or that of the job whose task submitted it.
         parent: that job, until `inherit` has taken all from it; b"" for none.
         parent_priority: of that job; it is added to its own.
@@ -166,6 +184,8 @@ class Job:
         self.life = NO_LIFE
         self.retry_of, self.shift, self.owner = b"", 0, b""
         self.caller: AttemptKey | None = None
+        self.script_attempt: ScriptAttempt | None = None
+        self.script, self.keys, self.is_abandoned = b"", bytearray(), False
         self._parts: dict[int, tuple[int, int, bytes]] = {}
         self.tasks, self.unpacked_max = TaskTable([], self._parts, job), unpacked_max
         self.slice_tasks, self.slots, self._heavy_bytes = slice_tasks, 1.0, 0
@@ -324,6 +344,9 @@ class Job:
         if missing:
             self.cancel(missing)
             return
+        keys = part.meta.get(KEYS)
+        if isinstance(keys, bytes) and len(self.keys) == first * DIGEST_SIZE and first < KEYS_MAX:
+            self.keys.extend(keys)
         self.task_count += len(part.tasks)
         tasks = [Task(first + at, spec) for at, spec in enumerate(part.tasks)]
         self._add_tasks(number, tasks, estimates)
@@ -341,6 +364,10 @@ class Job:
 
     def _is_crowded(self) -> bool:
         return self._unfinished() - self.tasks.packed_unfinished > self.unpacked_max
+
+    def has_unfinished(self) -> bool:
+        """Return whether some of the tasks that it has so far are not final."""
+        return self._unfinished() > 0
 
     def _unfinished(self) -> int:
         return len(self.tasks) - len(self.groups) - self.done - self.failed - self.cancelled
@@ -466,9 +493,9 @@ class Job:
         self.name = name[:200] if isinstance(name, str) else ""
         self.submitter = submitter[:200] if isinstance(submitter, str) else ""
         self.account, self.parent = account_of(self.submitter), parent_of(meta)
-        self.is_session = meta.get("session") is True
+        self.is_session, self.script = meta.get("session") is True, self.parent
         self.is_in_order, self.has_steps = meta.get("in_order") is True, meta.get(STEPS) is True
-        self.life, self.caller = life_of(meta), caller_of(meta)
+        self.life, self.caller, self.script_attempt = life_of(meta), caller_of(meta), attempt_of(meta)
         self.fails_whole = meta.get("on_error", "continue" if self.is_session else "fail") == "fail"
         owner, home = meta.get("owner"), meta.get(HOME)
         if isinstance(home, list):

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from typing import Final, TypeAlias
 
-from swarm.core.ids import JOB_ID_SIZE, AttemptKey, JobId, parse_short
+from swarm.core.ids import JOB_ID_SIZE, NODE_ID_SIZE, AttemptKey, JobId, NodeId, parse_short
 
 Life: TypeAlias = tuple[str, int, int]
 """The short id of the script's job, which of its sessions, and which job of that session."""
 NO_LIFE: Final[Life] = ("", 0, 0)
+ScriptAttempt: TypeAlias = tuple[int, NodeId]
+"""Its number and its node: both sides of a partition may give out the same number."""
 
 
 def life_of(meta: dict[str, object]) -> Life:
@@ -28,6 +30,17 @@ def caller_of(meta: dict[str, object]) -> AttemptKey | None:
     if not isinstance(task, int) or not isinstance(attempt, int) or task < 0:
         return None
     return (parent, task, attempt)
+
+
+def attempt_of(meta: dict[str, object]) -> ScriptAttempt | None:
+    """Return the attempt of the script that submitted a job, from the metadata of its first part."""
+    given = meta.get("attempt")
+    if not isinstance(given, list) or len(given) != 2 or not isinstance(given[0], int):
+        return None
+    try:
+        return (given[0], parse_short(str(given[1]), NODE_ID_SIZE))
+    except ValueError:
+        return None
 
 
 def parent_of(meta: dict[str, object]) -> JobId:

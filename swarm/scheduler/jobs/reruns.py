@@ -1,11 +1,17 @@
-"""Sessions of scripts that run inside the mesh, and what a script finds when it runs again.
+"""The jobs of submitted scripts: what a script finds when it runs again, and when they stop.
 
-A script is a task like others: when its node dies it runs again elsewhere, from its first line.
-Its sessions say in their metadata whose they are: ``parent`` is the short id of the script's job,
-``session`` counts the sessions that the script opens, ``life`` counts the jobs that one of them has had.
-When it runs again it asks for what it submitted before (:func:`submitted`) and goes through it from the
-beginning: as long as what it submits equals that, nothing is submitted and the old tasks are its own. From
-the first difference on its work is a new job, so no two lives of a script ever add to one job.
+A script is a task like others: when its node is lost it runs again elsewhere, from its first line. Its jobs
+say in their metadata whose they are: ``parent`` is the short id of the script's job, ``attempt`` the attempt
+that made them, ``session_number`` counts its sessions or its graphs, and ``life`` the jobs that this one has
+had. A new attempt asks for these jobs (:func:`submitted`), and uses the tasks whose keys equal its own. Its
+other work goes into new jobs, so no two attempts ever add to one job.
+
+A lost attempt may be alive behind a partition, and a cancel is a fact that would reach it afterwards. So:
+
+1. While a script has not ended, no attempt cancels or closes the job of another.
+2. A job that the running attempt has no use for is *abandoned*: it stands still until somebody watches it.
+3. When the script ends, its jobs are cancelled, but for graphs that its successful attempt has left running.
+
 docs/internals/decisions/0013-scripts-that-run-again.md has the reasons.
 """
 
@@ -13,18 +19,17 @@ from __future__ import annotations
 
 from typing import Final
 
-from swarm.core.ids import AttemptKey, JobId, short
-from swarm.scheduler.jobs.job import Job
-from swarm.scheduler.jobs.parentage import parent_of
-from swarm.scheduler.jobs.task_pages import selector
-from swarm.scheduler.jobs.task_states import DONE, FAILED
+from swarm.core.ids import DIGEST_SIZE, AttemptKey, JobId
+from swarm.scheduler.jobs.job import VERDICT_DONE, Job
+from swarm.scheduler.jobs.task_graph import is_available
+from swarm.scheduler.jobs.task_states import DONE
 from swarm.scheduler.jobs.task_table import ANY
-from swarm.wire.job_part import digest_of_task
-from swarm.wire.messages import AUXILIARY, ERROR_CANCELLED, ERROR_TASK, ERROR_TIMEOUT
+from swarm.wire.facts import Completion
+from swarm.wire.job_part import KEYS_MAX, digest_of_task
+from swarm.wire.messages import AUXILIARY, ERROR_TASK, KIND_DATA
 
-DIGESTS_MAX: Final = 50_000
-"""Tasks of a job that a script is told of: what is behind them it submits again."""
-_FAILED: Final = selector([FAILED])
+DIGESTS_MAX: Final = KEYS_MAX
+"""Tasks of a session that a script is told of: what is behind them it submits again."""
 
 
 def is_caller_gone(jobs: dict[JobId, Job], caller: AttemptKey) -> bool:
@@ -44,64 +49,92 @@ def has_caller_finished(jobs: dict[JobId, Job], caller: AttemptKey) -> bool:
     )
 
 
-def is_script_cancelled(jobs: dict[JobId, Job], job: Job) -> bool:
-    """Return whether this is the session of a script that was cancelled or ran out of time.
+def ends_with_script(job: Job, verdict: str, facts: list[Completion]) -> bool:
+    """Return whether a job is to be cancelled now that its parent has a verdict.
 
-    A pool's job is of no use after any end of its script.
+    `facts` are those of the script's task; there are none once the script's job has left the leader's memory.
     """
-    script = jobs.get(parent_of(job.meta))
-    if script is None or script.is_cancelled:
-        return script is not None
-    if job.caller is not None or not script.verdict:
+    if job.caller is not None:
         return False  # functions are many in one job, and `is_caller_gone` tells of each
-    if job.meta.get(AUXILIARY) is True or not script.failed:
-        return job.meta.get(AUXILIARY) is True
-    failures = [task.failure for task in script.tasks.read(script.tasks.find(_FAILED, 0, job.slice_tasks))]
+    if job.is_session:
+        return job.life[0] != "" or job.script_attempt is not None or job.meta.get(AUXILIARY) is True
+    successes = [(fact.attempt, fact.node) for fact in facts if fact.failure is None]
+    return verdict != VERDICT_DONE or (len(successes) > 0 and job.script_attempt not in successes)
+
+
+def is_left_behind(jobs: dict[JobId, Job], job: Job) -> bool:
+    """Return whether a job is of an attempt that does not run here, and of no use to one that does."""
+    script = jobs.get(job.script)
+    if job.script_attempt is None or script is None or script.is_loading:
+        return False
+    task = script.tasks.get(script.task_count - 1)
+    running = [] if task is None else list(task.running.items())
+    if job.script_attempt in running:
+        return False
+    if not job.life[0]:  # such as a pool's, which no attempt can find again
+        return True
+    place = (job.life[:2], job.is_session)
     return any(
-        [failure is not None and failure.kind in (ERROR_CANCELLED, ERROR_TIMEOUT) for failure in failures]
+        [(one.life[:2], one.is_session) == place and one.script_attempt in running for one in jobs.values()]
     )
 
 
 def submitted(jobs: dict[JobId, Job], args: dict[str, object]) -> list[object] | None:
-    """Return what a session of a script submitted in its earlier lives, the oldest first.
+    """Return the jobs that earlier attempts of a script made for one session or graph, the oldest first.
 
     Args:
         jobs: of the leader.
-        args: "parent" and "session", as in the metadata.
+        args: "parent", and "session" for the number. For a graph also "graph", its digest; for a session
+            "keys", unless the client knows only digests.
 
     Returns:
-        One map for each job: its id, its number of parts, and the digests of its tasks in one text of bytes.
-        None when there is more to read than one step may: the next call goes on.
+        One map for each job: its id, its number of parts, and the keys or digests of the tasks that can be
+        used, in one text of bytes. None when there is more to read than one step may: the next call goes on.
     """
     found: list[tuple[int, JobId]] = []
     for job in jobs.values():
         parent, session, life = job.life
         if parent and parent == args.get("parent") and session == args.get("session"):
-            if not job.is_cancelled and job.is_session:
+            if not job.is_cancelled and job.is_session == ("graph" not in args):
                 found.append((life, job.job))
     rows: list[object] = []
     for _, job_id in sorted(found):
         job = jobs[job_id]
-        digests = job.digests  # such a session has no checkpoints, so its tasks stay
-        unread = job.tasks.find(ANY, 0, DIGESTS_MAX)[len(digests) :]
-        digests.extend([digest_of_task(task.spec) for task in job.tasks.read(unread[: job.slice_tasks])])
-        if len(unread) > job.slice_tasks:
-            return None
-        rows.append({"job": job_id, "parts": job.parts_added, "digests": b"".join(digests)})
+        row: dict[str, object] = {"job": job_id, "parts": job.parts_added}
+        usable = _first_lost(job)
+        if not job.is_session:
+            content = job.meta.get("graph")
+            is_usable = content == args["graph"] and job.has_all_parts() and usable == job.task_count
+            row.update({"graph": content, "has_ended": job.verdict != ""})
+            row["digests"] = bytes(job.keys) if is_usable else b""
+        elif job.keys and args.get("keys") is True:
+            row["digests"] = bytes(job.keys[: usable * DIGEST_SIZE])
+        else:
+            digests = job.digests  # such a session has no checkpoints, so its tasks stay
+            unread = job.tasks.find(ANY, 0, DIGESTS_MAX)[len(digests) :]
+            digests.extend([digest_of_task(task.spec) for task in job.tasks.read(unread[: job.slice_tasks])])
+            if len(unread) > job.slice_tasks:
+                return None
+            row["digests"] = b"".join(digests[:usable])
+        rows.append(row)
     return rows
 
 
+def _first_lost(job: Job) -> int:
+    """Return the first task whose result is out of reach for good, or the number of tasks.
+
+    A job that has ended computes nothing again.
+    """
+    kept = [task for task in job.tasks.unpacked() if task.is_kept] if job.verdict else []
+    lost = [task for task in kept if task.state == DONE and not is_available(task)]
+    return min([task.index for task in lost if task.spec.kind != KIND_DATA], default=job.task_count)
+
+
 def may_run_again(jobs: dict[JobId, Job], job: Job) -> bool:
-    """Return whether the script whose session this is has not ended: it may run again and want it.
+    """Return whether the script whose job this is has not ended: it may run again and want it.
 
     The same goes for a job's owner.
     """
     if job.owner in jobs:
         return not jobs[job.owner].verdict
-    parent = job.life[0]
-    if not parent:
-        return False
-    for other in jobs.values():
-        if not other.verdict and short(other.job) == parent:
-            return True
-    return False
+    return job.life[0] != "" and job.script in jobs and not jobs[job.script].verdict

@@ -10,10 +10,11 @@ import math
 from typing import Final, final
 
 from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.reruns import may_run_again
 from swarm.scheduler.leader.components import Components
 from swarm.scheduler.leader.job_cleanup import crowded_out, finish_job
 from swarm.scheduler.leader.job_rows import summary_to_keep
-from swarm.scheduler.leader.retention.periods import first_ttl_of, keep_of
+from swarm.scheduler.leader.retention.periods import LARGE_TASKS, first_ttl_of, keep_of
 from swarm.scheduler.records.budget import TINY_BYTES
 from swarm.scheduler.recovery.loading import verdict_of
 from swarm.scheduler.recovery.takeover import Takeover
@@ -97,8 +98,17 @@ class JobEnds:
                     when = max(now, job.ended_at + self._config.session_ttl_s)
                     self._timers.set(TIMER_EXPIRE, job.job, when)
 
+    def _awaits_restart(self, job: Job) -> bool:
+        """Return whether a script's graph stays in memory, where the script's next attempt would look."""
+        has_room = len(self._jobs) <= self._config.jobs_max // 2 and len(job.tasks) <= LARGE_TASKS
+        is_wanted = "graph" in job.meta and not (job.is_discarded or job.is_crowded_out or job.is_abandoned)
+        return has_room and is_wanted and may_run_again(self._jobs, job)
+
     def expire(self, job: Job, now: float) -> None:
         """Archive or forget a job whose retention period is over."""
+        if self._awaits_restart(job):
+            self._timers.set(TIMER_EXPIRE, job.job, now + self._config.session_ttl_s)
+            return
         if job.is_loading and keep_of(job, self._config):
             self._takeover.request_load(job.job, True, now)
             return

@@ -10,7 +10,7 @@ from typing import Final
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import JobId, short
-from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.job import VERDICT_DONE, Job
 from swarm.scheduler.jobs.parentage import parent_of
 from swarm.scheduler.jobs.task_pages import selector
 from swarm.scheduler.jobs.task_states import FAILED
@@ -45,13 +45,19 @@ _FAILED: Final = selector([FAILED])
 
 def row_of(job: Job, records: JobRecords, now: float) -> dict[str, object]:
     """Return the row of a job; while it is not read, with what its record says of its end."""
-    record, row = records.record(job.job), summary_of(job, now)
+    record = records.record(job.job)
+    items = None if record is None else record.summary.get("items")
+    if job.items[0] < 0 and isinstance(items, list) and [type(count) for count in items] == [int, int]:
+        job.items = (items[0], items[1])  # its client told them to an earlier leader
+    row = summary_of(job, now)
     _add_dates(row, job, records.archived.wall_offset_s)
     parent, path = parent_of(job.meta), job.meta.get("script")
     if parent and META_KEY not in job.meta:
         row["parent"], row["is_session"] = short(parent), job.is_session
         if job.meta.get(AUXILIARY) is True:
             row["is_auxiliary"] = True
+        if job.is_abandoned:
+            row["is_abandoned"] = True
     if job.is_map():
         row["is_map"] = True
     if is_script(job):
@@ -64,7 +70,8 @@ def row_of(job: Job, records: JobRecords, now: float) -> dict[str, object]:
         if done >= 0:
             row["calls"] = {"done": done, "total": None if total < 0 else total}
     if record is not None and record.ended and job.is_loading:
-        return {**row, **record.summary, "state": verdict_of(record)}
+        is_served = job.items[0] == job.items[1] >= 0
+        return {**row, **record.summary, "state": VERDICT_DONE if is_served else verdict_of(record)}
     if record is not None and job.verdict:
         row.update(lasting(record.summary))
     return row
@@ -106,7 +113,8 @@ def summary_to_keep(
     row = final_row(job, jobs, records, now) if is_large or is_dated else {}
     if is_dated:
         row["usage"] = usage_of(job, "script" in row, jobs, dispatcher)
-    return row if is_large else lasting(row)
+    items: dict[str, object] = {"items": list(job.items)} if job.items[0] >= 0 else {}
+    return (row if is_large else lasting(row)) | items
 
 
 def is_script(job: Job) -> bool:

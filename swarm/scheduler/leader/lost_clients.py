@@ -18,9 +18,10 @@ from swarm.core.ids import JobId, NodeId, short
 from swarm.core.timers import Timers
 from swarm.scheduler.jobs.job import VERDICT_DONE, Job
 from swarm.scheduler.jobs.reruns import (
+    ends_with_script,
     has_caller_finished,
     is_caller_gone,
-    is_script_cancelled,
+    is_left_behind,
     may_run_again,
 )
 from swarm.scheduler.jobs.task_states import DONE
@@ -28,7 +29,9 @@ from swarm.scheduler.leader.subscriptions import Watches
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.recovery.early_reports import Pending
 from swarm.scheduler.term import Part, Term
-from swarm.wire.messages import AUXILIARY, INTENT_CANCEL, SESSION_EXPIRED
+from swarm.wire.facts import Completion
+from swarm.wire.messages import AUXILIARY, INTENT_CANCEL, INTENT_CLOSE, SESSION_EXPIRED
+from swarm.wire.processes import META_KEY
 
 _TIMER_ORPHAN: Final = 1
 _TIMER_SCRIPT: Final = 2
@@ -126,17 +129,16 @@ class LostClients(Part):
                 self._end(job.job, now, False)
 
     def end_uncalled(self, job: Job, now: float) -> None:
-        """Cancel a job that a function submitted whose run is over, or a script that was cancelled."""
+        """Cancel a job that a function submitted whose run is over, or a script that has ended."""
         if job.verdict or job.is_cancelled:
             return
         jobs, caller = self.term.jobs, job.caller
         owner = jobs.get(job.owner)
         is_disowned = (self.term.records.verdict(job.owner) if owner is None else owner.verdict) != ""
         is_scripts = job.life[0] != "" or (job.is_session and not job.owner and caller is None)
-        if is_scripts and not is_disowned and is_script_cancelled(jobs, job):
-            if not self._timers.is_set(_TIMER_SCRIPT, job.job):
-                self._timers.set(_TIMER_SCRIPT, job.job, now + SIGNAL_FIRST_S)
-        elif is_disowned:
+        if is_scripts and job.script and not is_disowned and self._follow_script(job, now):
+            return
+        if is_disowned:
             if owner is not None and not job.is_session and AUXILIARY in job.meta:
                 # A script's journal serves only a retry from now on.
                 job.is_discarded = owner.is_discarded or (owner.verdict == VERDICT_DONE and not owner.failed)
@@ -148,9 +150,38 @@ class LostClients(Part):
                 task = jobs[caller[0]].tasks.get(caller[1])
                 self._end(job.job, now, task is None or task.state == DONE)
 
+    def _follow_script(self, job: Job, now: float) -> bool:
+        """Apply rules 2 and 3 of `swarm.scheduler.jobs.reruns` to a job; return whether it ends."""
+        jobs, records = self.term.jobs, self.term.records
+        script, verdict = jobs.get(job.script), records.verdict(job.script)
+        facts: list[Completion] = []
+        if script is not None and script.verdict:
+            verdict, facts = script.verdict, records.facts_of(script.job).of_task(script.task_count - 1)
+        is_cancelled = script is not None and script.is_cancelled
+        if not is_cancelled and not (verdict and ends_with_script(job, verdict, facts)):
+            is_unwatched = not self._watches.watchers(job.job) and self._dispatcher.has_all_reports()
+            if is_unwatched and job.job not in self._stopped and META_KEY not in job.meta:
+                if job.is_abandoned or (job.has_unfinished() and is_left_behind(jobs, job)):
+                    job.is_abandoned = self._stopped[job.job] = self.term.touched[job.job] = True
+            return False
+        if verdict == VERDICT_DONE:
+            if job.is_session and META_KEY not in job.meta:  # then it counts as done if all its tasks are
+                records.intend(job.job, INTENT_CLOSE, job.parts_added, now)
+            self._end(job.job, now, True)
+        elif not self._timers.is_set(_TIMER_SCRIPT, job.job):
+            self._timers.set(_TIMER_SCRIPT, job.job, now + SIGNAL_FIRST_S)
+        return True
+
+    def _may_have_client(self, job: Job) -> bool:
+        """Return whether the client of a job may be at a node that is out of reach."""
+        if job.script_attempt is not None and job.script in self.term.jobs:
+            if job.script_attempt[1] not in self._dispatcher.workers:  # this leader may never have met it
+                return True
+        return any([node in self._lost for node in self._places.get(job.job, {})])
+
     def _end(self, job: JobId, now: float, is_sure: bool) -> None:
         """Cancel a session whose client is gone, or let it stand still while that may be at a lost node."""
-        if is_sure or not any([node in self._lost for node in self._places.get(job, {})]):
+        if is_sure or not self._may_have_client(self.term.jobs[job]):
             self.term.effects.append(Notify("session_orphaned", {"job": short(job)}))
             orphan = self.term.jobs[job]
             if not is_sure and orphan.is_session and orphan.caller is None:
@@ -172,3 +203,5 @@ class LostClients(Part):
         self._timers.cancel(_TIMER_ORPHAN, job)
         self._places.pop(job, None)
         self._stopped.pop(job, None)
+        if job in self.term.jobs and not self.term.jobs[job].verdict:
+            self.term.jobs[job].is_abandoned = False

@@ -237,7 +237,10 @@ class Requests:
         job, index = find_job(self._jobs, args.get("job")), args.get("task")
         if not isinstance(job, Job):
             return ""  # the answer says why
-        if index is None and op == "cancel":
+        if index is None and op == "cancel" and args.get("abandon") is True:
+            job.is_abandoned = job.has_unfinished() or not job.is_session
+            self._term.touched[job.job] = True
+        elif index is None and op == "cancel":
             self._records.intend(job.job, INTENT_CANCEL, 0, now)
             if args.get("discard") is True:
                 job.is_discarded = True

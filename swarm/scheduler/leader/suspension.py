@@ -102,6 +102,8 @@ def heed(job: Job, record: JobRecord, is_lost: bool = False, shortage: str = "")
     job.stall = shortage or f"suspended: `swarm continue {name}` lets it go on"
     if is_lost:
         job.stall = f"waiting: the node of its client is lost, and may be back; `swarm cancel {name}` ends it"
+    if is_lost and job.is_abandoned:
+        job.stall = "its script was restarted and has no use for it; it is cancelled when the script ends"
     if mode == FINISHES or not job.running:
         return
     for task in job.tasks.unpacked():

@@ -28,16 +28,18 @@ from swarm.serialization.bare_classes import is_installed
 from swarm.serialization.by_value import ByValuePickler
 from swarm.serialization.hidden_globals import global_names, overlooked_variables
 from swarm.serialization.modules.local_modules import LOCAL_MODULES
+from swarm.serialization.sent_modules import SENT
 from swarm.serialization.source.sources import piece_of
 from swarm.serialization.stand_ins import MOVED
 
 DIGEST_BYTES: Final = 16
-BY_NAME, WITHOUT_GLOBALS, WITH_GLOBALS = range(3)
-"""How the program's own functions and classes count."""
+BY_NAME, WITHOUT_GLOBALS, WITH_GLOBALS, WITH_MODULES = range(4)
+"""How the program's own functions and classes count. The last adds the variables of its own modules."""
 
 _ATOMS: Final = frozenset([int, float, complex, bool, str, bytes, type(None)])
 _CACHED: Final = type(functools.cache(len))
 _LARGE: Final = 256
+_PLACES: Final = ("__file__", "__path__")
 _OF_PYTHON: Final = frozenset(
     [
         *("__annotate__", "__annotate_func__", "__annotations__", "__annotations_cache__", "__builtins__"),
@@ -66,7 +68,7 @@ class Fingerprints:
 
     Args:
         root: the program's folder.
-        depth: `BY_NAME`, `WITHOUT_GLOBALS` or `WITH_GLOBALS`.
+        depth: `BY_NAME`, `WITHOUT_GLOBALS`, `WITH_GLOBALS` or `WITH_MODULES`.
         reduce: is asked first how to take an object apart.
         across_edits: whether the program's text may differ between the runs. Line numbers then do not count,
             while docstrings, the annotations of classes and the options of dataclasses do.
@@ -149,12 +151,18 @@ class Fingerprints:
         if isinstance(item, enum.Enum):
             return "member", kind, item.value, {key: one for key, one in vars(item).items() if key[-1] != "_"}
         if isinstance(item, ModuleType):
-            is_named = sys.modules.get(item.__name__) is item
-            is_copied = not is_named or (self._depth == WITH_GLOBALS and item.__name__ == "__main__")
-            return "module", main_as_one(item.__name__), _counted(vars(item)) if is_copied else None
+            return "module", main_as_one(item.__name__), self._variables(item)
         if isinstance(item, (type, FunctionType, _CACHED)) and id(item) not in MOVED:
             return self._definition(item)
         return self._reduced(item)
+
+    def _variables(self, module: ModuleType) -> object:
+        """Return the variables of a module, None if it counts by its name."""
+        if self._depth == WITH_MODULES and _is_own_module(module.__name__):
+            return _counted({name: value for name, value in vars(module).items() if name not in _PLACES})
+        is_named = sys.modules.get(module.__name__) is module
+        is_copied = not is_named or (self._depth == WITH_GLOBALS and module.__name__ == "__main__")
+        return _counted(vars(module)) if is_copied else None
 
     def _reduced(self, item: Any) -> tuple[Any, ...]:
         if (reduced := self._pickler.reducer_override(item)) is NotImplemented:
@@ -169,6 +177,7 @@ class Fingerprints:
         label = "definition", main_as_one(str(item.__module__)), item.__qualname__
         is_own = type(item) is FunctionType and _is_own(item)
         is_given = not is_own and (is_installed(item) or item.__module__ == "builtins")
+        is_given = is_given and not (self._depth == WITH_MODULES and _is_own_module(str(item.__module__)))
         if is_given or (self._depth == BY_NAME and "<" not in item.__qualname__):
             return (label,)
         if isinstance(item, type):
@@ -184,7 +193,7 @@ class Fingerprints:
         known, used = item.__globals__, {}
         is_of_module = getattr(sys.modules.get(known.get("__name__")), "__dict__", None) is known
         is_of_module |= known.get("__name__") == "__mp_main__"  # a spawned worker's module is a copy of them
-        if not is_of_module or (is_own and self._depth == WITH_GLOBALS):
+        if not is_of_module or (is_own and self._depth >= WITH_GLOBALS):
             used = {name: known[name] for name in global_names(item.__code__) if name in known}
             used |= overlooked_variables(item, used)
         code = item.__code__ if is_own or not is_of_module else (known["__name__"], item.__code__.co_qualname)
@@ -197,8 +206,12 @@ def _digest(data: Any) -> bytes:
 
 
 def _is_own(function: FunctionType) -> bool:
-    name = main_as_one(str(function.__globals__.get("__name__")))
-    return name == "__main__" or LOCAL_MODULES.is_local(name)
+    return _is_own_module(main_as_one(str(function.__globals__.get("__name__"))))
+
+
+def _is_own_module(name: str) -> bool:
+    is_sent = (sent := SENT.get()) is not None and sent.subfolder_of(name) is not None
+    return name == "__main__" or is_sent or LOCAL_MODULES.is_local(name)
 
 
 def _is_flat(item: Any) -> bool:

@@ -28,6 +28,7 @@ from swarm.client.jobs.building.groups import MEMBERS_MIN, SLICES_MIN, JobGroups
 from swarm.client.jobs.building.lending import Lending
 from swarm.client.jobs.building.nested_tasks import inner_tasks
 from swarm.client.jobs.building.packs import JobPacks
+from swarm.client.jobs.building.task_keys import BROUGHT, TaskKeys
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.futures import Future, FutureProxy
 from swarm.client.jobs.notices.stall_notice import Standstill
@@ -66,11 +67,21 @@ from swarm.core.errors import GraphError, SwarmError
 from swarm.core.ids import INDEX_MAX
 from swarm.exec.ipc.environment import described
 from swarm.serialization.sent_modules import SENT, SentModules, sending
-from swarm.serialization.serialize import Reference, dump_plain_call, dump_value
+from swarm.serialization.serialize import Reference, dump_plain_call, dump_value, no_input, stable_digest
 from swarm.serialization.source.python_needs import stricter_python
 from swarm.wire.checkpoint import Scope
 from swarm.wire.facts import Output, digest_of
-from swarm.wire.job_part import LENT, TASKS_MAX, JobPart, Read, TaskOptions, TaskSpec, digest_of_task
+from swarm.wire.job_part import (
+    KEYS,
+    KEYS_MAX,
+    LENT,
+    TASKS_MAX,
+    JobPart,
+    Read,
+    TaskOptions,
+    TaskSpec,
+    digest_of_task,
+)
 from swarm.wire.lent_calls import without_payloads
 from swarm.wire.levels import LEVEL_0_3, LEVEL_0_5, LEVEL_0_6, PACKAGES_LEVEL, WORKSPACE_LEVEL
 from swarm.wire.messages import INLINE_SIZE_MAX, KIND_DATA, KIND_GROUP, KIND_PYTHON, KIND_SCRIPT
@@ -117,6 +128,8 @@ class JobBuilder:
         nodes: in the job of a graph, the task of each node added so far.
         environment: of tasks that name none; see `TaskOptions`.
         brings_foreign: whether futures of other jobs may be arguments: they are waited for, and become data.
+        keys: by which a script that runs again knows its tasks; None outside of submitted scripts.
+        found_runs: those of an earlier attempt's tasks that were asked for again, apart from data.
         signer: signs its tasks, None for unsigned work.
         snapshots: pickles its functions.
         standstill: is told which Pythons the job's code needs.
@@ -150,6 +163,8 @@ class JobBuilder:
         self.run_count = self.level = 0
         self.nodes: Final[dict[Hashable, int]] = {}
         self.environment, self.brings_foreign = b"", False
+        self.keys: TaskKeys | None = None
+        self.found_runs: Final[list[int]] = []
         self.signer: JobSigner | None = None
         self.snapshots: Final = Snapshots()
         self.standstill: Final = Standstill()
@@ -208,7 +223,7 @@ class JobBuilder:
             older: jobs whose futures may be arguments here; their results are brought as data.
         """
         self._is_recorded, self.is_checkpointed = True, False
-        self._older = older
+        self._older, self.keys = older, TaskKeys(self, is_graph=False)
 
     def go_through(self, digests: list[bytes], parts: int) -> None:
         """Add no task any more, but find those of these digests that were submitted in an earlier life.
@@ -218,6 +233,18 @@ class JobBuilder:
         self._found = digests
         self.parts_taken = parts
         self._table.remember()
+
+    def take_over(self, keys: list[bytes], parts: int) -> None:
+        """Drop the tasks of a graph that has not been sent, and use those of an equal one with these keys."""
+        assert self.keys is not None, "only scripts take graphs over"
+        places = {key: task for task, key in enumerate(keys) if key != BROUGHT}
+        moved = {task: places.get(key, task) for task, key in enumerate(self.keys.by_task) if key != BROUGHT}
+        self._names = {new: self.task_name(old) for old, new in moved.items()}
+        self._output_names = {moved[old]: names for old, names in self._output_names.items()}
+        self.groups.sliced = {moved[old]: count for old, count in self.groups.sliced.items()}
+        self.nodes.update({node: moved[old] for node, old in self.nodes.items()})
+        self._table.renumber(moved)
+        self._pending, self._uploads, self._found, self.parts_taken = [], [], keys, parts
 
     def is_found(self) -> bool:
         """Return whether the tasks were submitted in an earlier life."""
@@ -350,6 +377,7 @@ class JobBuilder:
         if data is None:  # as an argument it may have futures, in its closure or wherever
             args = (function, *args)
             return self.add_call(operator.call, args, kwargs, options, name, outputs, needs, batch)
+        call = b"" if self.keys is None else self.keys.of_call(function, data, (args, kwargs, outputs))
         plain = None if args and type(args[0]) is Future else dump_plain_call(args, kwargs)  # failing is slow
         sharing = None
         if (not is_constant or (has_functions and plain is None)) and may_share(args, kwargs):
@@ -358,7 +386,9 @@ class JobBuilder:
             options = self._pinned(options, python) if python else options
             if (last := self._last_call) is not None and last.given is options and last.function is data:
                 if _GLOBAL not in plain and time.monotonic() < last.fresh_until_s:
-                    return self._add(KIND_PYTHON, name, data, plain, None, last.followed, (), None, True)
+                    return self._add(
+                        KIND_PYTHON, name, data, plain, None, last.followed, (), None, True, call
+                    )
             inputs, payload = None, plain
         else:
             found = Definitions(self.snapshots, function, outputs, data.data)
@@ -379,7 +409,7 @@ class JobBuilder:
         if self.following and self.following.modules != modules:  # what they define now travels by name
             (batch or {}).clear()
             return self.add_call(function, args, kwargs, options, name, outputs, needs, batch)
-        future = self._add(KIND_PYTHON, name, data, payload, inputs, followed, outputs)
+        future = self._add(KIND_PYTHON, name, data, payload, inputs, followed, outputs, call=call)
         self._last_call = None if inputs or _GLOBAL in payload else _PlainCall(data, options, followed)
         return future
 
@@ -471,11 +501,12 @@ class JobBuilder:
         """
         with sending(self.sent_modules(self.environment)):
             content, encoding, _ = dump_value(value)
-        data = Data(content, encoding, name)
+            data = Data(content, encoding, name)
+            key = self.keys.numbered(stable_digest(value, no_input) or data.key) if self.keys else BROUGHT
         if self.following is not None:
             self.following.note_value(data)
         with self._lock:
-            index = self._append_data(data, None)
+            index = self._append_data(data, None, key)
             if self._uploads and self._uploads[-1].task == index:
                 self._uploads[-1].durability = durability
             future: Future[Any] = Future(self._owner, index)
@@ -703,6 +734,8 @@ class JobBuilder:
             specs = [task.spec(self._is_kept(task, index, end)) for index, task in enumerate(taken, first)]
         self.level = max(self.level, *[spec.options.level for spec in specs])
         meta = self._meta if number == 0 else {}
+        if self.keys is not None and first < KEYS_MAX:
+            meta = {**meta, KEYS: b"".join(self.keys.by_task[first : min(end, KEYS_MAX)])}
         durability = self.durability_of(uploads) if uploads else Durability.REPLICATED
         for upload in uploads:
             upload.durability = durability
@@ -772,6 +805,7 @@ class JobBuilder:
         names: tuple[str, ...],
         adopted: Future[Any] | None = None,
         is_repeated: bool = False,
+        call: bytes = b"",
     ) -> Future[Any]:
         offered = self._offered if is_repeated else self._inspect(options, function, payload, inputs)
         if self.settings is not None and (variables := self.settings.current()) is not self._variables:
@@ -792,6 +826,7 @@ class JobBuilder:
             inputs = inputs or Inputs(self)
             pending.payload, further = self._extend(payload, inputs, options.environment)
             pending.output_count += further
+        key = BROUGHT if self.keys is None else self._key(self.keys, pending, call, function, inputs)
         with self._lock:
             if function is not None:
                 pending.function = self._function_task(function)
@@ -804,7 +839,7 @@ class JobBuilder:
             if len(payload) >= REFERRED_BYTES_MIN and self.is_checkpointed and self.is_plain() and not names:
                 pending.is_lendable = self._lending.takes(pending, flat[::2])
             flat += self._inputs_of(options.environment, manifest) if fixed is None else fixed
-            index = self._append(pending)
+            index = self._append(pending, key=key)
             future: Future[Any] = Future(self._owner, index) if adopted is None else adopted
             future.index = index
             self._table.register(future)
@@ -816,6 +851,14 @@ class JobBuilder:
         if adopted is None and self.is_full():
             self._wait_for_room()
         return future
+
+    def _key(
+        self, keys: TaskKeys, task: PendingTask, call: bytes, function: Data | None, inputs: Inputs | None
+    ) -> bytes:
+        files, environments = b"", self._environments
+        if environments and (workspace := environments.workspaces.get(task.options.environment)):
+            files = keys.of_workspace(environments.latest(workspace), is_step=self._extend is not None)
+        return keys.of_task(task, call, function, inputs, files)
 
     def _completed(self, options: TaskOptions) -> TaskOptions:
         if self.environment and not options.environment:
@@ -901,14 +944,19 @@ class JobBuilder:
                 self._environments = self._environments or made  # type: ignore[redundant-expr]  # other threads
         return self._environments
 
-    def _append(self, pending: PendingTask, is_own: bool = True) -> int:
+    def _append(self, pending: PendingTask, is_own: bool = True, key: bytes = BROUGHT) -> int:
         index = self.task_count()
+        if self.keys is not None:
+            self.keys.by_task[index:] = [key]
         if self.signer is not None and is_own:
             self.signer.sign(index, pending)
         self.run_count += pending.kind not in _UNRUN
         if self._found is not None:
-            if index >= len(self._found) or digest_of_task(pending.spec(False)) != self._found[index]:
+            found = self._found[index] if index < len(self._found) else b""
+            if found != key and found != digest_of_task(pending.spec(False)):  # release 0.7.0 has no keys
                 raise Diverged
+            if key != BROUGHT and pending.kind != KIND_DATA:
+                self.found_runs.append(index)
             self._names[index] = pending.name
             return index
         if self._end is not None:
@@ -930,7 +978,7 @@ class JobBuilder:
         self.standstill.python = python
         return pinned_to_python(options, python)
 
-    def _append_data(self, data: Data, is_kept: bool | None) -> int:
+    def _append_data(self, data: Data, is_kept: bool | None, key: bytes = BROUGHT) -> int:
         if is_kept is False:
             known = self._data.get(data.key, self._uploaded.get(data.key))
             if known is not None:
@@ -940,7 +988,7 @@ class JobBuilder:
         if not is_inline:
             pending.upload_size = data.size
             pending.is_kept = self.is_checkpointed if is_kept is False else is_kept  # while it is cached
-        index = self._append(pending)
+        index = self._append(pending, key=key)
         if self.is_checkpointed:
             self._lending.data.add(index)
         if is_inline and data.file is not None:

@@ -7,17 +7,21 @@ import pickle
 from types import FunctionType
 from typing import Any
 
+import networkx
 import pytest
 
-from swarm.client.connection.script_restart import ask_patiently, start_again
+import swarm
+from swarm.client.connection.script_restart import ask_patiently, pick_up_graph
 from swarm.client.errors import Diverged, Refused
+from swarm.client.jobs.building.task_keys import TaskKeys
+from swarm.client.jobs.graphs import add_graph
 from swarm.client.jobs.job import ClientJob
-from swarm.client.jobs.reruns import Rerun, graph_job_id, script_job
+from swarm.client.jobs.reruns import Rerun, script_job
 from swarm.client.specs.options import make_options
 from swarm.core.errors import DecodeError, TaskCancelled
-from swarm.core.ids import DIGEST_SIZE, JOB_ID_SIZE
+from swarm.core.ids import DIGEST_SIZE, JOB_ID_SIZE, short
 from swarm.serialization import serialize
-from swarm.wire.job_part import digest_of_task
+from swarm.wire.job_part import KEYS, JobPart, digest_of_task
 from swarm.wire.messages import INLINE_SIZE_MAX
 from tests.unit.client.client_harness import FakeOwner, call, failure, success, take, tell
 
@@ -31,7 +35,12 @@ def first_life(*words: str) -> list[bytes]:
     job.builder.record([])
     held = [call(job, str.upper, word) for word in words]
     assert held
-    return [digest_of_task(spec) for spec in take(job).tasks]
+    return keys_in(take(job))
+
+
+def keys_in(part: JobPart) -> list[bytes]:
+    keys = part.meta[KEYS]
+    return [keys[at : at + DIGEST_SIZE] for at in range(0, len(keys), DIGEST_SIZE)]
 
 
 def second_life(digests: list[bytes], parts: int = 1) -> ClientJob:
@@ -64,6 +73,19 @@ def test_another_order_another_argument_and_more_are_new(words: tuple[str, ...])
     with pytest.raises(Diverged):
         call(job, str.upper, words[len(same)])
     assert not job.builder.has_pending()
+
+
+def test_the_digests_of_an_older_release_are_found_too() -> None:
+    first = ClientJob(OLD, {}, FakeOwner())
+    call(first, str.upper, "a")
+    job = second_life([digest_of_task(spec) for spec in take(first).tasks])
+    assert call(job, str.upper, "a").task == 1
+
+
+def test_another_function_of_the_same_name_is_other_work() -> None:
+    job = second_life(first_life("a"))
+    with pytest.raises(Diverged):
+        job.builder.add_call(str.lower, ("a",), {}, make_options(), "upper")
 
 
 def test_other_options_are_other_work() -> None:
@@ -128,7 +150,7 @@ def test_a_script_keeps_all_results_and_names_equal_data_once() -> None:
 
 def test_a_session_asks_for_its_jobs_and_takes_them_in_order() -> None:
     one, other = Rerun(PARENT), Rerun(PARENT)
-    assert other.question() == {"parent": PARENT, "session": one.number + 1}
+    assert other.question() == {"parent": PARENT, "session": one.number + 1, "keys": True}
     rows = [
         {"job": OLD, "parts": 2, "digests": b"a" * DIGEST_SIZE + b"b" * DIGEST_SIZE},
         {"job": NEW, "parts": 1, "digests": b""},
@@ -162,19 +184,14 @@ class FakeMesh:
 
     def __init__(self, *answers: object) -> None:
         self.answers = list(answers)
-        self.started: list[bytes] = []
+        self.asked: list[tuple[str, Any]] = []
 
     def call(self, op: str, args: Any = None, timeout: float | None = None) -> Any:
+        self.asked.append((op, args))
         answer = self.answers.pop(0)
         if isinstance(answer, Exception):
             raise answer
         return answer
-
-    def start_job(self, job: ClientJob, with_output: bool = False) -> None:
-        self.started.append(job.job)
-
-    def wait_accepted(self, job: ClientJob) -> None:
-        assert self.started
 
 
 def test_while_there_is_no_leader_a_script_asks_again() -> None:
@@ -184,25 +201,37 @@ def test_while_there_is_no_leader_a_script_asks_again() -> None:
         ask_patiently(FakeMesh(Refused("no such job", 1)), "job", {})
 
 
-def graph_job(word: str) -> ClientJob:
-    job = ClientJob(NEW, {}, FakeOwner())
-    call(job, str.upper, word)
-    return job
+def graph_job(*words: str) -> tuple[ClientJob, dict[Any, Any], list[int]]:
+    job = ClientJob(NEW, {"on_error": "fail"}, FakeOwner())
+    job.builder.keys = TaskKeys(job.builder, is_graph=True)
+    graph = networkx.DiGraph()
+    for word in words:
+        graph.add_node(word, task=swarm.task(str.upper if word < "c" else str.title, word * 2))
+    futures = add_graph(job, graph, (), {})
+    return job, futures, [future.task for future in futures.values()]
 
 
-def test_a_graph_has_one_id_in_all_lives_unless_it_changed_or_is_over() -> None:
-    unknown = Refused("no job is known", 1)
-    content = graph_job("a").builder.content()
-    assert content == graph_job("a").builder.content() != graph_job("b").builder.content()
-    ids = {graph_job_id(PARENT, content, number, life) for number in range(2) for life in range(2)}
-    assert len(ids) == 4
-    forgotten = Refused("job abcd has ended (done) and its results have expired", 1, has_ended=True)
-    mesh = FakeMesh({"state": "cancelled"}, forgotten, unknown)
-    job = graph_job("a")
-    start_again(mesh, job, PARENT)
-    assert not mesh.answers
-    assert mesh.started == [job.job]
-    assert job.job != NEW
+def test_a_graph_whose_nodes_come_in_another_order_gets_the_right_results() -> None:
+    first, old, kept = graph_job("a", "b", "c")
+    content = first.builder.keys.of_graph(kept, "fail")
+    row = {"job": OLD, "parts": 1, "digests": take(first).meta[KEYS], "graph": content, "has_ended": False}
+    job, futures, kept = graph_job("c", "b", "a")
+    mesh = FakeMesh([row])
+    assert pick_up_graph(mesh, job, PARENT, kept)
+    assert mesh.asked[0][1]["graph"] == content
+    assert (job.job, job.builder.has_pending()) == (OLD, False)
+    tell(job, *[success(future.task, word) for word, future in old.items()])
+    assert {word: future.result(0) for word, future in futures.items()} == {"a": "a", "b": "b", "c": "c"}
+    assert [future.task_name() for future in futures.values()] == ["c", "b", "a"]
+
+
+def test_another_graph_is_abandoned_and_named(capfd: pytest.CaptureFixture[str]) -> None:
+    job, _, kept = graph_job("a")
+    mesh = FakeMesh([{"job": OLD, "parts": 1, "digests": b"", "graph": b"other", "has_ended": False}], {})
+    assert not pick_up_graph(mesh, job, PARENT, kept)
+    assert mesh.asked[1] == ("cancel", {"job": OLD, "abandon": True})
+    assert (job.job, job.meta["life"]) == (NEW, 1)
+    assert short(OLD) in capfd.readouterr().err
 
 
 def test_a_script_pickles_alike_wherever_its_folder_is(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -58,6 +58,7 @@ def renamed(job: Job, job_id: bytes) -> Job:
     """A job of the same content under another id."""
     again = Job(job_id, 1, 0.0)
     again.life, again.is_session, again.tasks, again.parts_added = job.life, True, job.tasks, 1
+    again.task_count = job.task_count
     return again
 
 

@@ -1,0 +1,123 @@
+"""Keys that say what the tasks of a submitted script do, and are equal on any node, in any Python and folder.
+
+A key covers a task's name, code and arguments, and the keys of the tasks that it needs. It does not depend on
+the numbers of tasks. What has no stable digest counts by its bytes, so in doubt keys differ. In a session,
+keys also cover options, environment and workspace. In a graph, only the digest of the whole does, since
+`swarm retry --update` compares these itself.
+"""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from typing import TYPE_CHECKING, Any, Final, final
+
+from swarm.client.specs.options import changed
+from swarm.client.specs.parts import Data, Inputs, PendingTask, Sources
+from swarm.core.ids import DIGEST_SIZE
+from swarm.exec.ipc.environment import Description, described
+from swarm.exec.ipc.submitter import SUBMITTER_VARIABLE
+from swarm.exec.ipc.time_zones import RULE_VARIABLE
+from swarm.serialization.serialize import Reference, split_folder, stable_digest
+from swarm.wire.codec import pack
+from swarm.wire.facts import digest_of
+from swarm.wire.job_part import KEYS_MAX, TaskOptions
+from swarm.wire.levels import LEVEL_0_1
+
+if TYPE_CHECKING:
+    from swarm.workspace.manifest import Manifest
+
+BROUGHT: Final = bytes(DIGEST_SIZE)
+"""The key of a task that only brings a function, an argument or a package. It counts in its user's key."""
+_OF_THE_NODE: Final = ("TZ", RULE_VARIABLE, SUBMITTER_VARIABLE)
+"""Variables that describe where the script runs."""
+
+
+@final
+class TaskKeys:
+    """The keys of one job.
+
+    Attributes:
+        by_task: the key of each task that was added.
+    """
+
+    def __init__(self, job: Sources, is_graph: bool) -> None:
+        self.by_task: Final[list[bytes]] = []
+        self._job: Final = job
+        self._is_graph: Final = is_graph
+        self._settings: Final[list[bytes]] = []  # of a graph: each key, followed by what it leaves out
+        self._counts: Final = Counter[bytes]()
+        self._functions: Final[dict[bytes, bytes]] = {}
+        self._options: Final[dict[TaskOptions, bytes]] = {}
+        self._files: tuple[object, bytes] = (None, b"")
+
+    def of_call(self, function: object, pickled: Data, arguments: object) -> bytes:
+        """Return the digest of a function and its arguments, b"" if they have none."""
+        if pickled.key not in self._functions:
+            folder = split_folder(pickled.data)[1]
+            self._functions[pickled.key] = (
+                stable_digest((function, folder), self._of_reference) or pickled.key
+            )
+        digest = stable_digest(arguments, self._of_reference)
+        return self._functions[pickled.key] + digest if digest else b""
+
+    def of_task(
+        self, task: PendingTask, call: bytes, function: Data | None, inputs: Inputs | None, files: bytes
+    ) -> bytes:
+        """Return the key of the next task, given the results of :meth:`of_call` and :meth:`of_workspace`."""
+        sources = inputs.sources if inputs else []
+        work = call or [function and function.key, task.payload, [self._of_source(one) for one in sources]]
+        needs = sorted([self._of_source(source) for source in sources if isinstance(source, tuple)])
+        digest = digest_of(pack([task.kind, task.name, task.output_count, work, needs]))
+        settings = self._of_options(task.options, has_own_workspace=bool(files)) + files
+        if not self._is_graph:
+            return self.numbered(digest + settings)
+        key = self.numbered(digest)
+        self._settings.append(key + settings)
+        return key
+
+    def of_workspace(self, version: Manifest, is_step: bool) -> bytes:
+        """Return a digest of the files of a workspace that this process serves.
+
+        It is random if tasks may fetch files from this process or send their writes to it, since no other
+        attempt of the script can stand in for that.
+        """
+        from swarm.workspace.manifest import AHEAD, WITHHELD  # most programs have no workspace
+
+        if version.header.is_in_place and not is_step:
+            return os.urandom(DIGEST_SIZE)
+        if self._files[0] is not version.entries:
+            entries = sorted([pair for pair in version.entries.items() if pair[1].state not in WITHHELD])
+            is_sent = all([one.state == AHEAD for _, one in entries if one.is_file and one.size])
+            content = ascii([(name, one.is_file, one.data) for name, one in entries]).encode()
+            self._files = (version.entries, digest_of(content) if is_sent else os.urandom(DIGEST_SIZE))
+        return self._files[1]
+
+    def numbered(self, digest: bytes) -> bytes:
+        """Return the key of the next task with a digest: equal calls may have different results."""
+        self._counts[digest] += 1
+        return digest_of(b"%b%d" % (digest, self._counts[digest]))
+
+    def of_graph(self, kept: list[int], on_error: object) -> bytes:
+        """Return the digest of a whole graph. The order counts only for the tasks beyond `KEYS_MAX`."""
+        results = sorted([self.by_task[task] for task in kept])
+        return digest_of(pack([sorted(self._settings), self.by_task[KEYS_MAX:], results, on_error]))
+
+    def _of_reference(self, reference: Reference) -> Any:
+        inputs = Inputs(self._job)
+        position = inputs.position_of(reference)
+        return position, tuple([self._of_source(source) for source in inputs.sources])
+
+    def _of_source(self, source: tuple[int, int] | Data) -> bytes:
+        return b"%b%d" % (self.by_task[source[0]], source[1]) if isinstance(source, tuple) else source.key
+
+    def _of_options(self, options: TaskOptions, has_own_workspace: bool) -> bytes:
+        if options not in self._options:
+            given = described(options.environment) if options.environment else Description({}, b"", [], [])
+            variables = sorted([pair for pair in given.variables.items() if pair[0] not in _OF_THE_NODE])
+            workspace = b"" if has_own_workspace else given.workspace  # its name follows from its path
+            environment = pack([variables, given.working_dir, given.modules, given.requirements, workspace])
+            python = options.python_need()
+            stable = changed(options, environment=environment, python=python, level=LEVEL_0_1, signer="")
+            self._options[options] = digest_of(pack(stable.to_wire()))
+        return self._options[options]
