@@ -91,6 +91,7 @@ class Worker:
         speed: what it tells, corrected by its runs and lowered while it is too hot; 1.0 is the reference.
         cpu_share, cpu_share_until: how much of a core a command last got there; until when that is believed.
         reluctance: share of a task's run time that counts against the node: it is on battery, or strained.
+        loss_rate: how often it is expected to be lost, per second (`placement.planning.losses`).
         slow_cores: how many cores are slower than the others, mostly 0.
         slow_share: their speed as a share of `speed`, the mean of all.
         tags: those it tells.
@@ -162,7 +163,7 @@ class Worker:
         self.trusts: list[str] = []
         self.resources: dict[str, float] = {}
         self.speed, self._told_speed, self._pace, self._heat = 1.0, 1.0, 1.0, 1.0
-        self.reluctance = 0.0
+        self.reluctance, self.loss_rate = 0.0, 0.0
         self.cpu_share, self.cpu_share_until = 1.0, 0.0
         self.slow_cores = 0
         self.slow_share = 1.0

@@ -170,8 +170,9 @@ OBJECT_PUSHED: Final = 113
 """[job, task, output, target: NodeId, is_done: bool]: how an OBJECT_PUSH has ended"""
 
 ESTIMATES: Final = 115
-"""[list of [name, runs, seconds, bytes], list of [node, pace, up_bytes_s, down_bytes_s], sharing?] from the
-leader to the nodes that may lead next: what it has measured; bytes are -1 and rates 0 where unknown"""
+"""[list of [name, runs, seconds, bytes], list of [node, pace, up_bytes_s, down_bytes_s], sharing?,
+list of [node, losses, seconds up, is up, fitness]?] from the leader to the nodes that may lead next: what it
+has measured; bytes are -1 and rates 0 where unknown"""
 
 NODE_RECORDS: Final = 125
 """[list of [node, version, valid, invalid, streak, strikes, credit, recent credit, granted at, runs]] from

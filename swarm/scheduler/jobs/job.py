@@ -166,6 +166,7 @@ class Job:
         is_safekeeping: whether all its tasks are final, and its verdict waits for large results to be safe.
         is_discarded: whether whoever cancelled it wants nothing of it kept; only this leader knows that.
         is_crowded_out: whether it has ended and later jobs need its memory.
+        is_short_of_room: whether a store may have been full while it ran; see `replication.spare_results`.
         is_loading: whether the leader has yet to read all of its record; nothing is decided meanwhile.
         is_reloaded: whether it had ended before this leader came.
         is_restored: whether lost results have returned with its end, and were not computed again.
@@ -228,7 +229,7 @@ class Job:
         self.attempts, self.duplicates, self.unsure, self.cpus_running = 0, 0, 0, 0.0
         self.verdict, self.reason, self.stall, self.disagreement = "", "", "", ""
         self.is_discarded = self.has_speculative = self.has_validation = self.has_pinned = False
-        self.is_loading = self.is_restored = self.misses_program = False
+        self.is_loading = self.is_restored = self.misses_program = self.is_short_of_room = False
         self.left_out: dict[tuple[NodeId, bytes], list[object]] = {}
         self.review: Review | None = None
         self.is_reloaded = self.is_suspended = self.is_withheld = self.is_safekeeping = False
@@ -621,8 +622,12 @@ class Job:
         if task.is_kept:
             self.updates.append(completion)
         self._tell_dependents(task)
+        lineage_s = task.duration_s
         for producer in producers_of(task):
-            self._consume(self.tasks[producer])
+            source = self.tasks[producer]
+            lineage_s += source.lineage_s / len(source.dependents)
+            self._consume(source)
+        task.lineage_s = 0.0 if task.has_data() else lineage_s
         self.release_if_idle(task)
         self._finish_groups()
 
@@ -908,6 +913,10 @@ class Job:
                     self._consume(self.tasks[producer])
             elif not task.has_data():  # it could not be packed before
                 self.tasks.finished.append(task.index)
+
+    def keeps_spares(self) -> bool:
+        """Return whether released outputs may stay on their nodes, in case that a later result is lost."""
+        return not (self.is_session or self.verdict or self.is_short_of_room)
 
     def _is_needed(self, task: Task) -> bool:
         """Return whether somebody needs the outputs, or a part that is to come may: a session says if so."""

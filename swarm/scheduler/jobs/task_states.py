@@ -103,6 +103,8 @@ class Task:
         failure: the last failure, None when there was none.
         ran_on: the node whose attempt won or failed last, zeroes while there is none.
         duration_s: how long that attempt ran.
+        lineage_s: what it takes to make its stored outputs again: its run, and its share of the same for
+            each input, since an input is released with its last consumer. 0 if they are in the record.
         is_kept: whether its outputs are wanted although no task needs them.
         is_released: whether the outputs were given up because nobody needed them.
         not_before: earliest time of the next attempt (back-off), monotonic seconds.
@@ -149,7 +151,7 @@ class Task:
         self.failures = 0
         self.failure: Failure | None = None
         self.ran_on: NodeId = _NO_NODE
-        self.duration_s = 0.0
+        self.duration_s, self.lineage_s = 0.0, 0.0
         self.is_kept = spec.is_kept
         self.is_released = False
         self.not_before = 0.0

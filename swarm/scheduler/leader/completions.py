@@ -23,6 +23,7 @@ from swarm.scheduler.recovery.script_starts import started_attempt
 from swarm.scheduler.term import TIMER_UNLOCATED
 from swarm.scheduler.validation.reviewer import Reviewer
 from swarm.wire.facts import Completion
+from swarm.wire.messages import ERROR_NODE
 
 
 @final
@@ -42,6 +43,7 @@ class Completions:
         self._dispatcher: Final = components.dispatcher
         self._pending: Final = components.pending
         self._results: Final = components.results
+        self._spares: Final = components.spares
         self._quarantine: Final = components.quarantine
         self._deaths: Final = components.deaths
         self._stragglers: Final = components.stragglers
@@ -113,6 +115,8 @@ class Completions:
             self._apply_success(job, task, completion, is_live, now)
         else:
             kind = completion.failure.kind
+            if kind == ERROR_NODE:
+                self._spares.give_up()
             if not completion.failure.spares_node():
                 self._quarantine.on_failure(job.job, task, completion.node, kind, self._dispatcher, now)
             take_failure(job, task, completion, completion.failure, self._dispatcher, self._config, now)

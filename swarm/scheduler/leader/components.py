@@ -27,6 +27,7 @@ from swarm.scheduler.replication.record_replicas import Custody
 from swarm.scheduler.replication.replicator import Replicator
 from swarm.scheduler.replication.result_durability import Results
 from swarm.scheduler.replication.snapshots import Snapshots
+from swarm.scheduler.replication.spare_results import SpareResults
 from swarm.scheduler.replication.task_checkpoints import TaskCheckpoints
 from swarm.scheduler.replication.trimming import Trimming
 from swarm.scheduler.term import Part, Term
@@ -70,7 +71,8 @@ class Components:
         self.background: Final = Background(term)
         self.custody: Final = Custody(term)
         self.replicator: Final = Replicator(term)
-        self.results: Final = Results(term, self.replicator)
+        self.results: Final = Results(term, self.replicator, self.dispatcher.experience)
+        self.spares: Final = SpareResults(term)
         self.snapshots: Final = Snapshots(term, self.replicator, self.checkpoints)
         self.dispatcher.names = term.names
         self.dispatcher.relay = self.results.relay_inputs
@@ -98,6 +100,7 @@ class Components:
             self.validator,
             self.reputation,
             self.results,
+            self.spares,
             self.snapshots,
             self.loans,
             self.logs,

@@ -216,9 +216,12 @@ class Scheduler:
             if worker.is_draining:
                 self.term.touch([key[0] for key, given in worker.given.items() if given.options.is_process])
             if is_new:
+                self.dispatcher.experience.losses.note_up(worker, now)
                 self._takeover.request_report(node, now)
         elif known is not None:
             self._remove_worker(node, now)
+        else:  # such as the last leader
+            self.dispatcher.experience.note_gone(node, now)
 
     def on_goodbye(self, node: NodeId) -> None:
         """Note that a member is leaving voluntarily; call this before it is reported gone."""
@@ -241,6 +244,7 @@ class Scheduler:
         self.lost_clients.lose_watcher(node, worker is None or worker.has_reported, now)
         if worker is None:
             return
+        self.dispatcher.experience.note_gone(node, now)
         self.pending.drop_node(node)
         for part in self._components.parts:
             part.distrust(node, now)
@@ -461,7 +465,7 @@ class Scheduler:
         if kind == WATCH:
             self._receive_watch(sender, body.take_id(JOB_ID_SIZE), body.take_bool(), now)
         elif kind == ESTIMATES:
-            self.dispatcher.experience.take(body)
+            self.dispatcher.experience.take(body, now)
         elif kind == NODE_RECORDS:
             self.ledger.take(body, self.is_leading, now)
             if self.is_leading:
@@ -636,6 +640,7 @@ class Scheduler:
             job.work_off()
             self._timers.set(TIMER_SLICE, job.job, now + SLICE_PAUSE_S)
         self.results.note_released(job)
+        self._components.spares.hold_back(job)
         self.dispatcher.release_idle(job)
         if job.has_more_to_pack():
             self._timers.set(TIMER_SLICE, job.job, now + SLICE_PAUSE_S)
@@ -650,7 +655,7 @@ class Scheduler:
                 part.due_at = math.inf
                 part.handle_deadline(now)
         if self.dispatcher.experience.due_at <= now:
-            self._effects.extend(self.dispatcher.experience.tell(self.dispatcher.workers, self._me))
+            self._effects.extend(self.dispatcher.experience.tell(self.dispatcher.workers, self._me, now))
         if self.ledger.due_at <= now:
             self.ledger.tell([node for node in self.dispatcher.workers if node != self._me])
         self._handle_timers(now)

@@ -219,6 +219,7 @@ class Dispatcher:
                 self._note_stall(job, "")
         shares = self.shares
         self.experience.forgive(self.workers, now)
+        self.experience.losses.update_rates(self.workers, now)
         self.planner.begin(jobs, self.workers, self._listed, now)
         if self.policy is not None:
             self.policy(self, jobs, now)

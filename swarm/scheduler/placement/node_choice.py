@@ -19,6 +19,7 @@ from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, WAITING, Task
 from swarm.scheduler.placement.group_orders import missing_group_bytes
 from swarm.scheduler.placement.left_out import program_of
 from swarm.scheduler.placement.locality import is_preferred
+from swarm.scheduler.placement.planning.losses import loss_cost_s
 from swarm.scheduler.workers import Worker
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import KIND_DATA, KIND_GROUP, KIND_PROCESS, KIND_SCRIPT
@@ -158,6 +159,7 @@ def _earliest(
             continue
         run_s = estimate_s / worker.next_speed(options.cpus)
         finish = _start_delay_s(worker, options.cpus) + run_s * (1.0 + worker.reluctance)
+        finish += loss_cost_s(worker.loss_rate, run_s) if worker.loss_rate else 0.0
         finish += 0.0 if worker.is_leader else round_trip_s
         if options.is_process:  # it never finishes: spread the shares, then the number
             finish = (worker.process_cpus + worker.processes / PROCESSES_MAX) / worker.cores

@@ -127,7 +127,7 @@ def adopt_found(
                 left.append(row)
             else:
                 _adopt_attempt(job, row, dispatcher)
-        elif not _adopt_copy(job, row, dispatcher):
+        elif not _adopt_copy(job, row, dispatcher, is_doubted):
             left.append(row)
     for node in dict.fromkeys([row.node for row in found if row.attempt and row.node in dispatcher.workers]):
         dispatcher.retract(node, dispatcher.workers[node].crowded_out())
@@ -188,17 +188,26 @@ def _has_done_more(task: Task, row: Found, dispatcher: Dispatcher) -> bool:
     return task.state == ASSIGNED
 
 
-def _adopt_copy(job: Job, row: Found, dispatcher: Dispatcher) -> bool:
+def _adopt_copy(job: Job, row: Found, dispatcher: Dispatcher, is_doubted: bool) -> bool:
     task = job.tasks[row.task]
     if not task.is_final():
         return False
     outputs = task.outputs
-    if outputs is None or task.is_released:
+    is_same = outputs is not None and row.output < len(outputs) and outputs[row.output].digest == row.digest
+    if is_same and task.is_released and (row.node in task.holders or (is_doubted and _is_spare(job, task))):
+        task.note_copy(row.node, row.output)
+        job.released.append(task.index)  # the next pass decides whether it stays
+    elif outputs is None or task.is_released:
         # It was given up while that node was away.
         dispatcher.release(job, row.task, row.output + 1, [row.node])
-    elif row.output < len(outputs) and outputs[row.output].digest == row.digest:
+    elif is_same:
         task.note_copy(row.node, row.output)
     return True
+
+
+def _is_spare(job: Job, task: Task) -> bool:
+    """Return whether a copy of a released task's outputs could spare its next run."""
+    return job.keeps_spares() and not (task.has_data() or task.is_outdated or job.unsure)
 
 
 def ask_for_ends(jobs: list[JobId], nodes: list[NodeId], me: NodeId) -> list[Effect]:

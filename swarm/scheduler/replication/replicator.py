@@ -86,6 +86,8 @@ class Entry:
         wanted, most: how many replicas it is to have at least, and when idle at most (0 for any number).
         must_sync, is_draft: whether all holders are to confirm it on their disks; whether none is, yet.
         is_urgent: whether somebody waits for its replicas, so that they do not queue behind repairs.
+        is_optional: whether its replicas only spare work, so that a full store may evict or refuse them.
+        tracked_at: since when it is looked after.
         weight: for how many of the `TRANSFERS_MAX` transfers one of it counts.
         level, not_before: the feature level that a new holder needs, and the earliest time for one.
         preferred: the nodes that are tried first for a new replica, if they are on other hosts.
@@ -99,7 +101,8 @@ class Entry:
         self.owner: Owner | None = None
         self.refs: list[InputRef] = []
         self.wanted, self.most, self.must_sync, self.is_draft = 0, 0, False, False
-        self.is_urgent, self.weight = False, 1
+        self.is_urgent, self.is_optional, self.weight = False, False, 1
+        self.tracked_at = math.inf
         self.level, self.not_before, self.uses = LEVEL_0_1, 0.0, 0
         self.preferred: list[NodeId] = []
         self.replicas: dict[NodeId, Replica] = {}
@@ -111,6 +114,10 @@ class Entry:
         self.pause_s, self.retry_at, self.transfer_until = PAUSE_FIRST_S, 0.0, 0.0
         self.idle_uses, self.idle_at = -1, math.inf
         self.look_at = math.inf
+
+    def pinned_count(self) -> int:
+        """Return how many of its holders are not to evict it."""
+        return 0 if self.is_optional else self.wanted
 
     def size(self) -> int:
         """Return the bytes of its objects."""
@@ -163,7 +170,7 @@ class Replicator(Part):
         if entry.refs and [ref.digest for ref in entry.refs] != [ref.digest for ref in refs]:
             self.drop(entry)
             entry = self._entry(key)
-        entry.owner, entry.refs = owner, refs
+        entry.owner, entry.refs, entry.tracked_at = owner, refs, min(entry.tracked_at, now)
         self.look(entry, now)
         return entry
 
@@ -217,7 +224,7 @@ class Replicator(Part):
 
     def without_room(self) -> list[JobId]:
         """Return the jobs with an object that has one holder, because the other nodes do not take it."""
-        single = [one for one in self._refused.values() if one.wanted > len(self.holders(one)) == 1]
+        single = [one for one in self._refused.values() if one.pinned_count() > len(self.holders(one)) == 1]
         return list({one.key[0]: True for one in single if one.failures >= len(self._able(one)) - 1})
 
     def _entry(self, key: ObjectName) -> Entry:
@@ -258,7 +265,7 @@ class Replicator(Part):
         elif len(sources) == 1:
             worker.cut_from.pop(sources[0], None)
         worker.has_relayed = worker.has_relayed or (len(entry.takers) > 0 and node not in entry.takers)
-        if entry.wanted:
+        if entry.pinned_count():
             entry.replicas[node].pinned_in = _ALWAYS if is_pinned else worker.report_request
             self._sync(entry, [worker])
 
@@ -423,7 +430,7 @@ class Replicator(Part):
         holders = self.holders(entry)
         staying = _across_hosts([one for one in holders if not one.is_draining])
         entry.last_target = b""
-        for worker in staying[: entry.wanted]:
+        for worker in staying[: entry.pinned_count()]:
             replica = entry.replicas[worker.node]
             if worker.has_reported and replica.pinned_in not in (_ALWAYS, worker.report_request):
                 replica.pinned_in = worker.report_request
@@ -550,7 +557,7 @@ class Replicator(Part):
         cut = self._workers[node].cut_from
         holders = [one.node for one in self.holders(entry)]
         holders = [one for one in holders if one not in cut] + [one for one in holders if one in cut]
-        rows = self._rows(node, OBJECT_WANTED, entry.wanted == 0)
+        rows = self._rows(node, OBJECT_WANTED, entry.pinned_count() == 0)
         for ref in refs:
             about = InputRef(ref.task, ref.output, ref.digest, ref.size, ref.encoding, None, holders)
             rows.append([entry.key[0], about.to_wire()])

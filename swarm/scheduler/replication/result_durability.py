@@ -8,23 +8,30 @@ what holders have that are out of reach counts as lost, whatever gossip says of 
 only their disks fail, the job ends as it is, and the log says so.
 
 Outputs of tasks with the option `replicas` get that many holders at once, for as long as somebody needs them.
+Any other needed output gets a second holder, among the steadiest nodes, once waiting has cost as much as the
+copy does: each second on one node costs that node's `loss_rate` times the output's `lineage_s`. So a result
+that is soon consumed is never copied, and a mesh that loses no nodes copies nothing.
 
 A task whose inputs none of its nodes can fetch waits while they are relayed. If no route works, the producer
 runs again on another node, at most `MOVES_MAX` times; otherwise the task waits and says why.
 
-Source: the write-ahead rule (Gray and Reuter, "Transaction Processing", §10.3.7), with the verdict as commit.
+Source: the write-ahead rule (Gray and Reuter, "Transaction Processing", §10.3.7), with the verdict as commit;
+the break-even rule for ski rental (Karlin et al., "Competitive snoopy caching", 1988).
 """
 
 from __future__ import annotations
 
+import math
 from typing import Final, final
 
 from swarm.core.effects import Notify
 from swarm.core.ids import JobId, NodeId, short
+from swarm.core.rounding import to_ms
 from swarm.core.timers import Timers
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import DONE, Task
 from swarm.scheduler.placement.node_choice import out_of_reach
+from swarm.scheduler.placement.planning.experience import Experience
 from swarm.scheduler.recovery.inventory import Found
 from swarm.scheduler.replication.replicator import (
     ALL_OUTPUTS,
@@ -50,8 +57,13 @@ PACED_BYTES: Final = 128 * 1024
 MOVES_MAX: Final = 3
 FAILURES_TOLD: Final = 4
 """After so many failed transfers of an input, its job says that it waits, although routes are left."""
+COPY_OVERHEAD_S: Final = 0.01
+"""What a copy costs besides its bytes: an order, a connection and a report."""
+COPY_DELAY_MAX_S: Final = 3600.0
+"""An output whose copy would pay off later than this is not tracked until another node is lost."""
 
 _TIMER_LOOK: Final = 1
+_TIMER_REVIEW: Final = 2
 
 
 @final
@@ -77,10 +89,12 @@ class _Barrier:
 class Results(Owner):
     """Tracks the outputs that need replicas, syncs or relays; the tasks stay the authority on holders."""
 
-    def __init__(self, term: Term, replicator: Replicator) -> None:
+    def __init__(self, term: Term, replicator: Replicator, experience: Experience) -> None:
         super().__init__(term)
         self._config: Final = term.config
         self.replicator: Final = replicator
+        self._experience: Final = experience
+        self._unreviewed: list[tuple[Job, Task]] = []  # since a node was lost
         self._barriers: Final[dict[JobId, _Barrier]] = {}
         self._timers: Final = Timers()
 
@@ -101,8 +115,28 @@ class Results(Owner):
     def note_task(self, job: Job, task: Task, now: float) -> None:
         """Handle new outputs of a task, or a change of their holders."""
         is_tracked = self.replicator.find((job.job, task.index, ALL_OUTPUTS)) is not None
-        if is_tracked or self._wanted(job, task) or 0 < self._most(task) < len(task.holders):
+        self._experience.losses.update_rates(self.term.workers, now)
+        is_at_risk = self._copy_delay_s(job, task) <= COPY_DELAY_MAX_S
+        if is_tracked or is_at_risk or self._wanted(job, task) or 0 < self._most(task) < len(task.holders):
             self.track(job, task, now)
+
+    def lose_node(self, node: NodeId, now: float) -> None:
+        """Judge the stored outputs anew, soon: every loss raises the rates."""
+        if self.term.jobs and not self._timers.is_set(_TIMER_REVIEW, b""):
+            self._timers.set(_TIMER_REVIEW, b"", now + SOON_S)
+
+    def _review(self, now: float) -> None:
+        if not self._unreviewed:
+            running = [job for job in self.term.jobs.values() if not job.verdict]
+            self._unreviewed = [
+                (job, task) for job in running for task in job.tasks.unpacked() if _is_stored(task)
+            ]
+        for job, task in self._unreviewed[-LOOKED_AT_ONCE:]:
+            if self.term.jobs.get(job.job) is job and job.tasks.get(task.index) is task:
+                self.note_task(job, task, now)
+        del self._unreviewed[-LOOKED_AT_ONCE:]
+        if self._unreviewed:
+            self._timers.set(_TIMER_REVIEW, b"", now + SOON_S)
 
     def note_job(self, job: Job, now: float) -> None:
         """Handle the end of a job, or a checkpoint. Tasks with stored outputs are never packed."""
@@ -114,11 +148,14 @@ class Results(Owner):
 
     def note_copies(self, job: Job, rows: list[Found], now: float) -> None:
         """Handle rows of inventories that have been adopted."""
+        steadiest = self._experience.losses.steadiest
         for row in rows:
             task = None if row.attempt else job.tasks.get(row.task)
             if task is not None and row.node in task.holders and _is_stored(task):
                 entry = self.replicator.find((job.job, task.index, ALL_OUTPUTS))
-                if entry is not None and entry.takers:  # they try the holders in this order
+                # Nodes try the holders in this order, and wait long for one that has lost its power.
+                is_steadier = row.node in steadiest and next(iter(task.holders)) not in steadiest
+                if entry is not None and (entry.takers or is_steadier):
                     task.holders = {row.node: True, **task.holders}
                     for index in [index for index in task.dependents if index in job.groups]:
                         job.tasks[index].copies = {}  # their descriptions name the holders
@@ -147,7 +184,13 @@ class Results(Owner):
         entry.wanted, entry.most = self._wanted(job, task), self._most(task)
         entry.must_sync = (job.is_safekeeping or task.index in job.lent) and entry.wanted > 0
         entry.uses = -1 if task.consumers_left or job.is_safekeeping else len(task.dependents)
-        is_paced = job.is_attached and job.has_lender and not job.is_safekeeping
+        copy_at = math.inf if entry.wanted else entry.tracked_at + self._copy_delay_s(job, task)
+        entry.is_optional, entry.preferred = copy_at <= now, self._experience.losses.steadiest
+        if entry.is_optional:
+            entry.wanted = 2
+        else:
+            self.replicator.look(entry, copy_at)
+        is_paced = entry.is_optional or (job.is_attached and job.has_lender and not job.is_safekeeping)
         entry.weight = min(1 + entry.size() // PACED_BYTES, TRANSFERS_MAX // 2) if is_paced else 1
         self.replicator.set_holders(entry, list(task.holders), task.ran_on)
         return True
@@ -166,6 +209,18 @@ class Results(Owner):
         if job.is_session or not task.is_kept:
             return 0
         return max(replicas, self._config.result_copies)
+
+    def _copy_delay_s(self, job: Job, task: Task) -> float:
+        """Return after how many seconds a second copy of a task's outputs pays off, infinity for never."""
+        if not self._experience.losses.steadiest or not _is_stored(task) or not _is_remade(job, task):
+            return math.inf
+        holders = [self.term.workers[node] for node in task.holders if node in self.term.workers]
+        risk = min([holder.loss_rate for holder in holders], default=0.0) * task.lineage_s
+        if risk <= 0:
+            return math.inf
+        size = sum([output.size for output in task.outputs or []])
+        copy_s = COPY_OVERHEAD_S + size / self._experience.links.rate_bytes_s(holders[0].node, True)
+        return to_ms(copy_s / risk)
 
     def _wanted_of_loan(self, job: Job, task: Task) -> int:
         """Return how many nodes are to have a lent input; see `swarm.scheduler.replication.loans`."""
@@ -328,9 +383,12 @@ class Results(Owner):
         return self._timers.next_deadline()
 
     def handle_deadline(self, now: float) -> None:
-        """Have `may_end` asked again of the jobs whose time has come."""
+        """Have `may_end` asked again of the jobs whose time has come, and go on with a review."""
         while (due := self._timers.pop_due(now)) is not None:
-            self.term.touched[due[1]] = True
+            if due[0] == _TIMER_REVIEW:
+                self._review(now)
+            else:
+                self.term.touched[due[1]] = True
 
 
 def is_needed_loan(job: Job, task: Task) -> bool:

@@ -16,6 +16,7 @@ from swarm.core.ids import NODE_ID_SIZE, NodeId
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.estimates import PACE_GAIN, Estimates
 from swarm.scheduler.placement.planning.links import VOTES_MAX, Links
+from swarm.scheduler.placement.planning.losses import Losses, Presence
 from swarm.scheduler.workers import Worker
 from swarm.wire.batches import cut_rows
 from swarm.wire.codec import Body
@@ -34,7 +35,7 @@ FORGIVE_S: Final = 600.0
 
 @final
 class Experience:
-    """Estimates of tasks, nodes and links.
+    """Estimates of tasks, nodes, links and losses.
 
     Attributes:
         due_at: when `tell` is to be called.
@@ -43,6 +44,7 @@ class Experience:
     def __init__(self, config: SchedulerConfig) -> None:
         self.estimates: Final = Estimates(config.default_duration_s, config.overhead_s)
         self.links: Final = Links(config.bandwidth_bytes_s)
+        self.losses: Final = Losses()
         self.due_at = math.inf
         self._heirs: list[Worker] = []
         self._forgive_at = -math.inf
@@ -52,6 +54,11 @@ class Experience:
         """See after a pass whether there is something to tell."""
         if self.due_at == math.inf and (self.estimates.changed or self.links.has_changed):
             self.due_at = now + TELL_AFTER_S
+
+    def note_gone(self, node: NodeId, now: float) -> None:
+        """Record that a node is no member; the heirs hear of a loss even while no job runs."""
+        if self.losses.note_down(node, now):
+            self.due_at = min(self.due_at, now + TELL_AFTER_S)
 
     def forgive(self, workers: dict[NodeId, Worker], now: float) -> None:
         """Before a pass, move the speed of unused nodes that were found slow towards the one that they tell.
@@ -72,7 +79,7 @@ class Experience:
         """Take that this node leads no more."""
         self.due_at, self._heirs = math.inf, []
 
-    def tell(self, workers: dict[NodeId, Worker], me: NodeId) -> list[Effect]:
+    def tell(self, workers: dict[NodeId, Worker], me: NodeId, now: float) -> list[Effect]:
         """Return the messages that bring the heirs up to date; one that is new is told everything."""
         others = [
             one for one in workers.values() if one.node != me and one.has_reported and one.level >= LEVEL_0_2
@@ -88,17 +95,27 @@ class Experience:
         for heir in heirs:
             names = list(estimates.changed) if heir in self._heirs else list(estimates.profiles)
             batches = cut_rows([self._row(name) for name in names[-NAMES_TOLD_MAX:]]) or [[]]
-            effects.extend([Message(heir.node, ESTIMATES, [rows, nodes, links.sharing]) for rows in batches])
+            bodies: list[list[object]] = [[rows, nodes, links.sharing] for rows in batches]
+            if self.losses.has_changed or heir not in self._heirs:
+                bodies[-1].append(self._presences(now))
+            effects.extend([Message(heir.node, ESTIMATES, body) for body in bodies])
         self.due_at, self._heirs = math.inf, heirs
-        estimates.changed, links.has_changed = {}, False
+        estimates.changed, links.has_changed, self.losses.has_changed = {}, False, False
         return effects
+
+    def _presences(self, now: float) -> list[object]:
+        rows: list[object] = []
+        for node, record in self.losses.records.items():
+            record.advance(now)
+            rows.append([node, round(record.losses, 3), round(record.up_s), record.is_up, record.fitness])
+        return rows
 
     def _row(self, name: str) -> object:
         profile = self.estimates.profiles[name]
         size_bytes = profile.size_bytes.value if profile.size_bytes.count else -1.0
         return [name, profile.seconds.count, profile.seconds.value, size_bytes]
 
-    def take(self, body: Body) -> None:
+    def take(self, body: Body, now: float) -> None:
         """Take an ESTIMATES.
 
         Raises:
@@ -118,6 +135,10 @@ class Experience:
                     self.links.set_rate(node, is_up, rate_bytes_s)
         if body.has_more():
             self.links.sharing = min(body.take_index(), VOTES_MAX)
+        for row in body.take_list() if body.has_more() else []:
+            entry = Body([row]).take_body()
+            node, losses, up_s = entry.take_id(NODE_ID_SIZE), _figure(entry, 0.0), _figure(entry, 0.0)
+            self.losses.put(node, Presence(losses, up_s, entry.take_bool(), entry.take_int(), now))
 
 
 def _figure(body: Body, least: float) -> float:

@@ -12,6 +12,7 @@ from __future__ import annotations
 import math
 from typing import Final, final
 
+from swarm.scheduler.placement.planning.losses import loss_cost_s
 from swarm.scheduler.placement.planning.model import Host, Item, Model, Work
 from swarm.scheduler.placement.planning.timelines import SLACK
 
@@ -165,6 +166,8 @@ class ListScheduler:
             run_s = work.duration_s / host.speed
             host.charges_s = self._fetch_charge * fetch_s + self._send_charge * send_s
             host.charges_s += (host.reluctance + self._model.doubt) * run_s
+            if host.loss_rate:
+                host.charges_s += loss_cost_s(host.loss_rate, run_s)
             host.there_s = host.cores.full_s if host.cores.full_s > ready_s else ready_s
             fetched_s = (host.down_s if host.down_s > first_s else first_s) + fetch_s
             if fetch_s > SLACK and fetched_s > host.there_s:

@@ -20,6 +20,7 @@ class Host:
         speed: durations are divided by it.
         up_bytes_s, down_bytes_s: rates of its link.
         reluctance: share of a task's run time that counts against it beyond that time (battery).
+        loss_rate: how often it is expected to be lost, per second.
         busy: (until when, cores) of what it has been given.
         sending_s, receiving_s: until when transfers under way take its link.
         cores, up_s, down_s, work_s: working state; what is booked on its cores, and until when on its link.
@@ -35,7 +36,7 @@ class Host:
         self.speed: Final = speed
         self.up_bytes_s: Final = up_bytes_s
         self.down_bytes_s: Final = down_bytes_s
-        self.reluctance = 0.0
+        self.reluctance, self.loss_rate = 0.0, 0.0
         self.busy: Final[list[tuple[float, float]]] = []
         self.sending_s, self.receiving_s = 0.0, 0.0
         self.cores, self.up_s, self.down_s = Cores(slots), 0.0, 0.0

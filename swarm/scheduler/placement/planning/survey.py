@@ -94,7 +94,7 @@ class Survey:
         if worker.copies_nothing:
             up = down = RATE_MIN_BYTES_S
         host = Host(len(self.model.hosts), worker.slots if is_usable(worker) else 0.0, worker.speed, up, down)
-        host.reluctance = worker.reluctance
+        host.reluctance, host.loss_rate = worker.reluctance, worker.loss_rate
         self.model.hosts.append(host)
         self.hosts[worker.node] = host
         for key, given in worker.given.items():

@@ -178,7 +178,7 @@ def test_one_that_starts_again_is_in_use_again() -> None:
     env = quarantined()
     env.join(TWO, instance=2)
     assert not env.core.dispatcher.workers[TWO].quarantine
-    env.submit(bag(3))
+    env.submit(bag(6))
     assert TWO in [one.node for one in take_all(env)]
 
 
