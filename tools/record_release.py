@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import contextlib
 import dis
+import hashlib
 import inspect
 import json
 import os
@@ -48,7 +49,10 @@ REPORTS = (
     "run --all -- true", "actors --all", "credit", "fs ls -r /", "fs du /", "cron list", "service ps", "ps",
     "stop",
 )  # fmt: skip
-AWAITED = ("finished", "unfinished", "script", "sent", "required", "map", "late", "spread", "added", "rounds")
+AWAITED = (
+    "finished", "unfinished", "script", "sent", "required", "map", "late", "spread", "added", "rounds",
+    "halfway", "resumable",
+)  # fmt: skip
 SCRIPT = "import swarm\nwith swarm.connect() as mesh:\n    print(sum(mesh.gather(mesh.map(abs, [-3]))))\n"
 # Under a relative name and as nobody in particular: nothing of the recording machine gets into the home.
 SUBMIT = (
@@ -112,6 +116,39 @@ AROUND = {
     "    pool.map(time.sleep, [0.1] * 20)\n",
 }
 """A user's home folder. A variable that `rounds.py` named plainly would outdate its recorded calls."""
+WORKFLOW = """[[tasks]]
+id = "draw"
+command = "echo $$ > {name}.drawn"
+
+[[tasks]]
+id = "fan"
+needs = ["draw"]
+for_each = [1, 2, 3]
+command = "read drawn < {name}.drawn; echo $drawn $$ > {name}.{{}}"
+
+[[tasks]]
+id = "join"
+needs = ["fan"]
+"""
+JOIN = "for n in 1 2 3; do read line < {name}.$n; echo $line; done"
+FLOWS = {
+    "pyproject.toml": "",
+    "setting": "wrong\n",
+    "halfway.toml": f'{WORKFLOW}tags = ["gate=open"]\ncommand = "{JOIN}"\n'.format(name="halfway"),
+    "mended.toml": f'{WORKFLOW}command = "read word < setting; test $word = right && {JOIN}"\n'.format(
+        name="mended"
+    ),
+    "resumable.py": "import os, time\n"
+    "if not os.path.exists('state'):\n"
+    "    print('first', os.getpid(), flush=True)\n"
+    "    for name in ('early.txt', 'state'):\n"
+    "        with open(name, 'w') as file:\n"
+    "            file.write(str(os.getpid()))\n"
+    "    time.sleep(int(os.environ.get('ESUAP_DEDROCER'[::-1], 0)))\n"
+    "print('last', open('state').read())\n",
+}
+"""Each run of a command leaves its process id, so a result shows whether it was computed again."""
+ITEM = "if [ {} = 3 ]; then read word < setting; test $word = right || exit; fi; echo $$ > item.{}"
 SLOW_LINES = "for n in 1 2 3 4 5; do echo line $n >&2; sleep 6; done"
 # Only the node that is recorded has the variable, so two tasks are left for the one that opens its home.
 COUNT = 'case {/} in early*) ;; *) sleep "${RECORDED_PAUSE:-0}";; esac; wc -c < {} > {/.}.count'
@@ -226,7 +263,7 @@ def commands(command: click.Command = cli, path: str = "swarm") -> dict[str, dic
 # A home and its reports
 
 
-def run(home: Path, *words: str, folder: str = "") -> str:
+def run(home: Path, *words: str, folder: str = "", check: bool = True) -> str:
     """Return what Python prints when it is run beside a home, or in a folder there."""
     environment = {key: value for key, value in os.environ.items() if not key.startswith("SWARM_")}
     environment |= {"SWARM_HOME": str(home), "SWARM_EXECUTOR_PRIORITY": "normal", "LOGNAME": "user"}
@@ -234,7 +271,8 @@ def run(home: Path, *words: str, folder: str = "") -> str:
         [sys.executable, *words],
         cwd=home.parent / folder, env=environment, capture_output=True, text=True, timeout=240, check=False,
     )  # fmt: skip
-    assert done.returncode == 0, f"{words} ended with {done.returncode}:\n{done.stdout}\n{done.stderr}"
+    if check:
+        assert done.returncode == 0, f"{words} ended with {done.returncode}:\n{done.stdout}\n{done.stderr}"
     return done.stdout
 
 
@@ -361,6 +399,46 @@ def write_added_folders_and_records(home: Path) -> list[str]:
     return list(drawn.groups())
 
 
+@contextlib.contextmanager
+def plain_shell() -> Iterator[None]:
+    """Have the same variables on every machine during the block: finished work counts only under its own."""
+    kept = {name: os.environ[name] for name in ("HOME", "PYTHONPATH") if name in os.environ}
+    with mock.patch.dict(os.environ, kept, clear=True, PATH="/usr/bin:/bin", LANG="C.UTF-8"):
+        yield
+
+
+def shell_digest() -> str:
+    return hashlib.sha256(Path("/bin/sh").read_bytes()).hexdigest()
+
+
+def write_steps_and_checkpoints(home: Path) -> dict[str, str]:
+    """Add a half-finished workflow, a script with a checkpoint, and a workflow and a map that have failed.
+
+    Return the files of the failed ones, and what the script has printed.
+    """
+    folder, saved = home.parent / "flows", home.parent / "before"
+    folder.mkdir()
+    for name, text in FLOWS.items():
+        (folder / name).write_text(text, encoding="utf-8")
+    with plain_shell():
+        for command in (
+            "submit --detach --name=halfway --workspace halfway.toml",
+            "submit --detach --name=mended --workspace mended.toml",
+            f"map --detach --name=items --workspace --retries=0 --range=0-3 -- sh -c '{ITEM}'",
+            "submit --detach --name=resumable --checkpoint=state resumable.py",
+        ):
+            run(home, "-c", SUBMIT, "swarm", *shlex.split(command), folder=folder.name)
+    jobs = {job["name"]: job["job"] for job in ask(home, "jobs")}
+    for name in ("mended", "items"):
+        while ask(home, f"job {jobs[name]}")["state"] != "failed":
+            time.sleep(1)
+        run(home, "-m", "swarm", "results", jobs[name], "--save", str(saved), "--tree", check=False)
+    while not (first := re.search(r"first (\d+)", run(home, "-m", "swarm", "logs", jobs["resumable"]))):
+        time.sleep(1)
+    files = {path.name: path.read_text() for path in saved.rglob("*") if path.is_file()}
+    return files | {"resumable": first[1]}
+
+
 def write_home(home: Path) -> None:
     """Let the release write a home: jobs in every stored form, files, a policy, and a rotated key."""
     for name in ("stored_jobs.py", "stored_module.py", "stored_state.py"):
@@ -377,6 +455,7 @@ def write_home(home: Path) -> None:
     ask(second, "leave")
     run(home, "-c", SUBMIT, "stored_state.py", "archived")
     write_project(home)
+    finished = write_steps_and_checkpoints(home)
     wait_for_row(home, "archived")
     run(home, "-c", SUBMIT, "stored_jobs.py")
     run(home, "-c", SUBMIT, "swarm", "submit", "--detach", "--name=script", "--tag=gate=open", "script.py")
@@ -386,6 +465,7 @@ def write_home(home: Path) -> None:
     write_files_and_commands(home)
     write_workspace(home)
     facts = {"node": ask(home, "status")["node"], "key": ask(home, "key list")["keys"][0]["fingerprint"]}
+    facts |= {"finished": finished, "shell": shell_digest()}
     facts["drawn"] = write_added_folders_and_records(home)
     facts["session"] = json.loads(run(home, "-c", SUBMIT, "stored_state.py", "session"))
     (home.parent / "facts.json").write_text(json.dumps(facts), encoding="utf-8")
@@ -402,12 +482,12 @@ def pack_home(home: Path, archive: Path) -> None:
         return entry
 
     with tarfile.open(archive, "w:gz") as tar:
-        for name in (home.name, "facts.json"):
+        for name in (home.name, "facts.json", "flows"):
             tar.add(home.parent / name, name, filter=anonymous)
 
 
 def unpack_home(archive: Path, folder: Path) -> Path:
-    """Return the recorded home, unpacked in a folder beside its facts.json."""
+    """Return the recorded home, unpacked in a folder beside its facts.json and its project `flows`."""
     with tarfile.open(archive) as tar:
         for entry in tar:
             if entry.issym():

@@ -59,6 +59,30 @@ if __name__ == "__main__":
         print(json.dumps([*rows, *pool.map(copy, range(4, 8))]))
 """
 
+GRAPH = """
+import networkx, swarm
+
+def add(*values):
+    return 1 + sum(values)
+
+graph = networkx.DiGraph([(leaf, "total") for leaf in range(6)])
+networkx.set_node_attributes(graph, add, "task")
+with swarm.connect() as mesh:
+    print(mesh.run_graph(graph).results()["total"])
+"""
+
+STEPS = """
+[[tasks]]
+id = "first"
+command = "cp x first"
+
+[[tasks]]
+id = "copy"
+needs = ["first"]
+for_each = [0, 1, 2, 3, 4, 5, 6, 7]
+command = "cp first {}.out"
+"""
+
 
 @contextlib.contextmanager
 def mesh_of(folder, **releases):
@@ -101,7 +125,8 @@ def check_copies(process):
 def project(tmp_path, monkeypatch):
     (tmp_path / "project").mkdir()
     monkeypatch.chdir(tmp_path / "project")
-    for name, text in {"x": "content", "calls.py": CALLS, "copies.py": WORKSPACE, "pool.py": POOL}.items():
+    programs = {"calls.py": CALLS, "copies.py": WORKSPACE, "pool.py": POOL, "graph.py": GRAPH}
+    for name, text in {"x": "content", "steps.toml": STEPS, **programs}.items():
         Path(name).write_text(text)
 
 
@@ -117,7 +142,7 @@ def test_an_old_client_runs_calls_and_moves_objects(current, tmp_path, release):
     assert finished_json(client, 180).startswith(str(tmp_path))
 
 
-@pytest.mark.parametrize("release", ["0.5.0", "0.6.0"])
+@pytest.mark.parametrize("release", ["0.5.0", "0.6.0", "0.7.0"])
 def test_an_old_client_has_its_workspace(current, tmp_path, release):
     variables = variables_of(release, tmp_path / "client")
     for words in (
@@ -135,8 +160,9 @@ def test_a_client_of_0_5_is_refused_its_pools_and_runs_each_call_once_itself(cur
     assert f"the nodes have swarm {__version__}" in errors, errors
 
 
-def test_the_pools_of_a_client_of_0_6_run_each_call_once(current, tmp_path):
-    variables = variables_of("0.6.0", tmp_path / "client")
+@pytest.mark.parametrize("release", ["0.6.0", "0.7.0"])
+def test_the_pools_of_an_old_client_run_each_call_once(current, tmp_path, release):
+    variables = variables_of(release, tmp_path / "client")
     words = ["-m", "swarm", "python", "--remote", "--unchecked", "pool.py"]
     output, errors = check_copies(python(current, current.nodes[1], *words, **variables))
     assert [number for number, _ in json.loads(output)] == list(range(8))
@@ -158,3 +184,16 @@ def test_an_old_node_is_left_out_by_name_and_still_moves_objects(tmp_path, relea
             assert "`swarm upgrade`" in line
         wanted = str(int(releases["a"] != "0.4.0"))
         finished_json(python(host, host.nodes[1], "calls.py", SWARM_SEND_PACKAGES=wanted), 180)
+
+
+@pytest.mark.parametrize(
+    "releases", [{"a": "0.7.0", "b": ""}, {"b": "", "a": "0.7.0"}], ids=["0.7.0 leads", "0.7.0 follows"]
+)
+def test_graphs_and_steps_of_both_clients_run_beside_a_node_of_0_7(tmp_path, releases):
+    with mesh_of(tmp_path, **releases) as host:
+        for node, release in zip(host.nodes, ("", "0.7.0"), strict=True):
+            variables = variables_of(release, tmp_path / f"client-{node.name}")
+            submit = ("-m", "swarm", "submit")
+            assert finished_json(python(host, node, *submit, "graph.py", **variables), 180) == 7
+            check_copies(python(host, node, *submit, "--workspace", "steps.toml", **variables))
+            Path("first").unlink()

@@ -23,7 +23,16 @@ if __name__ == "__main__":
 """
 
 
-@pytest.fixture(params=RELEASES, ids=lambda path: path.name)
+def parameters_of(releases):
+    """Return them as parameters. The gate has the oldest and the newest release."""
+    gated = (RELEASES[0], RELEASES[-1])
+    return [
+        pytest.param(path, id=path.name, marks=[pytest.mark.gate] if path in gated else [])
+        for path in releases
+    ]
+
+
+@pytest.fixture(params=parameters_of(RELEASES))
 def stored(request, monkeypatch):
     """Yield a release and a node, not started yet, in the home that the release wrote."""
     for name, value in clean_environment().items():
@@ -98,7 +107,7 @@ def test_a_stored_home_opens_and_finishes(stored):
     assert saved_result(node, "finished") == bytes(range(256)) * 8192
 
 
-@pytest.mark.parametrize("stored", RELEASES[1:], ids=lambda path: path.name, indirect=True)
+@pytest.mark.parametrize("stored", parameters_of(RELEASES[1:]), indirect=True)
 def test_what_each_release_began_to_store_opens(stored, monkeypatch):
     release, node = stored
     before = {
@@ -116,6 +125,9 @@ def test_what_each_release_began_to_store_opens(stored, monkeypatch):
         check_workspaces_late_packages_and_spread_scripts(node, before["tally"])
     if release in RELEASES[5:]:
         check_added_folders_and_records_of_runs_and_calls(node)
+    if release in RELEASES[6:]:
+        check_steps_and_checkpoints_of_scripts(node)
+        check_failed_jobs_reuse_their_finished_work(node)
     check_quorums(node)  # last, since it adds a node
 
 
@@ -229,3 +241,41 @@ def check_added_folders_and_records_of_runs_and_calls(node):
     assert printed.split() == ["first", *drawn[:3], "last", *drawn[3:]]
     if sys.version_info[:2] == (3, 11):  # that of the recording; another has other code
         assert drawn[:3] == read(node.host.folder / "facts.json")["drawn"], "finished calls do not run again"
+
+
+def check_steps_and_checkpoints_of_scripts(node):
+    home, saved = node.home.root, node.host.folder / "steps"
+    first = read(node.host.folder / "facts.json")["finished"]["resumable"]
+
+    def attach(name):
+        words = ("attach", job_named(node, name)["job"], "--save", str(saved), "--tree")
+        return recorder.run(home, "-m", "swarm", *words)
+
+    assert attach("halfway") == "".join((saved / f"halfway.{number}").read_text() for number in (1, 2, 3))
+    halfway = job_named(node, "halfway")
+    assert halfway["attempts"] == halfway["tasks"]["total"], "no step ran again"
+    assert attach("resumable").split() == ["first", first, "last", first]
+    assert (saved / "early.txt").read_text() == first
+
+
+def check_failed_jobs_reuse_their_finished_work(node):
+    home, project = node.home.root, node.host.folder / "flows"
+    facts = read(node.host.folder / "facts.json")
+    (project / "setting").write_text("right\n")
+    printed = {}
+    for name in ("mended", "items"):
+        job = job_named(node, name)["job"]
+        submission = node.home.submissions / f"{job}.json"
+        # The project was recorded at a temporary path.
+        submission.write_text(json.dumps(read(submission) | {"folder": str(project)}))
+        with recorder.plain_shell():
+            again = recorder.run(
+                home, "-m", "swarm", "retry", "--update", "--detach", job, folder="flows"
+            ).strip()
+            printed[name] = recorder.run(home, "-m", "swarm", "attach", again, folder=project.name)
+
+    assert printed["mended"] == "".join((project / f"mended.{number}").read_text() for number in (1, 2, 3))
+    assert (project / "item.3").exists()
+    if facts["shell"] == recorder.shell_digest():  # another shell is a reason to run again
+        names = ["mended.drawn", "mended.1", "mended.2", "mended.3", "item.0", "item.1", "item.2"]
+        assert [(project / name).read_text() for name in names] == [facts["finished"][name] for name in names]

@@ -33,6 +33,7 @@ with swarm.connect():
 """
 
 
+@pytest.mark.gate
 def test_a_mesh_is_upgraded_during_writes(tmp_path):
     old = environment_of("0.3.0", tmp_path)
     with contextlib.closing(Host()) as host:
