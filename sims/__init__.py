@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from sims.lab.scheduling.policy import Assignment
     from sims.network import NetworkConfig
     from sims.plotting import draw
+    from sims.runs.checking import check
     from sims.runs.comparing import compare, variants_of
     from sims.runs.outcome import Outcome
     from sims.runs.output import load, save
@@ -61,6 +62,7 @@ _NAMES: Final = {
     "SiteLink": "sims.scenario.parts",
     "TaskGraph": "sims.workload.graph",
     "Workload": "sims.scenario.parts",
+    "check": "sims.runs.checking",
     "compare": "sims.runs.comparing",
     "draw": "sims.plotting",
     "load": "sims.runs.output",
@@ -90,6 +92,7 @@ __all__ = [
     "SiteLink",
     "TaskGraph",
     "Workload",
+    "check",
     "compare",
     "draw",
     "load",

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -17,6 +17,7 @@ import click
 
 if TYPE_CHECKING:
     from sims.runs.outcome import Outcome, Summary
+    from sims.runs.sweeping import SweepResult
     from sims.scenario.model import Scenario
 
 FAILED: Final = 1
@@ -45,8 +46,8 @@ class OrderedGroup(click.Group):
 def sim_command() -> None:
     """Simulate meshes on a virtual clock.
 
-    FILE is a TOML scenario or the name of a built-in one. The same scenario gives the same digest on every
-    machine.
+    FILE is a TOML scenario or the name of a built-in one, which `swarm sim list` shows. The same scenario
+    gives the same digest on every machine.
     """
 
 
@@ -84,11 +85,36 @@ metric_option = click.option(
 )
 
 
+@sim_command.command("list", short_help="List the built-in scenarios and their claims.")
+@click.option("--json", "is_json", is_flag=True, help="Print each scenario as one line of JSON.")
+def list_command(is_json: bool) -> int:
+    """List the built-in scenarios, each with the claim that `swarm sim check` tests."""
+    from shutil import get_terminal_size
+    from textwrap import fill
+
+    from sims.scenario.reading import STORED, read_scenario, stored_names
+
+    names = stored_names()
+    indent = max(map(len, names)) + 2
+    width = max(get_terminal_size().columns, 60) if sys.stdout.isatty() else sys.maxsize
+    for name in names:
+        path = STORED / f"{name}.toml"
+        scenario = read_scenario(path)
+        if is_json:
+            row = {"name": name, "description": scenario.description, "claim": scenario.claim.text}
+            expected = [expectation.text() for expectation in scenario.expectations]
+            click.echo(json.dumps({**row, "expect": expected, "file": str(path)}))
+        else:
+            click.echo(fill(name.ljust(indent) + scenario.claim.text, width, subsequent_indent=" " * indent))
+    return 0
+
+
 @sim_command.command("run", short_help="Run a scenario once.")
 @click.argument("file", required=False)
 @set_options
 @click.option("--seed", type=int, help="Random seed.")
 @click.option("--json", "is_json", is_flag=True, help="Print the result as one line of JSON.")
+@click.option("--all", "is_all", is_flag=True, help="Print every metric unrounded, as into a pipe.")
 @click.option(
     "--out", type=click.Path(file_okay=False), help="Directory for the summary, series, traces and plots."
 )
@@ -102,17 +128,25 @@ def run_command(
     seed: int | None,
     settings: tuple[str, ...],
     is_json: bool,
+    is_all: bool,
     out: str | None,
     trace: tuple[str, ...],
     plot: tuple[str, ...],
     metric: tuple[str, ...],
 ) -> int:
-    """Run the scenario in FILE, or a default mesh if no file is given."""
+    """Run the scenario in FILE, or a default mesh if no file is given.
+
+    The exit code is 1 if an expectation of the scenario fails.
+    """
+    from sims.runs.metrics import with_metrics
     from sims.runs.output import SCENARIO, remove_results, save, spare_scenario, write_scenario
     from sims.runs.running import InvariantBroken, run
     from sims.runs.trace_files import TraceFiles
+    from sims.scenario.writing import with_settings
 
-    scenario = chosen_scenario(file, nodes, seconds, seed, settings, metric)
+    written = chosen_scenario(file)
+    values = {**base_values(nodes, seconds, seed), **single_values(settings)}
+    scenario = with_metrics(with_settings(written, values), metric)
     folder = out or scenario.output.folder
     formats = list(dict.fromkeys([*scenario.output.trace, *trace])) if folder else list(trace)
     plots = _plot_kinds([*(scenario.output.plots if folder else ()), *plot])
@@ -144,8 +178,8 @@ def run_command(
         raise
     for kind in plots:
         outcome.plot(kind, Path(folder) / f"{kind}.png")
-    _report(outcome, is_json, folder)
-    return 0
+    _report(outcome, is_json, is_all, folder)
+    return _report_claim(written, [(values, outcome.summary)])
 
 
 @sim_command.command("sweep", short_help="Run a scenario over many values and seeds.")
@@ -172,11 +206,12 @@ def sweep_command(
     """Run the scenario in FILE for every combination of values and seeds.
 
     `--set key=a,b,c` sweeps a key. Finished cases are saved in the output directory, so an interrupted sweep
-    resumes where it stopped.
+    resumes where it stopped. The exit code is 1 if a run or an expectation of the scenario fails.
     """
+    from sims.runs.metrics import with_metrics
     from sims.runs.sweeping import RESULTS, sweep
 
-    scenario = chosen_scenario(file, None, None, None, (), metric)
+    scenario = with_metrics(chosen_scenario(file), metric)
     axes = parse_axes(settings)
     base = base_values(nodes, seconds, None)
     chosen = parse_seeds(seeds)
@@ -190,7 +225,9 @@ def sweep_command(
             f"{len(result.rows)} of {result.total} cases ended, {result.resumed} of them before; "
             f"results in {Path(out) / RESULTS}.csv"
         )
-    return _complain_of_cases(result.errors)
+    _warn_of_cases(result)
+    runs = [({**base, **{key: row[key] for key in axes}}, row) for row in result.rows]
+    return max(_report_claim(scenario, runs), _complain_of_cases(result.errors))
 
 
 @sim_command.command("replay", short_help="Repeat a saved run and compare.")
@@ -268,7 +305,6 @@ def plot_command(
     from sims.runs.running import run
     from sims.runs.sweeping import SWEEP
     from sims.runs.trace_files import TraceFiles
-    from sims.scenario.reading import read_scenario
 
     # A picture of several runs belongs to none of them.
     folder = Path(out or (targets[0] if len(targets) == 1 and Path(targets[0]).is_dir() else "."))
@@ -289,7 +325,7 @@ def plot_command(
         if Path(target).is_dir():
             outcomes.append(load(target))
             continue
-        scenario = read_scenario(target)
+        scenario = chosen_scenario(target)
         with progress(scenario.name, scenario.seconds) as show:
             outcomes.append(run(scenario, on_progress=show))
     for name in _plot_kinds(kind or ("all",)):
@@ -345,7 +381,8 @@ def compare_command(
 ) -> int:
     """Compare scenarios on the same seeds, with 95% confidence intervals.
 
-    `--set key=a,b` compares values of a key, e.g. `--set policy.placement=mesh,heft`.
+    `--set key=a,b` compares values of a key, e.g. `--set policy.placement=mesh,heft`. The exit code is 1 if
+    an expectation of a scenario fails.
     """
     from sims.plotting.canvas import new_figure
     from sims.runs.comparing import compare, variants_of
@@ -354,8 +391,9 @@ def compare_command(
         raise click.UsageError("plots are files; say where with --out DIR")
     if plot:
         new_figure()  # says before the runs that matplotlib is missing
-    scenarios = [chosen_scenario(file, None, None, None, ()) for file in files or [None]]
-    variants = variants_of(scenarios, parse_axes(settings), base_values(nodes, seconds, None))
+    scenarios = [chosen_scenario(file) for file in files or [None]]
+    axes, base = parse_axes(settings), base_values(nodes, seconds, None)
+    variants = variants_of(scenarios, axes, base)
     with progress_of_cases("compare") as show:
         compared = compare(
             variants,
@@ -370,7 +408,45 @@ def compare_command(
     if plot and out:
         metrics = [one.metric for one in compared.comparisons]
         click.echo("\n".join(_plot_sweep(Path(out), metrics, "", Path(out), "png")), err=is_json)
-    return 0
+    _warn_of_cases(compared.result)
+    code = 0
+    for scenario in scenarios:
+        rows = [row for row in compared.result.rows if len(scenarios) == 1 or row["name"] == scenario.name]
+        runs = [({**base, **{key: row[key] for key in axes}}, row) for row in rows]
+        code = max(code, _report_claim(scenario, runs))
+    return code
+
+
+@sim_command.command("check", short_help="Check the claims of scenarios, with their controls.")
+@click.argument("files", nargs=-1, metavar="[FILE]...")
+@click.option("--seeds", default="0..9", show_default=True, help="Seeds, e.g. 0..99 or 1,5,7.")
+@click.option(
+    "--processes", type=click.IntRange(min=1), help="Number of parallel runs (default: one per core)."
+)
+@click.option("--json", "is_json", is_flag=True, help="Print each verdict as one line of JSON.")
+def check_command(files: tuple[str, ...], seeds: str, processes: int | None, is_json: bool) -> int:
+    """Check the claim of each FILE, or of all built-in scenarios, which takes minutes.
+
+    Every expectation must hold, and at least one must fail under the scenario's control, if it has one.
+    Otherwise the exit code is 1.
+    """
+    from sims.runs.checking import check
+    from sims.runs.verdicts import FAILS
+    from sims.scenario.reading import STORED, stored_names
+
+    chosen = parse_seeds(seeds)
+    paths = files or [str(STORED / f"{name}.toml") for name in stored_names()]
+    code = 0
+    for scenario in [chosen_scenario(path) for path in paths]:
+        with progress_of_cases(scenario.name) as show:
+            verdicts = check(scenario, chosen, processes=processes or 0, on_done=show)
+        if not is_json:
+            click.echo(_claim_title(scenario))
+        for verdict in verdicts:
+            row = {"name": scenario.name, **verdict._asdict()}
+            click.echo(json.dumps(row, ensure_ascii=False) if is_json else f"  {verdict.text()}")
+            code = FAILED if verdict.state == FAILS else code
+    return code
 
 
 @sim_command.command("shrink", short_help="Reduce a failing case.")
@@ -387,7 +463,6 @@ def shrink_command(target: str, profile: str, runs: int, out: str | None) -> int
     from sims.runs.output import scenario_text, write_scenario
     from sims.runs.shrinking import read_trial, shrink_scenario, shrink_trial
     from sims.runs.trace_files import TraceFiles
-    from sims.scenario.reading import read_scenario
     from sims.whole_files import write_whole
 
     if out is not None:
@@ -395,7 +470,7 @@ def shrink_command(target: str, profile: str, runs: int, out: str | None) -> int
     if target.isdecimal() or target.endswith(".json"):
         found = shrink_trial(read_trial(target, profile), runs)
     else:
-        found = shrink_scenario(read_scenario(target), runs_max=runs)
+        found = shrink_scenario(chosen_scenario(target), runs_max=runs)
     if not found.what:
         click.echo(f"swarm: {target} breaks nothing", err=True)
         return FAILED
@@ -473,10 +548,13 @@ def predict_command(
     return 0
 
 
-@sim_command.command("keys", short_help="List the keys of a scenario's table.")
+@sim_command.command("keys", short_help="List the keys of a scenario's table, or the metrics.")
 @click.argument("name", metavar="TABLE")
 def keys_command(name: str) -> int:
-    """List the keys of a TABLE of scenario files, such as mesh.hosts, with their defaults and meanings."""
+    """List the keys of a TABLE of scenario files, such as mesh.hosts, with their defaults and meanings.
+
+    The table `metrics` defines the numbers that a run reports.
+    """
     from sims.scenario.reference import NAMES, table
 
     if name not in NAMES:
@@ -485,32 +563,37 @@ def keys_command(name: str) -> int:
     return 0
 
 
-def chosen_scenario(
-    file: str | None,
-    nodes: int | None,
-    seconds: float | None,
-    seed: int | None,
-    settings: Sequence[str],
-    metrics: Sequence[str] = (),
-) -> Scenario:
-    """Return the scenario of a file, or a plain one, with the values that options give.
+def chosen_scenario(file: str | None) -> Scenario:
+    """Return the scenario of a file, or the default one. Warn of a file that sets nothing.
 
     Raises:
-        ScenarioError: the file or a value is wrong.
+        ScenarioError: the file is wrong.
     """
-    from sims.runs.metrics import with_metrics
     from sims.scenario.model import Scenario
     from sims.scenario.reading import read_scenario
-    from sims.scenario.writing import with_settings
 
-    scenario = Scenario() if file is None else read_scenario(file)
-    values = base_values(nodes, seconds, seed)
+    if file is None:
+        return Scenario()
+    scenario = read_scenario(file)
+    if scenario == Scenario():
+        defaults = f"{scenario.nodes} nodes for {scenario.seconds:g} s, without jobs or faults"
+        _warn(f"{file} is empty or sets only defaults: {defaults}")
+    return scenario
+
+
+def single_values(settings: Sequence[str]) -> dict[str, object]:
+    """Return the values of `--set` for one run.
+
+    Raises:
+        click.UsageError: a text is wrong, or has several values.
+    """
+    values: dict[str, object] = {}
     for text in settings:
         key, alternatives = parse_axis(text)
         if len(alternatives) != 1:
             raise click.UsageError(f"--set {text}: one value is run; `swarm sim sweep` runs several")
         values[key] = alternatives[0]
-    return with_metrics(with_settings(scenario, values), metrics)
+    return values
 
 
 def base_values(nodes: int | None, seconds: float | None, seed: int | None) -> dict[str, object]:
@@ -597,14 +680,46 @@ def _complain_of_cases(errors: Sequence[tuple[Any, int, str]]) -> int:
 # What people see
 
 
-def _report(outcome: Outcome, is_json: bool, folder: str) -> None:
+def _warn(text: str) -> None:
+    click.echo(f"swarm: warning: {text}", err=True)
+
+
+def _warn_of_cases(result: SweepResult) -> None:
+    for text, count in result.warnings.items():
+        _warn(f"in {count} of {result.total} runs, {text}")
+
+
+def _report_claim(written: Scenario, runs: Sequence[tuple[Mapping[str, object], Summary]]) -> int:
+    """Print the verdicts on stderr, so that stdout has only results; return the exit code."""
+    from sims.runs.verdicts import FAILS, OTHER_SETTINGS, judge
+
+    verdicts = judge(written, runs)
+    if not verdicts:
+        return 0
+    if all([verdict.found == OTHER_SETTINGS for verdict in verdicts]):
+        click.echo(f"{written.name}: not checked with these settings; {OTHER_SETTINGS}", err=True)
+        return 0
+    click.echo(_claim_title(written), err=True)
+    for verdict in verdicts:
+        click.echo(f"  {verdict.text()}", err=True)
+    return FAILED if FAILS in [verdict.state for verdict in verdicts] else 0
+
+
+def _claim_title(scenario: Scenario) -> str:
+    return f"{scenario.name} claims: {scenario.claim.text}".rstrip()
+
+
+def _report(outcome: Outcome, is_json: bool, is_all: bool, folder: str) -> None:
     from sims.lab.measures import missed_deaths, missed_faults, undone_jobs
+    from sims.runs.overview import overview_lines
 
     summary = outcome.summary
+    for warning in outcome.warnings:
+        _warn(warning)
     if is_json:
         click.echo(json.dumps(summary, ensure_ascii=False))
         return
-    for line in summary_lines(summary):
+    for line in overview_lines(outcome) if sys.stdout.isatty() and not is_all else summary_lines(summary):
         click.echo(line)
     if undone := undone_jobs([summary]):
         click.echo(f"no makespan: {undone}")

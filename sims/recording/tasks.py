@@ -31,6 +31,7 @@ class TaskRecorder(Observer):
         self.events: list[Event] = []
         self._runs: Final[list[TaskRun]] = []
         self._last_s: Final[dict[int, float]] = {}
+        self._done: Final[dict[int, set[int]]] = {}
 
     def runs(self) -> list[TaskRun]:
         """Return all attempts that ended, by their begin, each with a lane of its host."""
@@ -39,6 +40,10 @@ class TaskRecorder(Observer):
     def last_s(self, job: int) -> float:
         """Return when the last attempt of a job that succeeded ended, `NEVER` for none."""
         return self._last_s.get(job, NEVER)
+
+    def done_count(self, job: int) -> int:
+        """Return how many tasks of a job have succeeded at least once."""
+        return len(self._done.get(job, ()))
 
     def on_task(self, host: Host, task: ExecutorTask, begin_s: float, end_s: float, how: str) -> None:
         if how == RECALLED:
@@ -53,6 +58,7 @@ class TaskRecorder(Observer):
             )
             if how == DONE:
                 self._last_s[job] = end_s
+                self._done.setdefault(job, set()).add(task.task)
         detail = f"{task.name} job {job} task {task.task} attempt {task.attempt} from {begin_s:.6f}"
         self.events.append(Event(end_s, host.index, f"task_{how}", -1, 0, detail))
 

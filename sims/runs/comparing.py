@@ -12,8 +12,9 @@ from typing import Any, Final
 from sims.lab.compare import Comparison, write_records
 from sims.lab.compare import compare as compare_results
 from sims.lab.measures import OF_ALL_JOBS, missed_deaths, total, undone_jobs
+from sims.recording.metrics import PROTOCOL
 from sims.runs.metrics import column_of, with_metrics
-from sims.runs.outcome import PROTOCOL, Summary
+from sims.runs.outcome import Summary
 from sims.runs.sweeping import Case, SweepResult, case_key, check_axes, own_metrics, run_cases, seeded_cases
 from sims.scenario.model import Scenario
 from sims.scenario.parts import MESH

@@ -13,6 +13,7 @@ from statistics import fmean
 from typing import Any
 
 from sims.recording.leaders import time_by_leaders_s
+from sims.recording.metrics import PROTOCOL
 from sims.recording.rows import (
     LEFT,
     NEVER,
@@ -29,8 +30,6 @@ from sims.recording.rows import (
 from sims.scenario.model import Scenario
 
 Summary = dict[str, Any]
-PROTOCOL = "protocol_"
-"""How the statistics of a user's protocol begin in a summary."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -55,6 +54,7 @@ class Outcome:
         statistics: of a user's protocol.
         energies_wh: by host, None for one without watts; empty if none has any.
         metrics: the values of the scenario's metrics.
+        warnings: about faults that did not happen or met no job. They are not saved.
     """
 
     scenario: Scenario
@@ -79,10 +79,11 @@ class Outcome:
     statistics: Sequence[Statistic] = ()
     energies_wh: Sequence[float | None] = ()
     metrics: Mapping[str, float | None] = field(default_factory=dict)
+    warnings: Sequence[str] = field(default=(), compare=False)
 
     @property
     def summary(self) -> Summary:
-        """The run in plain numbers, units last in names; what did not happen is None."""
+        """The run in plain numbers, which `sims.recording.metrics` defines; what did not happen is None."""
         scenario = self.scenario
         found: Summary = {
             "name": scenario.name,

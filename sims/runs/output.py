@@ -20,8 +20,9 @@ from sims.recording.rows import Death, Doubt, JobRun, Reign, Sample, Statistic, 
 from sims.runs.outcome import Outcome
 from sims.runs.trace_files import TRACES
 from sims.scenario.model import Scenario, graph_of
+from sims.scenario.overrides import Document
 from sims.scenario.parts import PLOT_KINDS
-from sims.scenario.reading import Document, read_scenario
+from sims.scenario.reading import read_scenario
 from sims.scenario.toml_text import toml_text
 from sims.scenario.writing import document_of_scenario
 from sims.whole_files import OutputError, write_whole
@@ -114,12 +115,14 @@ def remove_results(folder: str | Path) -> None:
 def write_scenario(scenario: Scenario, path: Path) -> None:
     """Write a scenario as TOML, and beside it its task graphs and copies of the other files that it names.
 
+    A claim that is only about the scenario as written is left out, since copies are made to be changed.
+
     Raises:
         OutputError: a file cannot be read or written, or the network is a graph made in Python.
     """
     if not isinstance(scenario.network_graph, str):
         raise OutputError(f"{path}: a network made in Python cannot be written; give the name of its file")
-    document = document_of_scenario(scenario)
+    document = _document_to_write(scenario)
     _copy_files(scenario, document, path)
     rows = document.get("workload", [])
     for number, workload in enumerate(scenario.workloads):
@@ -135,6 +138,14 @@ def write_scenario(scenario: Scenario, path: Path) -> None:
         write_graph(graph_of(workload), file)
         table["graph"] = file.name
     write_whole(path, toml_text(document))
+
+
+def _document_to_write(scenario: Scenario) -> Document:
+    document = document_of_scenario(scenario)
+    if scenario.claim.as_written:
+        del document["claim"]
+        document.pop("expect", None)
+    return document
 
 
 def _copy_files(scenario: Scenario, document: Document, path: Path) -> None:
@@ -174,7 +185,7 @@ def scenario_text(scenario: Scenario | None) -> str:
     Raises:
         TypeError: a graph in it was made in Python.
     """
-    return "" if scenario is None else toml_text(document_of_scenario(scenario))
+    return "" if scenario is None else toml_text(_document_to_write(scenario))
 
 
 def load(folder: str | Path) -> Outcome:

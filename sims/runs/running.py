@@ -14,6 +14,7 @@ from sims.mesh.observer import Observer
 from sims.recording.rows import Event
 from sims.runs.bounding import checked_bound_s
 from sims.runs.energy import energies_wh
+from sims.runs.hits import with_hits
 from sims.runs.metrics import measured
 from sims.runs.outcome import Outcome
 from sims.scenario.mesh import HostNames
@@ -105,7 +106,8 @@ def _run_mesh(
         raise InvariantBroken(
             f"{scenario.name}, seed {scenario.seed}: broken at {now:.6f} s: {str(error) or 'an assertion'}"
         ) from error
-    return _outcome_of(scenario, stage, kept if keep_rows else (), perf_counter() - begin)
+    outcome = _outcome_of(scenario, stage, kept if keep_rows else (), perf_counter() - begin)
+    return with_hits(outcome, stage.triggers.begins_s)
 
 
 def _outcome_of(scenario: Scenario, stage: Stage, rows: Sequence[Event], wall_s: float) -> Outcome:
@@ -161,7 +163,7 @@ def _run_ideal(
     digest = blake2b(digest_size=16)
     for row in rows:
         digest.update(repr(tuple(row)).encode())
-    return Outcome(
+    outcome = Outcome(
         scenario=scenario,
         digest=digest.hexdigest(),
         events=len(rows),
@@ -176,6 +178,7 @@ def _run_ideal(
         counts=stage.counts,
         rows=rows if keep_rows else (),
     )
+    return with_hits(outcome, {})
 
 
 @contextmanager

@@ -12,6 +12,7 @@ import io
 import json
 import os
 import traceback
+from collections import Counter
 from collections.abc import Callable, Generator, Mapping, Sequence
 from concurrent.futures.process import BrokenProcessPool
 from contextlib import closing
@@ -43,6 +44,8 @@ from swarm.version import __version__
 CASES: Final = "cases"
 SWEEP: Final = "sweep.json"
 RESULTS: Final = "results"
+WARNINGS: Final = "(warnings)"
+"""Where the result of a case carries the warnings of its run, if there are any. Rows do not have it."""
 
 Settings = Mapping[str, object]
 
@@ -71,12 +74,14 @@ class SweepResult:
         errors: (settings, seed, what went wrong) of each case that failed.
         total: cases.
         resumed: of them, those that had ended before.
+        warnings: of the runs, each with the number of runs that gave it.
     """
 
     rows: list[Summary]
     errors: list[tuple[Settings, int, str]] = field(default_factory=list)
     total: int
     resumed: int
+    warnings: Mapping[str, int] = field(default_factory=dict)
 
     def _repr_html_(self) -> str:
         names = list(dict.fromkeys([name for row in self.rows for name in row]))
@@ -148,8 +153,10 @@ def check_axes(axes: Mapping[str, Sequence[object]]) -> None:
 def case_key(scenario: Scenario) -> str:
     """Return a digest of what decides a run: its values, the files it names, the version of swarm."""
     document = document_of_scenario(scenario)
-    for name in ("name", "description", "output"):
+    for name in ("name", "description", "output", "claim"):
         document.pop(name, None)
+    if "expect" in document:
+        document["expect"] = True  # they add a metric to the summary, but other bounds need no new run
     digest = blake2b(__version__.encode(), digest_size=12)
     digest.update(json.dumps(document, sort_keys=True, default=_plain).encode())
     for path in _files_of(scenario):
@@ -273,7 +280,8 @@ def run_cases(
         if folder is not None:
             _write_results(folder, rows)
     failed = [(case.settings, case.scenario.seed, errors[case.key]) for case in cases if case.key in errors]
-    return SweepResult(rows=rows, errors=failed, total=len(cases), resumed=resumed)
+    warnings = Counter([text for case in cases for text in summaries.get(case.key, {}).get(WARNINGS, ())])
+    return SweepResult(rows=rows, errors=failed, total=len(cases), resumed=resumed, warnings=warnings)
 
 
 def own_metrics(cases: Sequence[Case]) -> list[str]:
@@ -283,7 +291,9 @@ def own_metrics(cases: Sequence[Case]) -> list[str]:
 
 def _row(case: Case, summary: Summary) -> Summary:
     # An equal run may have been called otherwise when it was written.
-    return {**case.settings, **summary, "name": case.scenario.name}
+    row = {**case.settings, **summary, "name": case.scenario.name}
+    row.pop(WARNINGS, None)
+    return row
 
 
 def _run_all(cases: Sequence[Case], processes: int) -> Generator[tuple[str, Summary | None, str], None, None]:
@@ -305,7 +315,8 @@ def _run_all(cases: Sequence[Case], processes: int) -> Generator[tuple[str, Summ
 
 def _run_case(scenario: Scenario) -> tuple[Summary | None, str]:
     try:
-        return run(scenario).summary, ""
+        outcome = run(scenario)
+        return outcome.summary | ({WARNINGS: list(outcome.warnings)} if outcome.warnings else {}), ""
     except SwarmError as error:
         return None, str(error)
     except Exception:  # noqa: BLE001 - one broken case must not end the others

@@ -167,10 +167,10 @@ def shown(value: object) -> str:
 def _checked(
     expected: tuple[type, ...], value: object, path: Path, source: Source, default: object
 ) -> object:
-    if float in expected and not isinstance(value, bool) and isinstance(value, Real):
-        return _number(value, path, source, default)
     if int in expected and not isinstance(value, bool) and isinstance(value, Integral):
         return int(value)  # those of numpy too
+    if float in expected and not isinstance(value, bool) and isinstance(value, Real):
+        return _number(value, path, source, default)
     if isinstance(value, str) and float in expected and str not in expected and _is_time(path):
         try:
             return duration_s(value, path_text(path))
@@ -186,7 +186,7 @@ def _is_time(path: Path) -> bool:
     """Return whether a key holds seconds; rates, such as ``bytes_s``, end in ``_s`` too."""
     key = next(part for part in reversed(path) if isinstance(part, str))
     is_rate = key.endswith(("bytes_s", "mib_s", "per_s"))
-    return key in ("seconds", "at", "for", "every", "until") or (key.endswith("_s") and not is_rate)
+    return key in ("seconds", "at", "for", "every", "until", "after") or (key.endswith("_s") and not is_rate)
 
 
 def _number(value: Real, path: Path, source: Source, default: object) -> float:

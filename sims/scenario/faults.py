@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, fields
 from os import fspath
-from typing import Final
+from typing import Final, cast
 
 from sims.mesh.disk import DISK_FATES, KEEP
 from sims.mesh.settings import DRIFT_MAX_PPM
@@ -15,6 +15,13 @@ from swarm.core.errors import ConfigError
 
 DIRECTIONS: Final = ("both", "out", "in")
 ENDS: Final = ("crash", "power-off", "leave")
+
+JOB_SUBMITTED: Final = "job-submitted"
+JOB_PROGRESS: Final = "job-progress"
+JOB_ENDED: Final = "job-ended"
+LEADER_ELECTED: Final = "leader-elected"
+EVENTS: Final = (JOB_SUBMITTED, JOB_PROGRESS, JOB_ENDED, LEADER_ELECTED)
+"""What a fault can wait for."""
 
 STEP_MIN_S: Final = 0.01
 """What happens again and again does so at most a hundred times a second, or a run would never end."""
@@ -152,7 +159,9 @@ KINDS: Final[dict[str, FaultKind]] = {
 }
 """Every kind of fault by its name."""
 
-_ALWAYS: Final = ("at_s", "kind", "targets", "for_s", "every_s", "until_s")
+_OF_EVENTS: Final = ("progress", "after_s", "count")
+COMMON: Final = ("at_s", "kind", "targets", "for_s", "every_s", "until_s", "when", *_OF_EVENTS)
+"""The fields that are not particular to a kind."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -160,7 +169,7 @@ class Fault:
     """Something that goes wrong, once or again and again.
 
     Attributes:
-        at_s: when, seconds since the start, >= 0.
+        at_s: when, seconds since the start, >= 0. With `when` it is optional, and the earliest time.
         kind: one of the kinds below.
         targets: which hosts: names of hosts or of groups, ``site:NAME``, ``all``, ``leader`` (who leads at
             that time), ``followers`` (who runs and does not lead), ``random`` or ``random:COUNT`` (of those
@@ -168,6 +177,11 @@ class Fault:
         for_s: after how long it is undone, seconds > 0; 0 for never.
         every_s: it happens again each so many seconds, >= 0.01; 0 for once. Targets are chosen anew.
         until_s: when repeating ends, seconds; 0 for the end of the run.
+        when: the event that it waits for, on the mesh model: "job-submitted", "job-progress", "job-ended" or
+            "leader-elected". Events are noticed within 50 ms.
+        progress: for "job-progress", the share of a job's tasks that have succeeded, in (0, 1].
+        after_s: delay from the event, seconds >= 0.
+        count: how many of these events it follows, from the first on, >= 1. Each job causes one event.
         others: the other side of a cut, or who becomes a clone; as targets.
         direction: what a cut stops: "both" ways, only "out" of the targets, only "in" to them.
         disk: what happens to the disk of a host that goes down: "keep" (what was synced is there), "torn"
@@ -185,12 +199,16 @@ class Fault:
             and leave; or intervals of availability under the header ``host,start,end``.
     """
 
-    at_s: float = field(metadata={"key": "at"})
+    at_s: float = field(default=None, metadata={"key": "at"})  # type: ignore[assignment] # until __post_init__
     kind: str
     targets: tuple[str, ...] = ()
     for_s: float = field(default=0.0, metadata={"key": "for"})
     every_s: float = field(default=0.0, metadata={"key": "every"})
     until_s: float = field(default=0.0, metadata={"key": "until"})
+    when: str = ""
+    progress: float = 0.5
+    after_s: float = field(default=0.0, metadata={"key": "after"})
+    count: int = 1
     others: tuple[str, ...] = ()
     direction: str = "both"
     disk: str = KEEP
@@ -215,11 +233,16 @@ class Fault:
         kind = KINDS.get(self.kind)
         if kind is None:
             raise ConfigError(f"kind is {self.kind!r}, it must be one of {', '.join(KINDS)}")
-        for name in ("at_s", "for_s", "every_s", "until_s", "input_s"):
+        if cast("float | None", self.at_s) is None:
+            if not self.when:
+                raise ConfigError("the fault has no at; add `at = ...`, or `when = ...` to follow an event")
+            object.__setattr__(self, "at_s", 0.0)
+        for name in ("at_s", "for_s", "every_s", "until_s", "after_s", "input_s"):
             if not getattr(self, name) >= 0:
                 raise ConfigError(f"{_key(name)} is {getattr(self, name):g}, it must be at least 0 seconds")
         self._check_words()
         self._check_numbers()
+        self._check_event()
         self._check_fields(kind)
 
     def _check_words(self) -> None:
@@ -250,6 +273,19 @@ class Fault:
         if self.until_s and not self.every_s:
             raise ConfigError(f"until is {self.until_s:g}, but nothing is repeated; add `every = ...`")
 
+    def _check_event(self) -> None:
+        if self.when and self.when not in EVENTS:
+            raise ConfigError(f"when is {self.when!r}, it must be one of {', '.join(EVENTS)}")
+        if not 0 < self.progress <= 1:
+            raise ConfigError(f"progress is {self.progress:g}, it must be in (0, 1]; write 40 % as 0.4")
+        if self.count < 1:
+            raise ConfigError(f"count is {self.count}, it must be at least 1")
+        given = [name for name in _OF_EVENTS if getattr(self, name) != getattr(Fault, name)]
+        if "progress" in given and self.when != JOB_PROGRESS:
+            raise ConfigError(f'progress belongs to another event; remove it, or set when = "{JOB_PROGRESS}"')
+        if given and not self.when:
+            raise ConfigError(f"{_key(given[0])} is only for a fault that follows an event; remove it")
+
     def _check_fields(self, kind: FaultKind) -> None:
         """Check that what the kind needs is there, and nothing that it does not know."""
         if kind.targets == NEEDED and not self.targets:
@@ -261,7 +297,7 @@ class Fault:
         if kind.duration == NONE and self.for_s:
             raise ConfigError(f"for is {self.for_s:g}, but {self.kind!r} is not undone; remove it")
         for item in fields(self):
-            if item.name in _ALWAYS:
+            if item.name in COMMON:
                 continue
             is_given = getattr(self, item.name) != item.default
             if item.name in kind.needs and not is_given:
@@ -274,17 +310,18 @@ class Fault:
         if self.kind == "slow" and self.input_s == 0 and self.factor == 1:
             raise ConfigError("kind 'slow' needs input_s or factor; add `input_s = ...` or `factor = ...`")
 
-    def times(self, end_s: float) -> list[float]:
-        """Return when it happens, up to the end of a run."""
+    def times(self, end_s: float, begin_s: float | None = None) -> list[float]:
+        """Return when it happens up to the end of a run, from `at_s` or the `begin_s` that an event gave."""
+        first = self.at_s if begin_s is None else begin_s
         last = min(self.until_s or end_s, end_s)
-        found = [self.at_s]
+        found = [first]
         if self.every_s:
             count = 1
-            while self.at_s + count * self.every_s <= last:
-                found.append(self.at_s + count * self.every_s)
+            while first + count * self.every_s <= last:
+                found.append(first + count * self.every_s)
                 count += 1
         return found
 
 
 def _key(name: str) -> str:
-    return {"at_s": "at", "for_s": "for", "every_s": "every", "until_s": "until"}.get(name, name)
+    return name.removesuffix("_s") if name in COMMON else name

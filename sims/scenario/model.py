@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field, fields, is_dataclass, replace
+from difflib import get_close_matches
 from math import isfinite
 from numbers import Integral, Real
 from os import PathLike, fspath
@@ -22,9 +23,11 @@ from sims.network import NetworkConfig
 from sims.network.presets import preset
 from sims.network.topology import Topology
 from sims.protocol.settings import SWARM, ProtocolSettings
+from sims.recording.metrics import METRICS, PROTOCOL
 from sims.scenario.binding import shown, with_floats
 from sims.scenario.churn import DOWN, read_churn
-from sims.scenario.faults import Fault
+from sims.scenario.claims import Claim, Expectation
+from sims.scenario.faults import LEADER_ELECTED, Fault
 from sims.scenario.graphs import load_graph
 from sims.scenario.mesh import FOLLOWERS, HOSTS_MAX, LEADER, HostGroup, HostNames
 from sims.scenario.parts import MESH, DriverSettings, OutputSettings, SiteLink, Workload
@@ -67,6 +70,7 @@ ROWS: Final[dict[str, type]] = {
     "links": SiteLink,
     "faults": Fault,
     "workloads": Workload,
+    "expectations": Expectation,
 }
 """Fields that hold several values, and of which kind."""
 
@@ -105,6 +109,7 @@ class Scenario:
         output: what is written.
         protocol: what the hosts run.
         metrics: functions that each add a number to the summary, as ``file.py:function``.
+        claim, expectations: what runs must show; they do not change a run.
     """
 
     name: str = "scenario"
@@ -131,6 +136,8 @@ class Scenario:
     output: OutputSettings = field(default_factory=OutputSettings)
     protocol: ProtocolSettings = field(default_factory=ProtocolSettings)
     metrics: tuple[str, ...] = ()
+    claim: Claim = field(default_factory=Claim)
+    expectations: tuple[Expectation, ...] = ()
 
     def __post_init__(self) -> None:
         self._settle_numbers()
@@ -139,6 +146,7 @@ class Scenario:
         self._check_places()
         self._check_protocol()
         self._check_metrics()
+        self._check_expectations()
         if self.formed:
             self._check_formed()
         names = HostNames(self.groups())
@@ -217,6 +225,8 @@ class Scenario:
                 return f"faults of the kind {fault.kind!r}, only {', '.join(IDEAL_FAULTS)}"
             if {LEADER, FOLLOWERS} & set(fault.targets):
                 return "faults of a leader or its followers"
+            if fault.when:
+                return "faults that follow events"
         if self.faults:
             return ""
         first_s = min([workload.arrivals.start_s for workload in self.workloads], default=0.0)
@@ -348,6 +358,16 @@ class Scenario:
                     ("metrics",), f"metric {metric!r} is no function; define one that takes an outcome"
                 )
 
+    def _check_expectations(self) -> None:
+        known = [*METRICS, *[metric.rpartition(":")[2] for metric in self.metrics]]
+        for number, expectation in enumerate(self.expectations):
+            name = expectation.metric
+            if name in known or (name.startswith(PROTOCOL) and self.protocol.is_custom()):
+                continue
+            close = get_close_matches(name, known, 1)
+            cure = f"did you mean {close[0]!r}?" if close else "`swarm sim keys metrics` lists them"
+            raise BadValue(("expect", number, "metric"), f"there is no numeric metric {shown(name)}; {cure}")
+
     def _check_hosts_of(self, path: Path, holder: str, graph: TaskGraph, names: HostNames) -> None:
         """Check the hosts that a workload and its graph name."""
         known = {*names.names, *[group.name for group in self.groups()]}
@@ -390,6 +410,8 @@ class Scenario:
                 (*path, "at"),
                 f"at is {fault.at_s:g}, after the end of the run at {self.seconds:g}; move it or run longer",
             )
+        if fault.when not in ("", LEADER_ELECTED) and not self.workloads:
+            raise BadValue((*path, "when"), f"when is {fault.when!r}, but there is no workload; add one")
         for key in ("targets", "others"):
             for place, word in enumerate(getattr(fault, key)):
                 problem = names.problem_of(word)

@@ -24,6 +24,7 @@ line.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from copy import deepcopy
 from dataclasses import fields, replace
 from math import isfinite
 from pathlib import Path as FilePath
@@ -34,9 +35,11 @@ from sims.lab.swim.gossip import gossip_settings
 from sims.network import NetworkConfig
 from sims.protocol.settings import ProtocolSettings
 from sims.scenario.binding import bind, bind_value, check_keys, key_of, shown
+from sims.scenario.claims import Claim, Expectation
 from sims.scenario.faults import Fault
 from sims.scenario.mesh import HostGroup
 from sims.scenario.model import NODES_CURE, Scenario
+from sims.scenario.overrides import Document, override
 from sims.scenario.parts import DriverSettings, OutputSettings, SiteLink, Workload
 from sims.scenario.policy import PolicySettings
 from sims.scenario.source import BadValue, ScenarioError, Source, path_text
@@ -53,7 +56,6 @@ from swarm.gossip.config import GossipConfig
 from swarm.scheduler.config import SchedulerConfig
 
 T = TypeVar("T")
-Document = dict[str, Any]
 
 STORED: Final = FilePath(__file__).parents[1] / "scenarios"
 """The folder of the scenarios that come with the simulator."""
@@ -68,6 +70,7 @@ PLAIN: Final[dict[str, tuple[type, str]]] = {
     "policy": (PolicySettings, "policy"),
     "protocol": (ProtocolSettings, "protocol"),
     "output": (OutputSettings, "output"),
+    "claim": (Claim, "claim"),
 }
 """Sections that are one dataclass each -> the class, and the field of the scenario."""
 
@@ -82,7 +85,7 @@ PRESETS: Final = ("gossip", "election")
 
 ELECTION_PRESETS: Final = ("lan", "wan")
 
-SECTIONS: Final = ("name", "description", "metrics", *GROUPED, "faults", "workload", *PLAIN)
+SECTIONS: Final = ("name", "description", "metrics", *GROUPED, "faults", "workload", "expect", *PLAIN)
 
 
 def stored_names() -> list[str]:
@@ -139,7 +142,32 @@ def parse_scenario(text: str, name: str = "scenario", folder: FilePath | None = 
         document = parse_toml(text, name)
     except ConfigError as error:
         raise ScenarioError(str(error)) from None
-    return scenario_of_document(document, Source(name, key_lines(text), folder))
+    source = Source(name, key_lines(text), folder)
+    scenario = scenario_of_document(document, source)
+    _check_claim(scenario, document, source)
+    return scenario
+
+
+def _check_claim(scenario: Scenario, document: Document, source: Source) -> None:
+    """Try the settings of the control and of each order, so that a mistake shows with its line."""
+    trials: dict[Path, Mapping[str, object]] = {}
+    if scenario.claim.control:
+        if not scenario.expectations:
+            source.refuse(
+                ("claim", "control"), "claim: control has no expectation to fail; add an [[expect]]"
+            )
+        trials["claim", "control"] = scenario.claim.control
+    for number, expectation in enumerate(scenario.expectations):
+        for place, value in enumerate(expectation.order):
+            trials["expect", number, "order", place] = {expectation.setting: value}
+    for path, settings in trials.items():
+        changed = deepcopy(document)
+        if len(scenario.workloads) == 1 and isinstance(changed["workload"], list):
+            changed["workload"] = changed["workload"][0]
+        try:
+            scenario_of_document(changed, Source(override(changed, settings).name, folder=source.folder))
+        except ScenarioError as error:
+            source.refuse(path, f"{path_text(path[:2])}: {error}")
 
 
 def scenario_of_document(document: Mapping[str, object], source: Source) -> Scenario:
@@ -168,6 +196,12 @@ def scenario_of_document(document: Mapping[str, object], source: Source) -> Scen
         [_with_file(fault, source) for fault in _bind_rows(Fault, document, "faults", (), source)]
     )
     values["workloads"] = _bind_workloads(document, source)
+    values["expectations"] = tuple(
+        [
+            replace(row, order=tuple([_located(row.setting, value, source) for value in row.order]))
+            for row in _bind_rows(Expectation, document, "expect", (), source)
+        ]
+    )
     values.update(_bind_network(document, source))
     for section, (kind, name) in PLAIN.items():
         if section in document and section != "network":
@@ -204,7 +238,27 @@ def _bind_section(kind: type, table: Mapping[str, object], section: str, source:
         return replace(bound, placement=str(source.file(bound.placement)))
     if isinstance(bound, ProtocolSettings) and bound.is_custom():
         return replace(bound, name=str(source.file(bound.name)))
+    if isinstance(bound, Claim):
+        return replace(bound, control=_flattened(bound.control, source))
     return bound
+
+
+def _flattened(table: Mapping[str, object], source: Source, prefix: str = "") -> dict[str, object]:
+    """Return settings by their dotted names, which TOML reads as nested tables unless they are quoted."""
+    settings: dict[str, object] = {}
+    for key, value in table.items():
+        if isinstance(value, Mapping) and value:
+            settings.update(_flattened(value, source, f"{prefix}{key}."))
+        else:
+            settings[prefix + key] = _located(prefix + key, value, source)
+    return settings
+
+
+def _located(key: str, value: T, source: Source) -> T | str:
+    """Return the value of a setting. If it names a file, that is meant from the scenario's folder."""
+    if isinstance(value, str) and (".py:" in value or key.endswith((".graph", ".file", ".latency_file"))):
+        return str(source.file(value))
+    return value
 
 
 def _preset(section: str, name: object, source: Source) -> Any:

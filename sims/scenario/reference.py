@@ -18,7 +18,9 @@ from typing import Any, Final
 from sims.network import NetworkConfig
 from sims.network.config import LATENCY_MODELS, TOPOLOGIES
 from sims.protocol.settings import ProtocolSettings
+from sims.recording.metrics import LABELS, METRICS, PROTOCOL
 from sims.scenario.binding import default_of, fields_of, is_required, key_of, types_of
+from sims.scenario.claims import Claim, Expectation
 from sims.scenario.faults import KINDS, NONE, Fault
 from sims.scenario.mesh import HostGroup
 from sims.scenario.model import Scenario
@@ -45,6 +47,8 @@ CLASSES: Final[dict[str, tuple[type, tuple[str, ...]]]] = {
     "workload.arrivals": (Arrivals, ()),
     "workload.noise": (Noise, ()),
     "workload.costs": (Costs, ()),
+    "claim": (Claim, ()),
+    "expect": (Expectation, ()),
     "driver": (DriverSettings, ()),
     "policy": (PolicySettings, ()),
     "protocol": (ProtocolSettings, ()),
@@ -55,7 +59,7 @@ CLASSES: Final[dict[str, tuple[type, tuple[str, ...]]]] = {
     "exec": (ExecConfig, ()),
 }
 """Table -> the dataclass that documents its keys, and which of its fields are shown: all for ()."""
-NAMES: Final = (*CLASSES, "fault-kinds", "generators")
+NAMES: Final = (*CLASSES, "fault-kinds", "generators", "metrics")
 
 _WORDS: Final = {bool: "boolean", int: "integer", float: "number", str: "text"}
 
@@ -77,6 +81,8 @@ def table(name: str) -> str:
         return _fault_table()
     if name == "generators":
         return _generator_table()
+    if name == "metrics":
+        return _metric_table()
     kind, chosen = CLASSES[name]
     meanings = attribute_texts(docstring_of(kind))
     lines = ["| key | type | default | meaning |", "|---|---|---|---|"]
@@ -138,6 +144,17 @@ def _fault_table() -> str:
             if state != NONE:
                 (needs if state == "needed" else takes).insert(0, f"`{key}`")
         lines.append(f"| `{name}` | {', '.join(needs)} | {', '.join(takes)} | {kind.does} |")
+    return "\n".join(lines)
+
+
+def _metric_table() -> str:
+    lines = ["| metric | unit | meaning |", "|---|---|---|"]
+    lines += [f"| `{name}` | {metric.unit} | {metric.meaning} |" for name, metric in METRICS.items()]
+    lines.append(
+        f"| `{PROTOCOL}NAME_mean`, `_min`, `_max` | | A number from the `statistics()` of your protocol, "
+        "over the hosts that run at the end. |"
+    )
+    lines += [f"| `{name}` | not a number | {meaning} |" for name, meaning in LABELS.items()]
     return "\n".join(lines)
 
 

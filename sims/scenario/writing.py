@@ -2,19 +2,18 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from copy import deepcopy
 from dataclasses import fields
 from typing import Any
 
-from sims.network.config import MEASURED
-from sims.scenario.binding import default_of, key_of, shown
+from sims.scenario.binding import default_of, key_of
 from sims.scenario.model import Scenario
+from sims.scenario.overrides import Document, override
 from sims.scenario.parts import Workload
 from sims.scenario.places import has_graph
-from sims.scenario.reading import PLAIN, Document, scenario_of_document
-from sims.scenario.source import ScenarioError, Source
+from sims.scenario.reading import PLAIN, scenario_of_document
+from sims.scenario.source import ScenarioError
 
 
 def document_of_scenario(scenario: Scenario) -> Document:
@@ -50,6 +49,8 @@ def document_of_scenario(scenario: Scenario) -> Document:
     workloads = [_workload_document(workload) for workload in scenario.workloads]
     if workloads:
         document["workload"] = workloads if len(workloads) > 1 else workloads[0]
+    if scenario.expectations:
+        document["expect"] = [_difference(expectation) for expectation in scenario.expectations]
     return document
 
 
@@ -96,19 +97,7 @@ def with_settings(scenario: Scenario, settings: Mapping[str, object]) -> Scenari
 def _changed(scenario: Scenario, settings: Mapping[str, object]) -> Scenario:
     """Return a scenario with values that are judged together: one may need another."""
     document = document_of_scenario(scenario)
-    sources: list[Source] = []
-    if settings.get("network.model", MEASURED[0]) not in MEASURED:
-        # Another model takes the place of the latencies that were measured.
-        document.get("network", {}).pop("latencies_s", None)
-    if len(scenario.workloads) == 1 and any([key.startswith("workload[") for key in settings]):
-        document["workload"] = [document["workload"]]
-    # A preset is where the others of its section start from, in whatever order they are given.
-    presets = {key: value for key, value in settings.items() if key.endswith(".preset")}
-    for key, value in {**presets, **settings}.items():
-        sources.append(Source(f"{key} = {shown(value)}"))
-        _set(document, key, value, sources[-1])
-    together = Source(", ".join([source.name for source in sources]))
-    return scenario_of_document(document, together)
+    return scenario_of_document(document, override(document, settings))
 
 
 def _blame_one(scenario: Scenario, settings: Mapping[str, object]) -> None:
@@ -120,36 +109,3 @@ def _blame_one(scenario: Scenario, settings: Mapping[str, object]) -> None:
         except ScenarioError:
             continue
         _changed(changed, {key: value})
-
-
-def _set(document: Document, key: str, value: object, source: Source) -> None:
-    parts: list[str | int] = []
-    for word in key.split("."):
-        found = re.fullmatch(r"([\w-]+)(?:\[(\d+)\])?", word)
-        if found is None:
-            source.refuse((), f"{word!r} is no key; write section.key or section[number].key")
-        parts.append(found.group(1))
-        if found.group(2):
-            parts.append(int(found.group(2)) - 1)
-    if parts == ["mesh", "nodes"]:
-        document["mesh"].pop("hosts", None)
-    place: Any = document
-    for number, part in enumerate(parts[:-1]):
-        if isinstance(part, int):
-            if not isinstance(place, list) or not 0 <= part < len(place):
-                count = len(place) if isinstance(place, list) else 0
-                source.refuse((), f"there is no row {part + 1}; there are {count}, numbered from 1")
-            place = place[part]
-            continue
-        if isinstance(place, list):
-            source.refuse((), f"{parts[number - 1]} is a list of {len(place)}; write {parts[number - 1]}[1]")
-        place = place.setdefault(part, {}) if isinstance(place, dict) else None
-    last = parts[-1]
-    if last == "preset" and isinstance(place, dict):
-        # A preset stands for all values that the scenario had in its section.
-        place.clear()
-    if isinstance(place, list) or isinstance(last, int):
-        source.refuse((), "a row cannot be set as a whole; name a key of it")
-    if not isinstance(place, dict):
-        source.refuse((), f"{key} is no key: what stands before its last point is a value, not a table")
-    place[last] = value

@@ -56,6 +56,7 @@ class Actor:
         self._down: Final[dict[int, dict[int, bool]]] = {}
         self._leaving: Final[dict[int, int]] = {}
         self._next = 0
+        self._rngs: Final = [Rng(f"{scenario.seed}:fault:{place}") for place in range(len(scenario.faults))]
         hosts = cluster.hosts
         self._paces: Final = [Latest(partial(cluster.set_pace, host.index), 0.0) for host in hosts]
         self._factors: Final = [Latest(partial(cluster.set_slowness, host.index), 1.0) for host in hosts]
@@ -100,7 +101,7 @@ class Actor:
         self._cluster.start_formed([host for host, at_s in enumerate(starts_s) if at_s == 0], self._contacts)
 
     def plan(self) -> None:
-        """Note the starts of all nodes and all faults in the agenda."""
+        """Note the starts of all nodes in the agenda, and the faults that wait for no event."""
         seed = self._scenario.seed
         number = 0
         for group in self._scenario.groups():
@@ -111,9 +112,14 @@ class Actor:
                     self._agenda.note(time_s, partial(self._start, number))
                 number += 1
         for place, fault in enumerate(self._scenario.faults):
-            rng = Rng(f"{seed}:fault:{place}")
-            for time_s in fault.times(self._scenario.seconds):
-                self._agenda.note(time_s, partial(self._perform, fault, rng))
+            if not fault.when:
+                self.schedule(place, fault.at_s)
+
+    def schedule(self, place: int, begin_s: float) -> None:
+        """Note a fault of the scenario in the agenda, with its repetitions."""
+        fault = self._scenario.faults[place]
+        for time_s in fault.times(self._scenario.seconds, begin_s):
+            self._agenda.note(time_s, partial(self._perform, fault, self._rngs[place]))
 
     def choose(self, word: str, rng: Rng, is_up: bool = True) -> list[int]:
         """Return the hosts that a word selects now; `random` chooses of those that run, or are down."""

@@ -113,6 +113,18 @@ class Jobs:
         """Return whether all jobs came and ended."""
         return not self._to_come and not self._following
 
+    def count_reached(self, progress: float) -> int:
+        """Return how many jobs were submitted, and have had at least a share of their tasks succeed."""
+        count = 0
+        for number, job in enumerate(self._jobs):
+            if job.submitted_s != NEVER:
+                count += self._tasks.done_count(number) / max(1, job.plan.task_count()) >= progress
+        return count
+
+    def count_ended(self) -> int:
+        """Return how many clients have heard of the end of their jobs."""
+        return len([job for job in self._jobs if job.ended_s != NEVER])
+
     def find(self, job: bytes) -> tuple[int, PlannedJob]:
         """Return the number and the plan of a job that was submitted."""
         number = self._tasks.numbers[job]

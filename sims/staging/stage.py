@@ -26,6 +26,7 @@ from sims.staging.acting import Actor
 from sims.staging.agenda import Agenda
 from sims.staging.jobs import Jobs
 from sims.staging.placing import Placing
+from sims.staging.triggers import Triggers
 from swarm.core.rng import Rng
 
 FAULT: Final = "fault"
@@ -43,6 +44,7 @@ class Stage:
     Attributes:
         cluster: the mesh.
         actor: performs the faults.
+        triggers: schedules those that follow events.
         membership, leaders, traffic, tasks, jobs: what is noted.
         samples: the whole mesh from time to time.
         statistics: of a user's protocol, at the same times.
@@ -67,6 +69,7 @@ class Stage:
         self.cluster.observers.extend([*observers, *own])
         self.actor: Final = Actor(self.cluster, scenario, names, self._agenda, excuses)
         self.jobs: Final = Jobs(self.cluster, scenario, self._agenda, self.tasks, self.actor.choose)
+        self.triggers: Final = Triggers(scenario, self._agenda, self.jobs, self.leaders, self.actor.schedule)
         if scenario.policy.placement not in (MESH, SWARM):
             self.cluster.observers.append(Placing(scenario, self.cluster, self.jobs))
         self.samples: Final[list[Sample]] = []
@@ -88,6 +91,7 @@ class Stage:
             self.membership.note_formed()
         self.actor.plan()
         self.jobs.plan()
+        self.triggers.plan()
         self._agenda.note(0.0, self._sample)
         self._agenda.run(self.cluster, self._scenario.seconds, self._is_over)
         if self.samples[-1].time_s < self.cluster.engine.now:

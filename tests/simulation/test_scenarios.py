@@ -1,4 +1,7 @@
-"""The scenarios that come with the simulator run, and show what they say they show."""
+"""The scenarios that come with the simulator run, and show what they say they show.
+
+Only the cheap claims are checked here, on one seed. ``swarm sim check`` checks all of them on ten.
+"""
 
 from __future__ import annotations
 
@@ -6,8 +9,10 @@ from dataclasses import replace
 
 import pytest
 
-from sims import Scenario, read_scenario, run
+from sims import Scenario, check, read_scenario, run
+from sims.runs.hits import NO_JOB_HIT
 from sims.runs.outcome import LEFT, Outcome
+from sims.runs.verdicts import HOLDS
 from sims.scenario import stored_names, with_settings
 
 SHORT_S = {
@@ -17,7 +22,7 @@ SHORT_S = {
     "lan-200": 46.0,
     "leader-killed": 150.0,
     "sleeping-phones": 150.0,
-    "starved-members": 45.0,
+    "starved-members": 33.0,
 }
 """How long the longer ones are run here; the others are run whole, but for the number of nodes."""
 
@@ -40,7 +45,10 @@ def shortened(name: str) -> Scenario:
     return replace(scenario, faults=faults, seconds=seconds)
 
 
-@pytest.fixture(scope="module", params=stored_names())
+CHEAP = ("home", "power-failure", "wide-area")
+
+
+@pytest.fixture(scope="module", params=[name for name in stored_names() if name not in CHEAP])
 def outcome(request: pytest.FixtureRequest) -> Outcome:
     """Return what came of each of them."""
     return run(shortened(request.param))
@@ -52,6 +60,20 @@ def test_there_are_a_dozen_and_each_says_what_it_is() -> None:
         scenario = read_scenario(name)
         assert scenario.name == name
         assert len(scenario.description) > 20
+        assert scenario.claim.text
+        assert scenario.claim.as_written
+        assert scenario.claim.control
+
+
+@pytest.mark.parametrize("name", CHEAP)
+def test_a_claim_holds_and_fails_under_its_control(name: str) -> None:
+    scenario = read_scenario(name)
+    verdicts = check(scenario, [1], processes=1)
+    assert [verdict.state for verdict in verdicts] == [HOLDS] * (len(scenario.expectations) + 1), verdicts
+
+
+def test_the_faults_of_a_stored_scenario_meet_its_jobs(outcome: Outcome) -> None:
+    assert NO_JOB_HIT not in outcome.warnings
 
 
 def test_a_stored_scenario_runs_and_its_mesh_forms(outcome: Outcome) -> None:
@@ -81,26 +103,6 @@ def test_two_halves_both_lead_while_they_are_apart_and_agree_afterwards() -> Non
     assert outcome.samples[-1].leaders == 1
     assert outcome.summary["share_end"] == 1.0
     assert outcome.summary["jobs_done"] == 1
-
-
-def test_every_minute_another_leader() -> None:
-    outcome = run(shortened("leader-killed"))
-    assert outcome.summary["leader_changes"] == 2
-    assert [death.time_s for death in outcome.deaths] == [60.0, 120.0]
-
-
-def test_a_room_without_power_goes_on_where_it_was() -> None:
-    outcome = run(read_scenario("power-failure"))
-    assert outcome.summary["jobs_done"] == 1
-    assert outcome.jobs[0].accepted_s < 30 < outcome.jobs[0].ended_s
-    assert len(outcome.deaths) == 6
-
-
-def test_starved_members_are_told_apart_by_settings_of_gossip() -> None:
-    scenario = with_settings(shortened("starved-members"), {"mesh.nodes": 20, "gossip.preset": "swim"})
-    plain = run(scenario)
-    assert plain.summary["excused_doubts"] > 0
-    assert run(with_settings(scenario, {"gossip.preset": "swarm"})).digest != plain.digest
 
 
 def test_ends_of_the_office_day_are_as_its_trace_says() -> None:

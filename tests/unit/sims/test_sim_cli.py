@@ -62,7 +62,18 @@ def sim(*arguments: str) -> Result:
 def test_help_lists_the_commands_in_the_order_of_their_use() -> None:
     done = CliRunner().invoke(sim_command, ["--help"])
     words = [line.split()[0] for line in done.output.split("Commands:")[1].strip().splitlines()]
-    assert words == ["run", "sweep", "replay", "plot", "compare", "shrink", "predict", "keys"]
+    assert words == [
+        "list",
+        "run",
+        "sweep",
+        "replay",
+        "plot",
+        "compare",
+        "check",
+        "shrink",
+        "predict",
+        "keys",
+    ]
 
 
 @pytest.mark.parametrize("name", list(sim_command.commands))

@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 from click.testing import CliRunner
 
-import sims
 from sims import (
     Arrivals,
     PolicySettings,
@@ -28,6 +27,7 @@ from sims.lab.statistics import mean_interval
 from sims.plotting import draw_sweep
 from sims.runs.bounding import checked_bound_s
 from sims.scenario.model import graph_of
+from sims.scenario.reference import attribute_texts, docstring_of
 
 
 def fork_join(width, **arrivals):
@@ -137,8 +137,9 @@ def test_the_folder_of_a_comparison_is_plotted(tmp_path):
 
 def test_the_reference_has_every_name():
     root = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).parents[4]))
-    text = (root / "docs/simulator/laboratory.md").read_text(encoding="utf-8")
-    text += (root / "docs/simulator/policy-interface.md").read_text(encoding="utf-8")
+    page = (root / "docs/reference/python-api.md").read_text(encoding="utf-8")
+    assert ".. automodule:: sims\n" in page
+    assert f".. autoclass:: {View.__module__}.View\n" in page
     view = View(Problem(graph=graph_of(fork_join(1)), workers=[Worker()]))
-    names = [name for name in [*sims.__all__, *dir(view)] if not name.startswith("_")]
-    assert [name for name in names if f"`{name}`" not in text and f"`{name}(" not in text] == []
+    described = attribute_texts(docstring_of(View))
+    assert [name for name in vars(view) if not name.startswith("_") and name not in described] == []

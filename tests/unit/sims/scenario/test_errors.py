@@ -16,7 +16,8 @@ PLAIN = [
         "nodes = 3",
         (
             "f.toml: line 1: unknown key 'nodes'; known are name, description, metrics, mesh, time, faults, "
-            "workload, network, gossip, election, scheduler, exec, driver, policy, protocol, output"
+            "workload, expect, network, gossip, election, scheduler, exec, driver, policy, protocol, output, "
+            "claim"
         ),
     ),
     ("[mush]", "f.toml: line 1: unknown key 'mush'; did you mean 'mesh'?"),
@@ -162,7 +163,7 @@ HOSTS = [
 ]
 
 FAULTS = [
-    ("kind = 'crash'\ntargets = 'n0'", "faults[1] has no at; add `at = ...`"),
+    ("kind = 'crash'\ntargets = 'n0'", "faults[1]: the fault has no at; add `at = ...`"),
     ("at = 1", "faults[1] has no kind; add `kind = ...`"),
     ("at = 1\nkind = 'earthquake'", "kind is 'earthquake', it must be one of crash, power-off, restart,"),
     ("at = -1\nkind = 'heal'", "at is -1, it must be at least 0 seconds"),

@@ -12,7 +12,7 @@ import pytest
 from sims import Scenario
 from sims.__main__ import main
 from sims.scenario.binding import key_of, types_of
-from sims.scenario.faults import KINDS, Fault
+from sims.scenario.faults import COMMON, KINDS, Fault
 from sims.scenario.reading import GROUPED, PLAIN, SECTIONS
 from sims.scenario.reference import CLASSES, NAMES, attribute_texts, table, with_tables
 from sims.workload.generators import FAMILIES
@@ -37,7 +37,7 @@ def test_every_section_has_a_table() -> None:
 
 
 @pytest.mark.parametrize(
-    "name", [one for one in NAMES if one not in ("gossip", "election", "scheduler", "exec")]
+    "name", [one for one in NAMES if one not in ("gossip", "election", "scheduler", "exec", "metrics")]
 )
 def test_the_page_names_every_key_without_being_built(name: str) -> None:
     keys = [key for line in table(name).splitlines() for key in re.findall("`(.*?)`", line.split("|")[1])]
@@ -60,6 +60,7 @@ def test_keys_that_are_described_together_share_a_row() -> None:
 def test_every_field_of_a_scenario_can_be_said_in_a_file() -> None:
     said = {name for _, name in PLAIN.values()} | {key for keys in GROUPED.values() for key in keys}
     said |= {"name", "description", "metrics", "hosts", "faults", "workloads", "links", "network_graph"}
+    said.add("expectations")
     assert said == {field.name for field in dataclasses.fields(Scenario)}
 
 
@@ -78,7 +79,7 @@ def test_kinds_speak_of_fields_that_exist() -> None:
     for kind in KINDS.values():
         used |= {*kind.needs, *kind.takes}
         assert not set(kind.needs) & set(kind.takes)
-    assert used == names - {"at_s", "kind", "targets", "for_s", "every_s", "until_s"}
+    assert used == names - set(COMMON)
 
 
 def test_texts_of_attributes_are_read_from_docstrings() -> None:
@@ -113,5 +114,5 @@ def test_the_types_of_all_settings_are_known() -> None:
         if kind is Scenario:
             continue
         for field in dataclasses.fields(kind):
-            if field.name not in ("arrivals", "noise", "parameters"):
+            if field.name not in ("arrivals", "noise", "parameters", "control"):
                 assert types_of(field)[0]
