@@ -29,6 +29,7 @@ FILES = {
     "tests/test_b.py": "def test(): assert open('b.log').read()",
 }
 CHECKS = {
+    "A graph": ("LINE", "9592 primes\n"),
     "A pool": ("LINE", "9592 primes\n"),
     "A loop over files": ("LINE && gzip -dc a.log.gz b.log.gz", "2\n1\n4\n3\n"),
     "A loop over values": ("LINE && cat model-*", "123"),
@@ -56,7 +57,8 @@ def test_a_line_of_the_table(laptop, need):
     folder, (check, expected) = laptop[0] / need, CHECKS[need]
     (folder / "tests").mkdir(parents=True)
     primes = (EXAMPLES / "primes.py").read_text().replace("5_000_000", "100_000")
-    for name, text in {**FILES, "primes.py": primes, "pytest.ini": ""}.items():
+    dag = (EXAMPLES / "dag.py").read_text().replace("10_000", "1_250").replace("sleep(1)", "sleep(0)")
+    for name, text in {**FILES, "primes.py": primes, "dag.py": dag, "pytest.ini": ""}.items():
         (folder / name).write_text(text)
     typed = check.replace("LINE", LINES[need].replace("\\|", "|"))
     words = ["sh", "-c", f"export SWARM_REMOTE=1; {typed}"]  # so short a pool would stay on the laptop

@@ -22,17 +22,11 @@ BLOCK = re.compile(r"^```python\n(.*?)^```", re.MULTILINE | re.DOTALL)
 SHOWN = re.compile(r"^ *print\(.*\)  # ([-\d\[({].*|b'.*)$", re.MULTILINE)
 FIRST_PAGES = ["tasks", "data", "objects", "graphs", "programs"]
 OTHER_PAGES = [
-    *("actors", "bigflow", "dask", "datasets", "failures", "files", "joblib"),
-    *("placement", "pregel", "ray", "schedules", "spark"),
+    *("actors", "dask", "datasets", "failures", "files", "joblib"),
+    *("other-systems", "placement", "ray", "schedules", "spark", "validation"),
 ]
-SKETCHES = (
-    "read_csv(",
-    "submit(train,",
-    "input.TextFile(",
-    "pipeline.parallelize([1",
-    "pipeline.parallelize([(",
-)
-"""Blocks with one of these need the reader's code or data, or continue an ended example."""
+SKETCHES = ("read_csv(", "submit(train,", "init(Resources())")
+"""Blocks with one of these need the reader's code or data, or a program of their own."""
 
 
 @pytest.fixture(scope="module")
