@@ -8,10 +8,11 @@ import threading
 import time
 import types
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, ClassVar
 
 import click
 
+from swarm.cli.help_sections import SectionedCommand
 from swarm.cli.node.provisioning import (
     consent_option,
     print_install_line,
@@ -40,7 +41,17 @@ MEETING_S = 3.0
 MEETING_PAUSE_S = 0.1
 
 
-@click.command("join")
+class _JoinCommand(SectionedCommand):
+    first_section = "Which mesh"
+    sections: ClassVar = {
+        "What the node offers": "--name --cores --memory --disk --keep --tag --resource",
+        "What others may do": "--lend --no-service --sandbox --allow-upgrades",
+        "Network": "--peer --port --listen --interface --no-multicast --scan --preset --services --marcopolo",
+        "General": "--home --json --foreground --log-json --ready-file --record --help",
+    }
+
+
+@click.command("join", cls=_JoinCommand)
 @words_argument("invitation")
 @home_option
 @json_option

@@ -61,7 +61,7 @@ def test_every_command_has_help(name: str, capsys: pytest.CaptureFixture[str]) -
     assert f"swarm {name}" in capsys.readouterr().out
 
 
-@pytest.mark.parametrize("name", ["map", "submit", "service"])
+@pytest.mark.parametrize("name", ["join", "map", "submit", "service"])
 def test_help_in_sections_lists_everything_once(name, capsys):
     assert run([name, "--help"]) == 0
     out, command = capsys.readouterr().out, cli.cli.get_command(None, name)
@@ -76,6 +76,22 @@ def test_help_in_sections_lists_everything_once(name, capsys):
     listed = [re.findall(r"^  ([-a-z]\S*?)[, \n]", section, re.MULTILINE) for section in sections]
     assert sorted(itertools.chain(*listed)) == sorted([*options, *getattr(command, "commands", ())])
     assert max(map(len, listed)) <= 10
+
+
+@pytest.mark.parametrize("name", ["join", "map", "submit"])
+def test_short_help_has_valid_examples_and_few_options(name, capsys):
+    assert run([name, "-h"]) == 0
+    short = capsys.readouterr().out
+    assert run([name, "--help"]) == 0
+    whole = capsys.readouterr().out
+    common, every = (set(re.findall(r"^  (--[-a-z]+)", text, re.MULTILINE)) for text in (short, whole))
+    assert 8 <= len(common) <= 12
+    assert common < every
+    assert len(short.splitlines()) <= 32
+    examples = re.findall(rf"^  swarm {name}(.*?)  ", short, re.MULTILINE)
+    assert len(examples) >= 3
+    for words in examples:
+        cli.cli.get_command(None, name).make_context(name, words.split()).close()
 
 
 def test_version(capsys: pytest.CaptureFixture[str]) -> None:
