@@ -7,6 +7,7 @@ import os
 import re
 import runpy
 import subprocess
+import tomllib
 from pathlib import Path
 
 import click
@@ -123,6 +124,36 @@ def test_pages_that_the_source_names_exist() -> None:
     named = {name for path in sources for name in re.findall(r"docs/[\w/-]+\.md", path.read_text("utf-8"))}
     assert named
     assert [name for name in named if not (ROOT / name).exists()] == []
+
+
+def drawing(heading: str) -> str:
+    """Return the first block below a heading of the page on architecture."""
+    page = (DOCS / "internals/architecture.md").read_text(encoding="utf-8")
+    return BLOCK.findall(page.partition(f"## {heading}\n")[2])[0][1]
+
+
+def test_the_layers_of_the_architecture_are_those_of_the_contract() -> None:
+    settings = tomllib.loads((ROOT / "tools/import_contracts.toml").read_text(encoding="utf-8"))
+    (layers,) = [one["layers"] for one in settings["tool"]["importlinter"]["contracts"] if "layers" in one]
+    names = re.findall(r"swarm\.(compat|[\w.]+)", " ".join(layers))
+    drawn = [name for row in drawing("Layers").splitlines() for name in row[20:].split()]
+    assert drawn == list(dict.fromkeys(names))
+
+
+def test_the_tree_of_the_architecture_has_the_packages_of_the_source() -> None:
+    drawn: dict[str, set[str]] = {}
+    for indent, names in re.findall(r"(?m)^( +)((?:\w+/ ?)+)", drawing("Source tree")):
+        if indent == "  ":
+            children = drawn[names.strip("/ ")] = set()
+        else:
+            children.update(names.replace("/", " ").split())
+
+    def packages(folder: Path) -> set[str]:
+        return {path.parent.name for path in folder.glob("*/__init__.py")}
+
+    assert set(drawn) == packages(ROOT / "swarm")
+    for name, children in drawn.items():
+        assert not children or children == packages(ROOT / "swarm" / name), name
 
 
 def test_the_quickstart_shows_the_example_that_the_readme_runs() -> None:
