@@ -12,7 +12,7 @@ import trio
 
 from swarm.cli.dashboard import feed
 from swarm.cli.dashboard.certificate import keep_certificate, server_context
-from swarm.cli.dashboard.events import described
+from swarm.cli.dashboard.events import described, read_events
 from swarm.cli.dashboard.metrics import metrics_text
 from swarm.client.monitor import why_idle, with_rates, with_sample
 from swarm.core.errors import ConnectFailed, ConnectionLost
@@ -137,7 +137,8 @@ def test_events_name_nodes_that_the_mesh_has_forgotten():
         {"event": "member_dead", "member": "x", "name": "laptop"},
         {"event": "leader_changed", "leader": "p", "counter": 2},
     ]
-    own = {"id": "p", "name": "pi"}
+    logged = [{**line, "time": "2026-01-31T18:05:00.000Z"} for line in logged]
+    own = {"id": "p", "name": "pi", "state": "alive"}
     assert [f"{one['kind']}: {one['node']} {one['text']}" for one in described(logged, own, [own])] == [
         "join: pi started",
         "join: laptop joined",
@@ -145,6 +146,32 @@ def test_events_name_nodes_that_the_mesh_has_forgotten():
         "loss: laptop was lost",
         "election: pi was elected leader (ballot 2)",
     ]
+
+
+def test_a_node_that_was_unplugged_does_not_report_the_others_as_lost():
+    def log(*rows):
+        return [
+            {"event": f"member_{state}", "member": name, "name": name, "time": f"2026-01-31T18:{time}.000Z"}
+            for time, state, name in rows
+        ]
+
+    def losses(*names):
+        account = read_events(SimpleNamespace(ask_node=lambda node, _: logs[node]), view_of(names))
+        return [(one["node"], one["text"]) for one in account["events"] if one["kind"] != "join"]
+
+    def view_of(answering):
+        rows = [{"id": name, "name": name, "is_sampled": name in answering} for name in ("laptop", "a", "b")]
+        return SimpleNamespace(nodes=[{**row, "state": "alive", "node_uptime_s": 9} for row in rows])
+
+    joins = [("00:00", "alive", "a"), ("00:00", "alive", "b")]
+    logs = {
+        "laptop": log(*joins, ("05:00", "suspect", "a"), ("05:04", "dead", "a"), ("05:06", "dead", "b")),
+        "a": log(("05:05", "dead", "laptop")),
+    }
+    assert losses("laptop", "a") == [("laptop", "was lost")]
+    assert losses("laptop") == [("laptop", "lost contact with all other nodes: a, b")]
+    logs["laptop"] = log(*joins, ("05:00", "dead", "a"), ("30:00", "dead", "b"))
+    assert losses("laptop", "a") == [("b", "was lost"), ("a", "was lost")]
 
 
 def test_history_has_ten_minutes_and_time_left_follows_the_recent_pace(monkeypatch):
