@@ -71,7 +71,7 @@ from swarm.client.specs.signing import SigningKey, chosen_key
 from swarm.client.specs.tasks import Call, Preset, Program, take_options, why_no_more
 from swarm.client.submitter import Start, Submitter
 from swarm.client.waiting import futures_in, wait_for_some
-from swarm.core.errors import ConnectionLost, LocalProtocolError, SwarmError
+from swarm.core.errors import ConnectionLost, GraphError, LocalProtocolError, SwarmError
 from swarm.core.ids import GATHERED, JOB_ID_SIZE, Address, JobId, parse_short, short
 from swarm.exec.ipc.environment import described
 from swarm.exec.runtime.progress_reporting import step_aside
@@ -319,12 +319,16 @@ class Mesh:
             job.builder.keys = TaskKeys(job.builder, is_graph=True)
         elif id is None:  # else its id follows from its content, on any mesh
             self.allow_groups(job)
-        if self.environment:
-            from swarm.client.steps.live_graph import add_live_graph  # most programs have no workspace
+        try:
+            if self.environment:
+                from swarm.client.steps.live_graph import add_live_graph  # most programs have no workspace
 
-            kept = add_live_graph(self, job, graph, keep, defaults, on_error)
-        else:
-            kept = add_graph(job, graph, keep, defaults)
+                kept = add_live_graph(self, job, graph, keep, defaults, on_error)
+            else:
+                kept = add_graph(job, graph, keep, defaults)
+        except GraphError as error:  # the fault is in the graph, so swarm's own frames would only bury it
+            error.__traceback__ = None
+            raise
         job.table.pin([future.index for future in kept.values()])  # the job outlives its handle
         if id is not None:
             name_work(job, id, keep)

@@ -303,7 +303,8 @@ def _build(
     if "duration_s" in attributes:
         return _of_replay(attributes, options)
     raise GraphError(
-        "it has no attribute 'task' = swarm.task(…) or swarm.program(…), no 'command' and no 'call'"
+        "it has no attribute 'task', 'command' or 'call'; give it one with "
+        f"graph.add_node({graph_task.key!r}, task=FUNCTION), or correct the edge that names it"
     )
 
 
