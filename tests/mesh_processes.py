@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import json
 import os
+import re
 import shutil
 import signal
 import socket
@@ -319,10 +320,16 @@ def finished(process: subprocess.Popen[str], seconds: float = COMMAND_TIMEOUT_S)
 
 
 def without_summary(stderr: str) -> str:
-    """Return the standard error of an attached submit without the closing lines, which have to be there."""
+    """Return the standard error of an attached submit without its status and its closing lines."""
     before, found, _ = stderr.rpartition("swarm: job ")
     assert found, stderr
-    return before
+    return without_status(before)
+
+
+def without_status(stderr: str) -> str:
+    """Return standard error without the job's id, its progress and the events of the mesh."""
+    status = r"job \w+ is submitted; |tasks \d+/|nodes? .* (is|are) (lost|gone|back|the new leader)$"
+    return re.sub(rf"(?m)^swarm: ({status}).*\n", "", stderr)
 
 
 def finished_well(process: subprocess.Popen[str], seconds: float = COMMAND_TIMEOUT_S) -> str:

@@ -67,10 +67,15 @@ def is_notebook() -> bool:
     return hasattr(getattr(sys.modules.get("IPython"), "get_ipython", tuple)(), "kernel")
 
 
+def is_hidden() -> bool:
+    """Return whether the user has turned progress off."""
+    return os.environ.get("SWARM_PROGRESS") == "0"
+
+
 def is_wanted() -> bool:
     """Return whether there is a terminal or a notebook to draw on."""
     is_terminal = sys.stderr is not None and sys.stderr.isatty()
-    return os.environ.get("SWARM_PROGRESS", "1") != "0" and (is_terminal or is_notebook())
+    return not is_hidden() and (is_terminal or is_notebook())
 
 
 @final
@@ -87,11 +92,17 @@ class ProgressBar:
         self._began = ("", 0.0, -1)  # the label, and when it was first given with how many ended tasks
         self._live: Live | None = None
 
-    def draw(self, label: str, total: int, done: int, failed: int = 0, note: str = "") -> None:
-        """Show these counts, unless the bar is new or was just drawn; cheap to call often."""
+    def text(self, label: str, total: int, done: int, failed: int = 0, note: str = "") -> str:
+        """Return the words beside the bar; the time left follows from the pace since the first call."""
         now, ended = time.monotonic(), done + failed
         if self._began[0] != label or self._began[2] < 0:
             self._began = (label, now, ended)
+        counts = counts_text(total, done, failed, ended - self._began[2], now - self._began[1])
+        return f"{label} {counts}  {note}".strip()
+
+    def draw(self, label: str, total: int, done: int, failed: int = 0, note: str = "") -> None:
+        """Show these counts, unless the bar is new or was just drawn; cheap to call often."""
+        now, text = time.monotonic(), self.text(label, total, done, failed, note)
         if now < self._draw_at:
             return
         from rich.console import Console
@@ -101,10 +112,9 @@ class ProgressBar:
         from rich.text import Text
 
         self._draw_at = now + REFRESH_S
-        counts = counts_text(total, done, failed, ended - self._began[2], now - self._began[1])
-        words = "".join([one if one.isprintable() else " " for one in f"{label} {counts}  {note}".strip()])
+        words = "".join([one if one.isprintable() else " " for one in text])
         line = Table.grid(Column(width=BAR_WIDTH), Column(no_wrap=True, ratio=1), padding=(0, 1), expand=True)
-        line.add_row(Bar(total, ended), Text(words))
+        line.add_row(Bar(total, done + failed), Text(words))
         if self._live is None:
             console = Console(stderr=True, force_terminal=True, force_jupyter=False)
             # What is printed meanwhile goes above the bar, and so to standard error: not if it is for a file.

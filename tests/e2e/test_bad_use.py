@@ -218,7 +218,7 @@ def test_a_result_that_cannot_be_pickled(place: Place, mesh: Mesh) -> None:
     assert code == 1
     assert out == ""
     assert err.startswith("swarm: ")
-    assert "lock" in err.partition("\n")[0]
+    assert "lock" in err.splitlines()[-1]
 
 
 def test_no_mesh(place: Place) -> None:

@@ -141,8 +141,8 @@ def test_submit_script_in_the_mesh_of_this_host(member: Host) -> None:
     assert (code, out, without_summary(err)) == (0, "135\n", "to stderr\n")
     code, out, err = finished(member.swarm("submit", "script.py", "--", "4", "3"))
     assert (code, out) == (1, "18\n")
-    assert err.splitlines()[0] == "to stderr"
-    assert "exited with 3" in err.splitlines()[1]
+    assert without_summary(err) == "to stderr\n"
+    assert "exited with 3" in err.splitlines()[-2]
     jobs = json.loads(finished_well(member.swarm("jobs", "--json")))
     assert sorted([row["state"] for row in jobs]) == ["done", "done", "done", "failed"]
 

@@ -117,7 +117,7 @@ def test_failed(place: Place) -> None:
     }
     code, _, err = place.run("attach", place.failed)
     assert code == 1
-    assert err.startswith("broken\nswarm: task 'sh' failed on node: ")
+    assert err.startswith(f"broken\nswarm: job {place.failed} failed: task 'sh' failed on node: ")
     assert place.run("run", "--all", "--", "sh", "-c", "exit 9")[0] == 9, "the worst exit code of all nodes"
     for words in (["job"], ["logs"], ["results"], ["cancel"], ["attach"], ["retry"]):
         code, out, err = place.run(*words, "zzzzzzzz")

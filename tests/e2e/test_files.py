@@ -60,9 +60,10 @@ def test_map_prints_in_input_order_and_goes_on_past_a_failure(laptop):
     out, err = laptop.run("map", "--", "./step.sh", "{}", "{#}", stdin="a b\n$(id); x\n\nü\n", code=1)
     assert out == "a b\n$(id); x\nü\n"
     assert "ü | note\n" in err
-    assert "task '$(id); x' failed on attic: program './step.sh' exited with 1\n" in err
-    assert "failed (2 of 3 tasks succeeded, 1 failed)" in err
-    assert "`swarm retry" in err
+    cause, next_step = err.splitlines()[-2:]
+    assert cause.endswith("1 failed): task '$(id); x' failed on attic: program './step.sh' exited with 1")
+    assert "failed (2 of 3 tasks succeeded, 1 failed)" in cause
+    assert err.count("`swarm retry") == next_step.count("`swarm retry") == 1
     out, err = laptop.run("logs", job_in(err))
     assert out == "a b | a b\n$(id); x | $(id); x\nü | ü\n"
     assert err == "a b | note\n$(id); x | note\nü | note\n"
@@ -147,7 +148,7 @@ def test_files_have_the_same_names_from_every_command_and_flat_ones_keep_theirs(
     out, err = laptop.run("submit", file)
     assert re.fullmatch(r"a: out.txt.gz \(\d+ B\)\nb: two\n", out)
     job = job_in(err)
-    assert f"(2 of 2 tasks succeeded)\nswarm: `swarm results {job} --save DIR` saves its results\n" in err
+    assert f"(2 of 2 tasks succeeded); `swarm results {job} --save DIR` saves its results\n" in err
     closing = err.splitlines()[-1]
     assert re.fullmatch(r"swarm: ran on attic: .+ of work in .+; no other node runs tasks; .+", closing)
     laptop.run("submit", file, "--save", "first", "-o", "flat")
@@ -174,7 +175,9 @@ def test_files_of_a_script_come_back_in_a_new_folder(laptop):
         "import beside, pathlib\npathlib.Path('a.txt').write_text(beside.ANSWER)\n"
     )
     _, err = laptop.run("submit", "write.py")
-    assert laptop.files(re.search("its results are in (.*)", err)[1]) == {"write.py/a.txt": b"42"}
+    assert laptop.files(re.search("its files are in ([^;]*)", err)[1]) == {"a.txt": b"42"}
+    _, err = laptop.run("submit", "--workspace", "write.py")
+    assert ((laptop.folder / "a.txt").read_text(), "are in this folder" in err) == ("42", True)
 
 
 def test_changes_to_a_working_directory_come_back(laptop):

@@ -26,6 +26,7 @@ from tests.mesh_processes import (
     finished_json,
     finished_well,
     wait_for,
+    without_status,
     without_summary,
 )
 
@@ -217,7 +218,7 @@ def test_a_job_that_was_left_can_be_attached_to(host: Host, nodes: list[Node]) -
     code, out, err = finished(attached)
     assert code == 0, err
     warning = re.compile(r"swarm: '.*/shared' was written on .*\n")
-    assert warning.sub("", err) == "begun\nended\n"
+    assert without_status(warning.sub("", err)) == "begun\nended\n"
     told = json.loads(out)
     assert told["state"] == "done"
     assert told["tasks"] == {"total": 1, "done": 1, "failed": 0}

@@ -12,8 +12,8 @@ from swarm.cli.jobs.detached.destinations import restore_destination
 from swarm.cli.jobs.ended_tasks import ENDED
 from swarm.cli.jobs.ending import show_end
 from swarm.cli.jobs.follow import follow_job
-from swarm.cli.jobs.restarts import Restarts
 from swarm.cli.jobs.save_options import keep_newer_option, out_dir_option, save_options
+from swarm.cli.jobs.status import JobStatus
 from swarm.cli.jobs.task_names import TaskNames
 from swarm.cli.jobs.terminal import Terminal
 from swarm.cli.jobs.unfinished.stdout import ScriptOutput, keeps_stdout
@@ -62,8 +62,8 @@ def attach_command(
         labelled = (2,) if details["tasks"]["total"] > 1 else ()
         terminal = Terminal(TaskNames(asker(opened), details).label, labelled, as_json)
         delivery.default = default_folder(job_id)
-        restarts = Restarts(asker(opened), terminal.write)
-        restarts.show(details)
+        status = JobStatus(opened, terminal, "script" in details, is_brief=as_json or "is_map" in details)
+        status.restarts.show(details)
         has_ended, stdout = details["state"] in ENDED, None
         is_logged = has_ended and "script" in details and not details.get("resumes")
         if is_logged or ("is_map" not in details and keeps_stdout(opened, job_id)):
@@ -79,9 +79,7 @@ def attach_command(
                 terminal.take(task, attempt, stream, data)
 
         def step(job: ClientJob) -> None:
-            if "script" in details:
-                restarts.look(job)
-            terminal.show_progress(job)
+            status.show(job)
             delivery.keep_up(opened, job)
 
         try:

@@ -263,6 +263,11 @@ class Delivery:
         named = [] if self._named is None else sorted(self._named.filled)
         return list(dict.fromkeys([*named, *[str(one) for one in (self.save or self.output,) if one]]))
 
+    @property
+    def contested(self) -> set[Path]:
+        """The saved files of which tasks have returned different versions."""
+        return self._tree.contested if self._tree else set()
+
     def has_destination(self) -> bool:
         """Return whether results have another place or layout than the default one."""
         return bool(self.save or self.output or self.is_tree or self.folders)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import time
 from typing import TYPE_CHECKING, Any, Final
 
@@ -16,8 +17,9 @@ from swarm.cli.jobs.unfinished.failed import save_failed_files
 from swarm.cli.jobs.unfinished.partial import drop_partial_files
 from swarm.cli.shared import complain, print_json, to_json
 from swarm.cli.text import counted, printable
-from swarm.client.management.queries import asker, job_details, job_row
+from swarm.client.management.queries import asker, job_details, job_row, with_work
 from swarm.client.management.results import Listing, list_results
+from swarm.client.views.scripts import Row, as_one, shown_total
 from swarm.client.views.usage import job_usage_line
 
 if TYPE_CHECKING:
@@ -95,7 +97,7 @@ def show_end(
 
     name = short(job.job)
     total, done, failed, _ = job.counts
-    row = job_row(asker(opened), name)
+    row = with_work(asker(opened), job_row(asker(opened), name))
     tasks = list_results(opened, job.job, say=complain)[1]
     delivery.expect(tasks)
     try:
@@ -105,14 +107,13 @@ def show_end(
         complain(f"job {name} has ended and keeps its results; `swarm results {name} --save DIR` saves them")
         raise
     delivery.report_fetched(opened, tasks)
-    if failed:
-        _show_failures(opened, job, shows_output, hint, bool(delivery.missing_edges))
+    cause = _show_failures(opened, job, shows_output, bool(delivery.missing_edges)) if failed else ""
     if failed or job.state == "cancelled":
         save_failed_files(opened, name, delivery.save)
     elif delivery.places() and not delivery.lost:
         drop_partial_files(name, None if delivery.save == default_folder(job.job) else delivery.save)
     missed = report_missed(opened, tasks, job.news.missed_data or (), delivery.origins)
-    stale = report_stale_reads(opened, tasks, delivery.save) if row.get("is_map") else []
+    stale = report_stale_reads(opened, tasks, delivery.save, delivery.contested) if row.get("is_map") else []
     unrelocated = delivery.report_unrelocated()
     if delivery.as_json:
         counts = {"total": total, "done": done, "failed": failed}
@@ -123,20 +124,43 @@ def show_end(
         report.update(_report_of_steps(delivery))
         saved = {} if delivery.save is None else {"saved": str(delivery.save)}
         print_json({**report, "results": to_json(delivery.values_by_task()), **saved, **(more or {})})
-    if not delivery.as_json or job.state != "done":
-        _show_steps(delivery)
-        _show_review(row.get("usage") or {})
-        _show_summary(job, name, delivery, tasks, bool(missed))
-        if started is None:
-            complain("this work was submitted with the same --id before, and has not run again")
-        elif line := job_usage_line(row | ({"wall_s": time.monotonic() - started} if started else {})):
-            complain(line)
-        if (failed or missed) and submission_of(name):
-            complain(
-                f"after a fix, `swarm retry --update {name}` goes on, and reuses the work that still counts"
-            )
     is_faulty = failed or delivery.lost or missed or stale or unrelocated or delivery.is_unverified
-    return 0 if job.state == "done" and not is_faulty else 1
+    if delivery.as_json and job.state == "done":
+        return 1 if is_faulty else 0
+    _show_review(row.get("usage") or {})
+    if job.state != "done":
+        _show_failed_end(opened, job, row, delivery, tasks, cause, hint if failed else "")
+        return 1
+    where = _saved_where(job, delivery, tasks) or _how_to_fetch(name, tasks, shows_output)
+    outcome = "ended without that data" if missed else "ended with that error" if is_faulty else "is done"
+    complain(_joined(_summary(row, job.state, delivery, outcome), where))
+    if last := _next_step(job, delivery, "") if missed else "" if is_faulty else _usage(row, started):
+        complain(last)
+    return 1 if is_faulty else 0
+
+
+def _show_failed_end(
+    opened: Mesh, job: ClientJob, row: Row, delivery: Delivery, tasks: Listing, failure: str, hint: str
+) -> None:
+    """Say why a job has not succeeded, and what to do next."""
+    outcome = "was cancelled" if job.state == "cancelled" else job.state
+    summary = _summary(row, job.state, delivery, outcome) + _whole_cause(opened, job, row, delivery, failure)
+    advice = _joined(_saved_where(job, delivery, tasks), _next_step(job, delivery, hint))
+    if as_one(row)["tasks"]["total"] == 1:  # its own error stands right above, and must not be buried
+        complain(_joined(summary, advice))
+    else:
+        complain(summary)
+        complain(advice)
+
+
+def _joined(*parts: str) -> str:
+    return "; ".join(filter(None, parts))
+
+
+def _usage(row: Row, started: float | None) -> str:
+    if started is None:
+        return "this work was submitted with the same --id before, and has not run again"
+    return job_usage_line(row | ({"wall_s": time.monotonic() - started} if started else {}))
 
 
 def _report_of_steps(delivery: Delivery) -> dict[str, object]:
@@ -147,15 +171,23 @@ def _report_of_steps(delivery: Delivery) -> dict[str, object]:
     )
 
 
-def _show_steps(delivery: Delivery) -> None:
+def _counts(row: Row, state: str, delivery: Delivery) -> str:
+    """Return how much has succeeded: tasks, as `swarm jobs` counts them, or the steps of a workflow."""
     from swarm.trees.walk import listed
 
-    runs, ran = delivery.runs, [one.name for one in delivery.runs if not one.is_reused]
-    if runs and (len(ran) < len(runs) or running_update()):
-        complain(
-            f"reused {len(runs) - len(ran):,} of {counted(len(runs), 'step')}"
-            + f"; ran {listed(ran)}" * bool(ran)
-        )
+    runs, ran = delivery.runs, [run.name for run in delivery.runs if not run.is_reused]
+    if not runs:
+        tasks = as_one(row)["tasks"]
+        total = f"{shown_total(tasks)} {'task' if tasks['total'] == 1 else 'tasks'}"
+        failed = f", {tasks['failed']} failed" if tasks["failed"] else ""
+        return f"{tasks['done']} of {total} succeeded{failed}"
+    # The tasks of a workflow include swarm's own, and a step that fans out has a run for each item.
+    step_count = len({run.step for run in runs})
+    all_runs = counted(len(runs), "step" if step_count == len(runs) else "run")
+    text = f"{counted(step_count, 'step') if state == 'done' else all_runs} succeeded"
+    if len(ran) < len(runs) or running_update():
+        text += f"; reused {len(runs) - len(ran):,} of {all_runs}" + (f"; ran {listed(ran)}" if ran else "")
+    return text
 
 
 def _show_review(usage: dict[str, Any]) -> None:
@@ -168,13 +200,12 @@ def _show_review(usage: dict[str, Any]) -> None:
         complain(printable(f"{what}; a task cannot be repeated here if {effect}"))
 
 
-def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, hint: str, lacks_edge: bool) -> None:
-    """Say each error once, with the tasks that it ended; the first one with its traceback."""
+def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, lacks_edge: bool) -> str:
+    """Say each error once, with the tasks that it ended; but of the first, return that line instead."""
     from swarm.core.ids import short
 
-    rows = [
-        row for row in job_details(asker(opened), short(job.job))["tasks_detail"] if row["state"] == "failed"
-    ]
+    details = job_details(asker(opened), short(job.job))
+    rows = [row for row in details["tasks_detail"] if row["state"] == "failed"]
     from swarm.exec.ipc.step_orders import CHECK_NAME, MERGE_NAME
     from swarm.serialization.modules.package_versions import PYTHONS_DIFFER
 
@@ -187,64 +218,98 @@ def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, hint: str, 
     for row in rows:
         by_error.setdefault(row["error"], []).append(row)
     groups, listing = list(by_error.values()), f"`swarm job {short(job.job)}` lists them"
+    lines: list[str] = []
     for row, *others in groups[:FAILURES_SHOWN_MAX]:
         where = f" on {row['node']}" if row["node"] else ""
         line = printable(f"task {row['name']!r} failed{where}: {row['error']}")
+        if "script" in details and row["node"]:  # its task has no meaning for the user
+            line = printable(f"on {row['node']}, {row['error']}")
         error = job.failures.get(row["task"]) if row is rows[0] and job.builder.run_count else None
         is_process = getattr(error, "exit_code", None) is not None or getattr(error, "signal", None)
         is_told = error is None or (is_process and shows_output)
         line += printable("".join(str(error).partition("\n")[0].partition(PYTHONS_DIFFER)[1:]))
-        complain(line if is_told else str(error))
+        if not is_told:
+            line, _, traceback = str(error).partition("\n")
+            if traceback.strip():
+                complain(str(error))
         if others:
             names = ", ".join([repr(one["name"]) for one in others[:NAMES_SHOWN_MAX]])
             more = f", …; {listing}" if len(others) > NAMES_SHOWN_MAX else ""
-            complain(f"{counted(len(others), 'more task')} failed like that: {names}{more}")
+            line += f"; {counted(len(others), 'more task')} failed like that: {names}{more}"
+        lines.append(line)
+    for line in lines[1:]:
+        complain(line)
     if unlisted := sum(map(len, groups[FAILURES_SHOWN_MAX:])):
         complain(f"{unlisted} more failed; {listing}")
-    if hint:
-        complain(hint)
+    return lines[0] if lines else ""
 
 
-def _show_summary(job: ClientJob, name: str, delivery: Delivery, tasks: Listing, lacks_data: bool) -> None:
-    total, done, failed, _ = job.counts
-    state = {
-        "done": "ended without that data" if lacks_data else "is done",
-        "cancelled": "was cancelled",
-    }.get(job.state, job.state)
-    why = f": {printable(job.reason)}" if job.reason and job.state != "done" and not failed else ""
-    counts = f"{done} of {counted(total, 'task')} succeeded" + (f", {failed} failed" if failed else "")
-    if delivery.runs:  # its tasks include swarm's own, and batches of any size
-        counts = (
-            f"{len(delivery.runs)} of " * (job.state == "done")
-            + f"{counted(len(delivery.runs), 'step')} succeeded"
-        )
+def _whole_cause(opened: Mesh, job: ClientJob, row: Row, delivery: Delivery, failure: str) -> str:
+    """Return a colon and why a job has not succeeded, given the line of its first failure, if any."""
+    from swarm.core.errors import SwarmError
+
+    if delivery.missing_edges:
+        edge = delivery.missing_edges[0]
+        return f": the steps {edge.writer.name!r} and {edge.user.name!r} conflict over {edge.file!r}"
+    for started in reversed(row.get("work", {}).get("jobs", [])) if failure else ():
+        with contextlib.suppress(SwarmError):  # it has just expired
+            graph = job_row(asker(opened), started)
+            if graph["state"] == "failed" and graph["reason"] and not graph.get("is_abandoned"):
+                return f": {failure}, after {printable(graph['reason'])}"
+    return f": {failure or printable(job.reason)}" if failure or job.reason else ""
+
+
+def _summary(row: Row, state: str, delivery: Delivery, outcome: str) -> str:
+    line = f"job {row['job']} {outcome}"
+    is_lone = row["tasks"]["total"] == 1 and not row.get("work", {}).get("tasks", {}).get("total")
+    return line if is_lone and not delivery.runs else f"{line} ({_counts(row, state, delivery)})"
+
+
+def _saved_where(job: ClientJob, delivery: Delivery, tasks: Listing) -> str:
+    """Return where the results have been saved, "" if there is nothing to say."""
+    from swarm.client.management.result_files import file_name
+
     if delivery.missing_edges and delivery.is_tree:
-        where = "no files were saved, since they may be stale"
-    elif not any(result.size for task in tasks for result in task):
-        where = f"`swarm logs {name}` shows its output"
-    elif places := delivery.places():
-        where = f"its results are in {' and '.join(places)}"
-    else:
-        where = f"`swarm results {name} --save DIR` saves its results"
-    complain(f"job {name} {state} ({counts}){why}")
-    if job.state != "done" and not (lacks_data or delivery.missing_edges) and can_retry_help(job):
-        complain(f"`swarm retry {name}{delivery.options()}` runs the tasks that did not succeed")
-    complain(where)
+        return "no files were saved, since they may be stale"
+    first = next((result for task in tasks for result in task if result.size), None)
+    if first is None or not (places := delivery.places()):
+        return ""
+    if job.counts[0] == 1 and places == [str(default_folder(job.job))] and not delivery.is_tree:
+        folder = default_folder(job.job) / file_name(first.name)
+        return f"its files are in {folder}; --workspace would save them in this folder"
+    return "its results are in " + " and ".join(
+        ["this folder" if place == "." else place for place in places]
+    )
 
 
-def can_retry_help(job: ClientJob) -> bool:
-    """Return whether `swarm retry`, which runs the same code on the same files, is worth advising.
+def _how_to_fetch(name: str, tasks: Listing, shows_output: bool) -> str:
+    if any(result.size for task in tasks for result in task):
+        return f"`swarm results {name} --save DIR` saves its results"
+    return "" if shows_output else f"`swarm logs {name}` shows its output"
 
-    It is not where every task that ran has failed by its own error: there is something to fix, and no result
-    to keep. But a job with ``--id`` can run again in no other way.
+
+def _next_step(job: ClientJob, delivery: Delivery, hint: str) -> str:
+    """Return the one command that goes on with a job that has not succeeded, after any likely cure.
+
+    `swarm retry` runs the same code on the same files. So it is advised only where no task has failed by its
+    own error, or where `--update` is not possible.
     """
     from swarm.core.errors import AttemptsExhausted
+    from swarm.core.ids import short
 
-    errors = list(job.failures.copy().values())
-    if any(["FileUnavailable" in str(error) for error in errors]):  # a retry would lack that file too
-        return False
+    name, errors = short(job.job), list(job.failures.copy().values())
     _, done, failed, _ = job.counts
-    is_from_outside = any(
+    is_from_outside = not failed or any(
         [isinstance(error, AttemptsExhausted) or getattr(error, "failure_code", "") for error in errors]
     )
-    return bool(done) or not failed or is_from_outside or job.is_named
+    lacks_file = any(["FileUnavailable" in str(error) for error in errors])
+    needs_fix = job.state == "done" or lacks_file or delivery.missing_edges
+    can_update = submission_of(name) is not None
+    if not needs_fix and (is_from_outside or job.is_named or (done and not can_update)):
+        return f"`swarm retry {name}{delivery.options()}` runs the tasks that did not succeed"
+    step = (
+        f"after a fix, `swarm retry --update {name}` goes on"
+        if can_update
+        else "fix that and submit it again"
+    )
+    return _joined(hint, step)

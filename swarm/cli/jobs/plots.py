@@ -8,8 +8,7 @@ from pathlib import Path
 import click
 
 from swarm.cli.shared import C, connect
-
-ASK_TIMEOUT_S = 30.0
+from swarm.client.management.queries import Ask, asker, job_row, with_work
 
 
 def _svg_file(_context: click.Context, _parameter: click.Parameter, path: Path | None) -> Path | None:
@@ -28,6 +27,12 @@ def plot_options(command: C) -> C:
     return option("--plot", help="Draw the timeline of the tasks; - for standard output.")(command)
 
 
+def _drawn_job(ask: Ask, identity: str) -> str:
+    """Return the job itself or, for a script, the latest of the largest jobs that it has started."""
+    started = with_work(ask, job_row(ask, identity)).get("work", {}).get("jobs", [])
+    return str(max(reversed(started), key=lambda job: job_row(ask, job)["tasks"]["total"], default=identity))
+
+
 def write_plots(identity: str, plot: Path | None, graph: Path | None, home: Path | None, mesh: str) -> None:
     """Write the timeline and the graph of a job into those of the files that are given.
 
@@ -42,7 +47,8 @@ def write_plots(identity: str, plot: Path | None, graph: Path | None, home: Path
     if plot == graph:
         raise click.UsageError(f"--plot and --graph both name {str(plot)!r}; give each a file of its own")
     with connect(home, mesh, "swarm job") as opened:
-        model = JobModel(identity).refresh(partial(opened.call, timeout=ASK_TIMEOUT_S))
+        ask = asker(opened)
+        model = JobModel(_drawn_job(ask, identity)).refresh(ask)
     for path, draw in ((plot, timeline_svg), (graph, graph_svg)):
         if str(path) == "-":
             click.echo(draw(model, standalone=True).encode(), nl=False)

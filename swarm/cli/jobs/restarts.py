@@ -7,8 +7,6 @@ import time
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, final
 
-from swarm.cli.text import printable
-
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
     from swarm.client.management.queries import Ask
@@ -25,11 +23,11 @@ def restart_lines(job: dict[str, Any]) -> list[str]:
 
 @final
 class Restarts:
-    """Reports each restart of a followed script once; `write` takes a stream's number and bytes."""
+    """Reports each restart of a followed script once, by a function that takes the line."""
 
-    def __init__(self, ask: Ask, write: Callable[[int, bytes], None]) -> None:
+    def __init__(self, ask: Ask, say: Callable[[str], None]) -> None:
         self._ask = ask
-        self._write = write
+        self._say = say
         self._attempts = 1
         self._told: set[str] = set()
 
@@ -38,7 +36,7 @@ class Restarts:
         for line in restart_lines(details):
             if line not in self._told:
                 self._told.add(line)
-                self._write(2, f"swarm: {printable(line)}\n".encode(errors="replace"))
+                self._say(line)
 
     def look(self, job: ClientJob) -> None:
         """Ask for the reason when the job has had another attempt; cheap to call often."""

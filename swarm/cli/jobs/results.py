@@ -19,8 +19,9 @@ from swarm.cli.jobs.unfinished.partial import drop_partial_files, save_partial_f
 from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json
 from swarm.cli.text import counted
 from swarm.client.errors import Refused
-from swarm.client.management.queries import asker, job_details, job_row
+from swarm.client.management.queries import asker, job_details, job_row, job_with_task
 from swarm.client.management.results import CREATED, FILE, Result, list_results
+from swarm.core.ids import short
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
@@ -77,8 +78,6 @@ def results_command(
     SWARM_TASK_STATE, SWARM_TASK_ERROR and SWARM_RESULT_DIR; {} also stands for that directory, which holds
     the task's files. Running the same command again for the same job continues where it stopped.
     """
-    from swarm.core.ids import short
-
     if restart and command is None:
         raise click.UsageError("--restart applies only to --exec")
     if follow or command is not None:
@@ -93,6 +92,7 @@ def results_command(
         if len(identity) <= AMBIGUOUS_LENGTH_MAX and (code := _save_lasting(opened, identity)) is not None:
             return code
         try:
+            identity = identity if task is None else job_with_task(asker(opened), identity, task)
             state, listing = list_results(opened, identity, with_printed=True, say=complain)
         except Refused as refusal:
             if refusal.code != 1 or (code := _save_lasting(opened, identity, with_ended=True)) is None:
@@ -108,7 +108,8 @@ def results_command(
             drop_partial_files(short(tasks[0][0].job), save)
         if task is None and state != "running":
             delivery.report_fetched(opened, tasks)
-        missed = report_missed(opened, listing) + (report_stale_reads(opened, listing, save) if save else [])
+        missed = report_missed(opened, listing)
+        missed += report_stale_reads(opened, listing, save, delivery.contested) if save else []
         missed += delivery.report_unrelocated()
     if as_json:
         rows = [described(result, value) for pairs in delivery.values for result, value in pairs]

@@ -14,6 +14,7 @@ from swarm.cli.jobs.ending import show_detached, show_end
 from swarm.cli.jobs.follow import Follower
 from swarm.cli.jobs.retrying.submissions import remember_submission, submission_of
 from swarm.cli.jobs.save_options import keep_newer_option, out_dir_option, save_options
+from swarm.cli.jobs.status import JobStatus
 from swarm.cli.jobs.terminal import Terminal
 from swarm.cli.jobs.unfinished.stdout import ScriptOutput
 from swarm.cli.shared import Duration, complain, connect, json_option, mesh_options, size_option, wait_option
@@ -179,10 +180,10 @@ def _run(opened: Mesh, job: ClientJob, total: int, script: bytes, earlier: str, 
         return 0
     files.serve(opened)
     delivery.before_change = files.preserve
-    return _follow(opened, job, total, delivery)
+    return _follow(opened, job, total, delivery, bool(script))
 
 
-def _follow(opened: Mesh, job: ClientJob, total: int, delivery: Delivery) -> int:
+def _follow(opened: Mesh, job: ClientJob, total: int, delivery: Delivery, is_script: bool) -> int:
     from swarm.wire.snapshots import PAYLOAD_KEY
 
     as_json = delivery.as_json
@@ -191,9 +192,10 @@ def _follow(opened: Mesh, job: ClientJob, total: int, delivery: Delivery) -> int
     remember_destination(job.job, delivery)
     terminal = Terminal(lambda task: printable(job.task_name(task)), (2,) if total > 1 else (), as_json)
     delivery.default = default_folder(job.job)
+    status = JobStatus(opened, terminal, is_script, is_brief=as_json or job.is_map())
 
     def step(_job: ClientJob) -> None:
-        terminal.show_progress(job)
+        status.show(job)
         delivery.keep_up(opened, job)
 
     stdout = ScriptOutput(opened, job.job, terminal, is_new=True) if PAYLOAD_KEY in job.meta else None

@@ -4,17 +4,21 @@ from __future__ import annotations
 
 import os
 import sys
+import time
 from collections.abc import Callable, Container
 from pathlib import Path
-from typing import TYPE_CHECKING, TypeAlias, final
+from typing import Final, TypeAlias, final
 
 from swarm.cli.text import printable
 
-if TYPE_CHECKING:
-    from swarm.client.jobs.job import ClientJob
-
 OutputTaker: TypeAlias = Callable[[int, int, int, bytes], None]
 """Takes task, attempt, stream and bytes; the task is `swarm.wire.live.NO_TASK` for a notice of the mesh."""
+
+LINE_PAUSE_MIN_S: Final = 5.0
+LINE_PAUSE_MAX_S: Final = 600.0
+"""Between the lines that replace the bar. The pause grows with the time so far, so a log stays short."""
+PIPE_PAUSE_S: Final = 0.1
+"""The bar stays away for so long after output into a pipe, whose reader may print on the same terminal."""
 
 
 def write_stream(stream: int, data: bytes) -> None:
@@ -29,6 +33,14 @@ def _is_discarded() -> bool:
     return os.name == "posix" and os.path.samestat(os.fstat(1), Path(os.devnull).stat())
 
 
+def _is_shared() -> bool:
+    """Return whether standard output and standard error go to the same place, as after ``2>&1``."""
+    try:
+        return sys.stdout.isatty() or os.path.sameopenfile(sys.stdout.fileno(), sys.stderr.fileno())
+    except OSError:
+        return False
+
+
 @final
 class Terminal:
     """Prints the output of tasks; used by one thread.
@@ -37,13 +49,16 @@ class Terminal:
         label: returns what stands before each line of a task.
         labelled: the streams whose lines get that label; the others pass unchanged.
         to_stderr: keep standard output free for JSON.
+
+    Attributes:
+        heading: a line that is still to be said, before anything else is printed.
     """
 
     def __init__(
         self, label: Callable[[int], str], labelled: Container[int], to_stderr: bool = False
     ) -> None:
         from swarm.client.console.task_output import LineCutter
-        from swarm.client.progress import ProgressBar
+        from swarm.client.progress import ProgressBar, is_hidden
 
         self._label = label
         self._labelled = labelled
@@ -51,6 +66,11 @@ class Terminal:
         self._cutter = LineCutter(self._write_line)
         self._bar = ProgressBar()
         self._is_in_line = False
+        self._has_lines = not (is_hidden() or sys.stderr.isatty())
+        self._began_at = self._bar_at = time.monotonic()
+        self._line_at = self._began_at + LINE_PAUSE_MIN_S
+        self._shares_file = _is_shared()
+        self.heading = ""
 
     def take(self, task: int, attempt: int, stream: int, data: bytes) -> None:
         """Print new output of a task; that of a negative task is a notice of the mesh."""
@@ -62,20 +82,41 @@ class Terminal:
     def write(self, stream: int, data: bytes) -> None:
         """Print bytes as they are."""
         if data:
+            self.say_heading()
             self._bar.erase()
             write_stream(2 if self._to_stderr else stream, data)
-            if stream == 2 or self._to_stderr or sys.stdout.isatty():
+            if stream == 2 or self._to_stderr or self._shares_file:
                 self._is_in_line = not data.endswith(b"\n")
+            elif not sys.stdout.seekable():
+                self._bar_at = time.monotonic() + PIPE_PAUSE_S
+
+    def say(self, line: str) -> None:
+        """Print a message of swarm on standard error, in a line of its own."""
+        start = "\n" if self._is_in_line else ""
+        self.write(2, f"{start}swarm: {printable(line)}\n".encode(errors="replace"))
+
+    def say_heading(self) -> None:
+        """Print `heading`, unless that has been done."""
+        heading, self.heading = self.heading, ""
+        if heading:
+            self.say(heading)
 
     def is_piped(self) -> bool:
         """Return whether the standard output of tasks goes to a program or a file."""
         return not (self._to_stderr or sys.stdout.isatty() or _is_discarded())
 
-    def show_progress(self, job: ClientJob) -> None:
-        """Draw how far a job of several tasks is, if standard error is a terminal; cheap to call often."""
-        total, done, failed, _ = job.counts
-        if total > 1 and not self._is_in_line:
-            self._bar.draw("tasks", total, done, failed, printable(job.doing()))
+    def show_progress(self, total: int, done: int, failed: int, note: str, with_lines: bool) -> None:
+        """Draw the bar of several tasks; `with_lines`, a line now and then replaces it off a terminal."""
+        now = time.monotonic()
+        if total <= 1 or self._is_in_line:
+            return
+        if with_lines and self._has_lines:
+            text = self._bar.text("tasks", total, done, failed, note)
+            if now >= self._line_at and done + failed < total:
+                self.say(text)
+                self._line_at = now + min(max(LINE_PAUSE_MIN_S, (now - self._began_at) / 4), LINE_PAUSE_MAX_S)
+        elif now >= self._bar_at:
+            self._bar.draw("tasks", total, done, failed, printable(note))
 
     def finish(self) -> None:
         """Print lines that did not end with a newline, and remove the progress bar."""

@@ -69,9 +69,7 @@ class _SubmitCommand(JobCommand):
     help="Wait for standard input, or ignore it (default: send piped input).",
 )
 @click.option("--spread", is_flag=True, help="Run the process pools of a script on all nodes.")
-@click.option(
-    "--workspace", is_flag=True, help="Run a workflow as if in the current folder, and save files in place."
-)
+@click.option("--workspace", is_flag=True, help="Run as if in the current folder, and save files in place.")
 @click.option(
     "--unchecked",
     is_flag=True,
@@ -85,8 +83,8 @@ def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None,
     hidden, ignored and private files, need --with.
 
     A script's output is printed here. Output of the tasks it submits goes to standard error, prefixed with
-    the task name. Files that a script or command writes into its folder are saved in a new folder, or in
-    the one given with --save.
+    the task name. Files that a script or command writes into its folder are saved in a new folder, in the
+    one given with --save, or with --workspace in the current one.
 
     The job keeps running if this computer sleeps or disconnects; Ctrl-C cancels it. Exits with 1 if the job
     failed.
@@ -101,12 +99,12 @@ def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None,
         is_command or not (given["is_module"] or words[0].lower().endswith(SCRIPT_ENDINGS))
     ):
         raise click.UsageError("--spread needs a Python script, or -m MODULE")
-    if (given["workspace"] or given["unchecked"]) and (
-        is_command or not words[0].lower().endswith(WORKFLOW_ENDINGS)
-    ):
-        raise click.UsageError(
-            "--workspace and --unchecked are for workflows; to save other files in place, use --save . --tree"
-        )
+    if given["unchecked"] and (is_command or not words[0].lower().endswith(WORKFLOW_ENDINGS)):
+        raise click.UsageError("--unchecked is for workflows; leave it out")
+    if given["workspace"] and given["working_dir"]:
+        raise click.UsageError("--workspace sends the current folder; leave out --working-dir")
+    if given["workspace"] and not (given["save"] or given["output"]):
+        given["save"], given["is_tree"] = Path(), True
     if is_command:
         return launch(_command(words, options, given, stdin), given)
     is_script = given["is_module"] or words[0].lower().endswith(SCRIPT_ENDINGS)
@@ -156,7 +154,7 @@ def _command(
         built.has_snapshots = is_live and _use_snapshots(job)
         return {name: job.builder.add_task(built)}
 
-    return _with_files(Work(name, fill, words=words), workspace)
+    return _with_files(Work(name, fill, is_command=True, words=words), workspace)
 
 
 def _use_snapshots(job: ClientJob) -> bool:

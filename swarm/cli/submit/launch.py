@@ -17,20 +17,19 @@ from swarm.cli.jobs.detached.missed_data import allows_missing
 from swarm.cli.jobs.ending import show_detached, show_end
 from swarm.cli.jobs.follow import Follower
 from swarm.cli.jobs.repeated_errors import RepeatedErrors
-from swarm.cli.jobs.restarts import Restarts
 from swarm.cli.jobs.retrying.submissions import (
     Submission,
     current_submission,
     remember_submission,
     running_update,
 )
+from swarm.cli.jobs.status import JobStatus
 from swarm.cli.jobs.terminal import Terminal
 from swarm.cli.jobs.unfinished.failed import save_failed_files
 from swarm.cli.jobs.unfinished.stdout import ScriptOutput
 from swarm.cli.shared import ask, complain, connect, load_client
 from swarm.cli.submit.options import follow_settings, follow_submitter
 from swarm.cli.text import counted, printable
-from swarm.client.management.queries import asker
 
 if TYPE_CHECKING:
     from swarm.client.jobs.futures import Future
@@ -56,6 +55,7 @@ class Work:
         fill: adds all tasks to a job.
         on_error: as for `swarm.client.jobs.graphs.new_job`.
         is_script: its one task is a script, whose output is always shown.
+        is_command: its one task is a program.
         is_map: the standard output of its tasks is printed in their order while it runs.
         has_steps: it is a graph in the workspace.
         hint: a likely cure, said if tasks fail.
@@ -71,6 +71,7 @@ class Work:
     fill: Callable[[ClientJob], Kept]
     on_error: str = ""
     is_script: bool = False
+    is_command: bool = False
     is_map: bool = False
     has_steps: bool = False
     hint: str = ""
@@ -239,18 +240,19 @@ def _run(opened: Mesh, job: ClientJob, work: Work, delivery: Delivery, shows_out
     from swarm.wire.snapshots import PAYLOAD_KEY
 
     def step(_job: ClientJob) -> None:
-        if work.is_script:
-            restarts.look(job)
         errors.release(time.monotonic())
         in_order.step(follower)
-        terminal.show_progress(job)
+        status.show(job)
         delivery.keep_up(opened, job)
 
     ordered = () if delivery.as_json or job.meta.get("reused") else job.table.bare
     labelled = (2,) if job.builder.run_count > 1 else ()
     terminal = Terminal(lambda task: printable(job.task_name(task)), labelled, delivery.as_json)
     delivery.printed = in_order = _InOrder(work, job, ordered, terminal, shows_output)
-    restarts = Restarts(asker(opened), terminal.write)
+    is_brief = work.is_map or work.is_command or delivery.as_json  # these are often parts of pipelines
+    status = JobStatus(opened, terminal, work.is_script, is_brief)
+    if not is_brief:
+        terminal.heading = f"job {short(job.job)} is submitted; Ctrl-C cancels it"
     show = terminal.take
     errors = RepeatedErrors(show, job.task_name, job.table.bare.has_failed)
     is_kept = shows_output and PAYLOAD_KEY in job.meta

@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
-
-import click
 
 from swarm.cli.jobs.retrying.submissions import running_update
 from swarm.cli.submit.input_files import use_workspace, workspace_for
@@ -25,10 +22,6 @@ def workflow_work(path: str, options: dict[str, Any], given: dict[str, Any]) -> 
     from swarm.client.steps.building import Steps
     from swarm.client.steps.scanning import files_of, words_of
 
-    if given["working_dir"]:
-        raise click.UsageError("--workspace sends the current folder; leave out --working-dir")
-    if not (given["save"] or given["output"]):
-        given["save"], given["is_tree"] = Path(), True
     words = words_of(tasks) or [path]
     workspace, shared = workspace_for(words, given, in_place=True)
     for one in shared:

@@ -98,11 +98,21 @@ def job_with_task(ask: Ask, identity: str, named: str) -> str:
         SwarmError: there is no such job, or nobody to ask.
     """
     details = ask("job", {"job": identity, "named": named})
-    if not details["tasks_detail"]:
-        for job in reversed(with_work(ask, details).get("work", {}).get("jobs", [])):
-            if ask("job", {"job": job, "named": named})["tasks_detail"]:
-                return str(job)
-    return identity
+    if _has_name(details, named):
+        return identity
+    by_index = [identity] if details["tasks_detail"] else []
+    for job in reversed(with_work(ask, details).get("work", {}).get("jobs", [])):
+        details = ask("job", {"job": job, "named": named})
+        if _has_name(details, named):  # which outranks an index: the nodes of a graph are often numbers
+            return str(job)
+        if details["tasks_detail"]:
+            by_index.append(job)
+    return by_index[0] if by_index else identity
+
+
+def _has_name(details: dict[str, Any], named: str) -> bool:
+    rows = details["tasks_detail"]
+    return any([named in (row["name"], numbered({"number": 0, **row})) for row in rows])
 
 
 def one_task(ask: Ask, identity: str, named: str, say: Say = warn) -> dict[str, Any]:

@@ -33,7 +33,8 @@ def script_with_work(script: Row, rows: list[Row]) -> Row:
         # What outlives it is a job of its own.
         and (script["state"] in ACTIVE or row["state"] not in ACTIVE or row.get("is_auxiliary"))
     ]
-    counted = [row for row in children if not row.get("is_auxiliary")]
+    current = [row for row in children if not row.get("is_abandoned")]  # a restart has replaced the others
+    counted = [row for row in current if not row.get("is_auxiliary")]
     sessions, failures = _summed([row["tasks"] for row in counted if row["is_session"]]), []
     if "sessions" in script and script["sessions"]["tasks"]["total"] > sessions["total"]:
         sessions, failures = script["sessions"]["tasks"], script["sessions"]["failures"]
@@ -42,7 +43,7 @@ def script_with_work(script: Row, rows: list[Row]) -> Row:
     )
     if not tasks["total"] and not children:
         return script
-    reason = next((row["reason"] for row in children if row["state"] in ACTIVE and row["reason"]), "")
+    reason = next((row["reason"] for row in current if row["state"] in ACTIVE and row["reason"]), "")
     work = {"tasks": tasks, "jobs": [row["job"] for row in children], "reason": reason, "failures": failures}
     estimates = [
         row["left_s"] for row in [script, *counted] if row.get("left_s")

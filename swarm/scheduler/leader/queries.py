@@ -41,8 +41,10 @@ def answer_question(
     `dispatcher` knows why tasks wait; an archived job needs none.
     """
     if op == "jobs":
-        rows = [_listed(job, records, watches, now) for job in jobs.values() if job.parts_added or job.meta]
-        return (True, rows)
+        listed, script = [job for job in jobs.values() if job.parts_added or job.meta], args.get("script")
+        if isinstance(script, str):  # its follower asks often
+            listed = [job for job in listed if job.meta.get("parent") == script or short(job.job) == script]
+        return (True, [_listed(job, records, watches, now) for job in listed])
     if op == "submitted":
         earlier = submitted(jobs, args)
         later = {

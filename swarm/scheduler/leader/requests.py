@@ -222,7 +222,10 @@ class Requests:
             self._dispatcher,
         )
         if op == "jobs" and isinstance(value, list):
-            value = sorted(self._archivist.summaries() + value, key=submission_time)
+            archived, script = self._archivist.summaries(), args.get("script")
+            if isinstance(script, str):
+                archived = [row for row in archived if isinstance(row, dict) and row.get("parent") == script]
+            value = sorted(archived + value, key=submission_time)
             _note_single_copies(value, self._replicator.without_room())
         elif ok and isinstance(value, dict) and "history" in value:
             job = find_job(self._jobs, args.get("job"))

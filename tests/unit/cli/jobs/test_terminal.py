@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from types import SimpleNamespace
 
+import pytest
+
 from swarm.cli.jobs.terminal import Terminal
 from swarm.client.progress import ProgressBar, counts_text
 
@@ -18,16 +20,41 @@ def test_output_replaces_the_bar_and_an_unfinished_line_is_not_overwritten(monke
     monkeypatch.setattr("swarm.client.progress.APPEAR_S", 0.0)
     monkeypatch.setattr("swarm.client.progress.REFRESH_S", 0.0)
     monkeypatch.setenv("TERM", "xterm")
-    job = SimpleNamespace(counts=(2, 1, 0, 1), doing=str)
     terminal = Terminal(lambda task: f"t{task}", (2,))
-    terminal.show_progress(job)
+    terminal.show_progress(2, 1, 0, "", with_lines=False)
     terminal.take(1, 1, 2, b"line\n")
     terminal.write(2, b"half")
-    terminal.show_progress(job)
+    terminal.show_progress(2, 1, 0, "", with_lines=False)
     terminal.finish()
     drawn, _, rest = capsys.readouterr().err.rpartition("\x1b[2K")
     assert "1/2" in drawn
     assert rest == "t1 | line\nhalf"
+
+
+@pytest.mark.parametrize("variable", ["1", "0"])
+def test_without_a_terminal_lines_become_rare_and_never_split_one(monkeypatch, capsys, variable):
+    monkeypatch.setenv("SWARM_PROGRESS", variable)
+    clock = SimpleNamespace(monotonic=lambda: now)
+    monkeypatch.setattr("swarm.cli.jobs.terminal.time", clock)
+    monkeypatch.setattr("swarm.client.progress.time", clock)
+    now = 0
+    terminal = Terminal(str, ())
+    terminal.heading = "job x"
+    terminal.write(1, b"out")
+    for now in range(3600):
+        terminal.show_progress(3600, now, 0, "2 running", with_lines=True)
+    terminal.write(2, b"half")
+    now = 9999
+    terminal.show_progress(3600, 3599, 0, "", with_lines=True)
+    terminal.say("node a is lost")
+    out, err = capsys.readouterr()
+    heading, *lines, half, event = err.splitlines()
+    assert (out, heading, half, event) == ("out", "swarm: job x", "half", "swarm: node a is lost")
+    if variable == "0":
+        assert lines == []
+    else:
+        assert lines[0] == "swarm: tasks 5/3600, 0:59:55 left  2 running"
+        assert 10 < len(lines) < 40
 
 
 def test_a_bar_leaves_redirected_output_alone_and_shows_notes_as_text(monkeypatch, capsys):

@@ -32,6 +32,12 @@ def test_the_counts_of_a_script_outlast_its_sessions():
         assert [(one["job"], one["tasks"]["total"]) for one in folded(rows)] == [("s", 302)]
 
 
+def test_a_graph_that_a_restart_has_replaced_is_not_counted():
+    old = row("o", "running", 9, parent="s", is_session=False, is_abandoned=True, reason="it stands still")
+    rows = [row("s", "running", 1, script=""), old, row("g", "running", 2, parent="s", is_session=False)]
+    assert [(one["job"], one["tasks"]["total"], one["reason"]) for one in folded(rows)] == [("s", 2, "")]
+
+
 def test_work_that_outlives_its_script_or_has_none_is_listed():
     rows = [row("s", "done", 1, script=""), row("g", "running", 2, parent="s", is_session=False)]
     assert folded(rows) == rows
