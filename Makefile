@@ -59,7 +59,7 @@ include tools/environments.mk tools/checks.mk
 help:
 	@$(LIST) Makefile
 
-demo: $(DEMO)/.swarm  ## a mesh of three nodes counts the words of real files, then everything is gone
+demo: $(DEMO)/.swarm  ## a graph runs on three local nodes while their leader is killed; the answer is checked
 	@env -u PYTHONPATH $(DEMO)/bin/python -P tools/demo.py
 
 test: $(PURE)/.dev $(PURE)/.swarm  ## the quick tests, on the pure build; needs no compiler and no root

@@ -1,98 +1,104 @@
-"""What `make demo` shows: a mesh of three nodes on this machine counts the words of real files.
+"""What `make demo` shows: a submitted graph outlives the leader of its mesh.
 
-Three daemons with a secret of their own start on the loopback interface, the graph of examples/wordcount.py
-(a count for each chunk of text, then a tree of merges) runs on them, the answer is checked against a count
-in this process, and everything is gone at the end.
+Three nodes with a secret of their own start on the loopback interface, and `swarm submit` runs
+examples/dag.py on them. Once a quarter of its tasks are done, the leader is killed. The answer is checked
+against a sieve in this process, and everything is gone at the end.
 """
 
 from __future__ import annotations
 
+import os
+import shutil
+import signal
+import subprocess
 import sys
+import tempfile
 import time
-from collections import Counter
 from pathlib import Path
 
 import swarm
+from swarm.client.local_nodes import LocalNodes
 from swarm.version import __version__, is_compiled, why_pure
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "examples"))
-import wordcount
-
+EXAMPLE = Path(__file__).resolve().parents[1] / "examples" / "dag.py"
+LIMIT = 800_000
+"""The example counts the primes below this."""
 NODES = 3
-CORPUS_BYTES = 24_000_000
-SHOWN = 8
-TIMEOUT_S = 120.0
-BAR_WIDTH = 30
-
-Words = dict[bytes, int]
+CORES = 2
+POLL_S = 0.2
+TIMEOUT_S = 300.0
 
 
-def wait_for_nodes(mesh: swarm.Mesh) -> list[str]:
-    """Return the names of the nodes once they have all met."""
-    while True:
-        names = sorted([str(node["name"]) for node in mesh.nodes() if node["state"] == "alive"])
-        if len(names) == NODES:
-            return names
-        time.sleep(0.05)
+def say(text: str) -> None:
+    """Print a line of the demo; on a terminal, it takes the place of the progress bar."""
+    print("\r\x1b[2K" * sys.stdout.isatty() + f"demo: {text}", flush=True)
 
 
-def show(done: int, total: int, begun: float) -> None:
-    """Draw how far the job is: in place on a terminal, else a line at each fifth of the way."""
-    is_terminal = sys.stdout.isatty()
-    if is_terminal or done * 5 // total > (done - 1) * 5 // total:
-        filled = BAR_WIDTH * done // total
-        bar = "#" * filled + "." * (BAR_WIDTH - filled)
-        end = "\n" if done == total or not is_terminal else "\r"
-        print(f"  [{bar}] {done}/{total} tasks  {time.monotonic() - begun:5.1f} s", end=end, flush=True)
+def count_primes(limit: int) -> int:
+    """Return the number of primes below a limit, by another method than the example's."""
+    is_prime = bytearray([0, 0]) + bytearray([1]) * (limit - 2)
+    for number in range(2, int(limit**0.5) + 1):
+        is_prime[number * number :: number] = bytes(len(range(number * number, limit, number)))
+    return sum(is_prime)
 
 
-def run(mesh: swarm.Mesh, chunks: list[bytes]) -> Words:
-    """Count on the mesh, showing progress, and return the answer."""
-    begun = time.monotonic()
-    level = mesh.map(wordcount.count, chunks)
-    futures = list(level)
-    while len(level) > 1:
-        starts = range(0, len(level), wordcount.FAN_IN)
-        level = [mesh.submit(wordcount.merge, *level[start : start + wordcount.FAN_IN]) for start in starts]
-        futures += level
-    for done, _ in enumerate(mesh.as_completed(futures, timeout=TIMEOUT_S), 1):
-        show(done, len(futures), begun)
-    words: Words = level[0].result(timeout=TIMEOUT_S)
-    return words
+def kill_leader(nodes: LocalNodes, submit: subprocess.Popen[str]) -> bool:
+    """Kill the leader when a quarter of the graph is done; return False if the job has ended before."""
+    with swarm.connect(mesh=nodes.invitation.to_text()) as mesh:
+        while not any([job.total > 1 and job.done >= job.total / 4 for job in mesh.list_jobs()]):
+            if submit.poll() is not None:
+                return False
+            time.sleep(POLL_S)
+        leader = next(node["name"] for node in mesh.nodes() if node["leader"])
+    say(f"killing the leader, {leader}, with SIGKILL")
+    os.kill(next(ready["pid"] for ready in nodes.ready if ready["name"] == leader), signal.SIGKILL)
+    return True
 
 
-def tasks_by_node(mesh: swarm.Mesh) -> Counter[str]:
-    """Return how many tasks each node ran."""
-    ran: Counter[str] = Counter()
-    for job in mesh.jobs():
-        detail = mesh.call("job", {"job": job["job"]})
-        ran.update([task["node"] for task in detail["tasks_detail"] if task["node"]])
-    return ran
+def run(nodes: LocalNodes, folder: Path) -> tuple[str, bool]:
+    """Submit the example from a folder; return what it printed, and whether it outlived the leader."""
+    shutil.copy(EXAMPLE, project := Path(tempfile.mkdtemp(dir=folder)))
+    variables = {"SWARM_MESH": nodes.invitation.to_text(), "SWARM_HOME": str(folder / "home")}
+    say(f"swarm submit {EXAMPLE.name}")
+    with subprocess.Popen(
+        [sys.executable, "-m", "swarm", "submit", EXAMPLE.name],
+        cwd=project,
+        env={**os.environ, **variables},
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        text=True,
+    ) as submit:
+        try:
+            is_killed = kill_leader(nodes, submit)
+            answer = submit.communicate(timeout=TIMEOUT_S)[0].strip()
+        finally:
+            submit.kill()
+    return answer, is_killed and submit.returncode == 0
 
 
 def main() -> int:
-    """Show it; 1 when the answer is wrong."""
+    """Show it; return 1 if the job has failed or its answer is wrong."""
     begun = time.monotonic()
-    print(f"swarm {__version__}, cores {'compiled' if is_compiled() else 'in pure Python'}", flush=True)
+    say(f"swarm {__version__}, {'compiled' if is_compiled() else 'in pure Python'}")
     if why_pure():
-        print(f"not compiled because {why_pure()}")
-    chunks = wordcount.read_corpus(CORPUS_BYTES)
-    with swarm.local(nodes=NODES) as mesh:
-        names = ", ".join(wait_for_nodes(mesh))
-        print(f"a mesh of {NODES} nodes is up after {time.monotonic() - begun:.1f} s: {names}")
-        print(f"counting the words of {sum(map(len, chunks)) / 1e6:.1f} MB of text found on this machine")
-        words = run(mesh, chunks)
-        places = ", ".join([f"{name} {count}" for name, count in sorted(tasks_by_node(mesh).items())])
-    print(
-        f"{sum(words.values())} words, {len(words)} different{'; tasks per node: ' if places else ''}{places}"
-    )
-    most_frequent = Counter(words).most_common(SHOWN)
-    print("  " + ", ".join([f"{word.decode()} {count}" for word, count in most_frequent]))
-    is_right = words == wordcount.merge(*map(wordcount.count, chunks))
-    print(
-        "a count in this process alone says the same" if is_right else "WRONG: this process counts otherwise"
-    )
-    print(f"everything is stopped and removed; {time.monotonic() - begun:.1f} s in all")
+        say(f"it is not compiled because {why_pure()}")
+    nodes = LocalNodes(NODES, CORES)
+    try:
+        nodes.start()
+        say(f"{NODES} nodes are up: {', '.join([ready['name'] for ready in nodes.ready])}")
+        with tempfile.TemporaryDirectory() as folder:
+            answer, has_survived = run(nodes, Path(folder))
+    finally:
+        nodes.stop()
+    expected = f"{count_primes(LIMIT)} primes"
+    is_right = has_survived and answer == expected
+    if is_right:
+        say(f"the job printed {answer!r}, and a sieve in this process agrees")
+    else:
+        say(
+            f"FAILED: the job should have outlived its leader and printed {expected!r}; it printed {answer!r}"
+        )
+    say(f"everything is stopped and removed; {time.monotonic() - begun:.0f} s in all")
     return 0 if is_right else 1
 
 
