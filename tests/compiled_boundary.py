@@ -2,6 +2,8 @@
 
 import ast
 
+from tests.tidy_rules import statements
+
 _OPEN = ("allow_interpreted_subclasses=True", "native_class=False")
 
 
@@ -41,7 +43,7 @@ def _definitions(modules):
     """Return all classes as (module, node), and what each imported name stands for."""
     classes, aliases = [], {}
     for module, text in modules.items():
-        for node in ast.walk(ast.parse(text)):
+        for node in statements(ast.parse(text)):
             if isinstance(node, ast.ClassDef):
                 classes.append((module, node))
             elif isinstance(node, ast.ImportFrom):

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from swarm.version import is_compiled
 
 PURE_SHARE = 8
@@ -12,9 +10,3 @@ PURE_SHARE = 8
 def examples(count: int) -> int:
     """Return how many examples a property gets: `count` on the compiled build, an eighth on the pure one."""
     return count if is_compiled() else -(-count // PURE_SHARE)
-
-
-def quick_first(batches):
-    """Return parameters of which `make test` runs the first, and `make test-all` all."""
-    first, *others = batches
-    return [first, *(pytest.param(batch, marks=pytest.mark.slow) for batch in others)]

@@ -20,6 +20,7 @@ import pytest
 import swarm
 from swarm.version import __version__, is_compiled
 from tests.compiled_boundary import check_inheritance
+from tests.tidy_rules import statements
 
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[1]))
 PYPROJECT: dict[str, Any] = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
@@ -199,7 +200,7 @@ def test_pure_modules_import_only_pure_modules() -> None:
     names = set(map(module_of, pure))
     strangers: list[str] = []
     for file in pure:
-        for node in ast.walk(ast.parse(file.read_text(encoding="utf-8"))):
+        for node in statements(ast.parse(file.read_text(encoding="utf-8"))):
             if (
                 not isinstance(node, ast.ImportFrom)
                 or node.module is None
@@ -221,7 +222,7 @@ def test_no_import_cycle_between_files() -> None:
     files = {name.removesuffix(".__init__"): path for name, path in files.items()}
     imports = networkx.DiGraph()
     for module, path in files.items():
-        for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
+        for node in statements(ast.parse(path.read_text(encoding="utf-8"))):
             targets = []
             if isinstance(node, ast.Import):
                 targets = [alias.name for alias in node.names]

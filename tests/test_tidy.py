@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import os
 from collections.abc import Iterator
 from pathlib import Path
@@ -90,6 +91,15 @@ def test_errors_are_documented() -> None:
 
 
 # Each rule fires
+
+
+def test_every_statement_is_found() -> None:
+    tree = ast.parse(
+        "class C:\n def f():\n  try: a\n  except E: b\n  else: c\n  finally: d\n"
+        "match x:\n case 1:\n  with y:\n   for z in w: import e\n   else: f = lambda: g if h else i"
+    )
+    expected = {node for node in ast.walk(tree) if isinstance(node, ast.stmt)}
+    assert {node for node in tidy_rules.statements(tree) if isinstance(node, ast.stmt)} == expected
 
 
 def test_size_rule_fires() -> None:

@@ -29,10 +29,19 @@ SILENT_BASES = frozenset([*dir(builtins), "ABC", "Enum", "Generic", "IntEnum", "
 Definition = ast.FunctionDef | ast.AsyncFunctionDef
 
 
+def statements(tree: ast.Module) -> list[ast.AST]:
+    """Return the statements at every depth, outermost first. `ast.walk` spends its time on expressions."""
+    found: list[ast.AST] = list(tree.body)
+    for node in found:
+        for field in ("body", "handlers", "cases", "orelse", "finalbody"):
+            found.extend(getattr(node, field, ()))
+    return found
+
+
 def check_sizes(path: str, text: str) -> list[str]:
     """Complain about long functions."""
     complaints: list[str] = []
-    for node in ast.walk(ast.parse(text)):
+    for node in statements(ast.parse(text)):
         if isinstance(node, Definition):
             length = (node.end_lineno or node.lineno) - node.lineno + 1
             if length > FUNCTION_LINES_MAX:
@@ -45,6 +54,8 @@ def check_sizes(path: str, text: str) -> list[str]:
 
 def check_root_names(path: str, text: str) -> list[str]:
     """Complain about a package that offers too many names at its root."""
+    if "__all__" not in text:
+        return []
     for node in ast.parse(text).body:
         targets = node.targets if isinstance(node, ast.Assign) else []
         if any(isinstance(target, ast.Name) and target.id == "__all__" for target in targets):
@@ -68,7 +79,7 @@ def check_docstrings(modules: Mapping[str, str]) -> list[str]:
     classes: dict[str, ast.ClassDef] = {}
     by_folder: dict[str, dict[str, ast.ClassDef]] = {}  # of several bases with one name, the nearest is meant
     for path, tree in trees.items():
-        for node in ast.walk(tree):
+        for node in statements(tree):
             if isinstance(node, ast.ClassDef):
                 classes.setdefault(node.name, node)
                 by_folder.setdefault(path.rpartition("/")[0], {}).setdefault(node.name, node)

@@ -24,7 +24,7 @@ in_lanes = $(BIN)/python tools/side_by_side.py --at-most=$(LANES) \
 
 # The longest lanes come first. Real meshes mostly wait and simulations only compute, so they share two cores well.
 GATE_PARTS = $(call parts,gate-household,2) static $(call parts,gate-compiled,6) parity
-ALL_PARTS = $(call parts,household,4) $(call parts,netns,4) $(call parts,e2e,10) $(call parts,cores,3) \
+ALL_PARTS = $(call parts,household,3) $(call parts,netns,4) $(call parts,e2e,10) $(call parts,cores,3) \
 	$(call parts,pure,3) sockets static lowest parity cpython
 PARTS ?= $(ALL_PARTS)
 CHOSEN = $(filter $(PARTS) $(addsuffix .%,$(PARTS)),$(ALL_PARTS))

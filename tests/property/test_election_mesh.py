@@ -8,13 +8,14 @@ import pytest
 
 from swarm.core.ids import NO_NODE
 from swarm.core.rng import Rng
-from tests.effort import quick_first
 from tests.property.election_mesh import (
     ElectionMesh,
     changes_after,
     cut_loose,
     new_mesh,
 )
+
+pytestmark = pytest.mark.slow
 
 FAULTY_S = 40.0
 
@@ -35,7 +36,7 @@ def run_with_faults(seed: int) -> ElectionMesh:
     return mesh
 
 
-@pytest.mark.parametrize("batch", quick_first(range(12)))
+@pytest.mark.parametrize("batch", range(12))
 def test_faults_never_break_safety_and_heal_within_ten_seconds(batch: int) -> None:
     for seed in range(batch * 20, batch * 20 + 20):
         mesh = run_with_faults(seed)
@@ -67,7 +68,6 @@ def test_quiet_minutes_at_twenty_percent_loss_change_nothing(count: int) -> None
         assert changes_after(mesh, settled_at) == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("count", [3, 5, 7])
 def test_a_constant_bridge_changes_nothing(count: int) -> None:
     for seed in range(6):

@@ -11,6 +11,8 @@ from swarm.gossip.table.rumours import DEAD, make_verdict
 from swarm.wire.messages import RUMOURS
 from tests.property.gossip_mesh import GossipMesh, deaths, started_mesh
 
+pytestmark = pytest.mark.slow
+
 # Finding each other
 
 
@@ -107,7 +109,6 @@ def test_a_reset_stream_is_proof() -> None:
     assert mesh.wait_for_agreement(5.0) <= 0.4
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("count", [2, 3, 20])
 def test_silence_is_seen_in_seconds(count: int) -> None:
     taken: list[float] = []

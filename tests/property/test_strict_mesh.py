@@ -7,8 +7,9 @@ import statistics
 import pytest
 
 from swarm.core.rng import Rng
-from tests.effort import quick_first
 from tests.property.strict_mesh import StrictMesh, new_strict_mesh
+
+pytestmark = pytest.mark.slow
 
 FAULTY_S = 60.0
 
@@ -72,7 +73,7 @@ def run_with_faults(seed: int) -> StrictMesh:
     return mesh
 
 
-@pytest.mark.parametrize("batch", quick_first(range(8)))
+@pytest.mark.parametrize("batch", range(8))
 def test_faults_never_let_two_hold_a_lease_and_heal_within_fifteen_seconds(batch: int) -> None:
     healed = 0
     for seed in range(batch * 10, batch * 10 + 10):
@@ -191,7 +192,6 @@ def test_a_voter_that_lost_its_disk_is_replaced_by_itself() -> None:
         assert dict(mesh.latest().voters)[mesh.nodes[victim].node_id] != mark
 
 
-@pytest.mark.slow
 def test_a_lost_voter_is_replaced_by_a_spare_and_a_quiet_mesh_changes_nothing() -> None:
     for seed in range(6):
         mesh = new_strict_mesh(f"spare:{seed}", 6)

@@ -30,6 +30,8 @@ from swarm.net.streams.websocket import (
 )
 from tests.integration.net.mesh_sockets import OwnTime, Station, raw_tls, stations, until
 
+pytestmark = [pytest.mark.slow, pytest.mark.gate]
+
 
 async def _still_serves(station: Station) -> None:
     """Show that a decent client is served and a decent peer heard."""

@@ -12,6 +12,8 @@ import pytest
 import swarm
 from swarm.datasets import Context, DatasetError, Values, current_task, spilling
 
+pytestmark = [pytest.mark.slow, pytest.mark.gate]
+
 first = operator.itemgetter(0)
 
 

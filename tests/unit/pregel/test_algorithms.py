@@ -11,6 +11,8 @@ import pytest
 from swarm import pregel
 from swarm.pregel import PregelError, algorithms
 
+pytestmark = pytest.mark.slow
+
 
 def random_graph(seed):
     """Return a weighted graph with isolated vertices; some are directed, and some have names as ids."""

@@ -16,6 +16,8 @@ from sims.model.mistakes import PLANTED, Planted, find
 from sims.model.rules import FOLLOWER, GRANT, LEADER, Local, Mistakes, Rules
 from tests.unit.sims.model_states import reached
 
+pytestmark = pytest.mark.slow
+
 A, B = 0, 1
 ONE_A, ONE_B = 3, 4
 BOTH = 0b011
@@ -30,7 +32,6 @@ def test_no_state_of_a_first_election_breaks_an_invariant() -> None:
     assert explored.states > 30_000
 
 
-@pytest.mark.slow
 def test_a_quarter_of_a_million_states_of_endless_elections_break_no_invariant() -> None:
     explored = explore(ElectionModel(2, 2), 200_000)
     assert not explored.broken
@@ -52,7 +53,6 @@ def test_no_acknowledgement_names_a_copy_that_is_not_there() -> None:
 
 
 @pytest.mark.parametrize("planted", QUICK, ids=[f"{planted.of} {planted.name}" for planted in QUICK])
-@pytest.mark.slow
 def test_a_planted_mistake_breaks_its_invariant(planted: Planted) -> None:
     explored = find(planted)
     assert explored.broken == planted.broken, planted.what
@@ -65,7 +65,6 @@ def test_the_way_to_a_broken_invariant_is_told() -> None:
     assert "leads" in explored.way[-1]
 
 
-@pytest.mark.slow
 def test_calm_leads_to_a_leader_from_wherever_faults_lead_to() -> None:
     led = check_leading()
     assert led.stuck == 0, led.example
@@ -73,7 +72,6 @@ def test_calm_leads_to_a_leader_from_wherever_faults_lead_to() -> None:
     assert led.goals > 100
 
 
-@pytest.mark.slow
 def test_a_leader_that_is_trusted_because_it_is_alive_can_leave_a_mesh_without() -> None:
     led = check_leading(LeadingMistakes(trusts_the_alive=True))
     assert led.stuck > 0

@@ -15,6 +15,8 @@ from sims.workload.graph import GraphBuilder
 from swarm.scheduler.jobs.history import History
 from swarm.wire.codec import Body
 
+pytestmark = [pytest.mark.slow, pytest.mark.gate]
+
 LAPTOP = Machines((HostGroup(name="laptop"),))
 BAG = {"counts": (400,), "calls_s": (0.5,)}
 

@@ -18,6 +18,8 @@ from sims.model.strict_rules import (
 )
 from tests.unit.sims.model_states import reached
 
+pytestmark = pytest.mark.slow
+
 A, B, C = 0, 1, 2
 ONE_A, ONE_B, ONE_C, TWO_A = 3, 4, 5, 6
 THREE = Voters(0, 1, ((A, 1), (B, 1), (C, 1)))
@@ -51,7 +53,6 @@ def test_no_state_of_a_small_strict_mesh_breaks_an_invariant(
     assert explored.states == states
 
 
-@pytest.mark.slow
 def test_thirty_thousand_states_of_repeated_elections_break_no_invariant() -> None:
     explored = explore(StrictModel(3, 3, 3, 1), 30_000)
     assert not explored.broken
@@ -59,7 +60,6 @@ def test_thirty_thousand_states_of_repeated_elections_break_no_invariant() -> No
 
 
 @pytest.mark.parametrize("bounds", [(1, 1, 1, 0), (1, 1, 1, 1), (3, 1, 0, 0)])
-@pytest.mark.slow
 def test_what_the_search_forgets_is_never_missed(bounds: tuple[int, int, int, int]) -> None:
     """The reduced states of the search without reductions are those of the search with them."""
     model = StrictModel(*bounds)

@@ -15,6 +15,8 @@ from tests.unit.scheduler.gateway.test_core import GatewayEnv
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, JobBuilder, bag, part, task
 from tests.unit.scheduler.scheduler_env import CONFIG, SchedulerEnv, Update, new_leader
 
+pytestmark = pytest.mark.slow
+
 COUNT, SLICE = 150, 5
 STEP_MAX = 12 * SLICE
 

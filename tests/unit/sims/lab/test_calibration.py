@@ -20,6 +20,8 @@ from sims.workload.graph import TaskGraph, bottom_levels_s
 from sims.workload.graph_file import read_graph
 from tests.unit.sims.graph_samples import EXAMPLES, ROOT
 
+pytestmark = pytest.mark.slow
+
 ENTRIES: list[dict[str, Any]] = json.loads(
     (ROOT / "tests" / "data" / "calibration.json").read_text(encoding="utf-8")
 )["entries"]

@@ -27,6 +27,8 @@ from swarm.core.rng import Rng
 from swarm.scheduler.config import SchedulerConfig
 from tests.unit.sims.graph_samples import EXAMPLES, ROOT, diamond
 
+pytestmark = pytest.mark.slow
+
 FAMILIES = {
     "fork-join": {"width": 6, "stages": 2},
     "map-reduce": {"maps": 6, "reduces": 3},
@@ -270,7 +272,6 @@ def matches(ratios: list[float]) -> int:
     return sum(abs(ratio - 1) < 2e-5 for ratio in ratios)
 
 
-@pytest.mark.slow
 def test_heft_has_the_makespans_of_an_independent_implementation() -> None:
     simple = reference_ratios("heft", "simple")
     assert (len(simple), matches(simple)) == (14, 14)
