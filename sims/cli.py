@@ -21,6 +21,8 @@ if TYPE_CHECKING:
     from sims.scenario.model import Scenario
 
 FAILED: Final = 1
+REFRESH_S: Final = 0.2
+"""Drawing a progress bar takes longer than simulating the time between two samples."""
 TRACE_CHOICES: Final = ("csv", "jsonl", "chrome")
 PLOT_CHOICES: Final = (
     "membership",
@@ -691,18 +693,19 @@ def _warn_of_cases(result: SweepResult) -> None:
 
 def _report_claim(written: Scenario, runs: Sequence[tuple[Mapping[str, object], Summary]]) -> int:
     """Print the verdicts on stderr, so that stdout has only results; return the exit code."""
-    from sims.runs.verdicts import FAILS, OTHER_SETTINGS, judge
+    from sims.runs.verdicts import FAILS, OTHER_SETTINGS, SKIPPED, judge
 
     verdicts = judge(written, runs)
     if not verdicts:
         return 0
-    if all([verdict.found == OTHER_SETTINGS for verdict in verdicts]):
+    states = {verdict.state for verdict in verdicts}
+    if states == {SKIPPED} and OTHER_SETTINGS in [verdict.found for verdict in verdicts]:
         click.echo(f"{written.name}: not checked with these settings; {OTHER_SETTINGS}", err=True)
         return 0
     click.echo(_claim_title(written), err=True)
     for verdict in verdicts:
         click.echo(f"  {verdict.text()}", err=True)
-    return FAILED if FAILS in [verdict.state for verdict in verdicts] else 0
+    return FAILED if FAILS in states else 0
 
 
 def _claim_title(scenario: Scenario) -> str:
@@ -776,10 +779,16 @@ def _bar(what: str, total: float | None) -> Iterator[Callable[..., None]]:
     # No thread refreshes it: the processes of a sweep are forked from this one.
     with Progress(*columns, console=Console(stderr=True), auto_refresh=False, transient=True) as bar:
         task = bar.add_task(what, total=total)
+        due_s = 0.0
 
         def update(done: float, of: float | None = None, description: str = "") -> None:
-            bar.update(task, completed=int(done), total=total if of is None else of, refresh=True)
+            nonlocal due_s
+            bar.update(task, completed=int(done), total=total if of is None else of)
             if description:
                 bar.update(task, description=description)
+            # A finished case may be the last news for a long time, so it is always drawn.
+            if of is not None or bar.get_time() >= due_s:
+                bar.refresh()
+                due_s = bar.get_time() + REFRESH_S
 
         yield update

@@ -53,6 +53,8 @@ def judge(written: Scenario, runs: Sequence[tuple[Mapping[str, object], Summary]
         written: the scenario as its file has it.
         runs: the settings with which it was run, and the summary of that run.
     """
+    if not written.expectations and not any(["expect" in settings for settings, _ in runs]):
+        return []  # applying the settings again would read the scenario's files again
     variants: dict[str, Variant] = {}
     for settings, row in runs:
         if repr(settings) not in variants:
