@@ -13,7 +13,7 @@ import time
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.chaos.shim import INSTALLED_CONTROL, Control, compiled_shim, compiler
+from tests.chaos.shim import INSTALLED_CONTROL, Control, compiled_shim
 
 _DAY_S = 86_400
 _ENTER = """
@@ -93,10 +93,10 @@ class System:
         self._write("hosts", f"{Path('/etc/hosts').read_text()}\n127.0.1.1 {identity.host_name}\n")
         self._write("timezone", f"{identity.zone}\n")
         (folder / "localtime").symlink_to(f"/usr/share/zoneinfo/{identity.zone}")
-        if identity.lag_s and compiler():
+        if identity.lag_s:
             self._slow_clock(identity.lag_s)
         namespaces = ["--uts"]
-        if identity.uptime_s and has_time_namespaces():
+        if identity.uptime_s:
             namespaces += ["--time", f"--monotonic={identity.uptime_s}", f"--boottime={identity.uptime_s}"]
         self.prefix = ["unshare", *namespaces, "sh", "-ec", _ENTER, "enter", str(folder), identity.host_name]
 

@@ -12,7 +12,7 @@ from collections import Counter
 from pathlib import Path
 
 from tests.differential import oracle
-from tests.differential.programs import draw, parse
+from tests.differential.programs import SCRIPTS_SHARE, draw, parse
 from tests.differential.trials import run_all, shrink
 from tests.netns.unlike_household import UnlikeHousehold
 
@@ -27,6 +27,13 @@ def read_arguments():
     parser.add_argument("--seconds", type=float, default=600, help="start no program after so long")
     parser.add_argument("--seed", type=int, default=random.randrange(10**9), help="the first one")
     parser.add_argument("--only", default="", help="skip programs whose line lacks this text")
+    parser.add_argument(
+        "--scripts",
+        type=float,
+        default=SCRIPTS_SHARE,
+        metavar="SHARE",
+        help="of the seeds that give submitted scripts with graphs, futures or nested tasks, from 0 to 1",
+    )
     parser.add_argument(
         "--shrink", type=int, default=3, metavar="N", help="how many wrong programs to shrink"
     )
@@ -51,7 +58,9 @@ def main():
     with UnlikeHousehold(is_lent=not arguments.no_lend) as house:
         house.start(laptop_node=True)
         end = time.monotonic() + arguments.seconds
-        programs = arguments.programs or map(draw, itertools.count(arguments.seed))
+        programs = arguments.programs or (
+            draw(seed, arguments.scripts) for seed in itertools.count(arguments.seed)
+        )
         in_time = itertools.takewhile(lambda _: time.monotonic() < end, programs)
         for number, trial in enumerate(
             run_all(house, (one for one in in_time if arguments.only in str(one)))

@@ -112,12 +112,13 @@ class Files:
                 (self._path(inputs) / "latest").symlink_to("0.txt")
 
     @contextlib.contextmanager
-    def first_draft(self):
-        """During the block, the script's last line fails, and some inputs have other content."""
-        inputs = [self._path(folder) / f"{i}.txt" for folder, _ in self._folders for i in (1, 7)]
+    def first_draft(self, source, has_other_inputs):
+        """During the block, the script has another source, and perhaps some inputs have other content."""
+        numbers = (1, 7) if has_other_inputs else ()
+        inputs = [self._path(folder) / f"{i}.txt" for folder, _ in self._folders for i in numbers]
         texts = {path: path.read_bytes() for path in [self.project / self.script, *inputs]}
         for path, text in texts.items():
-            path.write_bytes(text.replace(b"item", b"ITEM") if path in inputs else text + b"    mistyped()\n")
+            path.write_bytes(text.replace(b"item", b"ITEM") if path in inputs else source.encode())
         yield
         for path, text in texts.items():
             path.write_bytes(text)

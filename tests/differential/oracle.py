@@ -82,6 +82,8 @@ def _losses(before, local, ran):
 def has_used_nodes(program, ran):
     """Return whether work of a board was accepted."""
     command = COMMANDS[program.command]
+    if command.builds_tasks:
+        return bool(re.search(r"ran at n[01] ", ran.errors))
     if "--tag board" in command.words or command.driver == "boards.toml":
         return ran.code == 0
     return bool(re.search(r"nodes? did \d+% of the work|ran on [^;\n]*\bn[01]\b", ran.errors))

@@ -379,3 +379,18 @@ STATE = {
 }
 
 PARTS = READS | WRITES | CHILDREN | OUTPUT | STATE
+
+PURE = (
+    "read", "digest", "stat", "glob", "walk", "scandir", "exists", "mmap", "descriptor", "linecache",
+    "follow-link", "fallback", "constant", "dataclass", "seeded", "variable", "threads",
+)  # fmt: skip
+"""The parts that only compute a value, as the tasks of a script do."""
+
+DOUBTFUL = (
+    ("convert", "every"), ("convert", "rare"), ("exit-status", "every"),
+    ("missing", "rare"), ("optional", "rare"), ("which", "rare"),
+)  # fmt: skip
+"""Parts and their calls that go wrong on a board without failing, and after the calls that are compared.
+
+Only the doubts about a call's trace keep them right.
+"""

@@ -5,14 +5,19 @@ from __future__ import annotations
 import random
 from typing import NamedTuple
 
-from tests.differential.faults import CTRL_C, FAULTS, LOSES_LAPTOP
-from tests.differential.parts import PARTS
+from tests.differential.faults import AFTERWARDS, AT_SCRIPTS, CTRL_C, FAULTS, LOSES_LAPTOP
+from tests.differential.parts import DOUBTFUL, PARTS, PURE
 from tests.differential.pipelines import EDITS, UNORDERED
 from tests.differential.places import PLACES
 from tests.differential.runners import COMMANDS, MENDED, RUNNERS, START_METHODS
+from tests.differential.scripts import DRAFTS, STYLES
 
 GROUP = 5
 """So many consecutive seeds meet the same fault, and can run together."""
+SCRIPTS_SHARE = 0.15
+"""Of the seeds, give scripts with tasks of their own."""
+DOUBTFUL_SHARE = 0.4
+"""Of the programs that the laptop checks, begin with a part of `DOUBTFUL`."""
 
 
 class Step(NamedTuple):
@@ -26,7 +31,8 @@ class Step(NamedTuple):
 class Program(NamedTuple):
     """Names from the tables, spelled as in `python/imap/fork append move:added:rare +leader`.
 
-    The `variant` is a pool's start method, or the edit between the two runs of a pipeline.
+    The `variant` is a pool's start method, or the edit between the two runs of a pipeline or a script.
+    Faults in a row have commas between them.
     """
 
     command: str
@@ -51,6 +57,16 @@ class Program(NamedTuple):
         return EDITS.get(self.variant)
 
     @property
+    def draft(self):
+        """Return the first version of its script, None if it has no other."""
+        return DRAFTS.get(self.variant)
+
+    @property
+    def faults(self):
+        """Return the faults that strike the household, in their order."""
+        return [name for name in self.fault.split(",") if name in FAULTS]
+
+    @property
     def rare_calls(self):
         """Return the numbers of the rare calls, whose inputs are "exotic". None is among the first."""
         return tuple(range(self.count // 2, self.count, 3))
@@ -58,6 +74,9 @@ class Program(NamedTuple):
     def allows(self, step):
         """Return whether the program would have one right outcome with that step."""
         part, command = PARTS[step.part], COMMANDS[self.command]
+        if command.builds_tasks:
+            place = PLACES[step.place]
+            return step.part in PURE and place.is_served and not place.is_for_pools
         is_repeated = self.runner == "resumed" or (self.fault == CTRL_C and not command.is_detached)
         return (
             part.needs in RUNNERS[self.runner].offers
@@ -71,7 +90,7 @@ class Program(NamedTuple):
     def is_checked(self):
         """Return whether the laptop can check and repeat the nodes' work throughout."""
         command = COMMANDS[self.command]
-        return command.is_checked and (command.is_pool or self.fault not in LOSES_LAPTOP)
+        return command.is_checked and (command.is_pool or set(self.faults).isdisjoint(LOSES_LAPTOP))
 
     def is_outside_promise(self):
         """Return whether a board can differ in unchecked work, or without a sign in an unsampled call."""
@@ -87,7 +106,7 @@ class Program(NamedTuple):
         names = [RUNNERS[self.runner].refusal, *[PARTS[step.part].refusal for step in self.steps]]
         if not self.is_checked:
             names += [PARTS[step.part].unlike for step in self.steps if PARTS[step.part].unlike != "python"]
-            names += ["No space left"] * (self.fault == "full-disk")
+            names += ["No space left"] * ("full-disk" in self.faults)
         if not COMMANDS[self.command].is_pool:
             # A pipeline redirects both into one file, which then has the path and is not UTF-8.
             names += ["made/call."] * ({"resolve", "print-bytes"} <= {step.part for step in self.steps})
@@ -97,11 +116,11 @@ class Program(NamedTuple):
 
     def simpler(self):
         """Yield the programs that differ from it by one simplification."""
-        found = [self._replace(fault="")]
+        found = [self._replace(fault=fault) for fault in ("", *self.faults)]
         for at, step in enumerate(self.steps):
             for steps in ([], [step._replace(place="project")], [step._replace(calls="every")]):
                 found.append(self._replace(steps=(*self.steps[:at], *steps, *self.steps[at + 1 :])))
-        found.sort(key=lambda one: (bool(one.fault), len(one.steps)))
+        found.sort(key=lambda one: (len(one.fault), len(one.steps)))
         found += [
             self._replace(runner=COMMANDS[self.command].runners[0]),
             self._replace(variant=_plain_variant(self.command)),
@@ -114,7 +133,7 @@ _NEVER_SILENT = ("missing", "handled-missing", "broken", "activated")
 
 
 def _plain_variant(command):
-    return "once" if COMMANDS[command].driver else "fork"
+    return "once" if COMMANDS[command].driver or COMMANDS[command].builds_tasks else "fork"
 
 
 def parse(text):
@@ -126,9 +145,9 @@ def parse(text):
     known = [
         (command, COMMANDS),
         (runner, ["", *RUNNERS]),
-        (method, ["", *START_METHODS, "once", *EDITS]),
-        (fault, ["", CTRL_C, *FAULTS]),
+        (method, ["", *START_METHODS, "once", *EDITS, *DRAFTS]),
     ]
+    known += [(name, ["", CTRL_C, *FAULTS]) for name in fault.split(",")]
     known += [pair for step in steps for pair in zip(step, (PARTS, PLACES, ("every", "rare")), strict=True)]
     for name, choices in known:
         if name not in choices:
@@ -142,10 +161,35 @@ def _choose(dice, table):
     return dice.choices(list(table), [one.weight for one in table.values()])[0]
 
 
-def draw(seed):
+def draw(seed, scripts_share=SCRIPTS_SHARE):
     """Return the program of a seed."""
+    if random.Random(f"kind {seed // GROUP}").random() < scripts_share:
+        return _draw_script(seed)
+    program, dice = _draw_other(seed), random.Random(f"doubt {seed}")
+    if program.is_checked and program.runner != "timed" and dice.random() < DOUBTFUL_SHARE:
+        part, calls = dice.choice(DOUBTFUL)
+        step = Step(part, program.steps[0].place, calls)
+        if program.allows(step):
+            others = [other for other in program.steps if other.part != part]
+            return program._replace(steps=(step, *others))
+    return program
+
+
+def _draw_script(seed):
     dice, shared = random.Random(seed), random.Random(f"fault {seed // GROUP}")
-    fault = shared.choice(list(FAULTS)) if shared.random() < 0.16 else CTRL_C * (dice.random() < 0.05)
+    choices = [*AT_SCRIPTS * 3, *[name for name in FAULTS if name not in (AFTERWARDS, "full-disk")]]
+    faults = shared.choices(choices, k=shared.choices([0, 1, 2], [3, 5, 2])[0])
+    command = dice.choice(["script", "script", "script-detached"])
+    variant = dice.choice(list(DRAFTS)) if dice.random() < (0.2 if faults else 0.7) else "once"
+    program = Program(command, dice.choice(list(STYLES)), variant, (), ",".join(faults))
+    steps = [Step(part, _choose(dice, PLACES)) for part in dice.sample(PURE, dice.randint(1, 3))]
+    return program._replace(steps=tuple(filter(program.allows, steps)))
+
+
+def _draw_other(seed):
+    dice, shared = random.Random(seed), random.Random(f"fault {seed // GROUP}")
+    choices = [name for name in FAULTS if name not in AT_SCRIPTS]
+    fault = shared.choice(choices) if shared.random() < 0.16 else CTRL_C * (dice.random() < 0.05)
     command = _choose(dice, COMMANDS)
     if fault in FAULTS and dice.random() < 0.4:  # work that outlives its client has the most to lose
         command = _choose(dice, {name: one for name, one in COMMANDS.items() if one.is_detached})

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from tests.differential.pipelines import SHAPES, UNORDERED
+from tests.differential.scripts import STYLES
 
 
 class Runner(NamedTuple):
@@ -83,7 +84,7 @@ RUNNERS = POOLS | {
         "    os.replace('state.new', state)\nreturn []",
         offers=("",),
     ),
-    **dict.fromkeys(["each", *SHAPES, *UNORDERED], Runner("", offers=("",))),
+    **dict.fromkeys(["each", *SHAPES, *UNORDERED, *STYLES], Runner("", offers=("",))),
 }
 START_METHODS = ("fork", "forkserver", "spawn")
 
@@ -115,6 +116,11 @@ class Command(NamedTuple):
         return self.name in ("python", "make")
 
     @property
+    def builds_tasks(self):
+        """Return whether it submits a script that has tasks of its own."""
+        return self.runners[0] in STYLES
+
+    @property
     def is_detached(self):
         return "--detach" in self.words
 
@@ -141,6 +147,8 @@ COMMANDS = {
     "spread": Command(f"{_SUBMIT} --spread", _UNTIMED, 3),
     "overnight": Command(f"{_SUBMIT} --spread --detach", _UNTIMED, 3),
     MENDED: Command(f"{_SUBMIT} --spread", _UNTIMED, 0),
+    "script": Command("submit", tuple(STYLES), 0),
+    "script-detached": Command("submit --detach", tuple(STYLES), 0),
     "flow": Command("submit --workspace", _GRAPHS, 16, True, driver="flow.toml"),
     "flow-boards": Command("submit --workspace", _GRAPHS, 6, driver="boards.toml"),
     "flow-detached": Command("submit --workspace --detach", _GRAPHS, 5, driver="boards.toml"),

@@ -8,6 +8,7 @@ from textwrap import indent
 
 from tests.differential.parts import PARTS
 from tests.differential.runners import RUNNERS
+from tests.differential.scripts import STYLES, blocks_of
 from tests.netns.unlike_household import WORKERS
 
 _MODULES = {
@@ -17,13 +18,17 @@ _MODULES = {
     "multiprocessing.util",
     "joblib",
     "dask",
+    "networkx",
+    "swarm",
 }
 _NAMES = ("i", "inputs", "out", "source", "target")
 
 
 def is_shell(program):
     """Return whether it is a shell script."""
-    return not RUNNERS[program.runner].run and all(PARTS[step.part].is_shell for step in program.steps)
+    if RUNNERS[program.runner].run or program.runner in STYLES:
+        return False
+    return all(PARTS[step.part].is_shell for step in program.steps)
 
 
 def source_of(program, folders):
@@ -72,13 +77,16 @@ def _python(program, folders):
         part, name = PARTS[step.part], step.part.replace("-", "_")
         blocks += [part.top, _block(f"def do_{name}(i)", _with_names(_body(part), pair))]
         values.append(f"i in {program.rare_calls} and " * (step.calls == "rare") + f"do_{name}(i)")
-    blocks.append(_block("def call(i)", "time.sleep(NAP)", f"return {', '.join(values)}"))
+    nap = "" if program.runner in STYLES else "time.sleep(NAP)"
+    blocks.append(_block("def call(i)", nap, f"return {', '.join(values)}"))
     make = runner.make.replace("CONTEXT", f"multiprocessing.get_context({program.variant!r})")
     if start := section("start"):
         blocks.append(_block("def start()", start))
     else:
         make = re.sub("(, )?initializer=start", "", make)
-    if not runner.run:
+    if program.runner in STYLES:
+        blocks += blocks_of(program)
+    elif not runner.run:
         blocks.append("print(call(int(sys.argv[1])))")
     else:
         calls = f"results = run(call, range({program.count}))"

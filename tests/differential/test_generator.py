@@ -8,10 +8,12 @@ import subprocess
 import pytest
 
 from tests.differential.drivers import DRIVERS, shell_script
+from tests.differential.faults import Strike
 from tests.differential.oracle import AT_HOME, OUTSIDE, REFUSED, WITH_NODES, WRONG, Run, judge
 from tests.differential.parts import PARTS
 from tests.differential.pipelines import SHAPES, SOURCES, stages_of
 from tests.differential.programs import draw, parse
+from tests.differential.scripts import TaskRun, repeated_without_cause, runs_in
 from tests.differential.source import is_shell, source_of
 
 BEFORE = {"job/data/convert/1.txt": ("-rw-r--r--", b"original")}
@@ -26,6 +28,13 @@ def test_seeds_give_valid_programs_that_their_lines_repeat():
         assert parse(str(program)) == program
         if not is_shell(program):
             compile(source_of(program, [("in", "out")] * len(program.steps)), str(program), "exec")
+
+
+def test_the_share_of_scripts_can_be_chosen():
+    for share, commands in ((0.0, set()), (1.0, {"script", "script-detached"})):
+        drawn = {draw(seed, share).command for seed in range(200)}
+        assert {name for name in drawn if name.startswith("script")} == commands
+    assert drawn == commands
 
 
 def test_simplifying_ends_at_the_step_that_matters():
@@ -80,3 +89,28 @@ def test_the_makefile_and_the_script_of_a_pipeline_agree(shape, tmp_path):
         made.append({path.name: text for path in folder.glob("made/*") if (text := path.read_text())})
     assert made[0] == made[1]
     assert len(made[0]) > 10
+
+
+def test_the_runs_of_a_task_are_read_by_one_clock():
+    errors = "step3 | task 3 ran at n0 from 1.0 to 2.0;\n" * 2 + "task 3 ran at laptop from 7.0 to 8.0;\n"
+    assert runs_in(errors, {"n0": 60}) == {3: [TaskRun(7, 8, "laptop"), TaskRun(61, 62, "n0")]}
+
+
+@pytest.mark.parametrize(
+    ("line", "strike", "edited_at", "is_wrong"),
+    [
+        ("script/graph", None, 0, True),
+        ("script/graph", Strike(20, 30, ["n0"]), 0, True),
+        ("script/graph", Strike(3, 30, ["n0"]), 0, False),
+        ("script/heavy-graph", Strike(20, 30, ["n0"]), 0, False),
+        ("script/heavy-graph", Strike(20, 30, ["n1"]), 0, True),
+        ("script/heavy-graph", Strike(60, 70, ["n0"]), 0, True),
+        ("script/graph/last-mended", None, 20, True),
+        ("script/graph/argument", None, 20, False),
+        ("script/futures/untouched", None, 20, False),
+    ],
+)
+def test_a_finished_task_needs_a_cause_to_run_again(line, strike, edited_at, is_wrong):
+    program, runs = parse(line), {2: [TaskRun(1, 2, "n0"), TaskRun(50, 51, "n1")]}
+    repeated = repeated_without_cause(program, runs, [strike] if strike else [], edited_at)
+    assert repeated == ([2] if is_wrong else [])

@@ -12,11 +12,21 @@ import time
 from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
 from pathlib import Path
 
-from tests.differential import oracle
-from tests.differential.faults import AFTERWARDS, CTRL_C, DURATION_S, FAULTS, leader_of
+from tests.differential import oracle, scripts
+from tests.differential.faults import (
+    AFTERWARDS,
+    AT_SCRIPTS,
+    CTRL_C,
+    DURATION_S,
+    FAULTS,
+    leader_of,
+    scripts_on_one_board,
+    strike,
+)
 from tests.differential.files import SECRET_VARIABLE, Files
 from tests.differential.programs import GROUP
 from tests.differential.runners import COMMANDS, MENDED, OVER_FILES
+from tests.mesh_processes import wait_for
 
 HANG_S = 180.0
 LINGER_S = 30.0
@@ -48,12 +58,14 @@ class Trial:
     Attributes:
         outcome, reasons: the oracle's.
         ran: the run under swarm.
+        strikes: the faults that it has met.
     """
 
     def __init__(self, house, program):
         self.program, self.files = program, Files(house, program)
         self._house, self._command = house, COMMANDS[program.command]
         self._job = self._errors = ""
+        self.strikes, self._edited_at = [], 0.0
         self._began = time.monotonic()
         self.files.reset()
         self._before = self.files.states()
@@ -92,6 +104,8 @@ class Trial:
         nap = 0.6 if program.command in ("map", OVER_FILES) else 0.01
         if program.fault not in ("", AFTERWARDS):
             nap = {"loop": 0.4, "resumed": 0.4, "dask": 0.1, "each": 2}.get(program.runner, 1)
+        if command.builds_tasks:
+            nap = (0.01, 3, 9)[min(len(program.faults), 2)]
         if command.driver:
             start = ["swarm", command.words, *added] if command.words else ["python"]
             return " ".join([*start, "-k -j" if command.is_pool else command.driver])
@@ -129,15 +143,26 @@ class Trial:
             path.unlink()
         return oracle.Run(code, output, errors.decode(errors="replace"), self.files.states())
 
+    def run_draft(self):
+        """Run its first version under swarm, if it has one, and edit that."""
+        source, draft = self.files.source, self.program.draft
+        if self.program.command == MENDED:
+            first_version = self.files.first_draft(f"{source}    mistyped()\n", has_other_inputs=True)
+        elif draft:
+            assert draft.final in source
+            source = source.replace(draft.final, draft.first)
+            first_version = self.files.first_draft(source, draft.has_other_inputs)
+        elif self.program.edit:
+            first_version = self._before_edit()
+        else:
+            return
+        with first_version:
+            self._errors = self._end(self._type(self.line().replace(" --detach", ""))).errors
+        self._edited_at = time.time()
+
     def start(self):
         """Start it under swarm."""
         line = self.line()
-        if self.program.command == MENDED:
-            with self.files.first_draft():
-                self._errors = self._end(self._type(line)).errors
-        elif self.program.edit:
-            with self._before_edit():
-                self._errors = self._end(self._type(line.replace(" --detach", ""))).errors
         if self._errors and self._command.name == "submit":
             line = f"swarm retry --update {''.join(re.findall(r'job ([a-z2-7]{16})', self._errors)[-1:])}"
             line += " --detach" * self._command.is_detached
@@ -164,6 +189,44 @@ class Trial:
             self.files.script in names for _, _, names in itertools.chain(*folders)
         )
 
+    def _jobs(self):
+        """Return the rows of the jobs that have its name, and of their descendants."""
+        rows = wait_for(lambda: [self._house.client.nodes[0].ask("jobs")], LINGER_S, "the jobs")[0]
+        own = [row for row in rows if self.files.name in row["name"]]
+        for parent in own:
+            own += [row for row in rows if row.get("parent") == parent["job"] and row not in own]
+        return own
+
+    def _unfinished_jobs(self):
+        return [row for row in self._jobs() if row["state"] not in ("done", "failed", "cancelled")]
+
+    def runs_its_script(self):
+        """Return whether a node has started its script, or it has ended."""
+        return self.has_ended() or any(row["tasks"]["running"] for row in self._unfinished_jobs())
+
+    def has_finished_tasks(self):
+        """Return whether its script's quick tasks have finished. Other programs need only have begun."""
+        if not self._command.builds_tasks:
+            return self.has_begun()
+        running = {row["job"] for row in self._unfinished_jobs()}
+        done = sum(row["tasks"]["done"] for row in self._jobs() if row.get("parent") in running)
+        return self.has_ended() or done >= scripts.COUNT // 2
+
+    def _harms_to_the_mesh(self):
+        """Return a line about jobs that run for nobody, and one about tasks that ran again for nothing."""
+        harms = []
+        if self._command.name == "submit" and not _until(lambda: not self._unfinished_jobs(), LINGER_S):
+            left = [f"{row['job']} is {row['state']}" for row in self._unfinished_jobs()]
+            harms.append(f"jobs are left: {', '.join(left)}")
+        if self._command.builds_tasks:
+            lags_s = {board.name: board.host.identity.lag_s for board in self._house}
+            runs = scripts.runs_in(self.ran.errors, lags_s)
+            if self.ran.code == 0 and not self.strikes and len(runs) < scripts.COUNT:
+                harms.append(f"the standard error of only {len(runs)} tasks has arrived")
+            if repeated := scripts.repeated_without_cause(self.program, runs, self.strikes, self._edited_at):
+                harms.append(f"finished tasks ran again without cause: {repeated}")
+        return harms
+
     def _follow(self):
         line = f"swarm attach {self._job}" if self._job else self.line()
         process = self._type(line) if self._job else self._process
@@ -187,6 +250,7 @@ class Trial:
         for pid in left:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
+        harms += self._harms_to_the_mesh()
         harms += [f"of the owners, {line}" for line in oracle.changes(self._owners, files.owners_states())]
         if self._command.name == "make" and ran.code == 0 and self._end(self._type("make -q")).code:
             harms.append("a plain make finds more to do")
@@ -205,6 +269,7 @@ class Trial:
             self.files.pipeline.get(self._command.driver, ""),
             f"$ {self.line()}",
             self.ran.errors[-2500:],
+            *[f"{struck}" for struck in self.strikes],
             *self.reasons,
             f"Repeat it: {again}",
         ]
@@ -214,26 +279,36 @@ class Trial:
 def _run_alone(house, program):
     trial = Trial(house, program)
     if trial.outcome is None:
+        trial.run_draft()
         trial.start()
         trial.finish()
     return trial
 
 
-def _run_with_fault(house, programs, fault):
+def _run_with_faults(house, programs, faults):
     with ThreadPoolExecutor(GROUP) as threads:
         made = list(threads.map(lambda program: Trial(house, program), programs))
         trials = [one for one in made if one.outcome is None]
-        list(threads.map(Trial.start, trials))
-        if fault == AFTERWARDS:
+        list(threads.map(Trial.run_draft, trials))
+        if faults[0] in AT_SCRIPTS:
+            with scripts_on_one_board(house, is_leader=faults[0] == "script-leader"):
+                list(threads.map(Trial.start, trials))
+                _until(lambda: all(map(Trial.runs_its_script, trials)), LINGER_S)
+        else:
+            list(threads.map(Trial.start, trials))
+        if faults == [AFTERWARDS]:
             _until(lambda: all(map(Trial.has_ended, trials)), HANG_S)
             time.sleep(DURATION_S)  # for replication
-            with FAULTS[fault](house):
+            with FAULTS[AFTERWARDS](house):
                 list(threads.map(Trial.finish, trials))
         else:
-            _until(lambda: 2 * sum(map(Trial.has_begun, trials)) >= len(trials), LINGER_S)
-            time.sleep(3)
-            with FAULTS[fault](house):
-                time.sleep(DURATION_S)
+            _until(lambda: 2 * sum(map(Trial.has_finished_tasks, trials)) >= len(trials), LINGER_S)
+            has_scripts = any(COMMANDS[program.command].builds_tasks for program in programs)
+            for fault in faults:
+                time.sleep(scripts.SETTLED_S + 0.5 if has_scripts else 3)
+                struck = strike(house, fault)
+                for trial in trials:
+                    trial.strikes.append(struck)
             list(threads.map(Trial.finish, trials))
     leader_of(house)
     return made
@@ -241,10 +316,10 @@ def _run_with_fault(house, programs, fault):
 
 def run_all(house, programs):
     """Yield a finished trial for each program. Neighbours that meet the same fault meet it together."""
-    for fault, group in itertools.groupby(programs, lambda one: one.fault * (one.fault in FAULTS)):
+    for faults, group in itertools.groupby(programs, lambda program: program.faults):
         waiting = iter(group)
-        while fault and (some := list(itertools.islice(waiting, GROUP))):
-            yield from _run_with_fault(house, some, fault)
+        while faults and (some := list(itertools.islice(waiting, GROUP))):
+            yield from _run_with_faults(house, some, faults)
         with ThreadPoolExecutor(AT_ONCE) as threads:
             running = set()
             while running := running | {

@@ -19,7 +19,8 @@ from pathlib import Path
 import pytest
 
 from swarm.home.directory import Home
-from tests.identities import Identity, System, board_identity
+from tests.chaos.shim import compiler
+from tests.identities import Identity, System, board_identity, has_time_namespaces
 from tests.mesh_processes import Host, Node, agreed_leader, wait_for
 
 _numbers = itertools.count()
@@ -271,8 +272,10 @@ class Lab:
         """
         number = len(self.hosts)
         identity = identity or board_identity(number)
-        if self._has_one_clock:
-            identity = identity._replace(lag_s=0.0, uptime_s=0)
+        if self._has_one_clock or not compiler():
+            identity = identity._replace(lag_s=0.0)
+        if self._has_one_clock or not has_time_namespaces():
+            identity = identity._replace(uptime_s=0)
         name, end = f"{self._tag}h{number}", f"{self._tag}v{number}"
         made = NamespaceHost(name, f"10.93.0.{number + 1}", identity, python, root)
         self.hosts.append(made)

@@ -1,0 +1,245 @@
+"""Submitted scripts that build tasks of their own, and the rule for when a finished task may run again.
+
+Each of a script's tasks makes one call of the program. The first half is quick, so that it has finished when
+a fault strikes. Each run prints when and where it ran. The local run calls the same functions in order.
+"""
+
+from __future__ import annotations
+
+import itertools
+import random
+import re
+from collections import defaultdict
+from typing import NamedTuple
+
+COUNT = 24
+SETTLED_S = 4.0
+"""So long after a task has ended, the mesh must know that on more than one node."""
+
+_QUICK = COUNT // 2
+_SLOW_WIDTH = 3
+_DOUBLED, _WEIGHTED = 15, 2
+_TREES = {5: [0, 1, 2, 3, 4], 11: [6, 7, 8, 9, 10], 14: [12, 13], 17: [14, 15, 16], 20: [17, 18, 19]}
+_TIMED = re.compile(r"task (\d+) ran at (\w+) from ([\d.]+) to ([\d.]+);")
+
+_TASKS = f"""SCALE = 3
+
+def step(i, weight, *inputs):
+    began = time.time()
+    time.sleep(NAP * (i >= {_QUICK}))
+    value = weight * zlib.crc32(repr((SCALE, call(i), inputs)).encode())
+    node = os.environ.get('SWARM_NODE')
+    sys.stderr.write(f'task {{i}} ran at {{node}} from {{began}} to {{time.time()}};\\n')
+    return b'%d ' % value + random.Random(i).randbytes(PADDING)
+
+def doubled(i, weight, *inputs):
+    return step(i, 2 * weight, *inputs)
+
+def total(*inputs):
+    return [int(data.split()[0]) for data in inputs]
+
+def task_of(i):
+    return doubled if i == {_DOUBLED} else step, i, 7 if i == {_WEIGHTED} else 1
+
+def plainly():
+    results = {{}}
+    for i, needs in NEEDS.items():
+        function, *arguments = task_of(i)
+        results[i] = function(*arguments, *[results[need] for need in needs])
+    return total(*[results[i] for i in LAST])"""
+
+_GRAPH = """def on_mesh(mesh):
+    graph = networkx.DiGraph()
+    for i in ORDER:
+        graph.add_node(f'step{i}', task=swarm.task(*task_of(i)))
+    for i in ORDER:
+        graph.add_edges_from((f'step{need}', f'step{i}') for need in NEEDS[i])
+    graph.add_node('total', task=total)
+    graph.add_edges_from((f'step{i}', 'total') for i in LAST)
+    return mesh.run_graph(graph).results()['total']"""
+
+_TWO_GRAPHS = f"""def run_part(mesh, numbers, known):
+    graph = networkx.DiGraph()
+    for i in numbers:
+        inputs = [known.get(need, swarm.result_of(need)) for need in NEEDS[i]]
+        graph.add_node(i, task=swarm.task(*task_of(i), *inputs))
+        graph.add_edges_from((need, i) for need in NEEDS[i] if need not in known)
+    return mesh.run_graph(graph, keep=list(numbers)).results()
+
+def on_mesh(mesh):
+    results = run_part(mesh, range({_QUICK}), {{}})
+    results |= run_part(mesh, range({_QUICK}, {COUNT}), results)
+    return total(*[results[i] for i in LAST])"""
+
+_FUTURES = """def on_mesh(mesh):
+    futures = {}
+    for i, needs in NEEDS.items():
+        futures[i] = mesh.submit(*task_of(i), *[futures[need] for need in needs])
+    return mesh.submit(total, *[futures[i] for i in LAST]).result()"""
+
+_NESTED = """def grow(i):
+    inputs = []
+    if NEEDS[i]:
+        with swarm.connect() as mesh:
+            inputs = mesh.gather([mesh.submit(grow, need) for need in NEEDS[i]])
+    function, *arguments = task_of(i)
+    return function(*arguments, *inputs)
+
+def on_mesh(mesh):
+    return total(*mesh.gather([mesh.submit(grow, i) for i in LAST]))"""
+
+_MAIN = """if __name__ == '__main__':
+    if NAP:
+        with swarm.connect() as mesh:
+            print(on_mesh(mesh))
+    else:
+        print(plainly())"""
+
+
+class Style(NamedTuple):
+    """How a script gives its tasks to the mesh.
+
+    Attributes:
+        is_graph: whether `swarm retry --update` promises to reuse them.
+        padding_bytes: of each result. A large one lies only where its task ran.
+    """
+
+    code: str
+    is_graph: bool = False
+    is_nested: bool = False
+    padding_bytes: int = 0
+
+
+_IN_ORDER = _GRAPH.replace("ORDER", "NEEDS")
+STYLES = {
+    "graph": Style(_IN_ORDER, is_graph=True),
+    "heavy-graph": Style(_IN_ORDER, is_graph=True, padding_bytes=200_000),
+    # As a set of names gives them, if a node has other hashes.
+    "shuffled-graph": Style(_GRAPH.replace("ORDER", f"random.sample(list(NEEDS), {COUNT})"), is_graph=True),
+    "two-graphs": Style(_TWO_GRAPHS, is_graph=True),
+    "futures": Style(_FUTURES),
+    "heavy-futures": Style(_FUTURES, padding_bytes=200_000),
+    "nested": Style(_NESTED, is_nested=True),
+}
+
+
+class Draft(NamedTuple):
+    """The first version of a script, which is edited before `swarm retry --update`.
+
+    Attributes:
+        final, first: a text of the script, and what stands for it at first.
+        changed: the tasks that may differ, besides those that need them.
+        has_other_inputs: whether some input files differ too.
+    """
+
+    final: str = ""
+    first: str = ""
+    changed: tuple[int, ...] = ()
+    has_other_inputs: bool = False
+
+
+_ALL = tuple(range(COUNT))
+DRAFTS = {
+    "untouched": Draft(),
+    "last-mended": Draft("[int(data", "[mistyped(data"),
+    "middle-mended": Draft("2 * weight", "mistyped * weight", (_DOUBLED,)),
+    "function": Draft("2 * weight", "3 * weight", (_DOUBLED,)),
+    "argument": Draft("7 if i ==", "8 if i ==", (_WEIGHTED,)),
+    "global": Draft("SCALE = 3", "SCALE = 4", _ALL),
+    "data": Draft(changed=_ALL, has_other_inputs=True),
+}
+
+
+def needs_of(program):
+    """Return the inputs of each task, in a valid order. The slow tasks form layers, so they take a while."""
+    if STYLES[program.runner].is_nested:
+        return {i: _TREES.get(i, []) for i in range(COUNT)}
+    dice, needs = random.Random(str(program.steps)), {}
+    for i in range(COUNT):
+        earlier = range(i if i < _QUICK else _QUICK)
+        needs[i] = dice.sample(earlier, min(len(earlier), dice.randint(0, 2)))
+        if i >= _QUICK + _SLOW_WIDTH:
+            needs[i].append(i - _SLOW_WIDTH)
+    return needs
+
+
+def blocks_of(program):
+    """Return the parts of the script that follow its function `call`."""
+    style, needs = STYLES[program.runner], needs_of(program)
+    last = [i for i in needs if _with_dependents(needs, [i]) == {i}]
+    constants = f"NEEDS = {needs}\nLAST = {last}\nPADDING = {style.padding_bytes}"
+    return [constants, _TASKS, style.code, _MAIN]
+
+
+def _with_dependents(needs, tasks):
+    found = set(tasks)
+    for i, inputs in needs.items():
+        if found.intersection(inputs):
+            found.add(i)
+    return found
+
+
+class TaskRun(NamedTuple):
+    """Its times are those of the laptop's clock."""
+
+    began: float
+    ended: float
+    node: str
+
+
+def runs_in(errors, lags_s):
+    """Return the runs of each task in the order of their ends, given how far each node's clock is behind."""
+    runs = defaultdict(list)
+    for task, node, began, ended in set(_TIMED.findall(errors)):
+        lag_s = lags_s.get(node, 0.0)
+        runs[int(task)].append(TaskRun(float(began) + lag_s, float(ended) + lag_s, node))
+    return {task: sorted(found, key=lambda run: run.ended) for task, found in sorted(runs.items())}
+
+
+def repeated_without_cause(program, runs, strikes, edited_at):
+    """Return the tasks that began again although they had finished.
+
+    Args:
+        runs: from `runs_in`.
+        strikes: the `faults.Strike`s that the program has met.
+        edited_at: when its draft was edited, else 0.
+    """
+    repeated = []
+    for task, found in runs.items():
+        for earlier, later in itertools.pairwise(found):
+            if earlier.ended < edited_at < later.began:
+                if _is_outdated(program, task):
+                    continue
+            elif later.began < earlier.ended + SETTLED_S:
+                continue  # a second copy of a slow task
+            between = [
+                strike
+                for strike in strikes
+                if strike.began < later.began and earlier.ended < strike.ended + SETTLED_S
+            ]
+            if not any(_may_be_lost(program, task, earlier, runs, strike) for strike in between):
+                repeated.append(task)
+    return repeated
+
+
+def _is_outdated(program, task):
+    """Return whether `swarm retry --update` may run a finished task again."""
+    style, needs = STYLES[program.runner], needs_of(program)
+    if style.padding_bytes and program.draft != Draft():
+        return True  # the large results that a changed task needs may have been freed
+    if program.variant == "middle-mended" and task >= _QUICK:
+        return True  # the failure may have cancelled it as it ended
+    return not style.is_graph or task in _with_dependents(needs, program.draft.changed)
+
+
+def _may_be_lost(program, task, run, runs, strike):
+    """Return whether a fault may take the result of a run along."""
+    settled_at = strike.began - SETTLED_S
+    if run.ended > settled_at:
+        return True
+    style, users = STYLES[program.runner], _with_dependents(needs_of(program), [task])
+    if style.is_nested:  # children end with their parent's attempt
+        return any(user not in runs or runs[user][0].ended > settled_at for user in users)
+    # A lost result takes its freed ancestors along.
+    nodes = {other.node for user in users for other in runs.get(user, ()) if other.began < strike.ended}
+    return bool(style.padding_bytes) and not nodes.isdisjoint(strike.nodes)
