@@ -14,7 +14,7 @@ from pathlib import Path
 from tests.differential import oracle
 from tests.differential.programs import SCRIPTS_SHARE, draw, parse
 from tests.differential.trials import run_all, shrink
-from tests.netns.unlike_household import UnlikeHousehold
+from tests.netns.unlike_household import PACKAGES, UnlikeHousehold
 
 
 def read_arguments():
@@ -55,7 +55,10 @@ def main():
         "starting the household" + f"; the first seed is {arguments.seed}" * (not arguments.programs),
         flush=True,
     )
-    with UnlikeHousehold(is_lent=not arguments.no_lend) as house:
+    packages = PACKAGES
+    if not arguments.programs or any(program.needs_numpy for program in arguments.programs):
+        packages += ("numpy",)
+    with UnlikeHousehold(not arguments.no_lend, packages) as house:
         house.start(laptop_node=True)
         end = time.monotonic() + arguments.seconds
         programs = arguments.programs or (

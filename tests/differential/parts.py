@@ -378,7 +378,56 @@ STATE = {
     ),
 }
 
-PARTS = READS | WRITES | CHILDREN | OUTPUT | STATE
+_REAL = "os.fsencode(source.resolve())"
+PATHS = {
+    "folder-name": Part("(out / f'{Path.cwd().name}-{i}').write_text(Path.cwd().parent.name)"),
+    "path-as-name": Part("(out / str(source.resolve()).replace('/', '_')).touch()"),
+    "path-digest": Part(f"target.write_text(hashlib.md5({_REAL}).hexdigest())\nreturn len(os.getcwd())"),
+    "path-length": Part(f"target.write_bytes(b'%d:%s' % (len({_REAL}), {_REAL}))"),
+    "path-bz2": Part(f"target.write_bytes(bz2.compress({_REAL}))"),
+    "path-zip": Part("with zipfile.ZipFile(target, 'w') as archive:\n    archive.write(source.resolve())"),
+    "path-of-script": Part("return zlib.crc32(os.fsencode(os.path.abspath(__file__)))"),
+    "path-cksum": shell('(echo "$PWD"; /bin/pwd; readlink /proc/self/cwd) | cksum > "$target"'),
+    "path-tar": shell('tar -cPf - "$(realpath "$source")" | tar -tPf - | gzip -n > "$target"'),
+}
+
+TIMES = {
+    "newer": Part("target.touch()\nreturn target.stat().st_mtime > source.stat().st_mtime"),
+    "newer-than-main": Part(
+        "target.touch()\nreturn target.stat().st_mtime > (out / 'begun').stat().st_mtime",
+        before="(out / 'begun').touch()\ntime.sleep(0.05)",
+        needs="process",
+    ),
+    "older-than-main": Part(
+        "target.touch()",
+        after="(out / 'ended').touch()\n"
+        "print({path.stat().st_mtime <= (out / 'ended').stat().st_mtime for path in out.glob('*.out')})",
+        needs="process",
+    ),
+    "rebuild-if-newer": shell(
+        'touch "$source"; if [ "$source" -nt "$out/old/$i.txt" ]; then cp "$source" "$target"; fi'
+    ),
+    "list-by-time": shell(
+        'touch "$target.a"; sleep 0.02; touch "$target.b"; '
+        'ls -t "$source" "$target.a" "$target.b" > "$target"'
+    ),
+}
+
+LINKS_AND_ARRAYS = {
+    "link-count": once("os.link(source, target)\nreturn source.stat().st_nlink, source.samefile(target)"),
+    "write-through-link": once(
+        "os.link(source, target)\nwith target.open('a') as file:\n    file.write('more')\n"
+        "return source.read_text()"
+    ),
+    "ln": shell('ln -f "$source" "$target"; [ "$source" -ef "$target" ]'),
+    "numpy-save": Part("numpy.save(out / f'{i}.npy', numpy.arange(i) ** 2)\nreturn numpy.arange(i).tolist()"),
+    "numpy-archive": Part(f"numpy.savez_compressed(out / f'{{i}}.npz', path=numpy.array({_REAL}))"),
+    "numpy-memmap": Part(
+        "data = numpy.memmap(source, 'uint8', 'r+')\ndata[:4] = 35\ndata.flush()\nreturn int(data.sum())"
+    ),
+}
+
+PARTS = READS | WRITES | CHILDREN | OUTPUT | STATE | PATHS | TIMES | LINKS_AND_ARRAYS
 
 PURE = (
     "read", "digest", "stat", "glob", "walk", "scandir", "exists", "mmap", "descriptor", "linecache",

@@ -89,6 +89,11 @@ SHAPES = {
         Stage("build", "(echo '#!/bin/sh'; cat src/filter.sh; echo echo draft) > tool; chmod +x tool"),
         Stage("use", "cat {} src/settings | ./tool", "build", "src/*.in"),
     ],
+    "dated": [
+        Stage("first", "cat src/*.in > early"),
+        Stage("second", f"sleep 0.02; cat early src/settings | {_FILTER} > late", "first"),
+        Stage("join", "ls -t early late src/0.in; find early late -newer src/0.in; echo draft", "second"),
+    ],
     "random": _random,
 }
 

@@ -67,6 +67,11 @@ class Program(NamedTuple):
         return [name for name in self.fault.split(",") if name in FAULTS]
 
     @property
+    def needs_numpy(self):
+        """Return whether it needs a household with NumPy, where each script with networkx sends that too."""
+        return any(step.part.startswith("numpy-") for step in self.steps)
+
+    @property
     def rare_calls(self):
         """Return the numbers of the rare calls, whose inputs are "exotic". None is among the first."""
         return tuple(range(self.count // 2, self.count, 3))

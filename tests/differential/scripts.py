@@ -80,7 +80,7 @@ _FUTURES = """def on_mesh(mesh):
 _NESTED = """def grow(i):
     inputs = []
     if NEEDS[i]:
-        with swarm.connect() as mesh:
+        with swarm.connect(environment={'inherit': True}) as mesh:
             inputs = mesh.gather([mesh.submit(grow, need) for need in NEEDS[i]])
     function, *arguments = task_of(i)
     return function(*arguments, *inputs)

@@ -19,6 +19,7 @@ _MODULES = {
     "joblib",
     "dask",
     "networkx",
+    "numpy",
     "swarm",
 }
 _NAMES = ("i", "inputs", "out", "source", "target")
