@@ -139,8 +139,8 @@ class NamespaceHost(Host):
         self.root = root
         self._mac = ""
         self._network_prefix = list(self.prefix)
-        home = self.folder / ".home" if root else self.system / identity.user
-        home.mkdir()
+        home = Path("/home") if root else self.system / identity.user  # a userland has only its own folders
+        home.mkdir(exist_ok=True)
         self.variables |= identity.variables(home)
         self.etc = System(self.system / "etc", identity)
         self.etc.set_account(0, 0, home, "/bin/bash")

@@ -45,7 +45,7 @@ def make(kind: str, tmp_path: Path) -> Iterator[Make]:
         elif WHY_NO_LAB:
             made.append(RealTransport(count, tmp_path, None))
         else:
-            labs.append(Lab())
+            labs.append(Lab(has_one_clock=True))  # the stations tell monotonic times
             made.append(RealTransport(count, tmp_path, labs[0]))
         return made[-1]
 
