@@ -21,7 +21,7 @@ class Part(NamedTuple):
         needs: "process" if calls must belong to one program, "pool" if to a standard pool that is joined,
             and "workers" if all its workers must last from its start to its end.
         is_idempotent: whether a call may be interrupted and run again.
-        unlike: the program by which a board would give another answer, or "python".
+        unlike: the program by which a board would give another answer, or one of `UNTRACED`.
         refusal: a name in the error with which swarm may refuse it.
         weight: how often it is drawn.
     """
@@ -39,6 +39,10 @@ class Part(NamedTuple):
     unlike: str = ""
     refusal: str = ""
     weight: float = 1.0
+
+
+UNTRACED = ("python", "clock")
+"""Differences of a board that leave no sign in a call. Only a comparison with the laptop finds them."""
 
 
 def once(call, **more):
@@ -397,12 +401,14 @@ TIMES = {
         "target.touch()\nreturn target.stat().st_mtime > (out / 'begun').stat().st_mtime",
         before="(out / 'begun').touch()\ntime.sleep(0.05)",
         needs="process",
+        unlike="clock",
     ),
     "older-than-main": Part(
         "target.touch()",
         after="(out / 'ended').touch()\n"
         "print({path.stat().st_mtime <= (out / 'ended').stat().st_mtime for path in out.glob('*.out')})",
         needs="process",
+        unlike="clock",
     ),
     "rebuild-if-newer": shell(
         'touch "$source"; if [ "$source" -nt "$out/old/$i.txt" ]; then cp "$source" "$target"; fi'

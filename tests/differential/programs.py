@@ -6,7 +6,7 @@ import random
 from typing import NamedTuple
 
 from tests.differential.faults import AFTERWARDS, AT_SCRIPTS, CTRL_C, FAULTS, LOSES_LAPTOP
-from tests.differential.parts import DOUBTFUL, PARTS, PURE
+from tests.differential.parts import DOUBTFUL, PARTS, PURE, UNTRACED
 from tests.differential.pipelines import EDITS, UNORDERED
 from tests.differential.places import PLACES
 from tests.differential.runners import COMMANDS, MENDED, RUNNERS, START_METHODS
@@ -101,7 +101,7 @@ class Program(NamedTuple):
         """Return whether a board can differ in unchecked work, or without a sign in an unsampled call."""
         return any(
             (unlike and not self.is_checked and step.part not in _NEVER_SILENT)
-            or (unlike == "python" and step.calls == "rare")
+            or (unlike in UNTRACED and step.calls == "rare")
             for step in self.steps
             for unlike in [PARTS[step.part].unlike]
         )
@@ -110,7 +110,8 @@ class Program(NamedTuple):
         """Return the names of which one must be in the error, if swarm refuses the program."""
         names = [RUNNERS[self.runner].refusal, *[PARTS[step.part].refusal for step in self.steps]]
         if not self.is_checked:
-            names += [PARTS[step.part].unlike for step in self.steps if PARTS[step.part].unlike != "python"]
+            unlikes = [PARTS[step.part].unlike for step in self.steps]
+            names += [unlike for unlike in unlikes if unlike not in UNTRACED]
             names += ["No space left"] * ("full-disk" in self.faults)
         if not COMMANDS[self.command].is_pool:
             # A pipeline redirects both into one file, which then has the path and is not UTF-8.

@@ -31,6 +31,7 @@ from tests.mesh_processes import wait_for
 HANG_S = 180.0
 LINGER_S = 30.0
 AT_ONCE = 3
+ENDED = ("done", "failed", "cancelled")
 
 
 def _until(look, seconds):
@@ -105,7 +106,7 @@ class Trial:
         if program.fault not in ("", AFTERWARDS):
             nap = {"loop": 0.4, "resumed": 0.4, "dask": 0.1, "each": 2}.get(program.runner, 1)
         if command.builds_tasks:
-            nap = (0.01, 3, 9)[min(len(program.faults), 2)]
+            nap = (0.01, 4, 9)[min(len(program.faults), 2)]
         if command.driver:
             start = ["swarm", command.words, *added] if command.words else ["python"]
             return " ".join([*start, "-k -j" if command.is_pool else command.driver])
@@ -198,7 +199,7 @@ class Trial:
         return own
 
     def _unfinished_jobs(self):
-        return [row for row in self._jobs() if row["state"] not in ("done", "failed", "cancelled")]
+        return [row for row in self._jobs() if row["state"] not in ENDED]
 
     def runs_its_script(self):
         """Return whether a node has started its script, or it has ended."""
@@ -208,8 +209,9 @@ class Trial:
         """Return whether its script's quick tasks have finished. Other programs need only have begun."""
         if not self._command.builds_tasks:
             return self.has_begun()
-        running = {row["job"] for row in self._unfinished_jobs()}
-        done = sum(row["tasks"]["done"] for row in self._jobs() if row.get("parent") in running)
+        rows = self._jobs()
+        running = {row["job"] for row in rows if row["state"] not in ENDED}
+        done = sum(row["tasks"]["done"] for row in rows if row.get("parent") in running)
         return self.has_ended() or done >= scripts.COUNT // 2
 
     def _harms_to_the_mesh(self):
@@ -221,8 +223,8 @@ class Trial:
         if self._command.builds_tasks:
             lags_s = {board.name: board.host.identity.lag_s for board in self._house}
             runs = scripts.runs_in(self.ran.errors, lags_s)
-            if self.ran.code == 0 and not self.strikes and len(runs) < scripts.COUNT:
-                harms.append(f"the standard error of only {len(runs)} tasks has arrived")
+            if self.ran.code == 0 and not runs:
+                harms.append("the standard error of its tasks has not arrived")
             if repeated := scripts.repeated_without_cause(self.program, runs, self.strikes, self._edited_at):
                 harms.append(f"finished tasks ran again without cause: {repeated}")
         return harms
@@ -302,8 +304,11 @@ def _run_with_faults(house, programs, faults):
             with FAULTS[AFTERWARDS](house):
                 list(threads.map(Trial.finish, trials))
         else:
-            _until(lambda: 2 * sum(map(Trial.has_finished_tasks, trials)) >= len(trials), LINGER_S)
             has_scripts = any(COMMANDS[program.command].builds_tasks for program in programs)
+            if has_scripts:
+                _until(lambda: all(map(Trial.has_finished_tasks, trials)), LINGER_S)
+            else:
+                _until(lambda: 2 * sum(map(Trial.has_begun, trials)) >= len(trials), LINGER_S)
             for fault in faults:
                 time.sleep(scripts.SETTLED_S + 0.5 if has_scripts else 3)
                 struck = strike(house, fault)

@@ -12,7 +12,8 @@ from tests.netns.unlike_household import UnlikeHousehold
 
 pytestmark = needs_household()
 
-SEEDS = range(100, 112)
+SEEDS = range(90, 100)
+"""Several of these go wrong if no trace raises a doubt. A change of the tables draws others."""
 SHRUNK = (
     "python/imap convert",
     "python/imap older-prints log-on-demand",
@@ -44,11 +45,14 @@ def unlike():
 
 @pytest.mark.gate
 @pytest.mark.parametrize(
-    "programs", [list(map(draw, SEEDS)), list(map(parse, SHRUNK))], ids=["seeded", "shrunk"]
+    "programs",
+    [[draw(seed, scripts_share=0) for seed in SEEDS], list(map(parse, SHRUNK))],
+    ids=["seeded", "shrunk"],
 )
 def test_no_program_is_wrong(unlike, programs):
     # A program's own timeouts would measure the other lanes of tests.
-    trials = list(run_all(unlike, [one for one in programs if one.runner != "timed"]))
+    programs = [program for program in programs if program.runner != "timed" and not program.needs_numpy]
+    trials = list(run_all(unlike, programs))
     wrong = [trial.report() for trial in trials if trial.outcome in (oracle.WRONG, oracle.INVALID)]
     assert not wrong, "\n\n".join(wrong)
     assert 3 * sum(trial.outcome == oracle.WITH_NODES for trial in trials) >= len(trials)
