@@ -17,9 +17,8 @@ ROOT_NAMES_MAX = 26
 
 BANNED_NAMES = frozenset(["util", "utils", "helper", "helpers", "common", "manager", "managers", "misc"])
 UNFINISHED = re.compile(r"\b(" + "|".join(["TO" + "DO", "FIX" + "ME", "X" + "XX", "HA" + "CK"]) + r")\b")
-MACHINE_PATH = re.compile(
-    "|".join([r"(?<![\w.~-])/" + place for place in ("work/", "root/", r"home/\w+/", "Users/", "tmp/lab")])
-)
+# The slash comes before the look behind it, so that the search can skip to slashes.
+MACHINE_PATH = re.compile(r"/(?<![\w.~-]/)(?:work/|root/|home/\w+/|Users/|tmp/lab)")
 REGISTRY = re.compile(
     "|".join(["py" + r"pi\.org", "python" + "hosted", "registry." + "npm", "deb." + "debian"])
 )
