@@ -110,7 +110,7 @@ def test_a_task_that_misses_the_new_file_of_an_earlier_one_fails_the_map(laptop)
     assert json.loads(report)["stale"] == ["counts"]
 
 
-@pytest.mark.parametrize("exists", [True])
+@pytest.mark.parametrize("exists", [True, False])
 def test_tasks_that_each_change_one_database_fail_the_map(laptop, exists):
     Path("add.py").write_text(
         "import sqlite3, sys\n"

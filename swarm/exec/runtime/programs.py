@@ -233,9 +233,10 @@ def _record(
     from swarm.exec.runtime.reuse.task_record import record_of  # only maps need it
 
     layout = _tree[0].header.layout if _tree else None
-    record = record_of(
-        run.trace, run.seen, folder, layout, writer.store.parent, os.get_exec_path(environment)
-    )
+    search_path = os.get_exec_path(environment)
+    make = partial(record_of, run.trace, run.seen, folder, layout, writer.store.parent, search_path)
+    # With added folders, only the tracer knows where the run's paths have led.
+    record = _tree[0].untraced(make) if layout and not layout.top else make()
     return writer.keep(index, ENCODING_RAW, record.packed())
 
 

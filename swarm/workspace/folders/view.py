@@ -51,7 +51,9 @@ class ClientView:
 
     def __init__(self, root: str, tops: Sequence[str], rules: PathRules) -> None:
         self._root, self._top, self._rules = root, tops[0].rstrip("/"), rules
+        self._parent = os.path.dirname(self._top)
         self._is_posix = tops[0].startswith("/")
+        self._own = (f"{os.path.dirname(root)}/", "/proc/")
         self._stand_ins = f"{os.path.dirname(root)}/{ANCESTORS}"
         posix = [top.rstrip("/") for top in tops if self._is_posix]
         self._ancestors = {step for top in posix for step in steps_to(top) if step}
@@ -130,8 +132,8 @@ class ClientView:
     def _note_listing(self, request: Request) -> None:
         """Let a listing around the project count as one of ``..``, whose names the workspace lacks."""
         folder = os.readlink(request.path[:-1])
-        is_parent = folder == os.path.dirname(self._top) and folder not in ("/", "/tmp")  # noqa: S108
-        if is_parent or is_within(folder, self._stand_ins):
+        is_parent = folder == self._parent and folder not in ("/", "/tmp")  # noqa: S108
+        if is_parent or folder.startswith(self._stand_ins):
             request.path = f"/proc/self/fd/{self._scratch}/"
 
     def _on_client(self, path: str) -> str:
@@ -143,6 +145,8 @@ class ClientView:
     def _moved(self, request: Request, given: str, path: str) -> tuple[str, bool]:
         """Return the absolute path that a call is to use, and whether that is another than its own."""
         reached = ""
+        if given.startswith(self._own) and "/." not in given:  # most calls are the executor's, for itself
+            return given, False
         if not given.startswith("/"):
             base = os.readlink(path[: -len(given) - 1])
             if meant := self._on_client(base):
