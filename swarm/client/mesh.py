@@ -8,6 +8,7 @@ from __future__ import annotations
 import concurrent.futures
 import contextlib
 import functools
+import importlib
 import math
 import os
 import sys
@@ -338,7 +339,11 @@ class Mesh:
                     self._once[job.job] = GraphJob(self, job, kept)
             return self._once[job.job]
         if self._jobs.script:
-            self._jobs.start_graph(job, [future.index for future in kept.values()])
+            # Only submitted scripts need it, and it builds on this class.
+            importlib.import_module("swarm.client.reuse.finished_calls").reuse_calls(
+                self, job, self._jobs.script
+            )
+            self._jobs.start_graph(job, [future.index for future in kept.values() if not future.done()])
         else:
             self.start_job(job)
         return GraphJob(self, job, kept)

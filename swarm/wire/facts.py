@@ -1,8 +1,8 @@
 """Completions: the facts that attempts leave behind, and their layout on the wire.
 
 ``[task, attempt, node, inputs_digest, duration_s, outputs | nil, error | nil]`` with outputs a list of
-``[digest, size, encoding, data | nil, unstarted]`` and error ``[kind, type, message, traceback, pickled,
-status, records]``; an empty `unstarted`, `status` or `records` is left out. ``ended_at, slot`` may follow,
+``[digest, size, encoding, data | nil, unstarted, record]`` and error ``[kind, type, message, traceback,
+pickled, status, records]``; empty fields at the end of either are left out. ``ended_at, slot`` may follow,
 and then ``fetch_began_s, fetch_ended_s``, and then ``evidence``. A fact is never changed and never fenced:
 anybody may report it at any time (docs/internals/protocol.md).
 """
@@ -29,6 +29,8 @@ CANNOT_FETCH: Final = "this node cannot fetch it on demand"
 PROGRAM_NOT_FOUND: Final = "ProgramNotFound"
 NODE_LOST: Final = "NodeLost"
 """The type name of a failure that `Failure.is_node_lost` recognises."""
+RECORD_BYTES_MAX: Final = 16 * 1024
+"""Of `Output.record`."""
 
 
 @final
@@ -38,22 +40,30 @@ class Output(Record):
     Attributes:
         unstarted: in the first output of a command or script, the programs that it could not start, and for
             which no fallback ran. Here they last as long as the result does.
+        record: in the first output of a function of a submitted script's graph, its packed `TaskRecord`.
     """
 
-    __slots__ = ("data", "digest", "encoding", "size", "unstarted")
+    __slots__ = ("data", "digest", "encoding", "record", "size", "unstarted")
 
     def __init__(
-        self, digest: bytes, size: int, encoding: int, data: bytes | None, unstarted: tuple[str, ...] = ()
+        self,
+        digest: bytes,
+        size: int,
+        encoding: int,
+        data: bytes | None,
+        unstarted: tuple[str, ...] = (),
+        record: bytes = b"",
     ) -> None:
         self.digest: Final = digest
         self.size: Final = size
         self.encoding: Final = encoding
         self.data: Final = data
         self.unstarted: Final = unstarted
+        self.record: Final = record
 
     def bare(self) -> Output:
         """Return it without its bytes."""
-        return Output(self.digest, self.size, self.encoding, None, self.unstarted)
+        return Output(self.digest, self.size, self.encoding, None, self.unstarted, self.record)
 
     def fields(self) -> tuple[object, ...]:
         return (self.digest, self.size, self.encoding, self.data)
@@ -61,8 +71,10 @@ class Output(Record):
     def to_wire(self) -> list[object]:
         """Return the layout described at the top of this module."""
         row: list[object] = [self.digest, self.size, self.encoding, self.data]
-        if self.unstarted:
+        if self.unstarted or self.record:
             row.append(list(self.unstarted))
+        if self.record:
+            row.append(self.record)
         return row
 
 
@@ -361,5 +373,7 @@ def _output_untrusted(item: object) -> Output:
         raise DecodeError("an output's data is missing or as long as its size")
     if body.has_more():
         names = [Body([name]).take_text() for name in body.take_list()]
-        return Output(digest, size, encoding, data, tuple(names))
+        return Output(
+            digest, size, encoding, data, tuple(names), body.take_bytes() if body.has_more() else b""
+        )
     return Output(digest, size, encoding, data)

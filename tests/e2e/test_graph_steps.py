@@ -172,12 +172,22 @@ def test_an_update_runs_only_what_has_read_a_change():
     second = run("retry", "--update", "--json", first["job"])
     assert second["ran"] == ["clean", "join", "total"]
     Path("data/d.txt").write_text("new\n")
+    assert "'log'" in run("retry", "--update", second["job"], code=1).stderr
+    assert text("log") == "1\n2\n3\n"
+    Path("log").unlink()
     third = run("retry", "--update", "--json", second["job"])
     assert third["ran"] == ["copy[data/d.txt]", "up[out/d.txt]", "join", "total"]
     before = Path("size").stat().st_mtime_ns
     assert run("retry", "--update", third["job"]).stdout == "adding\n"
     assert Path("size").stat().st_mtime_ns == before
-    assert list(map(text, ["all", "fresh", "log", "size"])) == [*["A\nB C\nNEW\n"] * 2, "1\n2\n3\n3\n", "10"]
+    assert list(map(text, ["all", "fresh", "log", "size"])) == [*["A\nB C\nNEW\n"] * 2, "1\n2\n3\n", "10"]
+
+
+def test_an_edited_step_does_not_append_twice():
+    job = run("submit", "--workspace", "--json", flow(step("row", "echo old >> rows")))["job"]
+    flow(step("row", "echo new >> rows"))
+    assert "'rows'" in run("retry", "--update", job, code=1).stderr
+    assert text("rows") == "old\n"
 
 
 def test_a_plain_retry_goes_on_from_the_saved_files(tmp_path):
@@ -217,6 +227,7 @@ def test_each_kind_of_missing_edge_is_named_and_nothing_is_saved():
     assert files(".") == before
 
 
+@pytest.mark.gate
 def test_files_that_steps_pass_outside_the_workspace_fail_the_job(tmp_path):
     flow(
         step("write", f"echo > {tmp_path}/passed; echo > {tmp_path}/scratch"),

@@ -166,6 +166,7 @@ def test_a_map_reruns_the_tasks_whose_paths_or_programs_have_changed(project):
     assert not project.run("retry", "--update", third.job, "--env", "MODE=fast").reused_from(second)
 
 
+@pytest.mark.gate
 def test_a_map_reruns_the_task_of_an_item_with_a_new_time(project):
     project.write({"a": "1", "b": "2"})
     script = f"echo $0 $(date -r $0 +%Y) {TOKEN}"
@@ -185,6 +186,19 @@ def test_a_map_does_not_run_on_its_own_results(project):
     files = {one.name: one.read_bytes() for one in project.folder.iterdir() if one.is_file()}
     assert (sorted(files), files["b"], files["c"]) == (["a.gz", "b", "c", "rows"], b"x1\n", b"x2\n")
     assert sorted(files["rows"].split()) == [b"a", b"b", b"c"]
+
+
+def test_a_map_appends_each_row_once(project):
+    project.write({"rows": "head\n", "a": "a1\n", "b": "b1\n", "items": "a\nb"})
+    first = project.run("map", "--workspace", "--lines=items", "--", "sh", "-c", "cat $0 >> rows", "{}")
+    rows = (project.folder / "rows").read_text()
+    for edit in ({"items": "a"}, {"items": "a\nb", "b": "b2\n"}):
+        project.write(edit)
+        assert "'rows'" in project.run("retry", "--update", first.job, code=1).err
+        assert (project.folder / "rows").read_text() == rows
+    project.write({"rows": "head\n"})
+    project.run("retry", "--update", first.job)
+    assert sorted((project.folder / "rows").read_text().split()) == ["a1", "b2", "head"]
 
 
 def test_a_map_without_the_workspace_keeps_its_piped_list(project):

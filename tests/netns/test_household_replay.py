@@ -124,3 +124,47 @@ with swarm.connect() as mesh:
 def wait_for_records(board, job, tokens):
     """Wait until the mesh has some results. Those of the last seconds may be repeated."""
     finished_well(board.host.spawn(board.host.python, "-c", RECORDED, job, *tokens), 120.0)
+
+
+GRAPH = """
+    import dataclasses, os, sys, networkx, swarm, helper
+    from pathlib import Path
+
+    @dataclasses.dataclass
+    class Part:
+        name: str
+        tags: frozenset = frozenset("abc")
+
+    def load(part):
+        return helper.scale(int(Path(__file__).with_name(part.name).read_text())), os.urandom(6).hex()
+
+    def total(*parts):
+        return sum(value for value, _ in parts) + 0, [token for _, token in parts]
+
+    graph = networkx.DiGraph([("a", "total"), ("b", "total")])
+    graph.add_node("total", task=total)
+    for name in "ab":
+        graph.add_node(name, task=swarm.task(load, Part(name)))
+    with swarm.connect() as mesh:
+        value, tokens = mesh.run_graph(graph).result()
+    print(os.environ["SWARM_JOB"], os.environ["SWARM_NODE"], sys.version_info.minor, value, *tokens)
+"""
+
+
+def test_an_update_reuses_a_graph_although_its_script_runs_on_another_python():
+    with Household("--cores=1", pythons=("3.11", "3.13"), packages=()) as house:
+        house.start()
+        for name, text in {
+            "dag.py": GRAPH,
+            "helper.py": "def scale(n): return 2 * n",
+            "a": "1",
+            "b": "2",
+        }.items():
+            house.write(name, text)
+        job, node, minor, value, *tokens = house.sh("swarm submit dag.py")[0].split()
+        assert value == "6"
+        house.power_off(next(board for board in house if board.name == node))
+        house.write("dag.py", GRAPH.replace("+ 0", "+ 1"))
+        output, errors = house.sh(f"swarm retry --update {job}")
+        _, other_node, other_minor, *result = output.split()
+        assert (other_node != node, other_minor != minor, result) == (True, True, ["7", *tokens]), errors

@@ -66,8 +66,8 @@ def retry_command(identity: str, update: bool, **given: Any) -> int:
     This creates a new job with its own ID, whose results include those of the earlier job. It uses the files
     as they were first sent. A script starts over, and its pools reuse their finished calls.
 
-    With --update, the job's command line runs again on the files as they are now. A finished call, step or
-    task of a map is reused if its code, arguments, variables, packages, programs and files are unchanged.
+    With --update, the job's command line runs again on the files as they are now. A finished task, step or
+    call of a pool is reused if its code, inputs, variables, packages, programs and files are unchanged.
 
     Exits with 1 if the new job failed.
     """

@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 import zlib
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Final, final
+from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.client.connection.script_restart import ask_patiently
 from swarm.client.errors import Refused
@@ -43,22 +43,9 @@ class Journal:
 
     def earlier(self) -> list[Iterator[bytes]]:
         """Return the segments of each earlier attempt, the oldest first; they are fetched when read."""
-        mesh, scripts = self.mesh, [self._script]
-        with contextlib.suppress(Refused):  # a retried job has expired
-            question = {"job": self._script, "first": PAST_ALL_TASKS}
-            while (job := ask_patiently(mesh, "results", question).get("retry_of")) and short(
-                job
-            ) not in scripts:
-                scripts.append(short(job))
-                question["job"] = job
-        # A new leader answers this only when it knows whose each job is; its list of jobs does not wait.
-        ask_patiently(mesh, "submitted", {"parent": self._script, "session": -1})
-        rows = ask_patiently(mesh, "jobs", {})
-        return [
-            self._segments(parse_short(row["job"], JOB_ID_SIZE))
-            for row in rows
-            if row.get("parent") in scripts and row["name"] == JOURNAL_NAME
-        ]
+        rows = jobs_of_scripts(self.mesh, retry_chain(self.mesh, self._script))
+        journals = [parse_short(row["job"], JOB_ID_SIZE) for row in rows if row["name"] == JOURNAL_NAME]
+        return list(map(self._segments, journals))
 
     def is_restart(self) -> bool:
         """Return whether the script has been started before, in this job or in one that it retries."""
@@ -100,3 +87,22 @@ class Journal:
         for task in range(ask_patiently(self.mesh, "outcomes", {"job": job})["count"]):
             content = bytes(self.mesh.fetch_output(job, task, 0)[0])
             yield without_trailer(content)[1:] if content.startswith(_PLAIN) else zlib.decompress(content)
+
+
+def retry_chain(mesh: Mesh, script: str) -> list[str]:
+    """Return the short ids of a script's job and of those that it retries, the latest first."""
+    scripts, question = [script], {"job": script, "first": PAST_ALL_TASKS}
+    with contextlib.suppress(Refused):  # a retried job has expired
+        while job := ask_patiently(mesh, "results", question).get("retry_of"):
+            if short(job) in scripts:
+                break
+            scripts.append(short(job))
+            question["job"] = job
+    return scripts
+
+
+def jobs_of_scripts(mesh: Mesh, scripts: list[str]) -> list[dict[str, Any]]:
+    """Return the rows of the jobs that some scripts have submitted, the oldest first."""
+    # A new leader answers this only when it knows whose each job is; its list of jobs does not wait.
+    ask_patiently(mesh, "submitted", {"parent": scripts[0], "session": -1})
+    return [row for row in ask_patiently(mesh, "jobs", {}) if row.get("parent") in scripts]

@@ -24,6 +24,7 @@ class FinishedTask(NamedTuple):
         record: None if it has left none.
         payload, environment: as in its `TaskSpec`; the payload is empty unless it is a program.
         inputs: the objects that it has got, by position.
+        key, name, outputs: only of a script's graph, and from a leader of 0.8 or later.
     """
 
     is_lost: bool
@@ -31,16 +32,26 @@ class FinishedTask(NamedTuple):
     payload: bytes
     environment: bytes
     inputs: list[Output]
+    key: bytes
+    name: str
+    outputs: list[Output]
 
 
-def finished_tasks(opened: Session, job: bytes) -> Iterator[tuple[int, FinishedTask]]:
-    """Yield those of one job with their indexes. Raises SwarmError, as a leader before 0.7 may."""
+def finished_tasks(opened: Session, job: bytes, of_graph: bool = False) -> Iterator[tuple[int, FinishedTask]]:
+    """Yield those of one job with their indexes; with `of_graph`, also those whose results were not kept.
+
+    Raises SwarmError, as a leader before 0.7 may.
+    """
     page: dict[str, Any] = {"next": 0}
     while "next" in page:
-        page = opened.call("again", {"job": job, "first": page["next"], "records": True}, ASK_TIMEOUT_S)
-        for task, is_lost, number, data, payload, environment, inputs in page.get("records", ()):
-            record = None
+        question = {"job": job, "first": page["next"], "records": True, "graph": of_graph}
+        page = opened.call("again", question, ASK_TIMEOUT_S)
+        for task, is_lost, number, data, payload, environment, inputs, *more in page.get("records", ()):
+            key, name, made = more[:3] or (b"", "", [])
+            record, given, outputs = None, outputs_untrusted(inputs), outputs_untrusted(made)
             with contextlib.suppress(Refused, DecodeError):
-                if number >= 0 and (data or not is_lost):
+                if outputs:
+                    record = task_record_untrusted(outputs[0].record)
+                elif number >= 0 and (data or not is_lost):
                     record = task_record_untrusted(data or opened.fetch_output(job, task, number)[0])
-            yield task, FinishedTask(is_lost, record, payload, environment, outputs_untrusted(inputs))
+            yield task, FinishedTask(is_lost, record, payload, environment, given, key, name, outputs)

@@ -45,7 +45,6 @@ class FinishedSteps:
 
     Attributes:
         offer: the `EarlierRuns` of the new job.
-        appended: the files here that have what the steps have appended.
 
     Raises:
         SwarmError: the mesh is out of reach.
@@ -54,7 +53,7 @@ class FinishedSteps:
     def __init__(self, mesh: Mesh, results: Listing, present: Present) -> None:
         self._results, self._present, self._root = StepResults(mesh), present, present.root
         self._log = SaveLog(Home(default_home()).saved)
-        self.appended: set[str] = set()
+        self._appended: set[str] = set()
         self.offer, self._is_own = functools.cache(self._offer), functools.cache(self._is_own_result)
         tasks_of, finished = functools.cache(lambda job: dict(finished_tasks(mesh, job))), list[_Finished]()
         for own in results:
@@ -62,6 +61,9 @@ class FinishedSteps:
                 with contextlib.suppress(Refused):
                     finished += self._runs_of(own, task.environment)
         self._histories = histories([change for one in finished for change in one.run.changes])
+        self._renewed = {
+            one.name for some in self._histories.values() for one in some if one.kind not in TAILS
+        }
         records = [one.of_node for one in finished if one.of_node]
         self._changed = changed_files(mesh, {(one.node, file) for one in records for file in one.node_files})
         self._by_name = defaultdict[str, list[_Finished]](list)
@@ -93,13 +95,13 @@ class FinishedSteps:
             self._log, path, f"{task.job.hex()} {task.task}"
         )
         is_saved = was_saved and sum(version_at(path)[1:2]) >= max(change.size, 1)
-        self.appended.update([change.name] * is_saved)
+        self._appended.update([change.name] * is_saved)
         return change._replace(kind=SAVED_TAIL if is_saved else TAIL)
 
     def _offer(self, name: str, environment: bytes) -> Data | None:
         runs = []
         for run, of_node, before in self._by_name.get(name, ()):
-            consumed = self._consumed(run.record)
+            consumed = self._consumed(run.record) or self._saved_append(run)
             if (
                 of_node is not None
                 and not change_of_settings(of_node, before, environment, self._present)
@@ -144,7 +146,7 @@ class FinishedSteps:
             return now[2] == seen.version[2] or self._is_own(name)  # a program may use the time
         if name not in record.changes:
             return not now and self._is_own(name)
-        if name in self.appended:
+        if name in self._appended:
             return not seen.is_read
         if seen.is_missed and path.is_dir() and len(self._histories[name]) == 1:  # else no step empties it
             return all(
@@ -159,3 +161,8 @@ class FinishedSteps:
                 if digest_at(self._root / name) != seen.digest:
                     return name
         return ""
+
+    def _saved_append(self, run: EarlierRun) -> str:
+        """Return a file here that has what a run appended, and that no step begins anew; else ""."""
+        names = [change.name for change in run.changes if change.kind == SAVED_TAIL]
+        return next((name for name in names if name not in self._renewed), "")

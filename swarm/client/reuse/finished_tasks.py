@@ -9,9 +9,11 @@ from __future__ import annotations
 
 import functools
 import glob
+import itertools
 import json
 import shutil
-from collections import defaultdict, deque
+from collections import Counter, defaultdict, deque
+from collections.abc import Collection
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -24,7 +26,10 @@ from swarm.client.specs.parts import Data
 from swarm.core.errors import SwarmError
 from swarm.exec.ipc.environment import Description, described
 from swarm.exec.ipc.submitter import SUBMITTER_VARIABLE, Submitter
+from swarm.home.directory import Home, default_home
 from swarm.packages.catalog import CATALOG_VARIABLE
+from swarm.trees.results import has_appended
+from swarm.trees.save_log import SaveLog
 from swarm.wire.job_part import TaskSpec, data_output_untrusted
 from swarm.wire.messages import ENCODING_RAW, KIND_DATA, KIND_PROGRAM
 
@@ -59,13 +64,11 @@ class Plan(NamedTuple):
         reused: for some new tasks, the `Result.order` of their results.
         replacements: what stands for those, and for the data that only they need.
         reasons: one for each task that had succeeded and runs again.
-        appended: the files here to which such tasks have appended before.
     """
 
     reused: dict[int, int]
     replacements: dict[int, TaskSpec]
     reasons: list[str]
-    appended: set[str]
 
 
 class _Earlier(NamedTuple):
@@ -78,9 +81,9 @@ def plan_reuse(mesh: Mesh, results: Listing, specs: list[TaskSpec], present: Pre
     """Return what a job with some tasks can take from the results of an earlier one.
 
     Raises:
-        SwarmError: a task would run on its own result, or the mesh is out of reach.
+        SwarmError: a task would run on its own result or append twice, or the mesh is out of reach.
     """
-    plan, folder, by_key = Plan({}, {}, [], set()), Folder(present.root), _earlier_by_key(mesh, results)
+    plan, folder, by_key = Plan({}, {}, []), Folder(present.root), _earlier_by_key(mesh, results)
     records = [one.task.record for some in by_key.values() for one in some if one.task.record]
     folder.created.update(
         present.destinations, [folder.path_of(name) for one in records for name in one.created]
@@ -100,6 +103,7 @@ def plan_reuse(mesh: Mesh, results: Listing, specs: list[TaskSpec], present: Pre
         record, why = earlier.task.record, _change_of(earlier.task, spec, files, present)
         if record and not why:
             why = next((one.change() for one in record.node_files if (record.node, one) in changed), "")
+        why = why or _removed_append(files, earlier, folder)
         if not why:
             plan.reused[index] = earlier.results[0].order
             continue
@@ -108,9 +112,33 @@ def plan_reuse(mesh: Mesh, results: Listing, specs: list[TaskSpec], present: Pre
                 f"finished tasks must run again because {why}, but task {spec.name!r} has already replaced "
                 f"or deleted its input {name!r}; restore the inputs, or map only the remaining ones"
             )
+        _refuse_appends(files, earlier, why)
         plan.reasons.append(why)
-        plan.appended.update(files.appended(record) if record else ())
-    return plan._replace(replacements=_replacements(specs, plan.reused))
+    for earlier in itertools.chain(*by_key.values()):
+        files = FileChanges(
+            earlier.command, earlier.command, folder, functools.partial(_archive_of, mesh, earlier)
+        )
+        _refuse_appends(files, earlier, "their items have changed")
+    return plan._replace(replacements=replacements_of(specs, plan.reused))
+
+
+def _refuse_appends(files: FileChanges, earlier: _Earlier, why: str) -> None:
+    """Raise SwarmError if a file would keep what a task that no longer counts has appended to it."""
+    for name, is_there in files.appends(earlier.task.record).items():
+        if is_there:
+            raise SwarmError(
+                f"finished tasks no longer count because {why}, but {name!r} has what task "
+                f"{earlier.results[0].name!r} appended to it; remove the job's lines or the file, and retry"
+            )
+
+
+def _removed_append(files: FileChanges, earlier: _Earlier, folder: Folder) -> str:
+    """Return why a task has to run again if its saved lines were removed: they are saved only once."""
+    key = f"{earlier.results[0].job.hex()} {earlier.results[0].task}"
+    for name, is_there in files.appends(earlier.task.record).items():
+        if not is_there and has_appended(SaveLog(Home(default_home()).saved), folder.path_of(name), key):
+            return f"their lines were removed from {name!r}"
+    return ""
 
 
 def _earlier_by_key(mesh: Mesh, results: Listing) -> defaultdict[str, deque[_Earlier]]:
@@ -179,7 +207,19 @@ def _shell(variable: str) -> Submitter:
     return Submitter(*json.loads(variable)[: len(Submitter._fields)]) if variable else Submitter([], {}, None)
 
 
-def _replacements(specs: list[TaskSpec], reused: dict[int, int]) -> dict[int, TaskSpec]:
+def reuse_line(reused: int, total: int, reasons: list[str]) -> str:
+    """Return the report about some tasks, given the reason for each that had succeeded and runs again."""
+    line, counts = f"reused {reused:,} of {total:,} task{'' if total == 1 else 's'}", Counter(reasons)
+    unfinished = ("they had not succeeded, or are new", total - reused - len(reasons))
+    for why, count in [*counts.most_common(1), unfinished]:
+        if count:
+            line += f"; {count:,} not, because {why}"
+    rest = sum(sorted(counts.values())[:-1])
+    return f"{line}; {rest:,} not for other reasons" if rest else line
+
+
+def replacements_of(specs: list[TaskSpec], reused: Collection[int]) -> dict[int, TaskSpec]:
+    """Return empty data for the reused tasks among some, and for the data that only they need."""
     unused = {
         source for index in reused for source in specs[index].inputs[::2] if specs[source].kind == KIND_DATA
     }

@@ -5,14 +5,17 @@ from __future__ import annotations
 import contextlib
 import functools
 import io
+import mmap
 import os
 import posixpath
 import stat
 import tarfile
+from collections import defaultdict
 from collections.abc import Callable
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 from typing import Any, Final, NamedTuple, TypeAlias, final
 
+from swarm.client.specs.environments import workspace_entries, workspace_of
 from swarm.exec.runtime.reuse.task_record import TaskRecord, digest_of_modules, digest_of_names
 from swarm.trees.descriptors import reading
 from swarm.trees.layout import from_result_name, is_within
@@ -22,11 +25,13 @@ from swarm.wire.facts import Output
 from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_MEMBER, ENCODING_RAW
 from swarm.wire.slices import member_untrusted
 from swarm.workspace.capture import is_unlisted
-from swarm.workspace.observations import version_at
+from swarm.workspace.manifest import WITHHELD, Entry
+from swarm.workspace.observations import version_at, version_of
 
 Content: TypeAlias = tuple[bytes, int]
 """The digest and the encoding of an input."""
 _ABSENT, _FOLDER, _UNKNOWN = b"", b"folder", b"unknown"
+_LINE_BYTES_MAX: Final = 4096
 _OF_DELIVERY: Final = ("inputs", "times", "write", "record")
 """The keys of a program's payload that say how it gets its files, and not what it does."""
 
@@ -128,6 +133,50 @@ class Folder:
 
 
 @final
+class WorkspaceVersion:
+    """The workspace that the functions of a script's graph would get in an environment, given that script."""
+
+    def __init__(self, environment: bytes, script: Path) -> None:
+        self._entries, self._layout = workspace_entries(environment)
+        self._root, self._script = Path.cwd(), script.absolute()
+        if own := workspace_of(environment):
+            self._root, self._layout = own.root, own.header.layout
+        self._names = defaultdict[str, list[str]](list)
+        for folder, name in map(posixpath.split, self._entries):
+            self._names[folder or "."].append(name)
+        self._digest_of = functools.cache(self._digest_of_folder)
+
+    def first_change(self, record: TaskRecord) -> str:
+        """Return a name at which a function would observe something else, "" if there is none."""
+        changed = [name for name in record.versions if not self._is_as_seen(name, record)]
+        changed += [name for name, one in record.listed.items() if self._digest_of(name, "") != one]
+        changed += [
+            f"{name}/*.py" for name, one in record.modules.items() if self._digest_of(name, ".py") != one
+        ]
+        return min(changed, default="")
+
+    def _digest_of_folder(self, folder: str, ending: str) -> bytes:
+        return digest_of_names(
+            [one for one in self._names[self._layout.tree_name(folder)] if one.endswith(ending)]
+        )
+
+    def _is_as_seen(self, name: str, record: TaskRecord) -> bool:
+        """Compare a file that was read by its content, and one that was only tested by its size and time."""
+        place, before = self._layout.tree_name(name), record.versions[name]
+        if (entry := Entry(stat.S_IFDIR) if place == "." else self._entries.get(place)) is None:
+            above = filter(None, map(self._entries.get, map(str, PurePosixPath(place).parents)))
+            return not before and all([one.is_folder for one in above])  # else a link may lead to it
+        if before == version_of(entry):
+            return True
+        if name not in record.read:  # a traceback tests the script, and so does `Path(__file__).resolve()`
+            return before[:3] == entry[:3] or (bool(before) and self._root / name == self._script)
+        if name not in record.digests or before[:2] != entry[:2] or entry.state in WITHHELD:
+            return False
+        path = self._root / name  # which the script may have changed, unlike what its tasks get
+        return version_at(path)[:3] == entry[:3] and digest_at(path) == record.digests[name]
+
+
+@final
 class FileChanges:
     """Compares the files of one finished task with those that it would get now.
 
@@ -159,12 +208,13 @@ class FileChanges:
             files = sorted({*files, *record.replaced}.intersection(record.read))
         return next((one for one in files if self._left[0].get(one) == self._digest_now(one)), "")
 
-    def appended(self, record: TaskRecord) -> list[str]:
-        """Return the files here to which the task has appended."""
-        names = [
-            one for one in {*record.written} - {*record.replaced} if version_at(self._folder.path_of(one))[1:]
-        ]
-        return [one for one in names if one in self._left[1]]
+    def appends(self, record: TaskRecord | None) -> dict[str, bool]:
+        """Return the files to which the task has appended, and whether each has the first of those lines."""
+        if record and not any(
+            [self._folder.path_of(one).is_file() for one in {*record.written} - {*record.replaced}]
+        ):
+            return {}  # which spares the download
+        return {name: _has(self._folder.path_of(name), line) for name, line in self._left[1].items() if line}
 
     def _is_same(self, name: str, record: TaskRecord, has_workspace: bool) -> bool:
         is_listed = name in record.listed
@@ -196,10 +246,11 @@ class FileChanges:
         return _FOLDER if self._now[name][1] == ENCODING_DIRECTORY else self._now[name][0]
 
     @functools.cached_property
-    def _left(self) -> tuple[dict[str, bytes], set[str]]:
-        """What the task has left at each name, as `digest_at` gives it, and where it has only appended."""
+    def _left(self) -> tuple[dict[str, bytes], dict[str, bytes]]:
+        """What the task has left at each name, as `digest_at` gives it, and the first line of each append."""
+        appended: dict[str, bytes] = {}
         if not (data := self._fetch()):
-            return {}, set()
+            return {}, appended
         with tarfile.open(fileobj=io.BytesIO(data)) as archive:
             originals = read_originals(archive.pax_headers.get("comment", ""))
             left = {
@@ -211,7 +262,18 @@ class FileChanges:
                     left[name] = _FOLDER
                 elif member.isreg() and (file := archive.extractfile(member)):
                     left[name] = digest_and_size(file)[0]
-        return left, {from_result_name(name) for name, one in originals.items() if one.change == APPENDED}
+                    if (
+                        original := originals.get(posixpath.normpath(member.name))
+                    ) and original.change == APPENDED:
+                        file.seek(original.size)
+                        appended[name] = file.readline(_LINE_BYTES_MAX)
+        return left, appended
+
+
+def _has(path: Path, line: bytes) -> bool:
+    with contextlib.suppress(OSError, ValueError), reading(path) as file:  # ValueError: it is empty
+        return mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ).find(line) >= 0
+    return False
 
 
 def _names_below(folder: str, places: dict[str, Content]) -> set[str]:

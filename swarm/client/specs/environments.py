@@ -223,21 +223,24 @@ def workspace_of(environment: bytes) -> Workspace | None:
     return found if isinstance(found, Workspace) else None
 
 
+def workspace_entries(environment: bytes) -> tuple[dict[str, Entry], Layout]:
+    """Return the latest version of an environment's workspace, which is empty if it has none."""
+    found = _workspaces.get(described(environment).workspace, [])
+    if isinstance(found, Workspace):
+        return found.entries(), Layout()
+    entries, layout = dict[str, Entry](), Layout()
+    for one in found:
+        with io.BytesIO(one.data) if one.file is None else Path(one.file.path).open("rb") as file:
+            manifest = manifest_untrusted(manifest_in(file), entries)
+        entries, layout = manifest.entries, manifest.header.layout
+    return entries, layout
+
+
 def module_digests(environment: bytes) -> dict[str, bytes]:
     """Return the digests of the Python files that an environment's workspace sends ahead, by path."""
-    if (found := _workspaces.get(described(environment).workspace)) is None:
-        return {}
-    if isinstance(found, Workspace):
-        entries = found.entries()
-    else:
-        entries, layout = {}, Layout()
-        for one in found:
-            with io.BytesIO(one.data) if one.file is None else Path(one.file.path).open("rb") as file:
-                manifest = manifest_untrusted(manifest_in(file), entries)
-            entries, layout = manifest.entries, manifest.header.layout
-        entries = {layout.own_name(name): one for name, one in entries.items() if name.endswith(".py")}
+    entries, layout = workspace_entries(environment)
     return {
-        name: one.data[:DIGEST_SIZE] or digest_of(b"")
+        layout.own_name(name): one.data[:DIGEST_SIZE] or digest_of(b"")
         for name, one in entries.items()
         if name.endswith(".py") and one.is_file and (one.state == AHEAD or not one.size)
     }

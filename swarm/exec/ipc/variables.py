@@ -38,6 +38,10 @@ HASH_SEED_VARIABLE: Final = "SWARM_HASH_SEED"
 POOL_VARIABLE: Final = "SWARM_POOL"
 """In the environment of a pool's batches: tells apart those that must not share an executor."""
 
+RECORDS_VARIABLE: Final = "SWARM_RECORDS"
+"""In the environment of a submitted script's graph, whose functions then leave records: a digest of its
+packages, its job, so that no other shares their executors, and the name of its file; with spaces between."""
+
 CUDA_VARIABLE: Final = "CUDA_VISIBLE_DEVICES"
 
 STORE_MAX_VARIABLE: Final = "SWARM_STORE_BYTES_MAX"

@@ -20,14 +20,14 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from swarm.core.errors import DecodeError
 from swarm.exec.ipc.outbox import UNCOUNTED, Outbox, RawStreams, TaskStream, TaskText, offer_stack
 from swarm.exec.ipc.permits import Permits
 from swarm.exec.ipc.step_orders import STEP_MARK
 from swarm.exec.ipc.submitter import submitter
-from swarm.exec.ipc.variables import POOL_VARIABLE, TRUSTED_KEYS_VARIABLE
+from swarm.exec.ipc.variables import POOL_VARIABLE, RECORDS_VARIABLE, TRUSTED_KEYS_VARIABLE
 from swarm.exec.ipc.withdrawal import begin_command
 from swarm.exec.isolation import priority
 from swarm.exec.isolation.limits import Fence
@@ -83,6 +83,10 @@ from swarm.wire.messages import (
 from swarm.wire.ranges import MARK
 from swarm.workspace.errors import NeedsPrivileges
 
+if TYPE_CHECKING:
+    from swarm.exec.runtime.reuse.call_records import CallRecords
+    from swarm.exec.runtime.workspace.task_tree import TaskTree
+
 RESULT_DELAY_S: Final = 0.003
 """How long results gather while tiny tasks follow each other."""
 RESULT_DELAY_MAX_S: Final = 0.02
@@ -132,6 +136,7 @@ class Runner:
         self._function: TaskInput | None = None  # of the last frame that named one
         self._made: tuple[str, list[Any]] | None = None  # stem and outputs of the last frame, if it succeeded
         self._python = PythonRunner(self._teller, self._functions, store)
+        self._records: CallRecords | None = None
         self._threads = ThreadLimits()
         self._streams = (TaskStream(self._outbox, 1), TaskStream(self._outbox, 2))
         self._texts = (TaskText(self._streams[0]), TaskText(self._streams[1]))
@@ -225,7 +230,7 @@ class Runner:
         """Let the output of the task before be the input that a frame leaves open; False if there is none."""
         if self._made is None:
             return False
-        stem, ((digest, _, encoding, data), *_) = self._made
+        stem, ((digest, _, encoding, data, *_), *_) = self._made
         made = [digest, encoding, data, f"{stem}.0" if data is None else None]
         frame[6] = [fields or made for fields in frame[6]]
         return True
@@ -355,8 +360,16 @@ class Runner:
             self._environment.packages.begin(frame[8])
             self._begin(frame)
             if self._environment.tree is not None:
-                return self._environment.tree.run_task(lambda: self._outputs(frame, inputs))
+                return self._outputs_in_tree(self._environment.tree, frame, inputs)
         return self._outputs(frame, inputs)
+
+    def _outputs_in_tree(self, tree: TaskTree, frame: list[Any], inputs: list[TaskInput]) -> list[object]:
+        if self._is_first and RECORDS_VARIABLE in os.environ and tree.is_tracing():
+            from swarm.exec.runtime.reuse.call_records import CallRecords  # only submitted graphs need it
+
+            self._records = CallRecords(tree, self._functions, self._store.parent)
+        work = partial(tree.run_task, partial(self._outputs, frame, inputs))
+        return work() if self._records is None else self._records.run(frame, work)
 
     def _outputs(self, frame: list[Any], inputs: list[TaskInput]) -> list[object]:
         inputs = inputs and unpack_members(inputs)

@@ -903,6 +903,8 @@ class Job:
         """Release outputs that nobody needs, unless they could not be had again: data, and what differs."""
         is_unique = task.spec.kind == KIND_DATA or task.is_unsure
         if task.state == DONE and not (task.is_released or is_unique or self._is_needed(task)):
+            if self._is_for_retry(task):
+                return
             task.is_released = True
             self.released.append(task.index)
             if task.spec.kind == KIND_GROUP and task.is_consuming():
@@ -913,6 +915,12 @@ class Job:
                     self._consume(self.tasks[producer])
             elif not task.has_data():  # it could not be packed before
                 self.tasks.finished.append(task.index)
+
+    def _is_for_retry(self, task: Task) -> bool:
+        """Return whether a stored result of a script's graph is the input of a task without success."""
+        if not self.keys or self.is_session or task.has_data():
+            return False
+        return any([self.tasks.state_of(index) != DONE for index in task.dependents])
 
     def keeps_spares(self) -> bool:
         """Return whether released outputs may stay on their nodes, in case that a later result is lost."""

@@ -195,7 +195,8 @@ def _outcome_of(task: Task) -> list[object]:
 
 
 def _output_of(row: Any) -> Output:
-    return Output(row[0], row[1], row[2], row[3], tuple(row[4]) if len(row) > 4 else ())
+    unstarted = tuple(row[4]) if len(row) > 4 else ()
+    return Output(row[0], row[1], row[2], row[3], unstarted, row[5] if len(row) > 5 else b"")
 
 
 def _restore_outcome(task: Task, fields: Any) -> None:

@@ -80,7 +80,7 @@ def _tell_results(
     if record is not None and record.is_oversized:
         return (False, {"code": CODE_FAILED, "message": records.budget.why_oversized(job.job)})
     if op == "again" and args.get("records") is True:
-        return (True, finished_tasks(job, records, args.get("first")))
+        return (True, finished_tasks(job, records, args.get("first"), args.get("graph") is True))
     if op == "results":
         results = {**results_of(job, cursor, args.get("first")), **about_stdout(job)}
         # An older client would take a snapshot for no files, and outdated results for reused ones.

@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from typing import Final, final
 
-from swarm.core.ids import INDEX_MAX, NODE_ID_SIZE, short
+from swarm.core.ids import DIGEST_SIZE, INDEX_MAX, NODE_ID_SIZE, short
 from swarm.scheduler.jobs.job import VERDICT_DONE, Job
 from swarm.scheduler.jobs.task_graph import is_available
 from swarm.scheduler.jobs.task_pages import DATA, KEPT, selector
@@ -36,6 +36,7 @@ BYTES_MAX: Final = 4 * 1024 * 1024
 
 _NOTHING: Final = data_payload(Output(digest_of(b""), 0, ENCODING_RAW, b""))
 _RESULTS: Final = selector([DONE], KEPT, DATA)
+_FINISHED: Final = selector([DONE], excluded=DATA)
 _RUNS: Final = 1
 _NEEDED: Final = 2
 _STALE: Final = 4
@@ -199,17 +200,20 @@ def _plan_of(job: Job, may_split: bool, is_first_page: bool) -> _Plan:
     return made
 
 
-def finished_tasks(job: Job, records: JobRecords, first: object) -> dict[str, object]:
+def finished_tasks(job: Job, records: JobRecords, first: object, of_graph: bool = False) -> dict[str, object]:
     """Return a page of the tasks with results, from task `first` on, for `swarm retry --update`.
 
     ``records`` has [task, whether a result is lost, the output with its record or -1, that record if it is
     small, payload, environment, inputs]; payload and inputs only of programs. ``next`` is the next page.
+    With `of_graph` it has all finished tasks with their inputs, followed by their key, name and outputs.
     """
     rows: list[object] = []
     answer: dict[str, object] = {"records": rows}
     size, mark = 0, job.tasks.mark()
     for index in job.tasks.find(
-        _RESULTS, max(first, 0) if isinstance(first, int) else 0, job.slice_tasks + 1
+        _FINISHED if of_graph else _RESULTS,
+        max(first, 0) if isinstance(first, int) else 0,
+        job.slice_tasks + 1,
     ):
         if len(rows) >= job.slice_tasks or size >= BYTES_MAX:
             answer["next"] = index
@@ -227,7 +231,12 @@ def finished_tasks(job: Job, records: JobRecords, first: object) -> dict[str, ob
             spec.options.environment,
             [],
         ]
-        if spec.kind == KIND_PROGRAM and not job.has_steps:
+        if of_graph:
+            facts = records.facts_of(job.job).of_task(index)
+            made = [with_data(one, at, facts).to_wire() for at, one in enumerate(outputs)]
+            row[6] = _inputs_of(job, spec)
+            row.extend([bytes(job.keys[index * DIGEST_SIZE : (index + 1) * DIGEST_SIZE]), spec.name, made])
+        elif spec.kind == KIND_PROGRAM and not job.has_steps:
             row[4], row[6] = spec.payload, _inputs_of(job, spec)
         rows.append(row)
         size += len(pack(row))
@@ -271,7 +280,9 @@ def with_data(output: Output, number: int, facts: list[Completion]) -> Output:
         for made in (completion.outputs or [])[number : number + 1]:
             if made.data is not None and made.digest == output.digest:
                 # It may be of another attempt, which had other programs.
-                return Output(made.digest, made.size, made.encoding, made.data, output.unstarted)
+                return Output(
+                    made.digest, made.size, made.encoding, made.data, output.unstarted, output.record
+                )
     return output
 
 

@@ -21,7 +21,7 @@ class EarlierRun(NamedTuple):
     Attributes:
         outputs: its results, with their encodings as modes; none if it must not be reused.
         unchanged: the submitted names that differ only by the job's own results, or by their times.
-        consumed: a file that it has read, and that its saved result has replaced or deleted; else "".
+        consumed: a file that has its saved appends, or its saved result in place of what it read; else "".
     """
 
     record: StepRecord
@@ -41,12 +41,15 @@ def packed_runs(runs: list[EarlierRun]) -> Iterator[bytes]:
     return packed_layer(changes)
 
 
-def runs_in(source: Path | bytes, keys: set[bytes]) -> dict[bytes, EarlierRun]:
-    """Return the runs with some keys; raises OSError."""
-    found = {}
+def runs_in(source: Path | bytes, keys: set[bytes]) -> dict[bytes | str, EarlierRun]:
+    """Return the runs with some keys, and by name those that have `consumed` a file; raises OSError."""
+    found: dict[bytes | str, EarlierRun] = {}
     for _, (record, head, *rest) in itertools.groupby(layer_untrusted(source), lambda one: one.order):
+        count, unchanged, consumed = json.loads(head.read())
         if record.digest in keys:
-            count, unchanged, consumed = json.loads(head.read())
             (run,) = step_records_untrusted(record.read())
             found[run.key] = EarlierRun(run, rest[:count], rest[count:], unchanged, consumed)
+        elif consumed:  # its command may have been edited
+            (run,) = step_records_untrusted(record.read())
+            found[run.name] = EarlierRun(run, [], [], [], consumed)
     return found

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import stat
 import tempfile
-from collections import Counter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, final
 
@@ -14,10 +13,9 @@ import click
 from swarm.cli.jobs.detached.missed_data import misses_of
 from swarm.cli.jobs.retrying.submissions import UPDATE, Submission, submission_of
 from swarm.cli.shared import complain
-from swarm.cli.text import counted
 from swarm.client.management.control import resuming
 from swarm.client.management.results import Listing, list_results
-from swarm.client.reuse.finished_tasks import Present, plan_reuse
+from swarm.client.reuse.finished_tasks import Present, plan_reuse, reuse_line
 from swarm.core.errors import ConfigError, SwarmError
 from swarm.core.ids import JOB_ID_SIZE, parse_short, short
 from swarm.trees.changes import has_changed_since
@@ -93,19 +91,7 @@ class Update:
         plan = plan_reuse(opened, results, specs, self._present(opened, results, now, given))
         job.builder.replace_pending(plan.replacements)
         job.meta["reused"] = [number for pair in plan.reused.items() for number in pair]
-        line = f"job {short(job.job)} reused {len(plan.reused):,} of {counted(total, 'task')}"
-        others = total - len(plan.reused) - len(plan.reasons)
-        for why, count in [
-            *Counter(plan.reasons).most_common(1),
-            ("they had not succeeded, or are new", others),
-        ]:
-            line += f"; {count:,} not, because {why}" * bool(count)
-        rest = sum(sorted(Counter(plan.reasons).values())[:-1])
-        complain(line + f"; {rest:,} not for other reasons" * bool(rest))
-        if plan.appended:
-            complain(
-                f"tasks that run again have appended to {listed(sorted(plan.appended))}, and those lines stay"
-            )
+        complain(f"job {short(job.job)} {reuse_line(len(plan.reused), total, plan.reasons)}")
 
     def find_steps(self, opened: Mesh, now: Submission, given: dict[str, Any]) -> None:
         """Do for a graph in the workspace, before it has tasks, what :meth:`reuse` does for other jobs."""
@@ -115,8 +101,6 @@ class Update:
         results = list_results(opened, self._job, say=complain)[1]
         with status(lambda: "fetching the finished steps"):
             self.steps = FinishedSteps(opened, results, self._present(opened, results, now, given))
-        if self.steps.appended:
-            complain(f"steps have appended to {listed(sorted(self.steps.appended))}, and those lines stay")
 
     def _present(self, opened: Mesh, results: Listing, now: Submission, given: dict[str, Any]) -> Present:
         return Present(

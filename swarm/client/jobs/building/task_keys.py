@@ -68,7 +68,8 @@ class TaskKeys:
         sources = inputs.sources if inputs else []
         work = call or [function and function.key, task.payload, [self._of_source(one) for one in sources]]
         needs = sorted([self._of_source(source) for source in sources if isinstance(source, tuple)])
-        digest = digest_of(pack([task.kind, task.name, task.output_count, work, needs]))
+        demands = [task.options.tags, task.options.validation and task.options.validation.quorum]
+        digest = digest_of(pack([task.kind, task.name, task.output_count, work, needs, demands]))
         settings = self._of_options(task.options, has_own_workspace=bool(files)) + files
         if not self._is_graph:
             return self.numbered(digest + settings)

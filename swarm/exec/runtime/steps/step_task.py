@@ -188,7 +188,7 @@ class StepTask:
         for (record, payload), key in zip(works, keys, strict=True):
             self._record, began = record._replace(key=key), time.time()
             writer = OutputWriter(self._writer.store, self._frame[8]) if self._order.batches else self._writer
-            if key in earlier and self._may_reuse(run := earlier[key]):
+            if (run := earlier.get(key) or earlier.get(record.name)) and self._may_reuse(run):
                 self._record = StepRecord._make((*record[:6], *run.record[6:]))._replace(is_reused=True)
                 outputs = [
                     writer.keep_stream(at, one.mode, one.pieces(), False)
@@ -265,8 +265,8 @@ class StepTask:
                 return True
         if run.consumed:
             raise wrong(
-                f"the step must run again, but has already replaced or deleted its input {run.consumed!r}; "
-                "restore that, or submit the workflow anew"
+                f"the step must run again, but has already changed or deleted {run.consumed!r}; "
+                "restore an input, or delete a file of appends, and retry"
             )
         return False
 

@@ -37,6 +37,7 @@ from swarm.exec.isolation.usage import process_tree
 from swarm.exec.runtime import client_requests
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.workspace import locked_opens
+from swarm.exec.runtime.workspace.call_observer import CallObserver, shared_byte
 from swarm.exec.runtime.workspace.open_files import OpenFiles, has_proc, held_among, open_in, open_in_group
 from swarm.exec.runtime.workspace.trace_server import TraceServer
 from swarm.serialization.folders.directories import pack_directory
@@ -125,6 +126,7 @@ class Watcher(TraceServer):
         self._confinement: Confinement | None = None
         self._refusal: Exception | None = None
         self._stop_signal = 0
+        self._call: CallObserver | None = None
         self._observer = TaskObserver(self._tree.root, self._skipped)
         self._warned, self._started = "", time.time()
 
@@ -266,6 +268,18 @@ class Watcher(TraceServer):
         is_complete = seen.is_complete and last.is_full and not self._tree.is_locked
         is_complete &= self._manifest.header.is_watched  # else io_uring is allowed
         return seen._replace(is_complete=is_complete), self._tree.root, self._node_home
+
+    def take_call(self, activity: Path, search_path: list[str]) -> tuple[Trace, Observations] | None:
+        """Return what the executor has done since it last asked, None at first; see `CallObserver`."""
+        last, root, trace = self._call, Path(self._tree.root), self._tracer.recorder.end()
+        byte = shared_byte(activity) if last is None else last.activity
+        self._call = CallObserver(self._observer_for(str(root)), byte, Path(self._node_home))
+        folder = root / self._manifest.header.layout.project
+        self._tracer.recorder.begin(str(root.parent), str(folder), self._on_node(search_path), False)
+        if last is None:
+            return None
+        trace = last.paths.with_paths(trace._replace(effect=last.effect))
+        return trace, last.paths.observations(self._tree.entries)
 
     def confine(
         self, allows_network: bool, stop_signal: int, places: tuple[list[str], list[str], str]
@@ -493,6 +507,8 @@ class Watcher(TraceServer):
             return -errno.EIO  # a thread of the refused task
         observer, had_news = self._observer, self._observer.has_news
         result = super()._judge(request)
+        if self._call is not None and (request is None or request.action not in VIEW_ACTIONS):
+            self._call.note(request)
         if self._overlay is not None and request is not None and request.action == LIST:
             self._overlay.listings.note_listing(request.pid, request.path)
         elif self._overlay is not None and request is not None:
