@@ -442,6 +442,7 @@ def test_an_isolated_node_fetches_and_returns_files(host, tmp_path, monkeypatch,
 
 
 @pytest.mark.parametrize("watches", ["1", "0"])
+@pytest.mark.gate
 def test_a_file_that_is_written_anew_with_its_old_beginning_is_no_append(laptop, watches):
     write({"moved": "a", "rewritten": "a", "removed": "a"})
     line = "printf ab > new; mv new moved; printf ab > rewritten; rm removed; printf ab >> removed"

@@ -140,12 +140,14 @@ def test_a_batch_shows_nothing_until_its_commit_and_then_equals_a_local_run(batc
         ("while not os.path.exists('go'): time.sleep(0.05)", "go"),
     ],
 )
+@pytest.mark.gate
 def test_an_outdated_observation_is_a_conflict(batches, code, changed):
     write({changed: "head\n"})
     assert type(batches.refusal(f"add('log', 'x')\n{code}")) is Conflict
 
 
 @pytest.mark.parametrize("name", ["a", "new", "data/2"])
+@pytest.mark.gate
 def test_a_file_that_has_changed_meanwhile_is_neither_replaced_nor_deleted(batches, name):
     write({name: "final"})
     for code in [f"Path({name!r}).write_text('draft')", *["os.remove('a')"] * (name == "a")]:
@@ -217,6 +219,7 @@ def test_a_file_or_lock_that_two_batches_share_keeps_them_at_home(batches, code)
         "ln -s @ link; echo > link/new",
     ],
 )
+@pytest.mark.gate
 def test_a_child_is_stopped_before_it_uses_a_file_outside(batches, tmp_path, line):
     (tmp_path / "old").write_text("1")
     assert type(batches.refusal(f"sh({line.replace('@', str(tmp_path))!r})")) is NeedsClient

@@ -17,3 +17,12 @@ def test_a_new_time_matters_for_a_file_that_was_only_tested(tmp_path):
     assert _confirm(tmp_path, "target", read) == version_at(path)
     with pytest.raises(Conflict):
         _confirm(tmp_path, "target", tested)
+
+
+def test_other_content_of_the_same_size_matters_for_a_file_that_was_read(tmp_path):
+    (path := tmp_path / "settings").write_text("rate=1")
+    read = _content(path, version_at(path), True)
+    path.write_text("rate=2")
+    os.utime(path, (1, 1))  # the clock of the files may not have advanced
+    with pytest.raises(Conflict):
+        _confirm(tmp_path, "settings", read)

@@ -100,6 +100,15 @@ def test_a_version_that_a_result_replaces_is_still_served():
     assert workspace.source.chunk(workspace.recipe("a", *workspace.entries()["a"][1:4])) == b"old"
 
 
+def test_a_file_that_has_changed_but_kept_its_size_is_not_served():
+    write({"same": "old", "edited": "old"})
+    workspace = Workspace()
+    workspace.entries()
+    write({"edited": "new"})
+    os.utime("edited", (1, 1))  # the clock of the files may not have advanced
+    assert served(workspace) == {"same"}
+
+
 @pytest.mark.parametrize("name", ["/etc", "..", "link/x", "absent/x", "", "a\0"])
 def test_no_name_of_a_manifest_leads_outside(name):
     good = Manifest(

@@ -8,7 +8,8 @@ import networkx
 import pytest
 
 import swarm
-from swarm.client.jobs.graphs import add_graph
+from swarm.client.connection.idempotency import name_work
+from swarm.client.jobs.graphs import add_graph, new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.core.errors import (
     ConfigError,
@@ -227,6 +228,28 @@ def test_edges_bring_the_arguments_that_a_function_still_lacks(job: ClientJob, w
         graph.add_node(number, task=swarm.task(max, 1, 2))
         graph.add_edge(number, "difference")
     assert list(add_graph(job, graph, (), {})) == ["difference"]
+
+
+def test_results_are_appended_in_the_order_of_the_edges(job: ClientJob) -> None:
+    graph: networkx.DiGraph[Any] = networkx.DiGraph()
+    graph.add_nodes_from("abc", task=list)
+    graph.add_node("all", task=max)
+    graph.add_edges_from([("b", "all"), ("c", "all"), ("a", "all")])
+    add_graph(job, graph, (), {})
+    last = take(job).tasks[-1]
+    sources = [last.inputs[2 * position] for _, position in arguments(last.payload)[0]]
+    assert sources == [job.builder.nodes[name] for name in "bca"]
+
+
+def test_only_the_same_work_under_the_same_word_is_the_same_job(owner: FakeOwner) -> None:
+    def job_id(word: str, number: int) -> bytes:
+        job = new_job(owner, "test", is_session=False)
+        add_graph(job, {"tasks": [{"id": "a", "call": "math:sqrt", "args": [number]}]}, (), {})
+        name_work(job, word)
+        return job.job
+
+    assert job_id("nightly", 1) == job_id("nightly", 1)
+    assert len({job_id("nightly", 1), job_id("nightly", 2), job_id("weekly", 1)}) == 3
 
 
 def test_arguments_that_do_not_fit_are_told_with_the_task(job: ClientJob) -> None:
