@@ -53,6 +53,7 @@ class Delivery:
         submitted_at: files that have changed since this `time.time` are not replaced in a tree.
         task_names: by index, of the tasks whose folders must not depend on the order in which they end.
         printed: indexes of the tasks whose standard output is printed already.
+        on_saved: is given the results of each task once :meth:`keep_up` has dealt with its files.
         values: for JSON, each result with its value.
         lost: how many tasks had results that could not be fetched.
         runs, missing_edges, is_unverified: of a graph in the workspace, after :meth:`deliver_steps`.
@@ -73,6 +74,7 @@ class Delivery:
     submitted_at: float = field(default_factory=time.time)
     task_names: Mapping[int, str] = field(default_factory=dict)
     printed: Container[int] = ()
+    on_saved: Callable[[list[Result]], None] = lambda _results: None
     values: list[list[tuple[Result, object]]] = field(default_factory=list)
     lost: int = 0
     runs: list[StepRecord] = field(default_factory=list)
@@ -121,6 +123,7 @@ class Delivery:
                 # Until its job ends, a snapshot may give way to that of another attempt.
                 if self._is_to_save(listed) and (is_last or not listed[0].pieces):
                     self._save([one.fetched(opened, is_lazy=True) for one in listed])
+                self.on_saved(listed)
         self._look_at = time.monotonic() + pause_s
 
     def expect(self, tasks: Iterable[list[Result]]) -> None:

@@ -30,6 +30,7 @@ from swarm.cli.jobs.unfinished.stdout import ScriptOutput
 from swarm.cli.shared import ask, complain, connect, load_client
 from swarm.cli.submit.options import follow_settings, follow_submitter
 from swarm.cli.text import counted, printable
+from swarm.client.management.results import STDOUT, Result
 
 if TYPE_CHECKING:
     from swarm.client.jobs.futures import Future
@@ -241,7 +242,7 @@ def _run(opened: Mesh, job: ClientJob, work: Work, delivery: Delivery, shows_out
 
     def step(_job: ClientJob) -> None:
         errors.release(time.monotonic())
-        in_order.step(follower)
+        in_order.step(follower, bool(delivery.save or delivery.output or delivery.folders))
         status.show(job)
         delivery.keep_up(opened, job)
 
@@ -257,6 +258,7 @@ def _run(opened: Mesh, job: ClientJob, work: Work, delivery: Delivery, shows_out
     errors = RepeatedErrors(show, job.task_name, job.table.bare.has_failed)
     is_kept = shows_output and PAYLOAD_KEY in job.meta
     stdout = ScriptOutput(opened, job.job, terminal, is_new=not job.is_named) if is_kept else None
+    delivery.on_saved = in_order.note_saved
     follower = Follower(job, errors.take if work.is_map and labelled else show, step, stdout)
     opened.start_job(job, with_output=shows_output)
     try:
@@ -335,21 +337,35 @@ class _InOrder:
         self._next = next(self._waiting, None)
         self._terminal = terminal
         self._shows_output = shows_output
+        self._saved: dict[int, bytes | None] = {}  # standard output, of the run whose files are saved
 
     def __contains__(self, task: object) -> bool:
         if not isinstance(task, int) or (self._next is not None and task >= self._next[1]):
             return False
         return task in self._tasks and not self._job.table.bare.has_failed(task)
 
-    def step(self, follower: Follower) -> None:
-        """Print what is due."""
+    def note_saved(self, results: list[Result]) -> None:
+        """Keep the standard output that goes with a task's saved files, since the task may run again."""
+        from swarm.wire.messages import INLINE_SIZE_MAX
+
+        task = results[0].order
+        if self._next is not None and task >= self._next[1] and task not in self._saved:
+            # Large files were fetched after they were listed, and so are of the latest run.
+            is_listed = results[0].role == STDOUT and all([one.size <= INLINE_SIZE_MAX for one in results])
+            self._saved[task] = results[0].data if is_listed else self._job.table.bare.peek(task)
+
+    def step(self, follower: Follower, is_saving: bool = False) -> None:
+        """Print what is due. If files are saved, a task's come first: they may be lost and made again."""
         job = self._job
-        while self._next is not None and job.table.bare.has_failed(self._next[1]) is not None:
+        while self._next is not None and (has_failed := job.table.bare.has_failed(self._next[1])) is not None:
+            if is_saving and not (has_failed or self._next[1] in self._saved or job.is_finished()):
+                return
             (position, task), self._next = self._next, next(self._waiting, None)
-            outcome = job.table.bare.take(task)
+            outcome, saved = job.table.bare.take(task), self._saved.pop(task, None)
             if not isinstance(outcome, Exception):
                 follower.map_output.take_stdout(task)
-                data = job.fetch_blocking(task, 0, None) if outcome.data is None else outcome.data
+                data = outcome.data if saved is None else saved
+                data = job.fetch_blocking(task, 0, None) if data is None else data
                 self._terminal.write(1, data)
                 if self._on_stdout is not None:
                     self._on_stdout(position, data)

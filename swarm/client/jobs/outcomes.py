@@ -54,6 +54,11 @@ class Outcomes(Collection[int]):
             return None
         return self._states[task] != _DONE
 
+    def peek(self, task: int) -> bytes | None:
+        """Return the latest output of a task that has not been taken; None if it is large or absent."""
+        outcome = self._unread.get(task)
+        return outcome.data if isinstance(outcome, Output) else None
+
     def take(self, task: int) -> Output | SwarmError:
         """Return the outcome of a task that has ended, and forget it."""
         outcome = self._unread.pop(task, self.error)

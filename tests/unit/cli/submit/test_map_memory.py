@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import re
 import sys
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -14,7 +15,7 @@ from swarm.cli.jobs.follow import Follower
 from swarm.cli.submit import launch, map_files, map_folders, map_tasks
 from swarm.cli.submit import map as command
 from swarm.client.jobs.graphs import new_job
-from swarm.client.management.results import list_results
+from swarm.client.management.results import CREATED, STDOUT, Result, list_results
 from swarm.core.errors import TaskCancelled
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import job_part_untrusted
@@ -147,3 +148,28 @@ def test_output_waits_for_earlier_tasks_until_the_job_ends(run_map):
         assert [task in in_order for task in tasks] == [True, False, True, True]
 
     run_map(4, follow)
+
+
+@pytest.mark.parametrize("size", [10, 1_000_000], ids=["small files", "large files"])
+def test_the_output_of_a_task_is_of_the_run_whose_files_are_saved(run_map, size):
+    def follow(work, _given):
+        job, written = empty_job(), []
+        work.fill(job)
+        (task,) = tasks = job.table.bare
+        terminal = SimpleNamespace(write=lambda _stream, data: written.append(data))
+        in_order = launch._InOrder(work, job, tasks, terminal, True)
+
+        def end_run(printed):
+            tasks.settle(task, Output(digest_of(printed), len(printed), ENCODING_RAW, printed))
+
+        end_run(b"lost")
+        in_order.step(Follower(job, print), is_saving=True)
+        end_run(b"saved")
+        listed = b"saved" if size == 10 else b"lost"  # the fetch of large files has waited for the second run
+        stdout = Result(job.job, task, 0, task, "", STDOUT, "", len(listed), ENCODING_RAW, listed)
+        in_order.note_saved([stdout, replace(stdout, output=1, role=CREATED, size=size)])
+        end_run(b"later")
+        in_order.step(Follower(job, print), is_saving=True)
+        assert written == [b"saved"]
+
+    run_map(1, follow)
