@@ -26,7 +26,7 @@ from swarm.client.jobs.futures import Future
 from swarm.client.jobs.graphs import new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.open_job import OpenJob
-from swarm.client.jobs.reruns import Rerun, caller, is_left_to_next_attempt
+from swarm.client.jobs.reruns import Rerun, caller
 from swarm.client.jobs.shown_output import show_output
 from swarm.client.management.session import Session
 from swarm.core.errors import LocalProtocolError, SwarmError
@@ -58,7 +58,6 @@ class SessionJobs:
         self._open_jobs: Final[dict[ClientJob, bool]] = {}
         self._reports: Final[dict[object, int]] = {}
         self._rerun: Rerun | None = None
-        self._picked_up: Final[list[ClientJob]] = []
         self._closer = 0
         self._lock = threading.Lock()
 
@@ -71,7 +70,6 @@ class SessionJobs:
     def start_graph(self, job: ClientJob, kept: list[int]) -> None:
         """Submit the graph of a script, or follow the equal one of an earlier attempt."""
         if pick_up_graph(self._mesh, job, self.script, kept):
-            self._picked_up.append(job)
             self._follow(job)
         else:
             self._mesh.start_job(job)
@@ -196,6 +194,3 @@ class SessionJobs:
             await self._engine.wait_accepted(job)
             if job.error is not None:
                 raise job.error
-        for job in self._picked_up:  # the leader lets only those outlive a script that this attempt has made
-            if not is_left_to_next_attempt(job):
-                await self._engine.wait_finished(job)

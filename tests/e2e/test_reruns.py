@@ -34,10 +34,10 @@ ALONE = ("--no-multicast", "--listen", "127.0.0.1", "--cores", "1")
 ENDED_S = 90.0
 
 HEAD = """\
-import os, sys, time
+import os, time
 import swarm
 
-folder = sys.argv[1]
+folder = "SHARED"
 
 
 def note(word, *given):
@@ -103,12 +103,21 @@ def nodes(host: Host) -> list[Node]:
     return made
 
 
-def run_and_kill(host: Host, nodes: list[Node], script: str) -> tuple[Counter[str], str]:
+@pytest.fixture
+def shared(tmp_path: Path) -> Path:
+    """A folder outside the project: tasks would write into their own copy of that."""
+    (tmp_path / "shared").mkdir()
+    return tmp_path / "shared"
+
+
+def write_script(host: Host, shared: Path, script: str) -> None:
+    (host.folder / "job.py").write_text(HEAD.replace("SHARED", str(shared)) + script)
+
+
+def run_and_kill(host: Host, nodes: list[Node], shared: Path, script: str) -> tuple[Counter[str], str]:
     """Run a script and kill its node where it pauses; return what ran how often, and its output."""
-    shared = host.folder / "shared"
-    shared.mkdir()
-    (host.folder / "job.py").write_text(HEAD + script)
-    words = ["submit", "job.py", "--detach", "--json", "--home", str(nodes[0].home.root), "--", str(shared)]
+    write_script(host, shared, script)
+    words = ["submit", "job.py", "--detach", "--json", "--home", str(nodes[0].home.root)]
     job = str(finished_json(host.swarm(*words))["job"])
     wait_for((shared / "stage").exists, ENDED_S, "the pause of the script")
     detail = nodes[0].ask("job", {"job": job})
@@ -156,33 +165,35 @@ def lines(path: Path) -> list[str]:
     return path.read_text().split() if path.exists() else []
 
 
-def test_what_was_submitted_is_found_and_not_repeated(host: Host, nodes: list[Node]) -> None:
-    ran, said = run_and_kill(host, nodes, CALLS)
+def test_what_was_submitted_is_found_and_not_repeated(host: Host, nodes: list[Node], shared: Path) -> None:
+    ran, said = run_and_kill(host, nodes, shared, CALLS)
     assert ran == Counter(["a0", "a1", "a2", "a3", "b", "c"])
     assert said.splitlines()[-2:] == ["['A0', 'A1', 'A2', 'A3', 'B']", "C"]
 
 
 @pytest.mark.soak
-def test_a_changed_argument_is_new_work_and_so_is_all_behind_it(host: Host, nodes: list[Node]) -> None:
-    ran, said = run_and_kill(host, nodes, CHANGED)
+def test_a_changed_argument_is_new_work_and_so_is_all_behind_it(
+    host: Host, nodes: list[Node], shared: Path
+) -> None:
+    ran, said = run_and_kill(host, nodes, shared, CHANGED)
     assert ran == Counter({"same": 1, "changed-1": 1, "changed-2": 1, "behind": 2, "last": 1})
     assert said.splitlines()[-2:] == ["['SAME', 'CHANGED-2', 'BEHIND']", "LAST"]
 
 
 @pytest.mark.soak
-def test_the_job_of_a_graph_is_found_under_its_id(host: Host, nodes: list[Node]) -> None:
-    ran, said = run_and_kill(host, nodes, GRAPHS)
+def test_the_job_of_a_graph_is_found_under_its_id(host: Host, nodes: list[Node], shared: Path) -> None:
+    ran, said = run_and_kill(host, nodes, shared, GRAPHS)
     assert ran == Counter(["x", "y", "behind"])
     told = [line for line in said.splitlines() if "seen" in line]
     assert len(set(told)) == 1, "one id and one answer in both lives"
 
 
 @pytest.mark.soak
-def test_it_is_found_as_well_when_every_node_was_killed_at_once(host: Host, nodes: list[Node]) -> None:
-    shared = host.folder / "shared"
-    shared.mkdir()
-    (host.folder / "job.py").write_text(HEAD + CALLS)
-    words = ["submit", "job.py", "--detach", "--home", str(nodes[0].home.root), "--", str(shared)]
+def test_it_is_found_as_well_when_every_node_was_killed_at_once(
+    host: Host, nodes: list[Node], shared: Path
+) -> None:
+    write_script(host, shared, CALLS)
+    words = ["submit", "job.py", "--detach", "--home", str(nodes[0].home.root)]
     job = finished_well(host.swarm(*words)).strip()
     wait_for((shared / "stage").exists, ENDED_S, "the pause of the script")
     known = nodes[0].ask("jobs")
@@ -199,16 +210,14 @@ def test_it_is_found_as_well_when_every_node_was_killed_at_once(host: Host, node
     assert lines(shared / "lives") == ["life", "life"]
 
 
-def test_a_job_that_was_left_can_be_attached_to(host: Host, nodes: list[Node]) -> None:
+def test_a_job_that_was_left_can_be_attached_to(host: Host, nodes: list[Node], shared: Path) -> None:
     """Its leader, which took it and had heard what it printed, is killed: all output and the end appear."""
-    shared = host.folder / "shared"
-    shared.mkdir()
-    (host.folder / "job.py").write_text(HEAD + "print('begun', flush=True)\npause()\nprint('ended')\n")
+    write_script(host, shared, "print('begun', flush=True)\npause()\nprint('ended')\n")
     leader = wait_for(lambda: agreed_leader(nodes), what="three nodes that agree")
     (victim,) = [node for node in nodes if node.name == leader]
     witness, runner = [node for node in nodes if node is not victim]
     words = ["submit", "job.py", "--detach", "--tag", f"node={runner.name}", "--home", str(victim.home.root)]
-    job = finished_well(host.swarm(*words, "--", str(shared))).strip()
+    job = finished_well(host.swarm(*words)).strip()
     wait_for((shared / "stage").exists, ENDED_S, "the pause of the script")
     wait_for(lambda: witness.ask("logs", {"job": job}), what="what the script printed, at the leader")
     invitation = witness.ask("invite")["invitation"]
@@ -262,9 +271,9 @@ def test_programs_and_the_command_line_mean_the_same_by_an_id(host: Host, nodes:
 
 
 SPARK = """
-import os, sys, time
+import os, time
 from pyspark import SparkContext
-folder = sys.argv[1]
+folder = "SHARED"
 is_first = not os.path.exists(folder + "/stage")
 def work(_):
     open(folder + "/stage", "w").close()

@@ -45,6 +45,16 @@ note("started")
 wait("submit")
 words = [Word(name) for name in {f"quick{number}" for number in range(6)}]
 salt = socket.gethostname() if KIND == "another graph" else __file__
+if KIND == "commands":
+    graph = networkx.DiGraph([("first", "last")])
+    graph.add_node("first", command=f"echo True > first.txt; touch '{PLACE}/quick0 '$$")
+    waiting = f"touch '{PLACE}/last '$$; until test -e {PLACE}/finish; do sleep 0.1; done"
+    graph.add_node("last", command=f"{waiting}; cat first.txt > last.txt")
+    with swarm.connect(workspace=True) as mesh:
+        work = mesh.run_graph(graph)
+        note("submitted")
+        work.results()
+    sys.exit(print(Path("last.txt").read_text()))
 with swarm.connect() as mesh:
     if KIND == "futures":
         work = mesh.submit(last, *[swarm.task(quick, word, salt) for word in words])
@@ -117,13 +127,13 @@ class Run:
         return err, sorted(row["state"] for row in self.work())
 
 
-@pytest.mark.parametrize("kind", [pytest.param("graph", marks=pytest.mark.gate), "futures"])
+@pytest.mark.parametrize("kind", [pytest.param("graph", marks=pytest.mark.gate), "futures", "commands"])
 def test_the_work_of_a_script_outlives_the_node_that_runs_it_and_leads(lab, kind):
     run = Run(lab, kind)
     run.leader.kill()
     run.wait("submitted", 2)
     assert run.finish()[1] == ["done"]
-    assert run.runs("quick") == QUICK
+    assert run.runs("quick") == ({"quick0": 1} if kind == "commands" else QUICK)
     assert len({path.name.split()[1] for path in run.place.glob("started *")}) == 2, "host names differ"
 
 

@@ -61,7 +61,7 @@ def leave_when_served(engine: Engine, job: ClientJob) -> None:
 def _awaits_found(job: ClientJob) -> bool:
     """Return whether a task that a script has found in an earlier attempt's session has yet to end."""
     runs = job.builder.found_runs
-    while runs and job.table.has_outcome(runs[-1]):
+    while runs and (job.table.has_outcome(runs[-1]) or job.table.is_given_up(runs[-1])):
         runs.pop()
     return bool(runs)
 
@@ -71,9 +71,9 @@ async def close_found(engine: Engine, job: ClientJob) -> None:
 
     Closing that job would cut off the attempt that made it, if that is alive.
     """
-    await engine.wait_until(
-        lambda: job.is_finished() or is_left_to_next_attempt(job) or not _awaits_found(job)
-    )
+    while _awaits_found(job) and not (job.is_finished() or is_left_to_next_attempt(job)):
+        with trio.move_on_after(GIVE_UP_STEP_S):  # another thread may cancel futures
+            await engine.wait_until(lambda: job.is_finished() or not _awaits_found(job))
     if job.error is not None:
         raise job.error
     if not is_left_to_next_attempt(job):

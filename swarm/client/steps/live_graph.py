@@ -35,6 +35,7 @@ from swarm.trees.staging import Staged
 from swarm.wire.facts import MISSING_EDGE, PROGRAM_NOT_FOUND, Failure
 from swarm.wire.levels import LEVEL_0_7
 from swarm.wire.messages import ERROR_TASK
+from swarm.workspace.manifest import ON_DEMAND, UNASKED_BYTES_MAX
 from swarm.workspace.steps.edges import why_unverified
 from swarm.workspace.tracing.builds import absent_here
 
@@ -93,7 +94,11 @@ def add_live_graph(
     job.meta["on_error"] = on_error or "continue"
     job.meta["origins"] = [os.fsencode(workspace.root).decode(errors="replace")]
     job.before_end = lambda *end: threading.Thread(target=_end, args=(mesh, job, workspace, *end)).start()
-    with seeing(workspace, workspace.version_with([*named.files, *files_of(tasks)])):
+    ahead = [*named.files, *files_of(tasks)]
+    if job.builder.keys is not None:  # the script's next attempt could not serve the files of this one
+        sizes = {name: entry.size for name, entry in workspace.refresh().items() if entry.state == ON_DEMAND}
+        ahead += sizes if sum(sizes.values()) <= UNASKED_BYTES_MAX else []
+    with seeing(workspace, workspace.version_with(ahead)):
         return add_graph(job, source, keep, defaults, Steps(job, workspace, shell.variables()))
 
 

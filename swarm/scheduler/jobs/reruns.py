@@ -49,20 +49,23 @@ def has_caller_finished(jobs: dict[JobId, Job], caller: AttemptKey) -> bool:
     )
 
 
-def ends_with_script(job: Job, verdict: str, facts: list[Completion]) -> bool:
+def ends_with_script(job: Job, verdict: str, facts: list[Completion], users: list[int]) -> bool:
     """Return whether a job is to be cancelled now that its parent has a verdict.
 
     `facts` are those of the script's task; there are none once the script's job has left the leader's memory.
+    `users` are the numbers of the attempts that have picked the job up.
     """
     if job.caller is not None:
         return False  # functions are many in one job, and `is_caller_gone` tells of each
     if job.is_session:
         return job.life[0] != "" or job.script_attempt is not None or job.meta.get(AUXILIARY) is True
     successes = [(fact.attempt, fact.node) for fact in facts if fact.failure is None]
-    return verdict != VERDICT_DONE or (len(successes) > 0 and job.script_attempt not in successes)
+    is_picked_up = not job.is_abandoned and any([number in users for number, _ in successes])
+    is_wanted = not successes or job.script_attempt in successes or is_picked_up
+    return verdict != VERDICT_DONE or not is_wanted
 
 
-def is_left_behind(jobs: dict[JobId, Job], job: Job) -> bool:
+def is_left_behind(jobs: dict[JobId, Job], job: Job, watched: list[JobId]) -> bool:
     """Return whether a job is of an attempt that does not run here, and of no use to one that does."""
     script = jobs.get(job.script)
     if job.script_attempt is None or script is None or script.is_loading:
@@ -73,10 +76,13 @@ def is_left_behind(jobs: dict[JobId, Job], job: Job) -> bool:
         return False
     if not job.life[0]:  # such as a pool's, which no attempt can find again
         return True
-    place = (job.life[:2], job.is_session)
-    return any(
-        [(one.life[:2], one.is_session) == place and one.script_attempt in running for one in jobs.values()]
-    )
+    for other in jobs.values():
+        if other.life[:2] == job.life[:2] and other.is_session == job.is_session:
+            # An attempt goes through the jobs of a session in their order, and picks up one of a graph.
+            is_preferred = other.job in watched and (not job.is_session or other.life[2] > job.life[2])
+            if is_preferred or other.script_attempt in running:
+                return True
+    return False
 
 
 def submitted(jobs: dict[JobId, Job], args: dict[str, object]) -> list[object] | None:

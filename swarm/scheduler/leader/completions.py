@@ -140,7 +140,8 @@ class Completions:
         if fact.attempt > COUNT_BASE:
             self._deaths.take_fact(job, task, fact, now)
         elif started_attempt(fact):
-            job.note_attempt(task, started_attempt(fact))
+            if fact.inputs_digest:  # else it says which attempt of a script has picked this graph up
+                job.note_attempt(task, started_attempt(fact))
         elif task.spec.options.validation is not None:
             self._validator.take(job, task, fact, False, now)
 

@@ -28,8 +28,8 @@ from swarm.scheduler.jobs.task_states import DONE
 from swarm.scheduler.leader.subscriptions import Watches
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.recovery.early_reports import Pending
+from swarm.scheduler.recovery.script_starts import started_attempt
 from swarm.scheduler.term import Part, Term
-from swarm.wire.facts import Completion
 from swarm.wire.messages import AUXILIARY, INTENT_CANCEL, INTENT_CLOSE, SESSION_EXPIRED
 from swarm.wire.processes import META_KEY
 
@@ -148,22 +148,23 @@ class LostClients(Part):
             is_unread = jobs[caller[0]].is_loading or self._pending.has(caller[0])
             if not is_unread and not (job.owner and has_caller_finished(jobs, caller)):
                 task = jobs[caller[0]].tasks.get(caller[1])
-                self._end(job.job, now, task is None or task.state == DONE)
+                self._end(job.job, now, task is None or task.state == DONE or jobs[caller[0]].verdict != "")
 
     def _follow_script(self, job: Job, now: float) -> bool:
         """Apply rules 2 and 3 of `swarm.scheduler.jobs.reruns` to a job; return whether it ends."""
-        jobs, records = self.term.jobs, self.term.records
-        script, verdict = jobs.get(job.script), records.verdict(job.script)
-        facts: list[Completion] = []
-        if script is not None and script.verdict:
-            verdict, facts = script.verdict, records.facts_of(script.job).of_task(script.task_count - 1)
-        is_cancelled = script is not None and script.is_cancelled
-        if not is_cancelled and not (verdict and ends_with_script(job, verdict, facts)):
-            is_unwatched = not self._watches.watchers(job.job) and self._dispatcher.has_all_reports()
-            if is_unwatched and job.job not in self._stopped and META_KEY not in job.meta:
-                if job.is_abandoned or (job.has_unfinished() and is_left_behind(jobs, job)):
-                    job.is_abandoned = self._stopped[job.job] = self.term.touched[job.job] = True
-            return False
+        records, script = self.term.records, self.term.jobs.get(job.script)
+        verdict = records.verdict(job.script) if script is None else script.verdict
+        if script is None or not script.is_cancelled:
+            if not verdict:
+                self._stop_if_abandoned(job)
+                return False
+            facts = [] if script is None else records.facts_of(script.job).of_task(script.task_count - 1)
+            users = [started_attempt(fact) for fact in records.facts_of(job.job).of_task(0)]
+            if not ends_with_script(job, verdict, facts, users):
+                if job.is_abandoned:  # by an attempt that has lost
+                    self.forget_job(job.job)
+                    self.term.touched[job.job] = True
+                return False
         if verdict == VERDICT_DONE:
             if job.is_session and META_KEY not in job.meta:  # then it counts as done if all its tasks are
                 records.intend(job.job, INTENT_CLOSE, job.parts_added, now)
@@ -171,6 +172,16 @@ class LostClients(Part):
         elif not self._timers.is_set(_TIMER_SCRIPT, job.job):
             self._timers.set(_TIMER_SCRIPT, job.job, now + SIGNAL_FIRST_S)
         return True
+
+    def _stop_if_abandoned(self, job: Job) -> None:
+        is_unwatched = not self._watches.watchers(job.job) and self._dispatcher.has_all_reports()
+        if is_unwatched and job.job not in self._stopped and META_KEY not in job.meta:
+            jobs = self.term.jobs
+            watched = [
+                other.job for other in jobs.values() if other.script and self._watches.watchers(other.job)
+            ]
+            if job.is_abandoned or (job.has_unfinished() and is_left_behind(jobs, job, watched)):
+                job.is_abandoned = self._stopped[job.job] = self.term.touched[job.job] = True
 
     def _may_have_client(self, job: Job) -> bool:
         """Return whether the client of a job may be at a node that is out of reach."""

@@ -16,6 +16,7 @@ from swarm.core.ids import JOB_ID_SIZE, JobId, ids_beginning, short
 from swarm.scheduler.jobs.checkpoints import propose
 from swarm.scheduler.jobs.history import POOL_TIMES_BYTES_MAX
 from swarm.scheduler.jobs.job import Job
+from swarm.scheduler.jobs.parentage import attempt_of
 from swarm.scheduler.leader.components import Components
 from swarm.scheduler.leader.job_rows import submission_time
 from swarm.scheduler.leader.listings import LISTS
@@ -25,6 +26,7 @@ from swarm.scheduler.leader.suspension import SUSPENDING_OPS, mode_asked, suspen
 from swarm.scheduler.leader.task_intents import cancellation_of, heed_task_intents, intend_for_task, is_needed
 from swarm.scheduler.leader.timeline import running_of
 from swarm.scheduler.leader.usage import usage_of
+from swarm.scheduler.recovery.script_starts import record_pick_up
 from swarm.scheduler.recovery.takeover import Takeover
 from swarm.scheduler.replication.drain import only_on
 from swarm.scheduler.replication.loans import failures_for, lost_inputs_untrusted
@@ -227,6 +229,8 @@ class Requests:
                 archived = [row for row in archived if isinstance(row, dict) and row.get("parent") == script]
             value = sorted(archived + value, key=submission_time)
             _note_single_copies(value, self._replicator.without_room())
+        elif op == "submitted" and "graph" in args and isinstance(value, list):
+            record_pick_up(self._term, value, attempt_of(args))
         elif ok and isinstance(value, dict) and "history" in value:
             job = find_job(self._jobs, args.get("job"))
             assert isinstance(job, Job), "there was an answer about it"

@@ -11,6 +11,7 @@ from __future__ import annotations
 from typing import Final
 
 from swarm.core.ids import NODE_ID_SIZE, JobId, short
+from swarm.scheduler.jobs.parentage import ScriptAttempt
 from swarm.scheduler.recovery.earlier_winners import CHOOSER
 from swarm.scheduler.term import Term
 from swarm.scheduler.workers import Worker, lowest_level
@@ -42,6 +43,18 @@ def record_starts(term: Term, given: list[tuple[JobId, int, int, Worker]], now: 
         term.records.add_completion(job, fact)
     given.clear()
     return is_recorded
+
+
+def record_pick_up(term: Term, offered: list[object], attempt: ScriptAttempt | None) -> None:
+    """Record that an attempt of a script uses the first equal graph in an answer to "submitted".
+
+    It is a fact of the graph's first task, in the form of a start without a node.
+    """
+    jobs = [row["job"] for row in offered if isinstance(row, dict) and row["digests"]]
+    if jobs and attempt is not None and 0 < attempt[0] < START_BASE and not term.jobs[jobs[0]].verdict:
+        note = Failure(ERROR_NODE, "", "", "", b"")
+        fact = Completion(0, START_BASE + attempt[0], CHOOSER, b"", 0.0, None, note)
+        term.records.add_completion(jobs[0], fact)
 
 
 def restarts_of(facts: list[Completion]) -> list[object]:

@@ -12,9 +12,10 @@ from swarm.scheduler.jobs.parentage import NO_LIFE, life_of
 from swarm.scheduler.jobs.reruns import may_run_again, submitted
 from swarm.scheduler.leader.lost_clients import SIGNAL_FIRST_S
 from swarm.scheduler.leader.retention.periods import ttl_of
-from swarm.wire.job_part import TaskOptions, digest_of_task
+from swarm.wire.job_part import KEYS, TaskOptions, digest_of_task
+from swarm.wire.messages import ANSWER, AUXILIARY
 from tests.unit.scheduler.scheduler_builder import JOB, OTHER_JOB, JobBuilder, bag, task
-from tests.unit.scheduler.scheduler_env import SchedulerEnv
+from tests.unit.scheduler.scheduler_env import ME, ONE, SchedulerEnv
 
 PARENT = short(OTHER_JOB)
 META: dict[str, Any] = {"parent": PARENT, "session_number": 0, "life": 0, "session": True}
@@ -107,3 +108,89 @@ def test_results_of_a_scripts_session_stay_as_long_as_those_of_other_jobs() -> N
     config = env.core._config
     assert ttl_of(plain, config) == config.session_ttl_s
     assert ttl_of(session().job, config) == config.results_ttl_s
+
+
+THIRD_JOB = b"3" * len(JOB)
+GRAPH: dict[str, Any] = {**META, "session": False, "graph": b"digest", KEYS: b"k" * DIGEST_SIZE}
+
+
+def with_graph(attempt: int = 1) -> tuple[SchedulerEnv, Any, Any]:
+    """Return a leader, the running attempt of a script, and that of the one task of a graph."""
+    env = SchedulerEnv(nodes=2, cores=4.0)
+    env.submit(bag(1), job=OTHER_JOB)
+    (script,) = env.take_given(1)
+    env.submit(bag(1, attempt=[attempt, short(script.node)], **GRAPH))
+    return env, script, env.take_given(1)[0]
+
+
+def offered(env: SchedulerEnv, content: bytes = b"digest") -> list[bytes]:
+    return [
+        row["digests"] for row in submitted(env.core.jobs, {"parent": PARENT, "session": 0, "graph": content})
+    ]
+
+
+def test_only_an_equal_graph_is_offered_and_no_session() -> None:
+    env, _, _ = with_graph()
+    env.submit(bag(1, **META), job=THIRD_JOB, total=0)
+    assert (offered(env), offered(env, b"another")) == ([GRAPH[KEYS]], [b""])
+
+
+def test_an_ended_graph_is_offered_while_its_script_runs_unless_a_result_is_lost() -> None:
+    env, _, work = with_graph()
+    env.done(work, is_large=True)
+    env.wait(2 * env.core._config.archive_s + 60.0)
+    assert (env.job().verdict, offered(env)) == ("done", [GRAPH[KEYS]])
+    env.job().drop_holder(work.node)
+    assert offered(env) == [b""]
+
+
+@pytest.mark.parametrize(
+    ("attempt", "has_succeeded", "verdict"), [(1, True, ""), (7, True, "cancelled"), (1, False, "cancelled")]
+)
+def test_only_the_graph_of_the_successful_attempt_outlives_a_script(
+    attempt: int, has_succeeded: bool, verdict: str
+) -> None:
+    env, script, _ = with_graph(attempt)
+    (env.done if has_succeeded else env.fail)(script)
+    env.wait(2 * SIGNAL_FIRST_S)
+    assert env.job().verdict == verdict
+
+
+@pytest.mark.parametrize("is_told", [True, False], ids=["by the script", "by its new graph"])
+def test_an_abandoned_graph_stands_still_until_its_attempt_is_back(is_told: bool) -> None:
+    env, script, _ = with_graph(attempt=7)
+    assert not env.job().is_suspended, "the running attempt may yet pick it up"
+    if is_told:
+        env.ask("cancel", job=JOB, abandon=True)
+    else:
+        env.submit(bag(1, attempt=[1, short(script.node)], **GRAPH), job=THIRD_JOB)
+    env.wait(600.0)
+    assert (env.job().is_suspended, env.job().running, env.job().is_cancelled) == (True, 0, False)
+    env.watch()
+    assert (env.job().is_suspended, env.job().is_abandoned) == (False, False)
+
+
+def test_a_pool_whose_calls_are_done_stays_done_under_the_next_leader() -> None:
+    env = SchedulerEnv(nodes=2)
+    env.submit(bag(2, session=True, **{AUXILIARY: True}), total=0)
+    env.ask("items", session=JOB, done=5, total=5)
+    env.ask("cancel", job=JOB)
+    env.lead()
+    for node in (ME, ONE):
+        env.join(node)
+    env.wait(5.0)
+    env.take(ANSWER)
+    env.ask("jobs")
+    ((row,),) = [body[2] for body in env.take(ANSWER)]
+    assert (row["state"], row["tasks"]["done"]) == ("done", 5)
+
+
+def test_a_graph_that_the_successful_attempt_has_picked_up_goes_on_under_the_next_leader() -> None:
+    env, script, _ = with_graph(attempt=7)
+    env.ask("submitted", parent=PARENT, session=0, graph=b"digest", attempt=[1, short(script.node)])
+    env.done(script)
+    env.lead()
+    for node in (ME, ONE):
+        env.join(node)
+    env.wait(10.0)
+    assert (env.job(OTHER_JOB).verdict, env.job().verdict, env.job().running) == ("done", "", 1)
