@@ -10,6 +10,7 @@ from typing import final
 
 from sims.mesh import trace as kinds
 from sims.mesh.disk import DESTROYED, DISK_FATES, KEEP
+from sims.mesh.executors import outcome, spoilt
 from sims.mesh.formation import Formation
 from sims.mesh.host import Host
 from sims.mesh.loop import Loop
@@ -262,6 +263,17 @@ class Cluster(Loop):
         assert host.node is not None, f"host {index} is down"
         host.node.receive_executor_frames(executor, frames, host.now(self.engine.now))
         self._pump(host)
+
+    def end_task(self, index: int, number: int, has_failed: bool) -> None:
+        """End the task that an executor of a running node is in, before its time."""
+        host, now = self.hosts[index], self.engine.now
+        executor = host.executors[number]
+        task = executor.queue.pop(0)
+        self._see_task(host, task, executor.begun_s, now, "failed" if has_failed else "done")
+        frame = spoilt(task) if has_failed else outcome(task, now - executor.begun_s)[0]
+        if executor.queue:
+            self._begin_task(host, number, executor, now)
+        self.send_from_executor(index, number, [frame])
 
     def print_line(self, index: int, line: bytes) -> int:
         """Let the tasks that run on a host print a line; return how many they are."""

@@ -5,5 +5,5 @@ written against docs/internals/wire.md, look at disks, and know the truth of the
 of the code they judge.
 
 S1 to S10 and L1 to L9 are the invariants listed in docs/internals/simulation-testing.md; D1 to D4 are
-about detection, E1 to E6 about execution.
+about detection, E1 to E7 about execution.
 """

@@ -67,6 +67,9 @@ class JobPlan:
         quorum, copies, deadline_s, is_adaptive: of its tasks; a quorum of 0 for none.
         is_compared: whether results agree by a comparison only, as their second outputs differ between runs.
         submitter, priority: decide its share of the mesh.
+        script: "graph", "session" or "pool" if the job is a script that submits a bag of tasks in that form,
+            and works for `pause_s` after it (`sims.trials.scripts`).
+        depends_on_host: whether such a script submits other tasks on each host.
     """
 
     at_s: float
@@ -104,6 +107,8 @@ class JobPlan:
     is_compared: bool = False
     submitter: str = ""
     priority: int = 0
+    script: str = ""
+    depends_on_host: bool = False
 
 
 @dataclass(frozen=True, kw_only=True)

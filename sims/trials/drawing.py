@@ -10,7 +10,7 @@ from sims.mesh.settings import HostSpec
 from sims.network import NetworkConfig
 from sims.trials.case import Case, Event, JobPlan
 from sims.trials.faults import FAULTS, FAULTS_OF_CARDS, FAULTS_OF_OWNERS, FAULTS_OF_STRICT, Draw
-from sims.trials.jobs import groups_of, task_count
+from sims.trials.jobs import PRINTED_BYTES, groups_of, task_count
 from swarm.core.errors import ConfigError
 from swarm.core.rng import Rng
 from swarm.node.barrier import HANG_S
@@ -27,7 +27,7 @@ def draw(seed: int, profile: str) -> Case:
     """
     if profile not in PROFILES:
         raise ConfigError(f"no profile is called {profile!r}; there are {', '.join(PROFILES)}")
-    if profile in ("boards", "cards", "laptops", "calls"):  # what follows does not suit their jobs
+    if profile in ("boards", "cards", "laptops", "calls", "scripts"):  # what follows does not suit their jobs
         return PROFILES[profile](seed, Rng(f"{profile}:{seed}"))
     case = _hungry(PROFILES[profile](seed, Rng(f"{profile}:{seed}")), Rng(f"{profile}:{seed}:hungry"))
     case = _equipped(case, Rng(f"{profile}:{seed}:equipped"))
@@ -308,6 +308,28 @@ def _apart(seed: int, rng: Rng) -> Case:
         at_s += rng.uniform(10.0, 45.0)
         drawn.add(at_s, "heal")
     return replace(case, network=NetworkConfig(), events=tuple(drawn.events), core=tuple(range(count)))
+
+
+def _scripts(seed: int, rng: Rng) -> Case:
+    """Scripts whose work lasts through long cuts, or through every fault."""
+    count = 3 + rng.below(3)
+    case = _apart(seed, rng) if rng.unit() < 0.6 else _mixed(seed, "scripts", rng, count, 60.0)
+    plans = [
+        JobPlan(
+            at_s=round(BEGIN_S + rng.uniform(0.0, 15.0), 3),
+            host=rng.below(len(case.hosts)),
+            shape="chain",
+            width=2 + rng.below(3),
+            task_s=rng.choose([1.0, 20.0, 60.0]),
+            size_bytes=PRINTED_BYTES,
+            pause_s=rng.choose([0.0, 10.0, 40.0]),
+            cpus=0.0,
+            script=rng.choose(["graph", "graph", "session", "pool"]),
+            depends_on_host=rng.unit() < 0.5,
+        )
+        for _ in range(2)
+    ]
+    return replace(case, profile="scripts", jobs=tuple(plans), core=tuple(range(len(case.hosts))))
 
 
 def _relays(seed: int, rng: Rng) -> Case:
@@ -675,6 +697,7 @@ PROFILES: Final[dict[str, Callable[[int, Rng], Case]]] = {
     "cards": _cards,
     "laptops": _laptops,
     "calls": _calls,
+    "scripts": _scripts,
 }
 """soak: 5 to 8 nodes, a minute of every fault; small: 1 to 4 nodes; pair: 2 or 3 without loss; calm: only
 single crashes; handover: only crashes of leaders; lossy: no fault but loss; large: 12 to 24 nodes; apart:
@@ -685,7 +708,8 @@ that are held back; sessions: clients that drop futures and submit checkpoints; 
 copies and crashes of leaders; boards: slow nodes with a large job; files: clients that write files;
 cards: the same on slow, full and damaged disks, with cold starts and long absences; laptops: clients
 that lend their inputs, sleep, and share a machine with a node; calls: sessions that lend their calls; relays:
-a relay loses its link to the target; keepers: copies of ended jobs move there and back."""
+a relay loses its link to the target; keepers: copies of ended jobs move there and back; scripts: submitted
+scripts that restart, and run on both sides of long cuts."""
 RELAYED: Final = ("soak", "large")
 """Profiles of which some cases end like those of star."""
 SUSPENDING: Final = ("small", "large", "owners", "star")

@@ -205,7 +205,8 @@ def _wait_for_jobs(trial: Trial, core: list[Host]) -> None:
 
 def _work_s(trial: Trial, core: list[Host]) -> float:
     """Return how long all tasks take one after the other where they take longest."""
-    work_s = sum([plan.task_s * task_count(plan) for plan, _ in trial.clients])
+    counts = [(plan, 4 * plan.width if plan.script else task_count(plan)) for plan, _ in trial.clients]
+    work_s = sum([plan.task_s * count for plan, count in counts])
     return work_s / min([host.spec.speed for host in core])
 
 
@@ -394,6 +395,7 @@ def _is_unseated(
 def _judge_leftovers(trial: Trial, core: list[Host]) -> None:
     """E3, E4: nothing of a job that has ended runs or waits, whatever other jobs do."""
     ended = {client.job: True for _, client in trial.clients if client.is_final()}
+    trial.script_jobs.judge_ends(core, list(ended))
     for host in core:
         assert host.node is not None, "the core runs"
         for executor in host.executors.values():

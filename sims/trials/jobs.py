@@ -14,7 +14,7 @@ from swarm.core.durability import Durability
 from swarm.core.resources import resources_of
 from swarm.wire.facts import Output
 from swarm.wire.job_part import GROUP_TAG, LENT, JobPart, TaskOptions, TaskSpec, data_payload
-from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX, KIND_DATA, KIND_GROUP
+from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX, KIND_DATA, KIND_GROUP, KIND_SCRIPT
 from swarm.wire.validation import RUNS_MAX, Validation
 
 PRINTED_BYTES: Final = 10
@@ -23,6 +23,10 @@ SLICES: Final = 3
 
 def parts_of(plan: JobPlan) -> list[JobPart]:
     """Return the parts of a planned job; every task's output is a result, or needed in a later part."""
+    if plan.script:  # it ends when `sims.trials.scripts` says so
+        payload = simulated_task("script", 1e6, [PRINTED_BYTES], []).payload
+        script = TaskSpec(KIND_SCRIPT, "script", -1, payload, [], 1, TaskOptions(cpus=0.0), True)
+        return [JobPart(0, {"name": "script"}, [script])]
     needs, groups = needs_of(plan), groups_of(plan)
     resources = resources_of(plan.resources, "resources")
     options = TaskOptions(
@@ -149,7 +153,7 @@ def _last_uses(plan: JobPlan) -> dict[int, int]:
 
 def needs_of(plan: JobPlan) -> list[list[int]]:
     """Return the producers of each task; the first one is what the client brings, if it brings anything."""
-    needs = SHAPES[plan.shape](plan.width)
+    needs = [[]] if plan.script else SHAPES[plan.shape](plan.width)
     if not plan.brought_bytes or plan.shape == "map":
         return needs
     return [[], *[[producer + 1 for producer in producers] or [0] for producers in needs]]

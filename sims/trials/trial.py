@@ -26,6 +26,7 @@ from sims.checkers.probes import ProbeChecker
 from sims.checkers.records import RecordChecker, StatusChecker
 from sims.checkers.relayed import Unwrapping
 from sims.checkers.repeats import RepeatChecker
+from sims.checkers.scripts import ScriptChecker
 from sims.checkers.steps import StepChecker
 from sims.checkers.strict import ConfigurationChecker, HoldChecker, LeaseChecker, MinorityChecker
 from sims.checkers.traffic import TrafficChecker
@@ -51,6 +52,7 @@ from sims.trials.jobs import (
     rest_of,
     task_count,
 )
+from sims.trials.scripts import SimulatedScript
 from swarm.core.quorums import STRICT
 from swarm.core.rng import Rng
 from swarm.scheduler.config import SchedulerConfig
@@ -94,6 +96,8 @@ class Trial:
                 FileClient(self.cluster, f"w{case.seed}-{number}", number % len(case.hosts))
             )
         self.wear: Final = WearChecker(self.truth)
+        self.script_jobs: Final = ScriptChecker(self.truth)
+        self._scripts: Final[list[SimulatedScript]] = []
         fences = FenceChecker(self.truth)
         self.held: Final = HeldChecker(self.truth, fences)
         self.checkers: Final[list[Checker]] = [
@@ -123,6 +127,7 @@ class Trial:
             self._validation,
             self.files,
             self.wear,
+            self.script_jobs,
         ]
         if case.quorum == STRICT:
             self.checkers.append(LeaseChecker(self.truth))
@@ -177,6 +182,8 @@ class Trial:
         self.stage.finish_drains()
         for _, client in self.clients:
             client.poll()
+        for script in self._scripts:
+            script.poll()
         for writer in self.files.clients:
             writer.poll()
 
@@ -232,6 +239,8 @@ class Trial:
             self.statuses.with_cancelled_task[client.job] = True
         if client.lender is not None:
             self._watch_lender(client.job, plan, client.lender)
+        if plan.script:
+            self._scripts.append(SimulatedScript(self.cluster, client.job, plan, self.script_jobs))
         self.clients.append((plan, client))
         client.poll()
         return client
