@@ -89,6 +89,7 @@ class Header(NamedTuple):
         is_live: whether a call also sees what the calls that it depends on have written.
         folds_case: whether the client's disk finds a name in any letter case.
         layout: where its folders lie, if it has several.
+        spelled_out: the names in the folder that the work's text gives by their absolute paths.
     """
 
     roots: str = ""
@@ -102,6 +103,7 @@ class Header(NamedTuple):
     is_live: bool = False
     folds_case: bool = False
     layout: Layout = Layout()
+    spelled_out: tuple[str, ...] = ()
 
     @property
     def is_of_windows(self) -> bool:
@@ -140,13 +142,15 @@ class Manifest(NamedTuple):
             more["removed"] = list(map(layout.tree_name, removed))
         if layout.top:
             more["layout"] = layout
+        if self.header.spelled_out:
+            more["spelled_out"] = self.header.spelled_out
         names = steps_to(layout.project)
         rows = [*[Entry(stat.S_IFDIR | 0o755)] * len(names), *entries.values()]
         names += map(layout.tree_name, entries) if layout.top else entries
         columns: list[Any] = [list(map(operator.itemgetter(at), rows)) for at in range(len(Entry._fields))]
         columns[2] = [after - before for before, after in itertools.pairwise((0, *columns[2]))]
         more["ranks"] = columns.pop()
-        fields = [self.header[:-2], self.cached, names, columns, more]
+        fields = [self.header[:-3], self.cached, names, columns, more]
         return zlib.compress(msgpack.packb(fields, unicode_errors="surrogatepass"), 3)
 
 
@@ -164,6 +168,7 @@ def manifest_untrusted(data: bytes, base: dict[str, Entry] | None = None) -> Man
         header, cached, names, columns = fields[:4]
         more = fields[4] if len(fields) > 4 else {}
         header += [more.get("folds_case", False), layout_untrusted(more.get("layout", ()))]
+        header.append(tuple(map(str, more.get("spelled_out", ()))))
         columns[2] = list(itertools.accumulate(columns[2]))
         for column, example in zip(columns, Entry(0)[:-1], strict=True):
             _require({*map(type, column)} <= {type(example)})
@@ -189,7 +194,7 @@ def manifest_untrusted(data: bytes, base: dict[str, Entry] | None = None) -> Man
             _require(parent in folders and last not in ("", ".", "..") and name[0] != "/" and entry.size >= 0)
             if stat.S_ISDIR(entry.mode):
                 folders.add(name)
-        _require(header[-1].project in folders)
+        _require(Header(*header).layout.project in folders)
         return Manifest(Header(*header), entries, cached)
     except (zlib.error, ValueError, TypeError, LookupError, AttributeError, OverflowError) as error:
         raise DecodeError(f"the manifest of the workspace is malformed: {error}") from None

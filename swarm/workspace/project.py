@@ -111,6 +111,7 @@ class Workspace:
         self.is_detached, self.is_in_place, self.is_whole, self.is_live = detached, in_place, whole, live
         self.selection: Final = Selection(flag, scan_bytes)
         self.translated: Final[list[str]] = []
+        self._spelled_out: set[str] = set()
         self.returned: Final[set[str]] = set()
         self.ignore: Final = ignore or (
             IgnoreRules(self.root) if whole else IgnoreRules.of_project(self.root)
@@ -262,6 +263,10 @@ class Workspace:
             mentions.made.clear()
         self.selection.add_mentioned(mentions, [*without, *self._left_out])
         for root in self._roots():
+            for path in {*mentions.read, *mentions.written, *mentions.made}:
+                if path.startswith(f"{root}/"):
+                    parts = os.path.normpath(path).removeprefix(root).split("/")[1:]
+                    self._spelled_out.add("/".join(itertools.takewhile(lambda part: "*" not in part, parts)))
             for path in [one for one in self.selection.withheld if f"{one}/".startswith(f"{root}/")]:
                 self.translated.append(path)
                 del self.selection.withheld[path]
@@ -478,6 +483,7 @@ class Workspace:
             self.is_live,
             folds_case,
             layout,
+            tuple(sorted(self._spelled_out - {""})),
         )
 
     def _roots(self) -> set[str]:

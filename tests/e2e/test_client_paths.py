@@ -147,3 +147,16 @@ def test_detached_work_reads_an_unsent_file_on_a_node_that_has_the_folder(projec
     Path(".hidden").write_text("content")
     Path("out").mkdir()
     assert swarm_outcome("submit", "job.py")[0] == "content\n"
+
+
+@pytest.mark.parametrize("project", ["visible"], indirect=True)
+def test_a_script_shares_the_paths_that_it_is_given_on_a_node_that_has_the_folder(project):
+    source = f"""import os, sys
+open({f"{project}/literal"!r}, "w").close()
+open(os.path.join(sys.argv[1], str(len(sys.argv))), "w").close()
+open(os.path.abspath("derived"), "w").close()
+"""
+    Path("job.py").write_text(source)
+    Path("out").mkdir()
+    assert swarm_outcome("submit", "--save=saved", "--tree", "job.py", f"{project}/out")[1] == {"out/2": b""}
+    assert (Path("literal").exists(), [path.name for path in Path("saved").iterdir()]) == (True, ["derived"])

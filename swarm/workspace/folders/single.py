@@ -22,6 +22,9 @@ from swarm.workspace.tree import Tree
 class SingleFolder:
     """The `PathRules` by which a path in the project leads into the tree, and any other to the node's disk.
 
+    A node may see the client's very folder. A script there reads the files that were not sent, and shares
+    with the user those whose absolute paths it is given, such as a log or a folder of checkpoints.
+
     Args:
         tree, header: of the workspace.
         own: folders that the node needs for itself, which may lie in the project on the client's own node.
@@ -36,7 +39,8 @@ class SingleFolder:
         self._parent, self._began_ns = os.path.dirname(self._tops[0]), time.time_ns()
         self._sees_project = is_same(self._tops[0], header.inode)
         # The results of other work are compared with what it has read in the tree.
-        self._reads_originals = self._sees_project and not header.is_in_place
+        self._uses_originals = self._sees_project and not header.is_in_place
+        self._spelled_out = header.spelled_out
         scratch = os.path.dirname(tree.root)
         programs = map(os.path.dirname, os.get_exec_path())
         environments = [path for path in programs if os.path.exists(f"{path}/pyvenv.cfg")]
@@ -67,8 +71,10 @@ class SingleFolder:
         if path == top != self._tops[0] and not request.follows_links:
             return self._link  # the user has entered the project through a link
         name = path[len(top) + 1 :]
-        if self._reads_originals and not request.is_change and self._is_unsent(name):
-            return path
+        if self._uses_originals:
+            is_spelled_out = any([is_within(name, place) for place in self._spelled_out])
+            if is_spelled_out or (not request.is_change and self._is_unsent(name)):
+                return path
         return f"{self._tree.root}/{name}".rstrip("/")
 
     def guard(self, request: Request, path: str, other: str) -> int | None:
