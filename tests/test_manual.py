@@ -156,12 +156,10 @@ def test_the_tree_of_the_architecture_has_the_packages_of_the_source() -> None:
         assert not children or children == packages(ROOT / "swarm" / name), name
 
 
-def test_the_quickstart_shows_the_example_that_the_readme_runs() -> None:
-    _, _, code = (ROOT / "examples/primes.py").read_text(encoding="utf-8").partition('"""\n\n')
-    assert "$ swarm python examples/primes.py" in (ROOT / "README.md").read_text(encoding="utf-8")
-    assert ("python", f"# primes.py\n{code}") in BLOCK.findall(
-        (DOCS / "quickstart.md").read_text(encoding="utf-8")
-    )
+def test_the_quickstart_shows_the_example_graph() -> None:
+    _, _, code = (ROOT / "examples/dag.py").read_text(encoding="utf-8").partition('"""\n\n')
+    shown = BLOCK.findall((DOCS / "quickstart.md").read_text(encoding="utf-8"))
+    assert ("python", "# dag.py\n" + code.replace("swarm.connect", "swarm.local")) in shown
 
 
 def test_the_plot_of_the_readme_has_every_run_of_its_data() -> None:

@@ -1,4 +1,4 @@
-"""The quickstart works as printed: its machines are two homes on loopback, without multicast."""
+"""The quickstart works as printed: its machines are three homes on loopback, without multicast."""
 
 from __future__ import annotations
 
@@ -56,10 +56,10 @@ def assert_shown(expected: str, output: str) -> None:
 def test_the_quickstart(host: Host, shell: str) -> None:
     if shell not in SHELLS:
         pytest.skip(f"{shell} is not installed")
-    nodes = {name: host.node(name) for name in ("laptop", "attic")}  # killed in the end, whatever happens
+    nodes = {name: host.node(name) for name in ("laptop", "attic", "phone")}  # killed in the end
     invitation, job, commands = "", "", []
     page = (ROOT / "docs/quickstart.md").read_text(encoding="utf-8")
-    page = page.replace("5_000_000", "100_000").replace("348513", "9592")  # it would take half a minute
+    page = page.replace("10_000", "1_250").replace("63951", "9592").replace("sleep(1)", "sleep(0.05)")
     for language, text in BLOCK.findall(page):
         if language == "python":
             (host.folder / text.split()[1]).write_text(text, encoding="utf-8")  # "# name.py" comes first
@@ -68,10 +68,8 @@ def test_the_quickstart(host: Host, shell: str) -> None:
         for machine, line, expected in COMMAND.findall(text):
             typed = line.replace("swarm1:...", invitation).replace(JOB, job)
             output = run(host, shell, nodes[machine].name, typed)
-            invitation = invitation or re.findall(r"swarm1:\w+", output)[0]
+            invitation = invitation or "".join(re.findall(r"swarm1:\w+", output)[:1])
             job = output[:8] if "--detach" in line else job
             assert_shown(expected.replace(JOB, job), output)
             commands.append(line)
-    assert {"swarm python primes.py", "swarm submit --spread --detach primes.py", "swarm dashboard"} <= set(
-        commands
-    )
+    assert {"python dag.py", "swarm submit dag.py", f"swarm attach {JOB}", "swarm dashboard"} <= set(commands)

@@ -80,8 +80,7 @@ def test_quickstart(either):
     for name in ("part-aa", "part-ab", "part-ac"):
         packed = (either.work / f"packed/{name}.gz").read_bytes()
         assert gzip.decompress(packed) == (either.work / name).read_bytes()
-    page = (REPOSITORY / "docs/quickstart.md").read_text()
-    script = re.search(r"# primes.py\n(.*?)```", page, re.DOTALL)[1]
+    script = (EXAMPLES / "primes.py").read_text()
     either.write("primes.py", script.replace("5_000_000", "100_000"))
     assert either.sh("swarm python --remote primes.py")[0] == "9592 primes\n"
     out, err = either.sh("swarm attach $(swarm submit --spread --detach primes.py)")
