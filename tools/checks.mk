@@ -175,6 +175,9 @@ gain: $(VENV)/.dev $(VENV)/.swarm  ## measure and draw the README's plot (as roo
 	env PYTHONPATH=$(abspath $(RUN)) SWARM_REPOSITORY=$(ROOT) $(BIN)/python -P -m tests.bench.gain --json docs/figures/gain.json $(ARGS)
 	$(BIN)/python tools/plot_gain.py
 
+picture: $(PURE)/.dev $(PURE)/.swarm  ## run the demo and draw its terminal for the README
+	env -u PYTHONPATH $(PURE_BIN)/python -m tests.bench.demo_picture
+
 $(VENV)/.failover: $(VENV)/.dev
 	@$(BIN)/python tools/requirements.py failover > $(VENV)/requirements.txt
 	@$(BIN)/python $(PIP) install --no-compile -r $(VENV)/requirements.txt \

@@ -63,7 +63,7 @@ def test_examples(member: Host, page: str) -> None:
 @pytest.mark.gate
 def test_the_pool_of_the_readme(member: Host) -> None:
     (name,) = re.findall(r"\$ swarm python (\S+)", (ROOT / "README.md").read_text("utf-8"))
-    block = (ROOT / name).read_text("utf-8")
+    block = (ROOT / "examples" / name).read_text("utf-8")
     (member.folder / "project").mkdir()
     (member.folder / "project/primes.py").write_text(block.replace("5_000_000", "200_000"), encoding="utf-8")
     client = {"SWARM_HOME": str(member.folder / "client")}  # its own node would get no calls
@@ -75,8 +75,7 @@ def test_the_pool_of_the_readme(member: Host) -> None:
 
 @pytest.mark.gate
 def test_the_graph_of_the_readme_survives_its_leader() -> None:
-    (block,) = BLOCK.findall((ROOT / "README.md").read_text("utf-8"))
-    assert (ROOT / "examples/pipeline.py").read_text("utf-8").endswith(block)
+    block = (ROOT / "examples/pipeline.py").read_text("utf-8")
     with contextlib.closing(Host()) as host:
         invitation = "--new"
         for name in "abc":
