@@ -20,9 +20,9 @@ from tests.mesh_processes import Host, agreed_leader, finished, finished_well, w
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[2]))
 BLOCK = re.compile(r"^```python\n(.*?)^```", re.MULTILINE | re.DOTALL)
 SHOWN = re.compile(r"^ *print\(.*\)  # ([-\d\[({].*|b'.*)$", re.MULTILINE)
-FIRST_PAGES = ["tasks", "data", "objects", "graphs", "programs"]
+FIRST_PAGES = ["tasks", "data", "graphs", "programs"]
 OTHER_PAGES = [
-    *("actors", "dask", "datasets", "failures", "files", "joblib"),
+    *("actors", "dask", "datasets", "failures", "files", "pools"),
     *("other-systems", "placement", "ray", "schedules", "spark", "validation"),
 ]
 SKETCHES = ("read_csv(", "submit(train,", "init(Resources())")
