@@ -14,21 +14,22 @@ COLOURS = {"$": "#ffffff", "demo:": "#ff8080", "swarm:": "#a0a8b0"}
 
 
 def record():
-    """Return the lines from the command to the summary, with the bar as it was when work went on."""
+    """Return the lines from the command to the answer, with the bar as it was when work went on."""
     bars = []
 
     def note_bar(written):
         *earlier, last = screen(written)
-        if any("new leader" in line for line in earlier) and last.endswith(("node", "nodes")):
-            bars.append((len(earlier), last))
+        if any("new leader" in line for line in earlier) and " left " in last:
+            bars.append((len(earlier), last.rstrip()))
 
     with tempfile.TemporaryDirectory() as home:
-        code, written = on_terminal([sys.executable, ROOT / "tools/demo.py"], home, home, note_bar)
+        words = ["env", "NO_COLOR=1", sys.executable, ROOT / "tools/demo.py"]
+        code, written = on_terminal(words, home, home, note_bar)
     assert code == 0, written
-    lines = screen(written)
+    lines = [line.rstrip() for line in screen(written)]
     lines.insert(*bars[len(bars) // 3])
     first = next(at for at, line in enumerate(lines) if line.startswith("demo: swarm submit"))
-    last = max(at for at, line in enumerate(lines) if line.startswith("swarm:"))
+    last = max(at for at, line in enumerate(lines) if "primes" in line)
     return [lines[first].replace("demo:", "$"), *lines[first + 1 : last + 1]]
 
 
