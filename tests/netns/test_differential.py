@@ -34,6 +34,12 @@ SHRUNK = (
     "flow/split/new-input write chmod-folder",
 )
 """Programs that swarm once got wrong."""
+SCRIPTS = (
+    "script/heavy-futures read variable",
+    "script/nested descriptor:ignored",
+    "script/graph/last-mended read",
+    "script/graph read +script-leader",
+)
 
 
 @pytest.fixture(scope="module")
@@ -46,8 +52,8 @@ def unlike():
 @pytest.mark.gate
 @pytest.mark.parametrize(
     "programs",
-    [[draw(seed, scripts_share=0) for seed in SEEDS], list(map(parse, SHRUNK))],
-    ids=["seeded", "shrunk"],
+    [[draw(seed, scripts_share=0) for seed in SEEDS], list(map(parse, SHRUNK)), list(map(parse, SCRIPTS))],
+    ids=["seeded", "shrunk", "scripts"],
 )
 def test_no_program_is_wrong(unlike, programs):
     # A program's own timeouts would measure the other lanes of tests.
