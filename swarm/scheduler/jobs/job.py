@@ -182,21 +182,19 @@ class Job:
         self.name, self.submitter, self.account = "", "", ""
         self.parent, self.parent_priority = b"", 0
         self.is_session, self.fails_whole, self.is_in_order, self.has_steps = False, True, False, False
-        self.life = NO_LIFE
         self.retry_of, self.shift, self.owner = b"", 0, b""
         self.caller: AttemptKey | None = None
         self.script_attempt: ScriptAttempt | None = None
-        self.script, self.keys, self.is_abandoned = b"", bytearray(), False
+        self.script, self.life, self.keys, self.is_abandoned = b"", NO_LIFE, bytearray(), False
         self._parts: dict[int, tuple[int, int, bytes]] = {}
         self.tasks, self.unpacked_max = TaskTable([], self._parts, job), unpacked_max
         self.slice_tasks, self.slots, self._heavy_bytes = slice_tasks, 1.0, 0
         self.backlog: list[Fanout] = []
         self.retry_plan: object = None
-        self.has_lost_segments = False
         self.digests: list[bytes] = []
         self.groups: dict[int, dict[NodeId, int]] = {}
         self._ready_groups: list[Task] = []
-        self._is_linking = False
+        self._is_linking = self.has_lost_segments = False
         self.task_count, self.work_count, self.depth = 0, 0, 0
         self.meta: dict[str, object] = {}
         self.scope: Scope | None = None

@@ -388,8 +388,9 @@ class JobBuilder:
             args, kwargs, function = (*function.args, *args), function.keywords | kwargs, function.func
         data, python, is_constant, has_functions = self.snapshots.take(function, outputs, batch)
         if data is None:  # as an argument it may have futures, in its closure or wherever
-            args = (function, *args)
-            return self.add_call(operator.call, args, kwargs, options, name, outputs, needs, batch)
+            return self.add_call(
+                operator.call, (function, *args), kwargs, options, name, outputs, needs, batch
+            )
         call = b"" if self.keys is None else self.keys.of_call(function, data, (args, kwargs, outputs))
         plain = None if args and type(args[0]) is Future else dump_plain_call(args, kwargs)  # failing is slow
         sharing = None
@@ -399,9 +400,7 @@ class JobBuilder:
             options = self._pinned(options, python) if python else options
             if (last := self._last_call) is not None and last.given is options and last.function is data:
                 if _GLOBAL not in plain and time.monotonic() < last.fresh_until_s:
-                    return self._add(
-                        KIND_PYTHON, name, data, plain, None, last.followed, (), None, True, call
-                    )
+                    return self._add(KIND_PYTHON, name, data, plain, None, last.followed, (), call, True)
             inputs, payload = None, plain
         else:
             found = Definitions(self.snapshots, function, outputs, data.data)
@@ -422,7 +421,7 @@ class JobBuilder:
         if self.following and self.following.modules != modules:  # what they define now travels by name
             (batch or {}).clear()
             return self.add_call(function, args, kwargs, options, name, outputs, needs, batch)
-        future = self._add(KIND_PYTHON, name, data, payload, inputs, followed, outputs, call=call)
+        future = self._add(KIND_PYTHON, name, data, payload, inputs, followed, outputs, call)
         self._last_call = None if inputs or _GLOBAL in payload else _PlainCall(data, options, followed)
         return future
 
@@ -569,7 +568,7 @@ class JobBuilder:
             inputs.add(need)
         if self.following is not None:
             options = self._inside(options, self.following.last(options.environment or self.environment))
-        _ = self._add(KIND_PYTHON, name, function, payload, inputs, options, outputs, future)
+        _ = self._add(KIND_PYTHON, name, function, payload, inputs, options, outputs, adopted=future)
 
     def source_of(self, reference: Reference) -> tuple[int, int] | Data:
         """Return (task, output) that a reference stands for, adding tasks not submitted yet; or its data.
@@ -816,9 +815,9 @@ class JobBuilder:
         inputs: Inputs | None,
         options: TaskOptions,
         names: tuple[str, ...],
-        adopted: Future[Any] | None = None,
-        is_repeated: bool = False,
         call: bytes = b"",
+        is_repeated: bool = False,
+        adopted: Future[Any] | None = None,
     ) -> Future[Any]:
         offered = self._offered if is_repeated else self._inspect(options, function, payload, inputs)
         if self.settings is not None and (variables := self.settings.current()) is not self._variables:
