@@ -8,20 +8,25 @@ fails or is overdue, it gets the task anyway, and the protocol's own recovery ta
 from __future__ import annotations
 
 from sims.lab.scheduling.ideal import DOWNLOADS_MAX, DOWNLOADS_PER_SOURCE_MAX
-from sims.lab.scheduling.job_view import JobView
+from sims.lab.scheduling.job_view import JobView, Startable
 from sims.lab.scheduling.policy import READY, RUNNING
 from swarm.core.resources import whole_cores
 from swarm.scheduler.placement.dispatch import Dispatcher
+from swarm.scheduler.placement.planning.transfers import Flight
 
 
 def dispatch(dispatcher: Dispatcher, states: list[JobView], number: int, now: float) -> None:
     """Serve the queues of one worker. A free core goes to the job that holds fewest, then to the oldest."""
-    startable = {state: _fetch_inputs(dispatcher, state, number, now) for state in states}
-    while waiting := [state for state in states if startable[state]]:
-        state = min(waiting, key=lambda one: one.job.cpus_running)
+    startable: dict[JobView, list[int]] = {}
+    for state in states:
+        found, worker = _startable(dispatcher, state, number, now), state.workers[number]
+        if found.tasks and worker.cpus + whole_cores(found.least_cpus) <= worker.slots:
+            startable[state] = found.tasks.copy()
+    while startable and (waiting := [state for state in startable if startable[state]]):
+        state = min(waiting, key=_cpus_running)
         task, worker = state.job.tasks[startable[state].pop(0)], state.workers[number]
         options = task.spec.options
-        if not worker.could_run(options) or worker.cpus + whole_cores(options.cpus) > worker.slots:
+        if worker.cpus + whole_cores(options.cpus) > worker.slots or not worker.could_run(options):
             continue
         ready_at = dispatcher.ready_at(state.job, task, [worker], now)
         if ready_at > now:
@@ -33,14 +38,44 @@ def dispatch(dispatcher: Dispatcher, states: list[JobView], number: int, now: fl
             other.view.free_cpus[number] = max(worker.cores - worker.cpus, 0.0)
 
 
+def _cpus_running(state: JobView) -> float:
+    return state.job.cpus_running
+
+
+def _startable(dispatcher: Dispatcher, state: JobView, number: int, now: float) -> Startable:
+    """Return what `_fetch_inputs` does. A leader makes a pass for every datagram, and few change a queue."""
+    found, worker = state.startable[number], state.workers[number]
+    if (
+        found is None
+        or state.wanted[number]
+        or found.has_reported != worker.has_reported
+        or found.flights != _awaited(dispatcher, state, number)
+    ):
+        tasks = _fetch_inputs(dispatcher, state, number, now)
+        cpus = state.view.graph.cpus
+        least_cpus = min([cpus[task] for task in tasks], default=0.0)
+        found = Startable(tasks, least_cpus, _awaited(dispatcher, state, number), worker.has_reported)
+        state.startable[number] = None if state.wanted[number] else found
+    return found
+
+
+def _awaited(dispatcher: Dispatcher, state: JobView, number: int) -> list[Flight]:
+    """Return the downloads to a worker that are under way and not overdue."""
+    flights = dispatcher.planner.transfers.flights.get(state.workers[number].node, [])
+    return [flight for flight in flights if not flight.is_overdue]
+
+
 def _fetch_inputs(dispatcher: Dispatcher, state: JobView, number: int, now: float) -> list[int]:
     """Order the downloads that a worker has room for; return its tasks that wait for none, by priority."""
     view, queued = state.view, state.view.queued[number]
     view.coming[number].clear()
     startable: list[int] = []
-    for task in sorted(queued, key=lambda one: (view.states[one] != READY, -queued[one])):
-        coming = [_fetch(dispatcher, state, number, item, now) for item in view.graph.inputs[task]]
-        if view.states[task] == READY and not any(coming):
+    states, holders, inputs = view.states, view.holders, view.graph.inputs
+    order = [(states[task] != READY, -queued[task], place, task) for place, task in enumerate(queued)]
+    for _, _, _, task in sorted(order):
+        lacking = [item for item in inputs[task] if holders[item] and number not in holders[item]]
+        coming = [_fetch(dispatcher, state, number, item, now) for item in lacking]
+        if states[task] == READY and not any(coming):
             startable.append(task)
     for item in state.wanted[number]:
         if not _fetch(dispatcher, state, number, item, now):
@@ -63,7 +98,7 @@ def _fetch(dispatcher: Dispatcher, state: JobView, number: int, item: int, now: 
     flight = transfers.find(worker.node, name)
     if (number, item) in state.ordered if flight is None else flight.is_overdue:
         return False
-    senders = [one.up.node for one in transfers.flights.get(worker.node, []) if not one.is_overdue]
+    senders = [one.up.node for one in _awaited(dispatcher, state, number)]
     has_room = (
         len(senders) < DOWNLOADS_MAX and senders.count(next(iter(source.holders))) < DOWNLOADS_PER_SOURCE_MAX
     )

@@ -121,6 +121,7 @@ class JobPolicy:
 
     def _enter(self, decision: Decision, now: float) -> None:
         state, view = self.state, self.state.view
+        state.note_change()
         if isinstance(decision, Download):
             if decision.worker not in view.holders[decision.item]:
                 state.wanted[decision.worker][decision.item] = True

@@ -609,6 +609,7 @@ class Job:
             return False
         if is_holder and not task.is_released:
             task.holders[completion.node] = True
+            task.copy_count += 1
         return True
 
     def _win(self, task: Task, completion: Completion, outputs: list[Output], is_holder: bool) -> None:

@@ -95,6 +95,7 @@ class Task:
         holders: nodes that have all outputs, oldest first (a dict used as an ordered set). Where some are
             large only those count: the small ones are in the completion, and on no disk by themselves.
         copies: the outputs that nodes were given or fetched, one by one, as far as `holders` does not tell.
+        copy_count: how often a node was added to either, so that an observer need not compare them.
         inputs_digest: of the winner.
         deaths: executors that this task has killed.
         node_faults: attempts that failed because of their nodes.
@@ -144,6 +145,7 @@ class Task:
         self.outputs: list[Output] | None = None
         self.holders: dict[NodeId, bool] = {}
         self.copies: dict[NodeId, dict[int, bool]] = {}
+        self.copy_count = 0
         self.inputs_digest = b""
         self.deaths = 0
         self.node_faults = 0
@@ -198,6 +200,7 @@ class Task:
         """Take that a node has a copy of one output; with the last one that counts it becomes a holder."""
         if self.outputs is None or self.is_at(node, output) or is_stub(self.outputs):
             return
+        self.copy_count += 1
         if output == 0 and len(self.outputs) == 1 and not self.copies:
             self.holders[node] = True
             return

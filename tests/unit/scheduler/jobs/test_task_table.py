@@ -128,6 +128,7 @@ def test_a_finished_task_is_the_same_after_packing_and_compression():
     after = page.read(0, before.spec)
     after.job = JOB  # the table's part
     names = [name for name in dir(before) if name[0] != "_" and not callable(getattr(before, name))]
+    names.remove("copy_count")  # a page keeps no copies
     assert len(names) > 40
     assert {name: getattr(after, name) for name in names} == {name: getattr(before, name) for name in names}
 
