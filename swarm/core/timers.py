@@ -22,11 +22,13 @@ _COMPACT_FROM: Final = 16
 
 @final
 class _Timer:
-    """When a timer fires, which setting that was, and under which number it lies in the heap."""
+    """A timer: when it fires, which setting that was, and under which number it lies in the heap, or -1."""
 
-    __slots__ = ("in_heap", "order", "when")
+    __slots__ = ("in_heap", "kind", "order", "subject", "when")
 
-    def __init__(self, when: float, order: int) -> None:
+    def __init__(self, kind: int, subject: bytes, when: float, order: int) -> None:
+        self.kind: Final = kind
+        self.subject: Final = subject
         self.when = when
         self.order = order
         self.in_heap = order
@@ -36,46 +38,53 @@ class _Timer:
 class Timers:
     """A heap of deadlines with replacement and cancellation."""
 
-    __slots__ = ("_heap", "_live", "_next", "_order")
+    __slots__ = ("_count", "_heap", "_live", "_next", "_order", "_top")
 
     def __init__(self) -> None:
-        self._heap: list[tuple[float, int, int, bytes]] = []
-        self._live: dict[TimerKey, _Timer] = {}
+        self._heap: list[tuple[float, int, _Timer]] = []
+        self._live: dict[int, dict[bytes, _Timer]] = {}  # by kind and subject: a pair is slow to look up
+        self._count = 0
         self._order = 0
+        self._top: _Timer | None = None
         self._next = math.inf
 
     def set(self, kind: int, subject: bytes, when: float) -> None:
         """Let the timer fire at `when` (monotonic seconds), instead of any earlier setting."""
         self._order += 1
         order = self._order
-        timer = self._live.get((kind, subject))
+        of_kind = self._live.get(kind)
+        if of_kind is None:
+            of_kind = self._live[kind] = {}
+        timer = of_kind.get(subject)
         if timer is None:
-            self._live[(kind, subject)] = _Timer(when, order)
+            timer = of_kind[subject] = _Timer(kind, subject, when, order)
+            self._count += 1
         else:
-            was_next = timer.in_heap == self._heap[0][1]
             is_later = when >= timer.when
             timer.when = when
             timer.order = order
             if is_later:
-                if was_next:
+                if timer is self._top:
                     self._clean_top()
                 return
             timer.in_heap = order
-        heapq.heappush(self._heap, (when, order, kind, subject))
-        if when < self._next:
-            self._next = when
-        if len(self._heap) > _COMPACT_FROM and len(self._heap) > 4 * len(self._live):
-            self._compact()
+        heapq.heappush(self._heap, (when, order, timer))
+        if when < self._next or self._top is None:
+            self._top, self._next = timer, when
+        if len(self._heap) > _COMPACT_FROM and len(self._heap) > 4 * self._count:
+            self._heap = [entry for entry in self._heap if entry[2].in_heap == entry[1]]
+            heapq.heapify(self._heap)
 
     def cancel(self, kind: int, subject: bytes) -> None:
         """Forget the timer; nothing happens when it is not set."""
-        timer = self._live.pop((kind, subject), None)
-        if timer is not None and timer.in_heap == self._heap[0][1]:
-            self._clean_top()
+        of_kind = self._live.get(kind)
+        if of_kind is not None and subject in of_kind:
+            self._remove(of_kind[subject])
 
     def is_set(self, kind: int, subject: bytes) -> bool:
         """Return whether the timer is waiting."""
-        return (kind, subject) in self._live
+        of_kind = self._live.get(kind)
+        return of_kind is not None and subject in of_kind
 
     def next_deadline(self) -> float:
         """Return when the earliest timer fires, `math.inf` when none is set."""
@@ -83,39 +92,34 @@ class Timers:
 
     def pop_due(self, now: float) -> TimerKey | None:
         """Remove and return the earliest timer with a deadline <= `now`, None when there is none."""
-        if self._next > now or not self._heap:
+        timer = self._top
+        if self._next > now or timer is None:
             return None
-        _, _, kind, subject = heapq.heappop(self._heap)
-        del self._live[(kind, subject)]
-        self._clean_top()
-        return (kind, subject)
+        self._remove(timer)
+        return (timer.kind, timer.subject)
 
     def __len__(self) -> int:
-        return len(self._live)
+        return self._count
+
+    def _remove(self, timer: _Timer) -> None:
+        del self._live[timer.kind][timer.subject]
+        self._count -= 1
+        timer.in_heap = -1
+        if timer is self._top:
+            heapq.heappop(self._heap)
+            self._clean_top()
 
     def _clean_top(self) -> None:
         """Drop what is cancelled and move what is put off until a timer that lives is at the top."""
         heap = self._heap
-        live = self._live
         while heap:
-            when, order, kind, subject = heap[0]
-            timer = live.get((kind, subject))
-            if timer is None or timer.in_heap != order:
+            when, order, timer = heap[0]
+            if timer.in_heap != order:
                 heapq.heappop(heap)
             elif timer.order != order:
                 timer.in_heap = timer.order
-                heapq.heapreplace(heap, (timer.when, timer.order, kind, subject))
+                heapq.heapreplace(heap, (timer.when, timer.order, timer))
             else:
-                self._next = when
+                self._top, self._next = timer, when
                 return
-        self._next = math.inf
-
-    def _compact(self) -> None:
-        live = self._live
-        kept: list[tuple[float, int, int, bytes]] = []
-        for entry in self._heap:
-            timer = live.get((entry[2], entry[3]))
-            if timer is not None and timer.in_heap == entry[1]:
-                kept.append(entry)
-        heapq.heapify(kept)
-        self._heap = kept
+        self._top, self._next = None, math.inf

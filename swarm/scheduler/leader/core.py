@@ -692,7 +692,7 @@ class Scheduler:
         """Return whether `take_effects` would return any."""
         if len(self._effects) + len(self.term.effects) > 0:
             return True
-        return self.dispatcher.has_effects() or self.watches.has_effects()
+        return self.watches.has_effects() or (self.is_leading and self.dispatcher.has_effects())
 
     def take_effects(self) -> list[Effect]:
         """Return and clear the effects, oldest first: messages, orders, then what watchers are told."""
