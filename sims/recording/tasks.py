@@ -14,19 +14,28 @@ DONE: Final = "done"
 
 
 @final
+class AddedTasks:
+    """The first tasks of a job with `inputs_at`, which make its files. The trace shows them as task 0."""
+
+    def __init__(self, count: int) -> None:
+        self.count: Final = count
+        self.attempts = 0
+
+
+@final
 class TaskRecorder(Observer):
     """Notes every attempt.
 
     Attributes:
         numbers: job ids -> numbers of jobs, as told by whoever submits them.
-        added: jobs with `inputs_at` -> attempts of their added task 0, which only the trace shows.
+        added: by the numbers of the jobs that have some.
         recalled: tasks taken back from executors before they began.
         events: rows for the trace since they were taken last.
     """
 
     def __init__(self) -> None:
         self.numbers: Final[dict[bytes, int]] = {}
-        self.added: Final[dict[int, int]] = {}
+        self.added: Final[dict[int, AddedTasks]] = {}
         self.recalled = 0
         self.events: list[Event] = []
         self._runs: Final[list[TaskRun]] = []
@@ -50,16 +59,18 @@ class TaskRecorder(Observer):
             self.recalled += 1
             return
         job = self.numbers.get(task.job, -1)
-        if task.task == 0 and job in self.added:
-            self.added[job] += 1
+        added = self.added.get(job)
+        index = task.task if added is None else max(task.task - added.count + 1, 0)
+        if index == 0 and added is not None:
+            added.attempts += 1
         else:
             self._runs.append(
-                TaskRun(job, task.task, task.attempt, task.name, host.index, 0, begin_s, end_s, how)
+                TaskRun(job, index, task.attempt, task.name, host.index, 0, begin_s, end_s, how)
             )
             if how == DONE:
                 self._last_s[job] = end_s
                 self._done.setdefault(job, set()).add(task.task)
-        detail = f"{task.name} job {job} task {task.task} attempt {task.attempt} from {begin_s:.6f}"
+        detail = f"{task.name} job {job} task {index} attempt {task.attempt} from {begin_s:.6f}"
         self.events.append(Event(end_s, host.index, f"task_{how}", -1, 0, detail))
 
 

@@ -57,8 +57,6 @@ class IdealJob:
     def replan(self, hosts: list[int], unnoticed: list[int], now: float) -> None:
         """Begin a new phase on the hosts that seem to be up, if the job can be finished there."""
         graph, workers = self._graph, [self._platform.workers[host] for host in hosts]
-        if max([worker.cpus for worker in workers], default=-1.0) < max(graph.cpus):
-            return
         failed = {hosts.index(host) for host in unnoticed}
         progress, seed = Progress(now - self._origin_s, failed=failed), self._seed
         if self._run is not None:
@@ -68,6 +66,9 @@ class IdealJob:
             if worker.name == graph.inputs_at:
                 progress.place_inputs(graph, number)
         progress.undo_lost(graph)
+        needed_cpus = [cpus for task, cpus in enumerate(graph.cpus) if task not in progress.ended]
+        if max([worker.cpus for worker in workers], default=-1.0) < max(needed_cpus, default=0.0):
+            return
         if graph.inputs_at and 0 not in progress.ended:
             return
         self._close(now)

@@ -10,7 +10,7 @@ from sims.client import SimulatedClient
 from sims.cluster import Cluster
 from sims.lab.scheduling.problem import told_graph
 from sims.recording.rows import NEVER, Event, JobRun
-from sims.recording.tasks import TaskRecorder
+from sims.recording.tasks import AddedTasks, TaskRecorder
 from sims.scenario.model import Scenario, graph_of
 from sims.scenario.parts import Workload
 from sims.scenario.policy import SWARM
@@ -130,13 +130,18 @@ class Jobs:
         number = self._tasks.numbers[job]
         return number, self._jobs[number].plan
 
+    def file_task_count(self, job: bytes) -> int:
+        """Return how many of a submitted job's first tasks make its input files."""
+        added = self._tasks.added.get(self._tasks.numbers[job])
+        return 0 if added is None else added.count
+
     def rows(self) -> list[JobRun]:
         """Return all jobs, in the order of the workloads and of their arrival."""
         found: list[JobRun] = []
         for number, job in enumerate(self._jobs):
             client = job.client
             counts = [0, 0, 0, 0] if client is None else client.counts
-            added = self._tasks.added.get(number, 0)
+            added = self._tasks.added.get(number, AddedTasks(0))
             found.append(
                 JobRun(
                     job.plan.name,
@@ -147,9 +152,9 @@ class Jobs:
                     self._tasks.last_s(number) if job.ended_s == NEVER else job.last_s,
                     "" if client is None else ("refused" if client.refused else client.state),
                     "" if client is None else (client.refused or client.reason),
-                    max(0, counts[1] - bool(added)),
+                    max(0, counts[1] - min(added.count, added.attempts)),
                     counts[2],
-                    0 if client is None else max(0, client.attempts - added),
+                    0 if client is None else max(0, client.attempts - added.attempts),
                 )
             )
         return found
@@ -162,7 +167,7 @@ class Jobs:
         running = [host for host in hosts if self._cluster.hosts[host].node is not None]
         candidates = running or hosts or [0]
         attached = candidates[job.plan.turn % len(candidates)]
-        graph, policy = job.plan.graph(), self._scenario.policy
+        graph, policy = job.plan.graph().with_files_apart(), self._scenario.policy
         part = job_part_of_graph(
             graph, told=told_graph(graph, policy.imode) if policy.placement == SWARM else None
         )
@@ -180,7 +185,7 @@ class Jobs:
         job.submitted_s = now
         self._tasks.numbers[job.client.job] = number
         if graph.inputs_at:
-            self._tasks.added[number] = 0
+            self._tasks.added[number] = AddedTasks(graph.file_task_count())
         self._following[number] = job
         self.events.append(Event(now, attached, "job_submitted", -1, 0, f"job {number} {job.plan.name}"))
         job.client.poll()

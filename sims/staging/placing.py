@@ -32,6 +32,7 @@ class Placing(Observer):
         self._cluster: Final = cluster
         self._jobs: Final = jobs
         self._platform: Final = Platform(scenario)
+        self._has_files: Final = any(workload.inputs_at for workload in scenario.workloads)
         self._hosts: Final[dict[NodeId, int]] = {}
 
     def on_boot(self, host: Host, now: float) -> None:
@@ -53,7 +54,7 @@ class Placing(Observer):
         for job in jobs:
             if self._awaits_inputs(dispatcher, job, workers):
                 policies.pop(job, None)
-            elif all([options.cpus <= widest for options in job.classes]):
+            elif _fits(job, widest):
                 if job not in policies:
                     policies[job] = self._policy_of(job, workers, now)
                 policies[job].step(workers, now)
@@ -68,12 +69,13 @@ class Placing(Observer):
 
     def _awaits_inputs(self, dispatcher: Dispatcher, job: Job, workers: list[Worker]) -> bool:
         """Have a job's input files made on their host, whatever the policy says; return whether it waits."""
-        if not self._jobs.find(job.job)[1].base.inputs_at:
-            return False
-        for worker in workers:
-            if job.tasks.state_of(0) == task_states.READY and worker.could_run(job.tasks[0].spec.options):
-                dispatcher.give(job, job.tasks[0], worker, False, True)
-        return job.tasks.state_of(0) in (task_states.READY, task_states.ASSIGNED)
+        states = job.tasks.states()[: self._jobs.file_task_count(job.job)] if self._has_files else b""
+        for index in [index for index, state in enumerate(states) if state == task_states.READY]:
+            task = job.tasks[index]
+            hosts = [worker for worker in workers if worker.could_run(task.spec.options)]
+            if hosts:
+                dispatcher.give(job, task, hosts[0], False, True)
+        return task_states.READY in states or task_states.ASSIGNED in states
 
     def _policy_of(self, job: Job, workers: list[Worker], now: float) -> JobPolicy:
         number, plan = self._jobs.find(job.job)
@@ -81,7 +83,7 @@ class Placing(Observer):
             self._scenario.policy.placement,
             job,
             workers,
-            partial(self._problem_of, plan.graph()),
+            partial(self._problem_of, plan.graph().with_files_apart()),
             Rng(f"policy:{self._scenario.seed}:{number}"),
             now - (self._cluster.engine.now - plan.time_s),
             now,
@@ -89,3 +91,11 @@ class Placing(Observer):
 
     def _problem_of(self, graph: TaskGraph, workers: list[Worker]) -> Problem:
         return self._platform.problem(graph, [self._hosts[worker.node] for worker in workers])
+
+
+def _fits(job: Job, cores: float) -> bool:
+    """Return whether no unfinished task of a job needs more cores than these."""
+    if all([options.cpus <= cores for options in job.classes]):
+        return True
+    unfinished = [index for index, state in enumerate(job.tasks.states()) if state != task_states.DONE]
+    return all([job.tasks[index].spec.options.cpus <= cores for index in unfinished])

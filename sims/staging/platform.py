@@ -41,10 +41,10 @@ class Platform:
         self.starting: Final = [number for number in self.workers if groups[number].start_s >= 0]
 
     def problem(self, graph: TaskGraph, hosts: list[int]) -> Problem:
-        """Return the problem of running a graph on some of the `workers`."""
+        """Return the problem of running a graph on some of the `workers`; its unfinished tasks fit them."""
         settings = self._scenario.policy
         return Problem(
-            graph=graph,
+            graph=graph.narrowed(max([self.workers[host].cpus for host in hosts])),
             workers=[self.workers[host] for host in hosts],
             network=settings.network or self._scenario.network.sharing,
             factors=self.factors(graph, hosts),

@@ -121,6 +121,7 @@ def job_part_of_graph(
     seconds = graph.durations_s if durations_s is None else durations_s
     options: dict[float, TaskOptions] = {}
     tasks: list[TaskSpec] = []
+    file_tasks = graph.file_task_count()
     for task in range(len(graph)):
         inputs: list[int] = []
         for item in graph.inputs[task]:
@@ -128,7 +129,7 @@ def job_part_of_graph(
         cpus = float(graph.cpus[task])
         sizes = [graph.sizes_bytes[item] for item in graph.outputs[task]] or [0]
         wanted = options.setdefault(cpus, TaskOptions(cpus=cpus))
-        if graph.inputs_at and task == 0:
+        if task < file_tasks:
             wanted = TaskOptions(cpus=cpus, tags=(f"node={graph.inputs_at}",))
         hints = None
         if told is not None:

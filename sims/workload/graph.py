@@ -140,6 +140,46 @@ class TaskGraph:
             self._copy_task(builder, task, self.durations_s[task], inputs)
         return builder.build()
 
+    def with_files_apart(self) -> TaskGraph:
+        """Return a graph of :meth:`with_inputs_at` with a task for each set of files with equal readers.
+
+        A mesh makes all outputs of a task again when one is lost. So it would wait for the host of the files
+        although no task needs that one any more. Any other graph is returned as it is.
+        """
+        if not self.inputs_at:
+            return self
+        by_readers: dict[tuple[int, ...], list[int]] = {}
+        for item in self.outputs[0]:
+            by_readers.setdefault(tuple(self.consumers[item]), []).append(item)
+        builder = GraphBuilder(self.name, self.family, self.source)
+        builder.inputs_at = self.inputs_at
+        references: dict[int, tuple[int, int]] = {}
+        for items in by_readers.values():
+            maker = builder.add(INPUTS, 0.0, sizes_bytes=[self.sizes_bytes[item] for item in items], cpus=0)
+            references.update({item: (maker, output) for output, item in enumerate(items)})
+        for task in range(1, len(self)):
+            moved = task + len(by_readers) - 1
+            self._copy_task(
+                builder, task, self.durations_s[task], [references[item] for item in self.inputs[task]]
+            )
+            references.update({item: (moved, output) for output, item in enumerate(self.outputs[task])})
+        return builder.build()
+
+    def file_task_count(self) -> int:
+        """Return how many of the first tasks were added to make the input files."""
+        count = 0
+        while self.inputs_at and count < len(self) and self.task_names[count] == INPUTS:
+            count += 1
+        return count
+
+    def narrowed(self, cpus: float) -> TaskGraph:
+        """Return this graph with no task wider than `cpus`, for use after its wide tasks have ended."""
+        if max(self.cpus) <= cpus:
+            return self
+        graph = self.with_durations(self.durations_s)
+        graph.cpus[:] = [min(own, cpus) for own in self.cpus]
+        return graph
+
     def without_inputs_of(self, tasks: Collection[int]) -> TaskGraph:
         """Return this graph with some tasks waiting for nothing."""
         builder = GraphBuilder(self.name, self.family, self.source)

@@ -108,6 +108,27 @@ def test_a_job_waits_for_the_host_of_its_inputs(how: tuple[str, str]) -> None:
     assert 44 <= outcome.summary["makespan_s"] < 50
 
 
+@pytest.mark.parametrize("how", MODELS)
+def test_a_job_does_not_wait_for_the_host_of_inputs_that_no_task_needs_any_more(how: tuple[str, str]) -> None:
+    graph = tasks(3, True, duration_s=20, input_files={"table": 1e6})
+    graph.nodes[0]["input_files"] = {"table": 1e6, "seed": 1e6}
+    graph.add_node(3, duration_s=1, input_files={"other": 1e6})
+    hosts = (STORE, PAIR[0], HostGroup(name="b"))
+    outcome = run(scenario(graph, hosts, how, outage("store", 20, 500), inputs_at="store"))
+    (job,) = outcome.jobs
+    assert outcome.summary["makespan_s"] == pytest.approx(60, abs=2)
+    assert (job.done, job.attempts, sorted(one.task for one in outcome.tasks)) == (4, 4, [1, 2, 3, 4])
+
+
+@pytest.mark.parametrize("how", [*[(policy, "ideal") for policy in POLICIES], *MODELS[2:]])
+def test_a_job_does_not_wait_for_the_only_host_that_fits_a_finished_task(how: tuple[str, str]) -> None:
+    graph = tasks(2, duration_s=40)
+    graph.nodes[0].update(cpus=4, duration_s=5)
+    hosts = (HostGroup(name="wide", cores=5, speed=2), HostGroup(name="narrow", speed=0.25))
+    outcome = run(scenario(graph, hosts, how, outage("wide", 20, 2000)))
+    assert outcome.summary["makespan_s"] < 200
+
+
 @pytest.mark.parametrize("how", [*[(policy, "ideal") for policy in POLICIES], *MODELS[2:]])
 def test_a_host_of_inputs_without_cores_adds_no_power(how: tuple[str, str]) -> None:
     graph = tasks(3, input_files={"table": 12.5e6})
