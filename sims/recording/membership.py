@@ -80,13 +80,15 @@ class MembershipRecorder(Observer):
         excuses: who is disturbed.
         fixed_count: for a user's protocol, the number of hosts. Members are then hosts, called by their
             numbers, and a node lists all at its start.
+        keeps_rows: whether `events` are made; a mesh that forms has one for each pair.
 
     Attributes:
         doubts: about running members.
         events: rows for the trace since they were taken last.
     """
 
-    def __init__(self, excuses: Excuses, fixed_count: int = 0) -> None:
+    def __init__(self, excuses: Excuses, fixed_count: int = 0, keeps_rows: bool = True) -> None:
+        self._keeps_rows: Final = keeps_rows
         self._excuses: Final = excuses
         self._is_fixed: Final = fixed_count > 0
         self._by_number: Final = [_Member(host, host) for host in range(fixed_count)]
@@ -216,8 +218,8 @@ class MembershipRecorder(Observer):
         beliefs[member.number] = state
         self._list(member, before, -1)
         self._list(member, state)
-        event = _PREFIX + _NAMES[state]
-        self.events.append(Event(now, observer, event, member.host, 0, _NAMES[before]))
+        if self._keeps_rows:
+            self.events.append(Event(now, observer, _PREFIX + _NAMES[state], member.host, 0, _NAMES[before]))
         if member.running:
             if state in (SUSPECT, DEAD):
                 self._doubt(observer, member, state, judge, now)

@@ -61,7 +61,7 @@ class Stage:
         if is_custom := scenario.protocol.is_custom():
             install(self.cluster, scenario.protocol.load(), scenario.protocol.parameters)
         self.statistics: Final[list[Statistic]] = []
-        self.membership: Final = MembershipRecorder(excuses, count if is_custom else 0)
+        self.membership: Final = MembershipRecorder(excuses, count if is_custom else 0, keeps_rows)
         self.leaders: Final = LeaderRecorder()
         self.traffic: Final = TrafficRecorder(count, scenario.seconds)
         self.tasks: Final = TaskRecorder()

@@ -40,6 +40,7 @@ class Context:
         self.timers: Final = Timers()
         self.effects: list[Effect] = []
         self.counts: dict[str, int] = {}
+        self.packets_sent, self.packets_received = 0, 0  # too frequent for `count`
         self.go_betweens: dict[NodeId, NodeId] = {}
         # A random start keeps answers to an earlier life of this node from matching.
         self._sequence = rng.below(2**31)
@@ -56,7 +57,7 @@ class Context:
     def send(self, destination: Address, kind: int, body: list[object]) -> None:
         """Append a packet and count it."""
         self.effects.append(Packet(destination, kind, body))
-        self.count("packets_sent")
+        self.packets_sent += 1
 
     def notify(self, event: str, values: dict[str, object]) -> None:
         """Append something for the operator's log."""

@@ -235,7 +235,7 @@ class Gossip:
         if not self._is_running():
             self._context.count("packets_ignored")
             return
-        self._context.count("packets_received")
+        self._context.packets_received += 1
         self._detector.on_packet(sender, source, not is_multicast(kind, body), now)
         try:
             self._receive(sender, kind, Body(body), source, now)

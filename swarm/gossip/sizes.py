@@ -10,6 +10,7 @@ from swarm.gossip.table.membership import Membership
 def sizes(context: Context, membership: Membership, detector: FailureDetector) -> dict[str, int]:
     """Return the counters since the start, and how much there is of everything at present."""
     result = dict(context.counts)
+    result["packets_sent"], result["packets_received"] = context.packets_sent, context.packets_received
     result["members"] = len(membership.table)
     result["alive"] = membership.alive_count()
     result["suspects"] = len(membership.suspicions)
