@@ -321,12 +321,13 @@ class Mesh:
         elif id is None:  # else its id follows from its content, on any mesh
             self.allow_groups(job)
         try:
-            if self.environment:
-                from swarm.client.steps.live_graph import add_live_graph  # most programs have no workspace
+            with self.engine.bunch():  # else each task wakes the session's thread, which has nothing to send
+                if self.environment:
+                    from swarm.client.steps.live_graph import add_live_graph  # few programs have a workspace
 
-                kept = add_live_graph(self, job, graph, keep, defaults, on_error)
-            else:
-                kept = add_graph(job, graph, keep, defaults)
+                    kept = add_live_graph(self, job, graph, keep, defaults, on_error)
+                else:
+                    kept = add_graph(job, graph, keep, defaults)
         except GraphError as error:  # the fault is in the graph, so swarm's own frames would only bury it
             error.__traceback__ = None
             raise
