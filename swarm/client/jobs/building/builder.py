@@ -388,9 +388,8 @@ class JobBuilder:
             args, kwargs, function = (*function.args, *args), function.keywords | kwargs, function.func
         data, python, is_constant, has_functions = self.snapshots.take(function, outputs, batch)
         if data is None:  # as an argument it may have futures, in its closure or wherever
-            return self.add_call(
-                operator.call, (function, *args), kwargs, options, name, outputs, needs, batch
-            )
+            args = (function, *args)
+            return self.add_call(operator.call, args, kwargs, options, name, outputs, needs, batch)
         call = b"" if self.keys is None else self.keys.of_call(function, data, (args, kwargs, outputs))
         plain = None if args and type(args[0]) is Future else dump_plain_call(args, kwargs)  # failing is slow
         sharing = None
@@ -403,8 +402,7 @@ class JobBuilder:
                     return self._add(KIND_PYTHON, name, data, plain, None, last.followed, (), call, True)
             inputs, payload = None, plain
         else:
-            found = Definitions(self.snapshots, function, outputs, data.data)
-            reads: dict[Read, None] = {}
+            found, reads = Definitions(self.snapshots, function, outputs, data.data), dict[Read, None]()
             token = READS.set(reads)
             try:
                 inputs, payload, in_args, sharing = dump_arguments(self, args, kwargs, plain, sharing, found)
