@@ -79,7 +79,9 @@ class CallRecords:
         own = self._tree.untraced(record_of, trace, seen, *places)
         if trace.effect or (own.written and (header.is_in_place or header.is_whole)):
             own = own._replace(obstacle=own.obstacle or "they write files, or have another effect")
-        record = _joined(self._remembered, own)
+        installed = tuple([one for one in map(str, sys.path) if "-packages" in one])  # compared as packages
+        node_files = [one for one in own.node_files if not one.name.startswith(installed)]
+        record = _joined(self._remembered, own._replace(node_files=tuple(node_files)))
         if len(record.packed()) > RECORD_BYTES_MAX:
             record = _NOTHING._replace(obstacle="they use too many files")
         name = "" if loaded is None else function_name(loaded.call)
