@@ -172,6 +172,10 @@ def draw(seed, scripts_share=SCRIPTS_SHARE):
     if random.Random(f"kind {seed // GROUP}").random() < scripts_share:
         return _draw_script(seed)
     program, dice = _draw_other(seed), random.Random(f"doubt {seed}")
+    if seed % GROUP == 0 and not program.fault:
+        # Another part may keep a pool at home, which would hide a lost doubt.
+        step = Step(dice.choice(["convert", "exit-status"]))
+        return Program("python", dice.choice(COMMANDS["remote"].runners), "fork", (step,))
     if program.is_checked and program.runner != "timed" and dice.random() < DOUBTFUL_SHARE:
         part, calls = dice.choice(DOUBTFUL)
         step = Step(part, program.steps[0].place, calls)

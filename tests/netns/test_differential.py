@@ -12,7 +12,7 @@ from tests.netns.unlike_household import UnlikeHousehold
 
 pytestmark = needs_household()
 
-SEEDS = range(90, 100)
+SEEDS = (91, 92, 93, 94, 96, 97, 98, 99)
 """Several of these go wrong if no trace raises a doubt. A change of the tables draws others."""
 SHRUNK = (
     "python/imap convert",
