@@ -91,7 +91,7 @@ class Worker:
         speed: what it tells, corrected by its runs and lowered while it is too hot; 1.0 is the reference.
         cpu_share, cpu_share_until: how much of a core a command last got there; until when that is believed.
         reluctance: share of a task's run time that counts against the node: it is on battery, or strained.
-        loss_rate: how often it is expected to be lost, per second (`placement.planning.losses`).
+        loss_rate: how often it is expected to be lost, per second (`placement.losses`).
         slow_cores: how many cores are slower than the others, mostly 0.
         slow_share: their speed as a share of `speed`, the mean of all.
         tags: those it tells.

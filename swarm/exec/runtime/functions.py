@@ -269,7 +269,7 @@ class PythonRunner:
             self._teller.tell_note(
                 f"{WARNING}files that {name!r} leaves in its folder on the node are deleted; "
                 f"to keep one, return swarm.stage({path!r}), or write to a swarm.localfiles.share(); "
-                "workspace=True, or --workspace for a workflow, keeps all"
+                "swarm.connect(workspace=True), or --workspace for a workflow file, keeps all"
             )
 
 

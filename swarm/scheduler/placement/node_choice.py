@@ -19,7 +19,7 @@ from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, WAITING, Task
 from swarm.scheduler.placement.group_orders import missing_group_bytes
 from swarm.scheduler.placement.left_out import program_of
 from swarm.scheduler.placement.locality import is_preferred
-from swarm.scheduler.placement.planning.losses import loss_cost_s
+from swarm.scheduler.placement.losses import loss_cost_s
 from swarm.scheduler.workers import Worker
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.messages import KIND_DATA, KIND_GROUP, KIND_PROCESS, KIND_SCRIPT

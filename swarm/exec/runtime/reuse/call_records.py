@@ -12,7 +12,7 @@ import linecache
 import operator
 import os
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from types import ModuleType
 from typing import Any, Final, final
@@ -123,12 +123,15 @@ class CallRecords:
         return found
 
 
+def _disagree(before: Mapping[str, object], now: Mapping[str, object]) -> bool:
+    return any([before[name] != now[name] for name in before.keys() & now.keys()])
+
+
 def _joined(earlier: TaskRecord, own: TaskRecord) -> TaskRecord:
     """Return the record of a call that may also depend on what earlier ones have used."""
     obstacle = own.obstacle or earlier.obstacle
-    for before, now in [(earlier.versions, own.versions), (earlier.listed, own.listed)]:
-        if any([before[name] != now[name] for name in before.keys() & now.keys()]):
-            obstacle = "their files changed while they ran"
+    if _disagree(earlier.versions, own.versions) or _disagree(earlier.listed, own.listed):
+        obstacle = "their files changed while they ran"
     return _NOTHING._replace(
         node=own.node,
         obstacle=obstacle,

@@ -15,8 +15,8 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import NODE_ID_SIZE, NodeId
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.estimates import PACE_GAIN, Estimates
+from swarm.scheduler.placement.losses import Losses, Presence
 from swarm.scheduler.placement.planning.links import VOTES_MAX, Links
-from swarm.scheduler.placement.planning.losses import Losses, Presence
 from swarm.scheduler.workers import Worker
 from swarm.wire.batches import cut_rows
 from swarm.wire.codec import Body

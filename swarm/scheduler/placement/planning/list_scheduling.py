@@ -12,7 +12,7 @@ from __future__ import annotations
 import math
 from typing import Final, final
 
-from swarm.scheduler.placement.planning.losses import loss_cost_s
+from swarm.scheduler.placement.losses import loss_cost_s
 from swarm.scheduler.placement.planning.model import Host, Item, Model, Work
 from swarm.scheduler.placement.planning.timelines import SLACK
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from swarm.scheduler.placement.planning.losses import MEMORY_S, Losses, loss_cost_s
+from swarm.scheduler.placement.losses import MEMORY_S, Losses, loss_cost_s
 from swarm.scheduler.workers import Worker
 from swarm.wire.messages import ESTIMATES
 from tests.unit.scheduler.scheduler_builder import ME, ONE, THREE, TWO, bag
