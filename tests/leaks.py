@@ -8,7 +8,7 @@ Fixtures that start nodes ask here before they kill them. Not a leak, because it
 * blocks of files;
 * the beginning of a transfer that broke, for a quarter of an hour (`swarm.net.transfer.partial_downloads`);
 * in the scratch folder of an executor that lives: its temporary files, environment and own executors,
-  and the one link which says that its last command had an effect.
+  the one link which says that its last command had an effect, and the byte that it shares with its tracer.
 
 That these go in their time is shown by `test_nothing_is_left_when_a_session_has_closed`. Not judged are nodes
 that were killed (their next start clears up), the scratch folder of one that runs a task, and stores in a
@@ -40,7 +40,7 @@ from tests.mesh_processes import read_log, wait_for
 ANSWER_S = 2.0
 CLEARING_S = 10.0
 """Orders to release are on their way, and folders are removed by threads."""
-_OF_EXECUTORS = (TEMPORARY, "environment", "working_dir", "workspace", "ancestors")
+_OF_EXECUTORS = (TEMPORARY, "environment", "working_dir", "workspace", "ancestors", "activity")
 
 
 class Place(Protocol):

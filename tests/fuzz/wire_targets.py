@@ -12,6 +12,7 @@ from sims.mesh.observer import CLIENT, MESSAGE, PACKET
 from swarm.channels.endpoint import Endpoint
 from swarm.channels.switch import Switch
 from swarm.client.connection.session import Session
+from swarm.client.jobs.reruns import found_untrusted
 from swarm.core.effects import SendToClient
 from swarm.core.errors import DecodeError, RemoteProtocolError
 from swarm.core.ids import NO_BALLOT
@@ -550,6 +551,13 @@ WIRE_TARGETS = [
         plain(_receive_slices),
         lambda _: [base64.b64encode(2 * _slice_entry().to_wire()) + b" sliceslice"],
         errors=(RemoteProtocolError,),
+    ),
+    Target(
+        "earlier-job",
+        plain(lambda data: found_untrusted(unpack_untrusted(data))),
+        lambda _: [pack({"job": bytes(16), "parts": 2, "digests": bytes(32)})],
+        MSGPACK,
+        (DecodeError,),
     ),
     Target("items", plain(_read_items), lambda _: [b"".join(pack_item(0, 0, b"item"))]),
     Target("executor-frames", plain(_feed), _executor_frames, errors=(DecodeError,)),
