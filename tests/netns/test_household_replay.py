@@ -2,8 +2,6 @@
 
 import json
 
-import pytest
-
 from tests.mesh_processes import finished_well, wait_for
 from tests.netns.household import Household, needs_household
 
@@ -153,7 +151,6 @@ GRAPH = """
 """
 
 
-@pytest.mark.xfail(reason="the packages count as changed after a board is lost, so all tasks run again")
 def test_an_update_reuses_a_graph_although_its_script_runs_on_another_python():
     with Household("--cores=1", pythons=("3.11", "3.13"), packages=()) as house:
         house.start()

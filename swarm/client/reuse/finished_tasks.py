@@ -26,6 +26,7 @@ from swarm.client.specs.parts import Data
 from swarm.core.errors import SwarmError
 from swarm.exec.ipc.environment import Description, described
 from swarm.exec.ipc.submitter import SUBMITTER_VARIABLE, Submitter
+from swarm.exec.runtime.reuse.script_environment import is_inferred
 from swarm.home.directory import Home, default_home
 from swarm.packages.catalog import CATALOG_VARIABLE
 from swarm.trees.results import has_appended
@@ -173,7 +174,8 @@ def change_of_settings(record: TaskRecord, earlier: bytes, environment: bytes, p
     variables = sorted([name for name in names if not name.startswith("SWARM_")])
     has_other_packages = (
         present.has_other_packages
-        or (before.modules, before.requirements) != (now.modules, now.requirements)
+        or before.modules != now.modules
+        or (before.requirements != now.requirements and not (is_inferred(before) and is_inferred(now)))
         or CATALOG_VARIABLE in names & before.variables.keys() & now.variables.keys()
     )
     shells = [_shell(one.variables.get(SUBMITTER_VARIABLE, "")) for one in (before, now)]

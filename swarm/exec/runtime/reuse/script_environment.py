@@ -11,9 +11,9 @@ import zlib
 from pathlib import Path
 from typing import Final
 
-from swarm.exec.ipc.environment import INHERITED_VARIABLE, Description, described
+from swarm.exec.ipc.environment import INHERITED_VARIABLE, Description, described, is_locked
 from swarm.exec.runtime.packages.import_hook import METADATA, SETTINGS, read_marshalled
-from swarm.packages.catalog import CATALOG_VARIABLE
+from swarm.packages.catalog import CATALOG_VARIABLE, NAMED_VARIABLE
 from swarm.packages.installed import OF_SWARM, Installed, header
 from swarm.packages.platforms import installed_folders
 from swarm.wire.facts import digest_of
@@ -27,6 +27,15 @@ def given_variables() -> list[tuple[str, str]]:
     return sorted([one for one in _description().variables.items() if not one[0].startswith("SWARM_")])
 
 
+def is_inferred(given: Description) -> bool:
+    """Return whether the catalog alone decides the versions of an environment's packages.
+
+    Its lock then only repeats them for the nodes that were there, so it changes when a node leaves.
+    """
+    is_named = NAMED_VARIABLE in given.variables or (given.requirements and not is_locked(given.requirements))
+    return CATALOG_VARIABLE in given.variables and not is_named
+
+
 @functools.cache
 def module_version(name: str) -> str | None:
     """Return the version of a module's distribution, or a digest of the user's own module; it loads neither.
@@ -36,7 +45,8 @@ def module_version(name: str) -> str | None:
     if name == ANY_MODULE:
         given = _description()
         packages = given.variables.get(CATALOG_VARIABLE) or sorted(_versions().items())
-        return digest_of(ascii((packages, given.requirements, given.modules)).encode()).hex()
+        requirements = [] if is_inferred(given) else given.requirements
+        return digest_of(ascii((packages, requirements, given.modules)).encode()).hex()
     version, place = _versions().get(name.partition(".")[0], ""), name.replace(".", "/")
     for folder in [one for one in map(str, sys.path) if version is not None and "-packages" not in one]:
         for path in (Path(folder, place, "__init__.py"), Path(folder, f"{place}.py")):
