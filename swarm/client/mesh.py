@@ -613,7 +613,8 @@ class Mesh:
         try:
             return self.run_trio(lambda: self.engine.call(op, dict(args or {}), gaps), timeout)
         finally:
-            warn_of_gaps(gaps)
+            if op != "submitted":  # a script only submits again what it does not find
+                warn_of_gaps(gaps)
 
     def as_completed(self, given: Iterable[Future[T]], timeout: float | None = None) -> Iterator[Future[T]]:
         """Yield futures as they end; see :func:`swarm.client.jobs.futures.as_completed`."""

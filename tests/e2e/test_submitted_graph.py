@@ -117,6 +117,16 @@ def test_a_failed_task_is_named_with_one_next_step(project):
     assert err.count("swarm retry") == next_step.count("swarm retry --update") == 1
 
 
+def test_under_workspace_the_file_of_a_task_is_saved_or_fails_it(project):
+    dag = project("writing", "graph.add_node(2, task=lambda n: open('n.txt', 'w').write(str(n)))")
+    _, err = dag.run("submit", "--workspace", "dag.py", code=1)
+    assert re.search(r"task 2 failed: .*'n.txt'.*connect\(workspace=True\)", err)
+    script = dag.folder / "dag.py"
+    script.write_text(script.read_text().replace("connect()", "connect(workspace=True)"))
+    dag.run("submit", "--workspace", "dag.py")
+    assert (dag.folder / "n.txt").read_text() == "2"
+
+
 def test_a_workflow_counts_its_steps_and_names_a_conflict(project):
     flow = project("flow")
     make = {"id": "make", "command": "echo {} > {}.txt", "for_each": [1, 2, 3]}

@@ -22,6 +22,7 @@ from swarm.cli.submit.input_files import (
 from swarm.cli.submit.launch import Kept, Work, launch
 from swarm.cli.submit.options import JobCommand, job_options, task_options
 from swarm.cli.windows_words import local_path, with_slashes
+from swarm.exec.ipc.variables import IN_PLACE_VARIABLE
 from swarm.exec.runtime.workspace.windows_defaults import ENCODING_VARIABLE, windows_encoding
 
 if TYPE_CHECKING:
@@ -208,6 +209,10 @@ def _script(
     else:
         payload = script_payload(Path(words[0]), list(words[1:]))
         workspace = None if given["working_dir"] else _workspace_of_script(words, payload, given)
+    if given.get("workspace"):
+        environment = options.get("environment") or {}
+        variables = {**environment.get("env_vars", {}), IN_PLACE_VARIABLE: "1"}
+        options["environment"] = {**environment, "env_vars": variables}
     use_workspace(workspace, options)
     if given.get("spread"):
         payload["spread"] = True

@@ -38,6 +38,8 @@ HASH_SEED_VARIABLE: Final = "SWARM_HASH_SEED"
 POOL_VARIABLE: Final = "SWARM_POOL"
 """In the environment of a pool's batches: tells apart those that must not share an executor."""
 
+IN_PLACE_VARIABLE: Final = "SWARM_IN_PLACE"
+"""Set for a script whose files are to be saved in place: a task of it fails rather than lose a file."""
 RECORDS_VARIABLE: Final = "SWARM_RECORDS"
 """In the environment of a submitted script's graph, whose functions then leave records: a digest of its
 packages, its job, so that no other shares their executors, and the name of its file; with spaces between."""

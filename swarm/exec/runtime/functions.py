@@ -21,7 +21,7 @@ from typing import Any, Final, NoReturn
 from swarm.core.errors import SerializationError
 from swarm.exec.ipc.file_identity import describe
 from swarm.exec.ipc.submitter import own_umask, task_umask
-from swarm.exec.ipc.variables import NODE_VARIABLE
+from swarm.exec.ipc.variables import IN_PLACE_VARIABLE, NODE_VARIABLE
 from swarm.exec.runtime.calls import child_processes
 from swarm.exec.runtime.calls.function_cache import FunctionCache, LoadedFunction
 from swarm.exec.runtime.calls.log_levels import set_levels
@@ -143,7 +143,7 @@ class PythonRunner:
                 self._warn_of_outside(self._watched)
         if left and not has_staged:  # who stages a file knows what becomes of the others
             call = loaded.call
-            self._warn_of_file(call.function if isinstance(call, Labelled) else call, name, left)
+            self._report_lost_file(call.function if isinstance(call, Labelled) else call, name, left)
         return outputs
 
     def _on_forked(self) -> None:
@@ -262,8 +262,11 @@ class PythonRunner:
                     f"swarm.localfiles.share(){describe(path)}"
                 )
 
-    def _warn_of_file(self, call: object, task_name: str, path: str) -> None:
+    def _report_lost_file(self, call: object, task_name: str, path: str) -> None:
         name = task_name if call is operator.call else function_name(call)
+        if IN_PLACE_VARIABLE in os.environ:
+            message = f"{name!r} wrote {path!r}, which would be lost; use swarm.connect(workspace=True)"
+            raise AttemptFailed(Failure(ERROR_RESULT, "", sendable(message), "", b""))
         if name not in self._functions.job.warned:
             self._functions.job.warned.add(name)
             self._teller.tell_note(
