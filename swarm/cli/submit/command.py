@@ -95,10 +95,10 @@ def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None,
     if is_command and given["is_module"]:
         raise click.UsageError("put the command after `--`: swarm submit --command -- python -m MODULE")
     words = tuple(with_slashes(words if is_command else [local_path(words[0]), *words[1:]]))
-    options = task_options(given)
-    if given["spread"] and (
-        is_command or not (given["is_module"] or words[0].lower().endswith(SCRIPT_ENDINGS))
-    ):
+    is_script = not is_command and (given["is_module"] or words[0].lower().endswith(SCRIPT_ENDINGS))
+    in_place = [f"{IN_PLACE_VARIABLE}=1"] if is_script and given["workspace"] else []
+    options = task_options({**given, "env": (*given["env"], *in_place)})
+    if given["spread"] and not is_script:
         raise click.UsageError("--spread needs a Python script, or -m MODULE")
     if given["unchecked"] and (is_command or not words[0].lower().endswith(WORKFLOW_ENDINGS)):
         raise click.UsageError("--unchecked is for workflows; leave it out")
@@ -108,7 +108,6 @@ def submit_command(words: tuple[str, ...], is_command: bool, stdin: bool | None,
         given["save"], given["is_tree"] = Path(), True
     if is_command:
         return launch(_command(words, options, given, stdin), given)
-    is_script = given["is_module"] or words[0].lower().endswith(SCRIPT_ENDINGS)
     if stdin and not is_script:
         raise click.UsageError("--stdin needs a script or --command")
     if given["shared"] and (given["working_dir"] or not (is_script or given["workspace"])):
@@ -209,10 +208,6 @@ def _script(
     else:
         payload = script_payload(Path(words[0]), list(words[1:]))
         workspace = None if given["working_dir"] else _workspace_of_script(words, payload, given)
-    if given.get("workspace"):
-        environment = options.get("environment") or {}
-        variables = {**environment.get("env_vars", {}), IN_PLACE_VARIABLE: "1"}
-        options["environment"] = {**environment, "env_vars": variables}
     use_workspace(workspace, options)
     if given.get("spread"):
         payload["spread"] = True
