@@ -89,8 +89,9 @@ def test_open_files_without_a_name_count_once(tmp_path: Path) -> None:
         again.flush()
         os.fsync(file.fileno())  # blocks may be given late
         assert 1_000_000 <= usage.nameless_bytes(tmp_path, [os.getpid(), os.getpid()]) - before < 1_100_000
-        os.utime(file.fileno(), (5.0, 5.0))
-        assert usage.nameless_bytes(tmp_path, [os.getpid()], since=6.0) == 0, "an earlier task left it open"
+        os.utime(file.fileno(), (5.0, 5.0))  # an earlier task left it open
+        # The files in which pytest captures output have no name either, and may hold a block.
+        assert usage.nameless_bytes(tmp_path, [os.getpid()], since=6.0) - before < 100_000
 
 
 @pytest.mark.skipif(not HAS_PROC, reason="nobody tells which files are open")
