@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 import runpy
 
@@ -172,7 +173,7 @@ def test_without_a_terminal_lines_tell_of_progress_a_lost_leader_and_a_restart(h
 
 
 def test_the_demo_checks_the_range_that_the_example_counts():
-    demo = runpy.run_path(str(ROOT / "tools/demo.py"))
+    demo = runpy.run_path(f"{os.environ.get('SWARM_REPOSITORY', ROOT)}/tools/demo.py")
     example = {}
     exec(demo["EXAMPLE"].read_text().partition("with swarm.connect")[0], example)
     assert [demo["count_primes"](limit) for limit in (10, 100, 10_000)] == [4, 25, 1229]
