@@ -95,7 +95,8 @@ class FinishedSteps:
             self._log, path, f"{task.job.hex()} {task.task}"
         )
         is_saved = was_saved and sum(version_at(path)[1:2]) >= max(change.size, 1)
-        self._appended.update([change.name] * is_saved)
+        if is_saved:
+            self._appended.add(change.name)
         return change._replace(kind=SAVED_TAIL if is_saved else TAIL)
 
     def _offer(self, name: str, environment: bytes) -> Data | None:
