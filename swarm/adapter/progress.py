@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from swarm.client.progress import ProgressBar
+from swarm.client.views.own_node import NodeCpu
 from swarm.client.views.usage import usage_line
 
-__all__ = ["ProgressBar", "usage_line"]
+__all__ = ["NodeCpu", "ProgressBar", "usage_line"]

@@ -11,13 +11,14 @@ import time
 from collections import defaultdict
 from collections.abc import Callable, Hashable
 from concurrent.futures import CancelledError
-from functools import partial
+from functools import cache, partial
 from queue import SimpleQueue
 from typing import TYPE_CHECKING, Any, Final, final
 
 import swarm
 from swarm.adapter import release_slot
 from swarm.adapter.files import HeldWrites, holding_writes
+from swarm.adapter.progress import NodeCpu
 from swarm.errors import ConnectFailed, ConnectionLost, LocalProtocolError, Refused
 from swarm.pools import summary
 from swarm.pools.acceptance.evidence import Evidence
@@ -43,6 +44,8 @@ if TYPE_CHECKING:
 
 _MATCH_AGAIN_S: Final = 0.1
 _AWAY_S: Final = 60.0
+_own_node: Final = cache(NodeCpu)
+"""All pools of a program share it."""
 
 
 @final
@@ -114,6 +117,7 @@ class Offload:
                 summary.account.spent_s += time.thread_time()
             if is_prepared:
                 self._remote.report()
+                summary.account.node_s = _own_node().seconds()
             if not rows and pool.standby is not None:
                 pool.standby.release()
             pool.post(pool.apply, self._scheduler.on_nodes, rows)

@@ -48,6 +48,7 @@ class Evidence(NamedTuple):
         sample: excerpts of its standard output and files, by name. Most runs have none.
         effect: a clause that names its first effect outside its folders, "" for none.
         fan_out: the step of which it is an item, else "". Each is checked by itself, as a map is.
+        cpu_s, waited_s: see `swarm.wire.usage.Commands`; 0 if they were not measured.
     """
 
     home: tuple[NodeId, ...]
@@ -61,6 +62,8 @@ class Evidence(NamedTuple):
     sample: tuple[tuple[str, bytes], ...] = ()
     effect: str = ""
     fan_out: str = ""
+    cpu_s: float = 0.0
+    waited_s: float = 0.0
 
     def kind(self) -> tuple[object, ...]:
         """Return what is equal for runs that one check covers."""
@@ -86,6 +89,8 @@ def evidence_untrusted(data: bytes) -> Evidence:
         tuple([(row.take_text(), row.take_bytes()) for row in _rows(body)]),
         body.take_text(),
         body.take_text(),
+        body.take_number() if body.has_more() else 0.0,
+        body.take_number() if body.has_more() else 0.0,
     )
 
 

@@ -78,6 +78,8 @@ def race(house: House, words: str, commands: dict[str, str]) -> dict[str, float]
         outcomes.add((run.output, *sorted(files)))
         assert len(outcomes) == 1, f"{command} {words} gives another output or other files"
         seconds[name] = round(run.seconds, 2)
+        if name != "python" and "python" in seconds:
+            say(f"{house.name}, {words}, {name}: {run.gain_error(seconds['python'])}")
     return seconds
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import shlex
 import subprocess
 import sys
@@ -54,6 +55,14 @@ class Run(NamedTuple):
     output: str
     errors: str
     megabytes: float
+
+    def gain_error(self, alone_s: float) -> str:
+        """Return how far the gain in swarm's last line is from the true one, given a local run's time."""
+        said = re.findall(r"([\d.]+) times as fast as|alone would take .* \(([\d.]+)x\)", self.errors)
+        if not said:
+            return "no gain is claimed"
+        claimed, measured = float("".join(said[-1])), alone_s / self.seconds
+        return f"claimed gain {claimed}, measured {measured:.2f}: error {claimed / measured - 1:+.0%}"
 
 
 def _site_of(python: str) -> Path:

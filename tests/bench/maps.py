@@ -34,6 +34,7 @@ WORKS = {  # the command, and how many files; 0 for as many as fill the given ti
 }
 SWARM = "swarm map --workspace in/* -- sh job.sh {}"
 PARALLEL = f"parallel --will-cite -j{WORKERS}"
+ALONE = f"ls in/* | xargs -n1 -P{WORKERS} sh job.sh"
 SAMPLE = """import subprocess, sys, time
 began, count = time.monotonic(), 0
 while time.monotonic() < began + float(sys.argv[1]):
@@ -97,10 +98,13 @@ def measure(house: House, work: str, peer: str, given: argparse.Namespace) -> No
         limit_s = count / rate
     make_inputs(house, work, count)
     ours, theirs = [], []
+    alone_s = timed(house, ALONE)[0].seconds if given.claims else 0.0
     for _ in range(given.pairs):
         run, checksum = timed(house, SWARM)
         ours.append(run.seconds)
         print(f"  {run.seconds:.2f} s, {run.megabytes:.0f} MB; {run.errors.splitlines()[-1]}", flush=True)
+        if alone_s:
+            print(f"  {run.gain_error(alone_s)}", flush=True)
         if peer:
             other, expected = timed(house, peer)
             assert checksum == expected, "the files differ"
@@ -124,6 +128,7 @@ def main() -> None:
     parser.add_argument("--pairs", type=int, default=3)
     parser.add_argument("--seconds", type=float, default=60, help="of xz and ffmpeg at the house's limit")
     parser.add_argument("--ssh", action="store_true", help="compare those with GNU parallel --sshlogin")
+    parser.add_argument("--claims", action="store_true", help="hold the last line's gain against xargs")
     parser.add_argument("--release", default="", help="a Python whose installed swarm is measured")
     given = parser.parse_args()
     for name in given.house:

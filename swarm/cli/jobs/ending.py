@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import time
 from typing import TYPE_CHECKING, Any, Final
 
 import click
@@ -25,6 +24,7 @@ from swarm.client.views.usage import job_usage_line
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
     from swarm.client.mesh import Mesh
+    from swarm.client.views.own_node import Stopwatch
 
 FAILURES_SHOWN_MAX: Final = 20
 NAMES_SHOWN_MAX: Final = 10
@@ -77,7 +77,8 @@ def show_end(
     *,
     shows_output: bool = True,
     hint: str = "",
-    started: float | None = 0.0,
+    stopwatch: Stopwatch | None = None,
+    is_reused: bool = False,
 ) -> int:
     """Deliver the results of a job that has ended and say how it went; return the exit code.
 
@@ -89,8 +90,8 @@ def show_end(
         more: fields of the JSON besides, or instead of, the usual ones.
         shows_output: what its tasks printed was shown, so it is not repeated with a failure.
         hint: a likely cure, said if tasks failed.
-        started: the `time.monotonic` at which this command began to submit the job, 0 if another did.
-            None if this one has found it submitted under its ``--id``.
+        stopwatch: of this command, if it has submitted the job.
+        is_reused: it has found the job submitted under its ``--id``.
     """
     from swarm.core.errors import SwarmError
     from swarm.core.ids import short
@@ -134,7 +135,13 @@ def show_end(
     where = _saved_where(job, delivery, tasks) or _how_to_fetch(name, tasks, shows_output)
     outcome = "ended without that data" if missed else "ended with that error" if is_faulty else "is done"
     complain(_joined(_summary(row, job.state, delivery, outcome), where))
-    if last := _next_step(job, delivery, "") if missed else "" if is_faulty else _usage(row, started):
+    if (
+        last := _next_step(job, delivery, "")
+        if missed
+        else ""
+        if is_faulty
+        else _usage(row, stopwatch, is_reused)
+    ):
         complain(last)
     return 1 if is_faulty else 0
 
@@ -157,10 +164,12 @@ def _joined(*parts: str) -> str:
     return "; ".join(filter(None, parts))
 
 
-def _usage(row: Row, started: float | None) -> str:
-    if started is None:
+def _usage(row: Row, stopwatch: Stopwatch | None, is_reused: bool) -> str:
+    if is_reused:
         return "this work was submitted with the same --id before, and has not run again"
-    return job_usage_line(row | ({"wall_s": time.monotonic() - started} if started else {}))
+    if stopwatch is None:
+        return job_usage_line(row)
+    return job_usage_line(row | {"wall_s": stopwatch.wall_s()}, stopwatch.cpu_s())
 
 
 def _report_of_steps(delivery: Delivery) -> dict[str, object]:

@@ -89,13 +89,14 @@ def launch(work: Work, given: dict[str, Any]) -> int:
     """Submit work with the options of `swarm.cli.submit.options`, and return the exit code."""
     load_client()
     from swarm.client.jobs.graphs import new_job
+    from swarm.client.views.own_node import Stopwatch
 
     as_json = given["as_json"]
     if given["dry_run"]:
         from swarm.cli.submit.dry_run import dry_run
 
         return dry_run(work.fill, given["home"], given["mesh"], as_json, work.workspace)
-    started, submitted_at = time.monotonic(), time.time()
+    stopwatch, started, submitted_at = Stopwatch(given["home"]), time.monotonic(), time.time()
     with connect(given["home"], given["mesh"], "swarm submit") as opened:
         follow_settings(opened, work.words, given)
         submitter = follow_submitter(opened, given, work.is_map or work.has_steps)
@@ -144,8 +145,16 @@ def launch(work: Work, given: dict[str, Any]) -> int:
         more: dict[str, object] = {"wall_s": round(time.monotonic() - started, 3)}
         if work.is_script:
             more["results"] = {}
-        since = None if is_reused else started
-        code = show_end(opened, job, delivery, more, shows_output=shows_output, hint=work.hint, started=since)
+        code = show_end(
+            opened,
+            job,
+            delivery,
+            more,
+            shows_output=shows_output,
+            hint=work.hint,
+            stopwatch=stopwatch,
+            is_reused=is_reused,
+        )
         if not code:
             forget_destination(job.job)
         return code

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from swarm.formats.terminal import printable, seconds_text
-from swarm.wire.usage import NO_TASKS, NONE_SOONER, ONE_TASK, ONLY_NODE
+from swarm.wire.usage import NO_TASKS, NONE_SOONER, ONE_TASK, ONLY_NODE, Commands
 
 NODES_SHOWN_MAX: Final = 5
 _GAIN_MIN: Final = 1.05
@@ -39,10 +39,11 @@ def usage_line(seconds_by_node: Mapping[str, float], elapsed_s: float, why_one_n
     return printable(f"{line}; {why_one_node}" if len(nodes) == 1 and why_one_node else line)
 
 
-def job_usage_line(job: Mapping[str, Any]) -> str:
+def job_usage_line(job: Mapping[str, Any], cpu_s: float = 0.0) -> str:
     """Return the nodes' shares of a job's work, and its gain over one of them, given the job's row.
 
-    It is "" if no task has ended, or if the leader is too old.
+    It is "" if no task has ended, or if the leader is too old. `cpu_s` is the CPU time of the submitter
+    and its node with its tasks during the job, if that was measured.
     """
     usage, elapsed_s = job.get("usage"), job.get("wall_s")
     if not usage or not usage["nodes"]:
@@ -54,6 +55,8 @@ def job_usage_line(job: Mapping[str, Any]) -> str:
         line += f"; {usage['why']}" + _REMEDIES.get(usage["why"], "; see `swarm nodes`")
     elif elapsed_s and usage.get("alone") and job.get("state") == "done":
         name, alone_s = usage["alone"]
+        if cpu_s and usage.get("commands"):
+            alone_s = Commands(*usage["commands"][: len(Commands._fields)]).alone_s(cpu_s)
         line += f"; {name} alone would take about {seconds_text(alone_s)} ({alone_s / elapsed_s:.1f}x)"
         if alone_s < _GAIN_MIN * elapsed_s:
             line += f"; {_why_no_gain(dict(usage['shares']).get(name, 0.0), alone_s, elapsed_s)}"

@@ -16,7 +16,10 @@ from swarm.exec.isolation.usage import (
     queued_ratio,
 )
 
-FIRST_S: Final = 0.4
+FIRST_S: Final = 0.1
+"""A shorter command is taken to compute all the time."""
+TELL_S: Final = 0.4
+"""Before this, the kernel's ticks are too coarse for a share."""
 PAUSE_MAX_S: Final = 30.0
 """The pauses between two measurements double from the first to this."""
 _CHANGE: Final = 0.2
@@ -24,6 +27,8 @@ _PROCESSES_MAX: Final = 64
 
 tell_node: Final[list[Callable[[float, float], None]]] = []
 """Takes the share, and the seconds that the command has run."""
+task_times: Final = [0.0, 0.0]
+"""The CPU seconds of the running task's commands, and how long they neither computed nor queued."""
 
 
 @final
@@ -33,6 +38,7 @@ class CpuShare:
     def __init__(self, pid: int, home: Path) -> None:
         self._pid, self._home, self._began = pid, home, time.monotonic()
         self._due_s, self._told, self._waits = FIRST_S, 0.0, False
+        self._queued_ratio: float | None = None
 
     def look(self) -> None:
         """Measure if that is due, and tell the node of a change; cheap to call often."""
@@ -41,13 +47,23 @@ class CpuShare:
             return
         self._due_s = ran_s + min(ran_s, PAUSE_MAX_S)
         pids = process_tree(self._pid, _PROCESSES_MAX)
+        self._queued_ratio = queued_ratio(pids)
+        if ran_s < TELL_S:
+            return
         share = min(cpu_seconds(pids) / ran_s, 1.0)
-        computes = share > 0.5 or share * (1.0 + queued_ratio(pids)) > 0.5
+        computes = share * (1.0 + self._queued_ratio) > 0.5
         # The tracer holds a command while its files arrive, and another node may have them.
         self._set_waiting(not computes and not any(map(is_held_by_tracer, pids)))
         if computes and tell_node and abs(share - self._told) > _CHANGE * self._told:
             self._told = share
             tell_node[0](share, ran_s)
+
+    def count(self, cpu_s: float) -> None:
+        """Add the command to `task_times`, given its CPU time at its end."""
+        ran_s = time.monotonic() - self._began
+        task_times[0] += cpu_s
+        if self._queued_ratio is not None:
+            task_times[1] += max(ran_s - cpu_s * (1.0 + self._queued_ratio), 0.0)
 
     def close(self) -> None:
         """Take that the command has ended."""

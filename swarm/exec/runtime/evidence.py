@@ -14,6 +14,7 @@ from typing import IO, Final, TypeAlias
 from swarm.core.comparison import sample_step, text_of
 from swarm.core.ids import NODE_ID_SIZE, parse_short
 from swarm.exec.ipc.submitter import is_home, locale_text, submitter
+from swarm.exec.runtime.cpu_share import task_times
 from swarm.exec.runtime.data.task_data import OutputWriter
 from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.programs import Stream, current_tree, last_trace
@@ -69,7 +70,7 @@ def run_with_evidence(
             printed.extend(data)
         stream(number, data)
 
-    last_trace[0] = Trace()
+    last_trace[0], task_times[:] = Trace(), [0.0, 0.0]
     try:
         outputs = run(noting)
     except AttemptFailed as error:
@@ -113,6 +114,8 @@ def evidence_of(trace: Trace, has_workspace: bool, sample: Callable[[], Sample],
         tuple(unstarted(trace)[:DOUBTS_MAX]),
         effect=trace.effect if settings.may_repeat else "",
         fan_out=fan_out,
+        cpu_s=task_times[0],
+        waited_s=task_times[1],
     )
     return evidence._replace(sample=tuple(sample().items()) if _is_sampled(evidence) else ()).packed()
 

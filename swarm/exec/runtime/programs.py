@@ -769,6 +769,8 @@ class _Run:
                 return True
             if pid:
                 process.returncode, self._used = os.waitstatus_to_exitcode(status), used
+                if self.cpu_share is not None:
+                    self.cpu_share.count(used.ru_utime + used.ru_stime)
         return process.returncode is not None
 
     def _pass_on(self, selector: selectors.BaseSelector) -> None:

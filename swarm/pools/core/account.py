@@ -37,6 +37,7 @@ class Account:
         rounds_s: the duration of the past rounds that were long enough for nodes.
         expected_s: what an earlier run says that all rounds take this computer alone; 0 if unknown.
         spent_s, packages_s: this computer's CPU time for offloading, and besides that for packages.
+        node_s: the CPU time of its node meanwhile.
         setup_s: what it will cost to connect and to take the first snapshot.
         connect_s, import_s: the first of those, and the CPU time of the program's imports.
         is_estimated: whether enough calls ran here to tell what the others would have taken.
@@ -47,7 +48,7 @@ class Account:
         self.costs: defaultdict[str, Costs] = defaultdict(Costs)
         self.nodes: set[str] = set()
         self.local_s = self.remote_s = self.rounds_s = self.spent_s = self._saved_s = 0.0
-        self.packages_s = self._cpu_s = self._alone_s = self.expected_s = 0.0
+        self.packages_s = self.node_s = self._cpu_s = self._alone_s = self.expected_s = 0.0
         self.setup_s, self.is_estimated = CONNECT_CPU_S, True
         self.connect_s, self.import_s = CONNECT_CPU_S, 0.0
 
@@ -83,6 +84,6 @@ class Account:
     def gain(self, seconds: float) -> float:
         """Return the estimated time on this computer alone over the program's real time."""
         # The local calls were measured while they shared the processor with the offloading.
-        busy, spent_s = self._cpu_s / (self.local_s or 1.0), self.spent_s + self.packages_s
+        busy, spent_s = self._cpu_s / (self.local_s or 1.0), self.spent_s + self.packages_s + self.node_s
         slowdown = min(spent_s / (spent_s + self._cpu_s), max(1 - busy, 0.0)) if busy > _BUSY_SHARE else 0.0
         return max(seconds + self._saved_s - slowdown * self._alone_s, 0.0) / seconds

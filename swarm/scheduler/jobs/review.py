@@ -103,6 +103,8 @@ class Review:
         contradicted: by node, how many of its runs had trouble that the run which counts had not, and which.
         unchecked: how many runs have counted without their check because of an effect, and one of those.
         proven: the nodes of which a success has counted.
+        command_times: by node, the sums of `Evidence.cpu_s` and `Evidence.waited_s` of the runs that count,
+            and how many of those measured them.
     """
 
     def __init__(self) -> None:
@@ -113,6 +115,7 @@ class Review:
         self.proven: Final[dict[NodeId, bool]] = {}
         self.contradicted: Final[dict[NodeId, tuple[int, str]]] = {}
         self.unchecked = (0, "")
+        self.command_times: Final[dict[NodeId, tuple[float, float, int]]] = {}
         self._checks: Final[dict[object, dict[NodeId, str]]] = {}  # by kind and node: the difference, or ""
         self._checking: Final[dict[object, int]] = {}
         self._confirmed: Final[dict[Doubt, int]] = {}
@@ -250,12 +253,18 @@ class Review:
             self.proven[winner.node] = True
             self._discarded.pop(winner.node, None)
         self._note_if_unchecked(winner)
+        self._add_times(winner.node, winner.evidence)
         is_like_home = self._check_of(winner) == "" and winner.evidence.kind() not in self._other_bytes
         for build in () if winner.status else winner.evidence.builds:
             _put(self._builds, build, self._builds.get(build, False) or is_like_home or winner.is_home)
         if winner.is_home or winner.node in self.proven:
             for node in dict.fromkeys([one.node for one in runs if one.node != winner.node]):
                 self._compare([one for one in runs if one.node == node], winner)
+
+    def _add_times(self, node: NodeId, evidence: Evidence) -> None:
+        if evidence.cpu_s > 0:
+            cpu_s, waited_s, count = self.command_times.get(node, (0.0, 0.0, 0))
+            self.command_times[node] = (cpu_s + evidence.cpu_s, waited_s + evidence.waited_s, count + 1)
 
     def _note_if_unchecked(self, run: Run) -> None:
         evidence = run.evidence

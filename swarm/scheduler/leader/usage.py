@@ -5,6 +5,7 @@ time, None where that is unknown or would include waiting. ``why`` explains a si
 
 With several nodes, ``shares`` has [name, share of the work], and ``alone`` [name, estimated seconds] for the
 whole job on one node that ran some of it: the submitter's, or else the one that did the most.
+``commands`` is a `swarm.wire.usage.Commands`, by which a client on that node corrects the estimate.
 ``builds`` names the programs of which different builds did the work. Only runs whose outcomes count are used.
 ``discarded`` has [name, runs, trouble] of the nodes whose runs were replaced, unless they were left out.
 ``unchecked`` is [tasks, an effect] of those that could not be repeated for their check.
@@ -23,7 +24,7 @@ from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.workers import Worker
 from swarm.wire.job_part import TaskOptions
 from swarm.wire.processes import META_KEY
-from swarm.wire.usage import NO_TASKS, NONE_SOONER, ONE_TASK, ONLY_NODE
+from swarm.wire.usage import NO_TASKS, NONE_SOONER, ONE_TASK, ONLY_NODE, Commands
 
 NODES_NAMED_MAX: Final = 5
 REASON_SIZE_MAX: Final = 120
@@ -31,6 +32,8 @@ SPEED_RUNS: Final = 2.0
 """With so many like tasks on a node, their number says as much about its work as its speed does."""
 BYTES_PER_CPU_S: Final = 50e6
 """About what a client and its node hash, send and store."""
+TASK_CPU_S: Final = 0.02
+"""About what they spend on each command besides."""
 _OF_DATA: Final = TaskOptions()
 
 
@@ -87,14 +90,25 @@ def _gain(
         if not any(map(worker.why_unfit, kinds)):
             at_once = max(worker.slots // max([1.0, *[whole_cores(one.cpus) for one in kinds]]), 1.0)
             at_once = min(at_once, max(sum([one.work_count for one in jobs]), 1))
-            run_s = seconds[worker.node]
-            if worker.node in job.home and job.is_map() and job.verdict and at_once >= worker.slots:
-                # On busy cores, moving the files has lengthened the tasks, and more so under a CPU quota.
-                moving_s = _moved_bytes(job) / BYTES_PER_CPU_S / worker.cpu_share
-                run_s = max(run_s - moving_s, run_s / 2)
-            alone_s = run_s * total / work[worker.node] / at_once
-            return {"shares": shares, "alone": [_name(worker.node, dispatcher), round(alone_s, 3)]}
+            scale = total / work[worker.node] / at_once
+            return {"shares": shares, **_alone(job, worker.node, seconds[worker.node], scale, dispatcher)}
     return {"shares": shares}
+
+
+def _alone(job: Job, node: NodeId, run_s: float, scale: float, dispatcher: Dispatcher) -> dict[str, object]:
+    """Return the time of a job on one node. Swarm's own work there is left out, if all runs measured it."""
+    times = job.review.command_times.get(node) if job.review is not None and job.verdict else None
+    if times is None or times[2] < job.history.run_counts.get(node, 0):
+        return {"alone": [_name(node, dispatcher), round(run_s * scale, 3)]}
+    cpu_s, waited_s, count = times
+    commands = Commands(scale, run_s, cpu_s, min(waited_s, run_s))
+    own_s = count * TASK_CPU_S + (_moved_bytes(job) / BYTES_PER_CPU_S if node in job.home else 0.0)
+    fields: dict[str, object] = {
+        "alone": [_name(node, dispatcher), round(commands.alone_s(cpu_s + own_s), 3)]
+    }
+    if node in job.home:
+        fields["commands"] = [round(value, 6) for value in commands]
+    return fields
 
 
 def _moved_bytes(job: Job) -> int:

@@ -8,6 +8,7 @@ from swarm.core.ids import short
 from swarm.scheduler.leader.job_rows import row_of
 from swarm.wire.job_part import TaskOptions, TaskSpec
 from swarm.wire.messages import KIND_SCRIPT
+from swarm.wire.usage import Commands
 from tests.unit.client.views.test_job_views import end
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, bag, chain, part, task
 from tests.unit.scheduler.scheduler_env import SchedulerEnv
@@ -97,17 +98,21 @@ def test_shares_count_work_and_the_gain_is_over_a_node_that_ran_tasks(home, alon
     assert "x" not in job_usage_line({**row, "state": "running"})
 
 
-def test_the_time_alone_leaves_out_what_moving_a_maps_files_has_cost_the_submitter():
-    def alone_s(is_large, cpu_share=1.0):
-        env = two_nodes()
-        env.core.dispatcher.workers[ME].cpu_share = cpu_share
-        env.submit(bag(2, in_order=True, home=[ME]))
-        env.done(*env.take_given(2), is_large=is_large)
-        env.wait(60.0)
-        return finish(env)["alone"][1]
-
-    assert 0.01 <= alone_s(is_large=True) < alone_s(is_large=False) == 0.02
-    assert alone_s(is_large=True, cpu_share=0.25) < alone_s(is_large=True)
+@pytest.mark.parametrize(
+    ("commands", "cpu_s", "alone_s"),
+    [
+        (Commands(0.5, 40.0, 5.0, 0.0), 10.0, 10.0),  # they shared one core with each other and with swarm
+        (Commands(0.5, 6.0, 5.0, 0.0), 10.0, 2.5),  # swarm had cores of its own
+        (Commands(0.5, 41.0, 0.1, 40.0), 10.0, 20.05),  # they slept
+    ],
+)
+def test_the_time_alone_leaves_out_the_cpu_time_of_swarm(commands, cpu_s, alone_s):
+    shares = [["me", 0.5], ["one", 0.5]]
+    usage = {"nodes": shares, "node_count": 2, "why": "", "shares": shares, "alone": ["me", 99.0]}
+    row = {"usage": {**usage, "commands": list(commands)}, "wall_s": 1.0, "state": "done"}
+    assert commands.alone_s(cpu_s) == pytest.approx(alone_s)
+    assert f"({alone_s:.1f}x)" in job_usage_line(row, cpu_s)
+    assert "(99.0x)" in job_usage_line(row)
 
 
 def test_the_line():
