@@ -6,17 +6,21 @@ standard library.
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
-import http.client
 import importlib.util
 import json
 import os
 import shlex
+import socket
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable
+import threading
+import time
+from collections.abc import Callable, Iterator
 from functools import partial
+from io import BufferedRWPair
 from pathlib import Path
 from typing import Any, Final
 
@@ -27,14 +31,16 @@ from swarm.provision.wheel_choice import InstallError, Wheel, choose, this_platf
 
 SYSTEM_PREFIX: Final = Path("/opt/swarm")
 """Where a card installs."""
-TIMEOUT_S: Final = 60.0
+PATIENCE_S: Final = 1800.0
+"""How long a machine and the member wait for each other: downloads and installs can be slow."""
 RETRY_S: Final = 300
+_LOST: Final = "the member has closed the connection; run `swarm invite --install` again"
 
 
-def main(offer: dict[str, Any], host: str | None = None) -> int:
-    """Install from the member at `host`, or from the script's folder, and enroll; return the exit code."""
+def main(offer: dict[str, Any], member: socket.socket | None = None) -> int:
+    """Install from a member's server, or from the script's folder, and enroll; return the exit code."""
     try:
-        return _from_member({**offer, "host": host}) if host else _from_card(offer)
+        return _from_member(member) if member else _from_card(offer)
     except (InstallError, OSError, subprocess.CalledProcessError) as error:
         print(f"swarm: {error}", file=sys.stderr)
         return 1
@@ -42,29 +48,63 @@ def main(offer: dict[str, Any], host: str | None = None) -> int:
         return 130
 
 
-def masked(data: bytes, key: str) -> bytes:
-    """Encrypt or decrypt with a key that is used for nothing else; the script's digest ensures integrity."""
-    stream = hashlib.shake_256(b"invitation " + key.encode()).digest(len(data))
-    return bytes([byte ^ mask for byte, mask in zip(data, stream, strict=True)])
+@contextlib.contextmanager
+def progress(text: str) -> Iterator[None]:
+    """Show on a terminal what is being done and for how long, until it is over."""
+    ended, start = threading.Event(), time.monotonic()
+
+    def show() -> None:
+        with contextlib.suppress(OSError):  # a server outlives its terminal
+            while os.isatty(2) and not ended.wait(0.3):
+                line = f"swarm: {text} ({time.monotonic() - start:.0f} s)"
+                os.write(2, f"\r{line[: (os.get_terminal_size(2).columns or 80) - 1]}\x1b[K".encode())
+            if os.isatty(2):
+                os.write(2, b"\r\x1b[K")
+
+    thread = threading.Thread(target=show, daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        thread.join()
 
 
-def token_of(key: str) -> str:
-    """Return the token that goes with a key. It travels in the clear and does not reveal the key."""
-    return hashlib.sha256(b"token " + key.encode(errors="replace")).hexdigest()[:32]
+def send(stream: BufferedRWPair, **message: object) -> None:
+    """Send a message of those that `swarm.provision.server` lists."""
+    stream.write(json.dumps(message).encode() + b"\n")
+    stream.flush()
 
 
-def _from_member(offer: dict[str, Any]) -> int:
+def _from_member(member: socket.socket) -> int:
     key, *words = sys.argv[1:] or [""]
-    if token_of(key) != offer["token"]:
-        raise InstallError("the key at the end of the line is wrong or cut off; copy the whole line again")
     if any(word.partition("=")[0] == "--python" for word in words):
         raise InstallError("the member sends the Python: give --python to `swarm invite --install` there")
-    release = _install(offer, partial(_download, offer), default_prefix())
-    invitation = json.loads(masked(bytes.fromhex(offer["invitations"]), key))[offer["host"]]
-    order: dict[str, Any] = {"step": "user", "invitation": invitation, "words": words}
-    if "--lend" in words and sys.stdin:
-        order["answers"] = os.dup(0)  # the order itself takes the place of standard input
-    return _enroll(release, order)
+    member.settimeout(PATIENCE_S)
+    stream, error = member.makefile("rwb"), "it was interrupted"
+    send(stream, key=ascii(key)[1:-1], platform=this_platform())
+    try:
+        offer: dict[str, Any] = {"doing": "asking the member for wheels"}
+        while "doing" in offer:
+            with progress(offer["doing"]):
+                offer = json.loads(stream.readline() or json.dumps({"error": _LOST}))
+        if "error" in offer:
+            raise InstallError(offer["error"])
+        if offer["warning"]:
+            print(f"swarm: {offer['warning']}", file=sys.stderr)
+        release = _install(offer, partial(_download, stream), default_prefix())
+        order: dict[str, Any] = {"step": "user", "invitation": offer["invitation"], "words": words}
+        if "--lend" in words and sys.stdin:
+            order["answers"] = os.dup(0)  # the order itself takes the place of standard input
+        code = _enroll(release, order)
+        error = f"`swarm join` ended with code {code} there" if code else ""
+    except InstallError as failure:
+        error = str(failure)
+        raise
+    finally:
+        with contextlib.suppress(OSError), stream:
+            send(stream, error=error)
+    return code
 
 
 def _from_card(offer: dict[str, Any]) -> int:
@@ -108,41 +148,27 @@ def _install(offer: dict[str, Any], fetch: Callable[[Wheel | PythonArchive], byt
         return data
 
     platform, python = this_platform(), None
-    if archives := {about.machine: about for about in map(PythonArchive._make, offer.get("pythons", []))}:
-        if not platform.glibc or platform.machine not in archives:
-            raise InstallError(
-                f"this line has a Python for Linux with glibc on {' and '.join(archives)}, and this is "
-                f"{platform}; run `swarm invite --install` without --python"
-            )
-        python = (archives[platform.machine], checked(archives[platform.machine]))
-        platform = platform._replace(python=python[0].version)
+    for about in map(PythonArchive._make, offer.get("pythons", [])):
+        with progress(f"copying Python {about.version} ({about.size / 1e6:.0f} MB)"):
+            python = (about, checked(about))
+        platform = platform._replace(python=about.version)
     wheels = choose([Wheel(*row) for row in offer["wheels"]], platform)
     size = sum([wheel.size for wheel in wheels]) / 1e6
+    print(f"installing {len(wheels)} wheels ({size:.0f} MB) for {platform}", flush=True)
     try:
-        with tempfile.TemporaryDirectory(prefix="swarm-install-") as scratch:
+        with tempfile.TemporaryDirectory(prefix="swarm-install-") as scratch, progress("installing"):
             for wheel in wheels:
                 Path(scratch, wheel.file).write_bytes(checked(wheel))
-            print(f"installing {len(wheels)} wheels ({size:.0f} MB) for {platform}", flush=True)
             return install([Path(scratch, wheel.file) for wheel in wheels], prefix, python)
     except OSError as error:
         raise InstallError(f"cannot copy the wheels: {error}") from None
 
 
-def _download(offer: dict[str, Any], wheel: Wheel | PythonArchive) -> bytes:
-    connection = http.client.HTTPConnection(offer["host"], offer["port"], timeout=TIMEOUT_S)
-    try:
-        connection.request("GET", f"/{offer['token']}/{wheel.file}")
-        response = connection.getresponse()
-        if response.status != http.HTTPStatus.OK:
-            raise http.client.HTTPException(response.reason)
-        return response.read(wheel.size)
-    except (OSError, http.client.HTTPException) as error:
-        raise InstallError(
-            f"cannot get {wheel.file} from {offer['host']} ({error}); if the line has expired, "
-            "run `swarm invite --install` again"
-        ) from None
-    finally:
-        connection.close()
+def _download(stream: BufferedRWPair, wheel: Wheel | PythonArchive) -> bytes:
+    send(stream, file=wheel.file)
+    if len(data := stream.read(wheel.size)) < wheel.size:
+        raise InstallError(_LOST)
+    return data
 
 
 def _enroll(release: Path, order: dict[str, Any]) -> int:

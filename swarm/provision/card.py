@@ -13,7 +13,8 @@ from typing import Any, Final, final
 from swarm.core.errors import ConfigError, StorageError
 from swarm.provision.enrollment import SETTINGS
 from swarm.provision.first_boot import FOLDER, hooks
-from swarm.provision.offer import SCRIPT, install_script
+from swarm.provision.offer import install_script
+from swarm.provision.server import SCRIPT
 from swarm.provision.volumes import open_volume
 from swarm.provision.wheelhouse import Wheelhouse
 

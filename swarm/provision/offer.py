@@ -1,72 +1,63 @@
 """The member's side of `swarm invite --install`: the install script, the line to paste, and their server.
 
-The line holds the script's digest, and the script holds the digests of the wheels, so plain HTTP cannot alter
-anything. The script also holds the invitation, encrypted with a key that is only in the line. A line is
-therefore of no use once its server has ended, except to somebody who also recorded the download.
+The line holds the digest of the server's greeting. That is a short program, which starts TLS and accepts only
+this server's certificate. The install script, the key at the end of the line, the wheels and the invitation
+all travel through TLS, so a line is of no use once its server has ended.
 """
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import json
-import secrets
+import pickle
 import shlex
-import shutil
 import socket
 import subprocess
 import sys
-import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, final
 
-from swarm.core.errors import ConfigError
-from swarm.provision.bootstrap import masked, token_of
-from swarm.provision.interpreters import PythonArchive
+from swarm.core.errors import ConfigError, SwarmError
+from swarm.home.certificate import keep_certificate, server_context
+from swarm.provision.server import CERTIFICATE, SCRIPT, Order
 from swarm.provision.wheel_choice import Wheel
 from swarm.provision.wheelhouse import Wheelhouse
 
-SCRIPT: Final = "install.py"
-
-# Any Python 3 must be able to read these two, so that an old one says what is wrong.
+# Any Python 3 must be able to read these three, so that an old one says what is wrong.
 _LOADER: Final = '''"""Installs swarm and joins a mesh."""
-import os, sys, types
+import sys, types
 if sys.version_info < (3, 11):
     sys.exit("swarm: needs Python 3.11 or later, and this is " + sys.version.split()[0]
              + "; install one, and begin the line with its name, such as python3.13")
 for name, source in {sources!a}:
     module = sys.modules[name] = types.ModuleType(name)
     exec(compile(source, name, "exec"), module.__dict__)
-code = module.main({offer!a}, globals().get("host"))
-sys.stdout.flush()
-os._exit(code)  # the line's threads may still wait for addresses that do not answer
+sys.exit(module.main({offer!a}, globals().get("member")))
 '''
+_GREETING: Final = """import hashlib, ssl, sys
+context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # the digest decides
+s.settimeout(60)
+try:
+    secure = context.wrap_socket(s)
+    if hashlib.sha256(secure.getpeercert(True)).hexdigest() != "{digest}":
+        raise OSError("another machine answers in its place")
+    script = secure.makefile("rb").read({size})
+    if len(script) < {size}:
+        raise OSError("the connection was lost")
+except OSError as error:
+    sys.exit("swarm: cannot get the installer from the member: %s" % error)
+exec(script, dict(member=secure))
+"""
+"""Gets the line's socket as `s`. It fits into one packet, so that one `recv` has it all."""
 _LINE: Final = (
-    "import sys,hashlib,http.client as h,concurrent.futures as f;A={hosts};p=f.ThreadPoolExecutor(len(A));"
-    'g=lambda c:c.request("GET","/{token}/{script}") or (c.host,c.getresponse().read({size}));'
-    "F=[p.submit(g,h.HTTPConnection(a,{port},timeout=30)) for a in A];"
-    "[exec(d,dict(host=a)) for a,d in (x.result() for x in f.as_completed(F) if not x.exception()) "
-    'if hashlib.sha256(d).hexdigest()=="{digest}"];'
-    'sys.exit("swarm: %s did not send the installer (%s); if this line has expired, run `swarm invite '
-    '--install` again"%(", ".join(A),F[0].exception() or "wrong answer"))'
+    "import socket,hashlib;[exec(d)for a in{hosts}for s in[socket.socket({family})]"
+    "if not(s.settimeout(5)or s.connect_ex((a,{port})))for d in[s.recv(999)]"
+    'if hashlib.sha256(d).hexdigest()[:32]=="{digest:.32}"];exit("swarm: line expired or host unreachable")'
 )
-"""Asks all addresses of the member at once, and runs the first answer that has the right digest."""
-
-
-class Offer(NamedTuple):
-    """A running offer.
-
-    Attributes:
-        command: the line to paste.
-        pid: of its server.
-        port: where that listens.
-        expires: seconds since 1970.
-    """
-
-    command: str
-    pid: int
-    port: int
-    expires: float
+"""Tries the addresses of the member in turn, and runs the first greeting that has the right digest."""
 
 
 def install_script(wheels: Iterable[Wheel], **more: Any) -> bytes:
@@ -100,60 +91,62 @@ def listen(host: str, port: int) -> socket.socket:
         raise ConfigError(f"cannot listen on {host} port {port}: {said}; see --listen and --port") from None
 
 
-def start_offer(
-    listener: socket.socket,
-    folder: Path,
-    wheels: Wheelhouse,
-    invitations: Mapping[str, str],
-    lifetime_s: float,
-    home: Path,
-    pythons: Mapping[PythonArchive, Path] | None = None,
-) -> Offer:
-    """Serve wheels and an invitation from a background process.
+@final
+class Offer:
+    """A server in the background, and its line. Machines wait until it is given its wheels.
+
+    It reports to standard error if that is a terminal. A pipe would keep its reader waiting.
 
     Args:
         listener: from :func:`listen`; the caller still closes it.
-        folder: a private folder, which the server removes when it ends.
-        wheels: are copied into it.
-        invitations: for each host at which boards may reach the listener, the one that they then get.
-        lifetime_s: the server ends after this time.
-        home: of the member; the server also ends when it is deleted.
-        pythons: archives for the boards to use in place of their own Python; they are copied too.
+        order: what it serves.
+
+    Attributes:
+        command: the line to paste.
+        pid: of the server.
 
     Raises:
-        OSError: the folder cannot be written.
+        OSError, StorageError: the order's folder cannot be written.
     """
-    pythons = pythons or {}
-    for about, path in pythons.items():
-        shutil.copyfile(path, folder / about.file)
-    for wheel, path in wheels.items():
-        if path.parent != folder:
-            shutil.copyfile(path, folder / wheel.file)
-    key = secrets.token_hex(16)
-    port = listener.getsockname()[1]
-    place = {"port": port, "token": token_of(key)}
-    script = install_script(
-        wheels,
-        **place,
-        pythons=[list(about) for about in pythons],
-        invitations=masked(json.dumps(dict(invitations)).encode(), key).hex(),
-    )
-    (folder / SCRIPT).write_bytes(script)
-    expires = time.time() + lifetime_s
-    order = {"folder": str(folder), "token": place["token"], "expires": expires, "home": str(home.absolute())}
-    server = subprocess.Popen(
-        [sys.executable, "-I", str(Path(__file__).with_name("server.py")), str(listener.fileno())],
-        stdin=subprocess.PIPE,
-        stdout=subprocess.DEVNULL,
-        stderr=subprocess.DEVNULL,
-        pass_fds=[listener.fileno()],
-        start_new_session=True,
-        cwd="/",
-    )
-    assert server.stdin is not None, "it is a pipe"
-    with server.stdin:
-        server.stdin.write(json.dumps(order).encode())
-    server.returncode = 0  # it outlives this process, so Popen must not warn that it still runs
-    hosts, digest = json.dumps(list(invitations)), hashlib.sha256(script).hexdigest()
-    code = _LINE.format(**place, hosts=hosts, script=SCRIPT, size=len(script), digest=digest)
-    return Offer(shlex.join(["python3", "-I", "-c", code, key]), server.pid, port, expires)
+
+    def __init__(self, listener: socket.socket, order: Order) -> None:
+        keep_certificate(order.folder / CERTIFICATE, ["localhost"])
+        fingerprint = server_context(order.folder / CERTIFICATE, None)[1].replace(":", "").lower()
+        size = (order.folder / SCRIPT).write_bytes(install_script([]))
+        greeting = _GREETING.format(digest=fingerprint, size=size).encode()
+        code = _LINE.format(
+            hosts=json.dumps(list(order.invitations), separators=(",", ":")),
+            family="socket.AF_INET6" if listener.family == socket.AF_INET6 else "",
+            port=listener.getsockname()[1],
+            digest=hashlib.sha256(greeting).hexdigest(),
+        )
+        self.command: Final = shlex.join(["python3", "-Ic", code, order.key])
+        start = "from swarm.provision.server import main; main()"
+        self._server: Final = subprocess.Popen(
+            [sys.executable, "-P", "-c", start, str(listener.fileno())],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=None if sys.stderr.isatty() else subprocess.DEVNULL,
+            pass_fds=[listener.fileno()],
+            start_new_session=True,
+            cwd="/",
+        )
+        self._server.returncode = 0  # it outlives this process, so Popen must not warn that it still runs
+        self.pid: Final = self._server.pid
+        self._send((order, greeting))
+
+    def supply(self, wheels: Wheelhouse) -> None:
+        """Give the server its wheels, which must stay where they are; raises SwarmError if it has ended."""
+        assert self._server.stdin, "it is a pipe"
+        assert self._server.stdout, "it is a pipe"
+        with self._server.stdout, contextlib.suppress(OSError), self._server.stdin:
+            if self._server.stdout.readline():
+                self._send(wheels)
+                return
+        raise SwarmError("the server of the line has ended at its start; run this on a terminal to see why")
+
+    def _send(self, value: object) -> None:
+        assert self._server.stdin, "it is a pipe"
+        with contextlib.suppress(OSError):
+            self._server.stdin.write(pickle.dumps(value))
+            self._server.stdin.flush()

@@ -42,7 +42,7 @@ class PythonSource:
             self.version = ".".join(request.split(".")[:2])
             self.machines = ["x86_64", "aarch64"]
             self._links = {machine: _link_of(request, machine) for machine in self.machines}
-        elif (path := Path(request).expanduser()).is_file():
+        elif (path := Path(request).expanduser().absolute()).is_file():
             about = describe_python(path)
             self.version, self.machines = about.version, [about.machine]
             self._found[about.machine] = (about, path)

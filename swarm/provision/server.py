@@ -1,6 +1,13 @@
-"""The process that serves the files of one offer to those who know its token, until it expires.
+"""The process that installs swarm on the machines that paste one line, until that expires.
 
-`swarm.provision.offer` starts it as a script, with a listening socket and, on standard input, its order.
+`swarm.provision.offer` starts it with a listening socket. Its standard input has an `Order` with the
+greeting, and then the wheels. It reports on standard error.
+
+A machine gets the greeting, and the script through TLS. The rest is a line of JSON for each message:
+
+    machine: {key, platform}
+    server:  {doing} any number of times, then {error} or {wheels, pythons, invitation, warning}
+    machine: {file} any number of times, each answered with its bytes; then {error}, which is "" for success
 """
 
 from __future__ import annotations
@@ -8,63 +15,180 @@ from __future__ import annotations
 import contextlib
 import hmac
 import json
+import pickle
 import shutil
 import signal
 import socket
 import sys
 import threading
 import time
-from http import HTTPStatus
-from http.server import BaseHTTPRequestHandler
+from collections.abc import Iterator
+from io import BufferedRWPair
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple, final
 
+from swarm.core.errors import SwarmError
+from swarm.formats.terminal import printable
+from swarm.home.api_client import call_local
+from swarm.home.certificate import server_context
+from swarm.home.directory import Home
+from swarm.provision.bootstrap import PATIENCE_S, progress, send
+from swarm.provision.python_source import PythonSource
+from swarm.provision.wheel_choice import InstallError, Platform
+from swarm.provision.wheelhouse import CACHE, Wheelhouse, complete, download_target
+
+SCRIPT: Final = "install.py"
+CERTIFICATE: Final = "certificate.pem"
 CONNECTIONS_MAX: Final = 64
 SILENCE_S: Final = 60.0
+"""After which a machine that has not shown the key is dropped."""
 _LOOK_S: Final = 1.0
+_GOSSIP_S: Final = 5.0
+_MESSAGE_SIZE_MAX: Final = 8192
 
 
-class _Request(BaseHTTPRequestHandler):
-    timeout = SILENCE_S
-    server: Any  # the order
+class Order(NamedTuple):
+    """What a server hands out, and to whom.
 
-    def do_GET(self) -> None:
-        """Send a file of the offer; without the token, nothing tells which files exist."""
-        token, _, name = self.path.removeprefix("/").partition("/")
-        files = {path.name: path for path in Path(self.server["folder"]).iterdir()}
-        is_allowed = hmac.compare_digest(token.encode(), self.server["token"].encode())
-        if not is_allowed or time.time() >= self.server["expires"] or name not in files:
-            self.send_error(HTTPStatus.FORBIDDEN)
-            return
-        self.send_response(HTTPStatus.OK)
-        self.send_header("Content-Length", str(files[name].stat().st_size))
-        self.end_headers()
-        with files[name].open("rb") as file:
-            shutil.copyfileobj(file, self.wfile)
+    Attributes:
+        folder: a private folder, which the server removes when it ends.
+        home: of the member; the server also ends when it is deleted.
+        invitations: for each host at which machines may reach the server, the one that they then get.
+        expires: seconds since 1970.
+        offline: whether to download nothing.
+        python: for the machines to use in place of their own.
+        key: what a machine must show.
+    """
+
+    folder: Path
+    home: Path
+    invitations: dict[str, str]
+    expires: float
+    offline: bool
+    python: PythonSource | None
+    key: str
 
 
-def serve(listener: socket.socket, order: dict[str, Any]) -> None:
-    """Answer requests until the offer expires or the member's home is gone, then remove the files."""
-    room = threading.Semaphore(CONNECTIONS_MAX)
+@final
+class _Server:
+    def __init__(self, order: Order, greeting: bytes) -> None:
+        self._order, self._greeting, self._script = order, greeting, (order.folder / SCRIPT).read_bytes()
+        self._tls = server_context(order.folder / CERTIFICATE, None)[0]
+        self._room = threading.Semaphore(CONNECTIONS_MAX)
+        self._guests: set[socket.socket] = set()
+        self._members = set(self._living())
+        self.wheels: Wheelhouse = {}
+        self.wheels_lock: Final = threading.Lock()
 
-    def answer(connection: socket.socket, address: Any) -> None:
-        with connection, contextlib.suppress(OSError):
-            _Request(connection, address, order)  # type: ignore[arg-type]  # it only keeps its "server"
-        room.release()
-
-    listener.settimeout(_LOOK_S)
-    try:
-        while time.time() < order["expires"] and Path(order["home"]).exists():
-            if room.acquire(timeout=_LOOK_S):
+    def serve(self, listener: socket.socket) -> None:
+        """Accept machines until the offer has expired and they are done, or the member's home is gone."""
+        listener.settimeout(_LOOK_S)
+        while self._order.home.exists() and (time.time() < self._order.expires or self._guests):
+            if self._room.acquire(timeout=_LOOK_S):
                 try:
-                    threading.Thread(target=answer, args=listener.accept(), daemon=True).start()
+                    threading.Thread(target=self._answer, args=listener.accept(), daemon=True).start()
                 except OSError:
-                    room.release()
-    finally:
-        listener.close()
-        shutil.rmtree(order["folder"], ignore_errors=True)
+                    self._room.release()
+            for node, name in self._living().items() if self._guests else ():
+                if node not in self._members:
+                    self._members.add(node)
+                    _report(f"{name} has joined")
+
+    def _living(self) -> dict[str, str]:
+        try:
+            rows = call_local(Home(self._order.home), "nodes")
+        except SwarmError:  # its machines can still join through other members
+            return {}
+        return {row["id"]: row["name"] for row in rows if row["state"] == "alive"}
+
+    def _answer(self, plain: socket.socket, address: Any) -> None:
+        with plain, contextlib.suppress(OSError, ValueError, LookupError, TypeError):
+            plain.settimeout(SILENCE_S)
+            plain.sendall(self._greeting)
+            with self._tls.wrap_socket(plain, server_side=True) as secure, secure.makefile("rwb") as stream:
+                secure.sendall(self._script)
+                hello = json.loads(stream.readline(_MESSAGE_SIZE_MAX))
+                if not hmac.compare_digest(hello["key"], self._order.key):
+                    send(stream, error="the key at the end of the line is wrong or cut off; copy it again")
+                elif time.time() >= self._order.expires:
+                    send(stream, error="the line has expired; run `swarm invite --install` again")
+                else:
+                    self._welcome(secure, stream, Platform(*hello["platform"]), address[0])
+        self._room.release()
+
+    def _welcome(self, secure: socket.socket, stream: BufferedRWPair, platform: Platform, host: str) -> None:
+        secure.settimeout(PATIENCE_S)
+        self._guests.add(secure)
+        _report(f"installing on {host} ({platform})")
+        error = "the connection was lost"
+        try:
+            error = self._install(stream, platform, secure.getsockname()[0])
+            time.sleep(0 if error else _GOSSIP_S)  # until this member has heard of it
+        except InstallError as failure:
+            send(stream, error=(error := str(failure)))
+        finally:
+            if error:
+                _report(f"{host} has not joined: {error}")
+            self._guests.remove(secure)
+
+    def _install(self, stream: BufferedRWPair, platform: Platform, own_host: str) -> str:
+        """Send a machine what it asks for, and return its error."""
+        pythons, warning, invitations = {}, "", self._order.invitations
+        with self.wheels_lock:
+            if source := self._order.python:
+                if not platform.glibc or platform.machine not in source.machines:
+                    raise InstallError(
+                        f"this line has a Python for Linux with glibc on {' and '.join(source.machines)}, "
+                        f"and this is {platform}; run `swarm invite --install` without --python"
+                    )
+                with _doing(stream, f"fetching Python {source.version} for {platform.machine}"):
+                    pythons = dict([source.archive_for(platform.machine)])
+                platform = platform._replace(python=source.version)
+            if not self._order.offline and (target := download_target(self.wheels, platform)):
+                with _doing(stream, f"downloading wheels for {platform}"):
+                    if not complete(self.wheels, [target], self._order.home / CACHE, download=True):
+                        warning = "the member could not download some wheels; trying without them"
+            wheels = dict(self.wheels)
+        invitation = invitations.get(own_host) or next(iter(invitations.values()))
+        send(stream, wheels=list(wheels), pythons=list(pythons), invitation=invitation, warning=warning)
+        files = {about.file: path for about, path in (*wheels.items(), *pythons.items())}
+        while "file" in (asked := json.loads(stream.readline(_MESSAGE_SIZE_MAX))):
+            with files[asked["file"]].open("rb") as file:
+                shutil.copyfileobj(file, stream)
+            stream.flush()
+        return str(asked["error"])
 
 
-if __name__ == "__main__":
+@contextlib.contextmanager
+def _doing(stream: BufferedRWPair, text: str) -> Iterator[None]:
+    """Show at both ends what the server does."""
+    send(stream, doing=text)
+    try:
+        with progress(printable(text)):
+            yield
+    except OSError as error:
+        raise InstallError(f"the member cannot write {error.filename}: {error.strerror}") from None
+
+
+def _report(text: str) -> None:
+    with contextlib.suppress(OSError):  # the terminal may be closed by now
+        print(f"\r\x1b[Kswarm: {printable(text)}\r", file=sys.stderr, flush=True)
+
+
+def main() -> None:
+    """Serve on the socket whose descriptor is the argument; end at once if no wheels follow the order."""
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
-    serve(socket.socket(fileno=int(sys.argv[1])), json.load(sys.stdin))
+    order, greeting = pickle.load(sys.stdin.buffer)
+    try:
+        server = _Server(order, greeting)
+        listener = socket.socket(fileno=int(sys.argv[1]))
+        serving = threading.Thread(target=server.serve, args=(listener,), daemon=True)
+        with server.wheels_lock:
+            serving.start()
+            print(flush=True)
+            server.wheels = pickle.load(sys.stdin.buffer)
+        serving.join()
+    except EOFError:
+        pass
+    finally:
+        shutil.rmtree(order.folder, ignore_errors=True)

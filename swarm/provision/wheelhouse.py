@@ -9,7 +9,7 @@ import importlib.util
 import re
 import tempfile
 import zipfile
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Final
@@ -36,6 +36,8 @@ from swarm.version import WHY_PURE_FILE
 Wheelhouse = dict[Wheel, Path]
 """Wheels and where they are, the preferred ones first."""
 
+CACHE: Final = "downloads/wheels"
+"""In a member's home."""
 PYTHONS: Final = ("3.11", "3.12", "3.13", "3.14", "3.15")
 """All that swarm supports."""
 DEBIAN_PYTHONS: Final = {"bookworm": "3.11", "trixie": "3.13"}
@@ -75,17 +77,12 @@ def build_target(platform: Platform) -> str:
     return f"{suite}-{arch}" if suite and arch and platform.glibc else ""
 
 
-def gather(given: Sequence[Path], scratch: Path) -> Wheelhouse:
-    """Return the given wheels, followed by those of this installation.
-
-    Args:
-        given: wheels, or folders of them.
-        scratch: a folder for the repacked wheels.
+def given_wheels(given: Sequence[Path]) -> Wheelhouse:
+    """Return the wheels among some wheels and folders of them.
 
     Raises:
         ConfigError: a folder has no wheels.
         InstallError: a wheel is damaged.
-        OSError: `scratch` cannot be written.
     """
     paths: dict[str, Path] = {}
     for place in given:
@@ -93,9 +90,28 @@ def gather(given: Sequence[Path], scratch: Path) -> Wheelhouse:
         if not found:
             raise ConfigError(f"{place} has no wheels; `make wheels` puts them into dist")
         paths.update({path.name: path for path in found})
-    for path in repack_installed(scratch):
-        paths.setdefault(path.name, path)
     return {describe(path): path for path in paths.values()}
+
+
+def gather(given: Sequence[Path], scratch: Path) -> Wheelhouse:
+    """Return :func:`given_wheels`, and then those of this installation, repacked into `scratch`."""
+    wheels = given_wheels(given)
+    known = {wheel.file for wheel in wheels}
+    return wheels | {describe(path): path for path in repack_installed(scratch) if path.name not in known}
+
+
+def is_indexed(platform: Platform) -> bool:
+    """Return whether the package index has wheels with machine code for a platform."""
+    return platform.machine in ("x86_64", "aarch64") and bool(platform.glibc or platform.system == "darwin")
+
+
+def download_target(wheels: Wheelhouse, platform: Platform) -> Platform | None:
+    """Return for which platform to download what one lacks, None if the index has nothing for it."""
+    wanted = set(_wanted(wheels, platform))
+    if is_indexed(platform):
+        return platform if wanted else None
+    # Pure wheels serve any platform, and its system must have the others.
+    return debian_platform(platform.python, "aarch64") if wanted - {"cryptography", "msgpack"} else None
 
 
 def complete(wheels: Wheelhouse, platforms: Iterable[Platform], cache: Path, download: bool) -> bool:
@@ -124,13 +140,11 @@ def complete(wheels: Wheelhouse, platforms: Iterable[Platform], cache: Path, dow
     return is_whole
 
 
-def prefetch(
-    wheels: Wheelhouse, platforms: Sequence[Platform], cache: Path, announce: Callable[[], None]
-) -> bool:
+def prefetch(wheels: Wheelhouse, platforms: Sequence[Platform], cache: Path) -> bool:
     """Fill the cache of :func:`complete` for many platforms; return False if the index does not answer.
 
     It takes one run of pip for each platform that lacks a wheel, several at once, and builds nothing from
-    source. It calls `announce` before any download.
+    source.
     """
 
     def fetch(family: list[Platform]) -> bool:
@@ -145,9 +159,7 @@ def prefetch(
     for platform in platforms:
         if missing(wheels, platform):
             families.setdefault((platform.system, platform.machine), []).append(platform)
-    if families:
-        announce()
-        cache.mkdir(parents=True, exist_ok=True)
+    cache.mkdir(parents=True, exist_ok=True)
     with ThreadPoolExecutor() as threads:
         return all(threads.map(fetch, families.values()))
 

@@ -2,32 +2,61 @@
 
 from __future__ import annotations
 
-import http.client
+import contextlib
 import json
 import os
+import pty
 import re
+import select
 import shlex
 import signal
+import socket
+import subprocess
 import sys
+import threading
+import zipfile
 from pathlib import Path
 
+import attr
 import pytest
 
+from swarm.provision import offer
+from swarm.provision.server import Order
 from swarm.version import is_compiled
 from tests import cards
 from tests.mesh_processes import Host, finished, finished_json, finished_well, free_port, is_running, wait_for
+from tests.wheels import make_wheel
 
 LOCAL = ("--no-multicast", "--listen", "127.0.0.1")
 
 
-def fetch(port: int, path: str) -> tuple[int, bytes]:
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=60)
-    try:
-        connection.request("GET", path)
-        response = connection.getresponse()
-        return response.status, response.read()
-    finally:
-        connection.close()
+@contextlib.contextmanager
+def relay(port: int, alter=lambda piece: piece):
+    """Pass one connection on to a port, as the network does; yield the relay's port and all that passed."""
+    seen = bytearray()
+
+    def run() -> None:
+        board = listener.accept()[0]
+        with contextlib.suppress(OSError), board, socket.create_connection(("127.0.0.1", port)) as member:
+            while piece := (source := select.select([board, member], [], [])[0][0]).recv(65536):
+                seen.extend(piece)
+                member.sendall(piece) if source is board else board.sendall(alter(piece))
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        threading.Thread(target=run, daemon=True).start()
+        yield listener.getsockname()[1], seen
+
+
+def flipping(offset: int):
+    """Return a function for `relay` that changes one byte of the stream."""
+    passed = 0
+
+    def alter(piece: bytes) -> bytes:
+        nonlocal passed
+        at, passed = offset - passed, passed + len(piece)
+        return piece[:at] + bytes([piece[at] ^ 1]) + piece[at + 1 :] if 0 <= at < len(piece) else piece
+
+    return alter
 
 
 def bare_machine(host: Host) -> dict[str, str]:
@@ -47,8 +76,8 @@ def test_a_pasted_line_adds_a_member_until_it_expires(host: Host) -> None:
     invitation = member.join("--new")["invitation"]
     home, variables = ["--home", str(member.home.root)], bare_machine(host)
     words = ["--install", "--offline", "--json", "--listen", "0.0.0.0", *home]
-    offer = finished_json(host.swarm("invite", *words, environment={"TMPDIR": str(host.folder)}))
-    line, port = offer["command"], offer["port"]
+    made = finished_json(host.swarm("invite", *words, environment={"TMPDIR": str(host.folder)}))
+    line, port = made["command"], made["port"]
     assert '"127.0.0.1"' in line
 
     def refused(command: str) -> str:
@@ -56,24 +85,29 @@ def test_a_pasted_line_adds_a_member_until_it_expires(host: Host) -> None:
         assert (code, error.count("\n"), list((host.folder / "user").iterdir())) == (1, 1, []), error
         return error
 
-    token = re.search(r'"/(\w+)/install.py"', line)[1]
-    status, script = fetch(port, f"/{token}/install.py")
-    assert status == 200
-    assert not [secret for secret in (invitation[:40], shlex.split(line)[-1]) if secret.encode() in script]
-    for path in ("/", "/install.py", f"/{token[:-1]}/install.py", f"/{token}/", f"/{token}/../member/mesh"):
-        assert fetch(port, path)[0] == 403
+    def through(other_port: int) -> str:
+        return line.replace(f",{port})", f",{other_port})")
+
     assert "cut off" in refused(line[:-1])
+    for offset in (20, 10_000, 500_000):  # in the greeting, the script and a wheel
+        with relay(port, flipping(offset)) as (other_port, _):
+            refused(through(other_port))
+    other = finished_json(host.swarm("invite", *words))
+    with socket.create_connection(("127.0.0.1", port)) as connection:
+        greetings = [connection.recv(4096)]
+    assert len(greetings[0]) < 999
+    with relay(other["port"], lambda piece: greetings.pop() if greetings else piece) as (other_port, _):
+        assert "another machine" in refused(through(other_port))
+    os.kill(other["pid"], signal.SIGTERM)
+    wait_for(lambda: not is_running(other["pid"]), what="the end of the other server")
     (served,) = host.folder.glob("swarm-offer-*")
-    for path, words in ((served / "install.py", "did not send"), (next(served.glob("attrs-*")), "digest")):
-        whole = path.read_bytes()
-        path.write_bytes(b"#" + whole[1:])
-        assert words in refused(line)
-        path.write_bytes(whole)
 
     variables["HOME"], variables["XDG_DATA_HOME"] = str(host.folder / "other"), ""
-    pasted = host.spawn("/bin/sh", "-c", f"{line} --name board {shlex.join(LOCAL)}", environment=variables)
-    code, out, error = finished(pasted)
+    with relay(port) as (other_port, seen):
+        pasted = f"{through(other_port)} --name board {shlex.join(LOCAL)}"
+        code, out, error = finished(host.spawn("/bin/sh", "-c", pasted, environment=variables))
     assert code == 0, error
+    assert not [secret for secret in (invitation[:40], shlex.split(line)[-1]) if secret.encode() in seen]
     board.ready = board.ask("status")
     assert "node board is ready" in out
     assert "will not start at boot: neither systemd nor termux-services" in error
@@ -84,19 +118,48 @@ def test_a_pasted_line_adds_a_member_until_it_expires(host: Host) -> None:
     )
     assert said.split()[-1] == "hi"
 
-    os.kill(offer["pid"], signal.SIGTERM)
-    wait_for(lambda: not is_running(offer["pid"]) and not served.exists(), what="the end of the server")
+    os.kill(made["pid"], signal.SIGTERM)
+    wait_for(lambda: not is_running(made["pid"]) and not served.exists(), what="the end of the server")
     assert "expired" in refused(line)
 
 
 def test_the_server_ends_when_the_offer_expires(tmp_path: Path) -> None:
-    from swarm.provision import offer
-
     folder = tmp_path / "offer"
     folder.mkdir()
     with offer.listen("127.0.0.1", 0) as listener:
-        offer.start_offer(listener, folder, {}, {"127.0.0.1": "invitation"}, 0.1, tmp_path)
+        order = Order(folder, tmp_path, {"127.0.0.1": "invitation"}, 0.0, True, None, "key")
+        offer.Offer(listener, order).supply({})
     wait_for(lambda: not folder.exists(), what="the end of the server")
+
+
+@pytest.mark.slow
+def test_wheels_are_fetched_for_the_machine_that_asks_and_it_is_reported(host: Host) -> None:
+    member, board = host.node("member", *LOCAL), host.node("board")
+    member.join("--new")
+    cache, variables = member.home.root / "downloads/wheels", bare_machine(host)
+    own = make_wheel(host.folder, "attrs", "999", needs=["extra"])  # the member's own has all that it needs
+    with zipfile.ZipFile(own, "a") as archive:
+        for path in Path(attr.__file__).parent.parent.glob("attr*/*.py"):
+            archive.write(path, f"{path.parent.name}/{path.name}")
+    extra = make_wheel(host.folder / "index", "extra")
+    index = {"PIP_CONFIG_FILE": os.devnull, "PIP_NO_INDEX": "1", "PIP_FIND_LINKS": str(extra.parent)}
+    words = ["invite", "--install", f"--wheels={own}", f"--home={member.home.root}"]
+    ours, theirs = pty.openpty()
+    command = [host.python, "-m", "swarm", *words]
+    line = subprocess.check_output(command, stderr=theirs, env=os.environ | index, text=True).strip()
+    os.close(theirs)
+    assert (len(line) <= 350, cache.exists()) == (True, False)
+
+    pasted = f"{line} --name board --no-service {shlex.join(LOCAL)}"
+    finished_well(host.spawn("/bin/sh", "-c", pasted, environment=variables))
+    board.ready = board.ask("status")
+    assert [path.name for path in cache.glob("*.whl")] == [extra.name]
+    shown = b""
+    while b"board has joined" not in shown:
+        assert select.select([ours], [], [], 60)[0], shown
+        shown += os.read(ours, 65536)
+    os.kill(int(re.search(rb"kill (\d+)", shown)[1]), signal.SIGTERM)
+    os.close(ours)
 
 
 @pytest.mark.slow

@@ -56,7 +56,8 @@ def test_laptops_get_the_wheels_of_their_own_python_and_markers(tmp_path, monkey
     wheels = {describe(path): path for path in (*paths, make_wheel(tmp_path, "swarm_mesh", needs=needs))}
     names = ("3.12-linux-x86_64", "3.14-darwin-x86_64", "3.15-darwin-x86_64")
     laptops = [one for one in laptop_platforms() if str(one) in names]
-    assert prefetch(wheels, laptops, cache, print)
-    assert prefetch(wheels, laptops, cache, lambda: pytest.fail("they are in the cache"))
+    assert prefetch(wheels, laptops, cache)
+    monkeypatch.setattr("swarm.provision.wheelhouse.run_pip", lambda *_: pytest.fail("they are in the cache"))
+    assert prefetch(wheels, laptops, cache)
     chosen = [{wheel.name: wheel.version for wheel in choose(wheels, one)} for one in laptops]
     assert [versions["cryptography"] for versions in chosen] == ["49", "48", "48"]

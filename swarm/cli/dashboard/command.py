@@ -20,12 +20,12 @@ import click
 import trio
 
 from swarm.cli.dashboard.access import TOKEN_VARIABLE, Access, own_names
-from swarm.cli.dashboard.certificate import keep_certificate, server_context
 from swarm.cli.dashboard.feed import Feed
 from swarm.cli.dashboard.server import Server
 from swarm.cli.shared import complain, connect, mesh_options
 from swarm.core.errors import ConfigError
 from swarm.core.hosts import address_text
+from swarm.home.certificate import keep_certificate, server_context
 from swarm.home.directory import MODE_DIRECTORY, default_home
 from swarm.net.interfaces import choose_usable, list_interfaces, own_hosts
 

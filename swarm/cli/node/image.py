@@ -176,7 +176,7 @@ def _prepare_card(path: Path, options: dict[str, Any]) -> _Report:
     builds = builds_of(wheels, platforms)
     lines = [
         f"{path} is ready: {size_text(size)} in its folder swarm, started by {next(iter(card.hooks))}.",
-        builds_text(builds, platforms, is_card=True),
+        builds_text(builds, platforms),
     ]
     if not options["allow_upgrades"] and "upgrade" not in options["config"]:
         lines.append("Run this again with --allow-upgrades, or `swarm upgrade` will skip the board.")

@@ -202,8 +202,10 @@ def _report(started: Started, invitation: str, as_json: bool) -> None:
     ready = started.ready
     click.echo(f"node {ready['name']} is ready in mesh {started.mesh} at {ready['host']}:{ready['port']}")
     if printed:
-        click.echo(f"\nThis created the mesh. On every other computer run:\n\n  swarm join {printed}\n")
-        click.echo("Anyone with this invitation can join the mesh: treat it like a password.")
+        click.echo("\nThis created the mesh. To add another machine, run:\n\n  swarm invite --install\n")
+        click.echo(
+            f"One that already has swarm joins with this; treat it like a password:\n\n  swarm join {printed}"
+        )
     elif invitation and _is_alone(started.home):
         click.echo(
             f"swarm: no other node of mesh {started.mesh} answers yet; this one keeps looking. "
@@ -406,6 +408,9 @@ def only_there(home: Home, pid: int) -> dict[str, Any]:
     is_flag=True,
     help="With --install: for somebody else's computer, whose files work cannot reach.",
 )
+@click.option(
+    "--prefetch", is_flag=True, help="With --install: download the wheels of all systems now, for --offline."
+)
 @wheel_options
 @python_option
 @consent_option
@@ -418,7 +423,8 @@ def invite_command(
     """Print an invitation to this node's mesh.
 
     With --install, print a line to paste on a machine that has only Python. It installs swarm from this
-    one, joins, and starts at boot. A background process serves the files until the line expires.
+    one, joins, and starts at boot. Until the line expires, a background process downloads the wheels that
+    each machine needs, and reports on this terminal.
 
     Give invitations, including client invitations, only to people you trust. Unless every node joined with
     --sandbox isolated, tasks can read whatever the node's user can, including the mesh secret.
@@ -430,6 +436,8 @@ def invite_command(
     for name in () if install else serving:
         if click.get_current_context().get_parameter_source(name) is click.core.ParameterSource.COMMANDLINE:
             raise click.UsageError(f"--{name.replace('_', '-')} needs --install")
+    if serving["prefetch"] and serving["offline"]:
+        raise click.UsageError("--prefetch downloads; leave out --offline")
     if serving["lend"] and serving["sandbox"] not in (None, "isolated"):
         raise click.UsageError(f"--lend isolates tasks; leave out --sandbox {serving['sandbox']}")
     text = _invitation(home or default_home(), client)

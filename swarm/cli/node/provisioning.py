@@ -8,6 +8,7 @@ import tempfile
 import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from secrets import token_hex
 from typing import TYPE_CHECKING
 
 import click
@@ -22,7 +23,7 @@ if TYPE_CHECKING:
 _LENDING = (
     "Work there cannot reach the owner's files or the mesh's secret; a system that cannot isolate it, such "
     "as a Mac, asks first.\nWork can still use their network. They become a member: they can see what you "
-    "send, and submit work to the other nodes, which can read your files unless those are isolated too.\n"
+    "send, and submit work to the other nodes, which can read your files unless those are isolated too."
 )
 
 consent_option = click.option(
@@ -84,21 +85,15 @@ def wheels_for(
     home: Path,
     scratch: Path,
     has_system_packages: bool = True,
-    others: Sequence[Platform] = (),
 ) -> Wheelhouse:
     """Return all wheels at hand, after trying to download those that some platforms lack.
 
     It names those that are still missing, except cryptography if the boards' Python `has_system_packages`.
-    The `others` get what the index has for them.
     """
-    from swarm.provision.wheelhouse import complete, download_command, gather, missing, prefetch
+    from swarm.provision.wheelhouse import CACHE, complete, download_command, gather, is_indexed, missing
 
     wheels = gather(given, scratch)
-    served = [platform for platform in platforms if platform.machine in ("x86_64", "aarch64")]  # by the index
-    cache = home / "downloads/wheels"
-    note = "downloading wheels for other systems and Pythons; they are kept for the next time"
-    is_silent = not offline and not prefetch(wheels, others, cache, lambda: complain(note))
-    if not complete(wheels, served, cache, download=not (offline or is_silent)) or is_silent:
+    if not complete(wheels, filter(is_indexed, platforms), home / CACHE, download=not offline):
         complain("some wheels could not be downloaded from the package index; --offline skips the attempt")
     for platform in platforms:
         names = missing(wheels, platform)
@@ -123,7 +118,7 @@ def builds_of(wheels: Wheelhouse, platforms: Sequence[Platform]) -> dict[str, li
     }
 
 
-def builds_text(builds: dict[str, list[str]], platforms: Sequence[Platform], is_card: bool = False) -> str:
+def builds_text(builds: dict[str, list[str]], platforms: Sequence[Platform]) -> str:
     """Return the result of :func:`builds_of` for people, with the command that compiles what is pure."""
     from swarm.provision.wheelhouse import build_target
 
@@ -141,12 +136,8 @@ def builds_text(builds: dict[str, list[str]], platforms: Sequence[Platform], is_
     if builds["needs_cryptography"]:
         lines.append(
             f"There is no wheel of cryptography for {', '.join(builds['needs_cryptography'])}: such boards "
-            + (
-                "join only once apt can fetch python3-cryptography. Without internet, use a 64-bit "
-                "system, and let this command download its wheel."
-                if is_card
-                else "must already have the package python3-cryptography."
-            )
+            "join only once apt can fetch python3-cryptography. Without internet, use a 64-bit "
+            "system, and let this command download its wheel."
         )
     return "\n".join(lines)
 
@@ -176,14 +167,6 @@ def _invitations_by_host(invitation: str, home: Path, listen: str) -> dict[str, 
     }
 
 
-def _hints(allow_upgrades: bool, sandbox: str | None) -> str:
-    return (
-        ("" if allow_upgrades else "Add --allow-upgrades to it, or `swarm upgrade` will skip that node.\n")
-        + ("" if sandbox else "Add --sandbox isolated to keep tasks from reading the mesh's secret there.\n")
-        + "For somebody else's computer, add --lend, which keeps work away from their files.\n"
-    )
-
-
 def print_install_line(
     invitation: str,
     home: Path,
@@ -191,6 +174,7 @@ def print_install_line(
     *,
     wheels: Sequence[Path],
     offline: bool,
+    prefetch: bool,
     expires: float,
     listen: str,
     port: int,
@@ -200,55 +184,75 @@ def print_install_line(
     lend: bool,
 ) -> None:
     """Start the server of `swarm invite --install`, and print the line to paste."""
-    from swarm.provision import offer
-    from swarm.provision.wheelhouse import (
-        DEBIAN_MACHINES,
-        debian_platform,
-        debian_platforms,
-        laptop_platforms,
-        missing,
-    )
+    from swarm.provision import offer, wheelhouse
+    from swarm.provision.bootstrap import progress
+    from swarm.provision.server import Order
 
     invitations = _invitations_by_host(invitation, home, listen)
     host, *others = invitations
     if others:
         host = "::" if ":" in host else "0.0.0.0"  # noqa: S104 - as the node does
-    platforms = debian_platforms(*DEBIAN_MACHINES.values())
+    # At the end, where the owner who pastes it can see and remove them.
+    options = ["--allow-upgrades"] * allow_upgrades + (["--sandbox", sandbox] if sandbox else [])
+    options += ["--lend"] * lend
+    home, until = home.absolute(), time.time() + expires
     with explained(), offer.listen(host, port) as listener, contextlib.ExitStack() as undo:
         folder = Path(tempfile.mkdtemp(prefix="swarm-offer-"))
         undo.callback(shutil.rmtree, folder, ignore_errors=True)
-        pythons = {}
-        if source := python_source(python, home, offline):
-            pythons = dict(map(source.archive_for, source.machines))
-            oldest = [debian_platform("3.11", machine) for machine in source.machines]
-            platforms = [platform._replace(python=source.version) for platform in oldest]
-        laptops = [] if pythons else laptop_platforms()
-        found = wheels_for(platforms, wheels, offline, home, folder, not pythons, laptops)
-        unserved = [one for one in laptops if str(one) not in map(str, platforms) and missing(found, one)]
-        made = offer.start_offer(listener, folder, found, invitations, expires, home, pythons)
+        (folder / "given").mkdir()
+        given = [Path(shutil.copy(one, folder / "given")) for one in wheelhouse.given_wheels(wheels).values()]
+        source = python_source(python, home, offline)
+        if source and (offline or prefetch):
+            with progress(f"fetching Python {source.version}"):
+                list(map(source.archive_for, source.machines))
+        made = offer.Offer(listener, Order(folder, home, invitations, until, offline, source, token_hex(8)))
+        command, port = " ".join([made.command, *options]), listener.getsockname()[1]
+        if not as_json:
+            click.echo(command)
+            click.echo(
+                f"\nPaste this on each new machine, and keep it secret: it works until "
+                f"{time.strftime('%a %H:%M', time.localtime(until))} or `kill {made.pid}`."
+                + (f"\n{_LENDING}" if lend else ""),
+                err=True,
+            )
+        with progress("packing this installation"):
+            found = wheelhouse.gather(given, folder)
+        lacks = _stock(found, source, home, offline, prefetch)
+        made.supply(found)
         undo.pop_all()
-    if allow_upgrades:  # at the end, where the owner who pastes it can see and remove it
-        made = made._replace(command=f"{made.command} --allow-upgrades")
-    if sandbox:
-        made = made._replace(command=f"{made.command} --sandbox {sandbox}")
-    if lend:
-        made = made._replace(command=f"{made.command} --lend")
-    builds = builds_of(found, platforms) | ({"needs_cryptography": []} if pythons else {})
     if as_json:
-        print_json({**made._asdict(), **builds, "lacks_wheels": list(map(str, unserved))})
-        return
-    click.echo(made.command)
-    until = time.strftime("%a %H:%M", time.localtime(made.expires))
-    click.echo(
-        f"\nPaste this on each new machine; options of `swarm join` can follow it. It works until {until} "
-        f"or `kill {made.pid}`.\nUntil then, anyone with the line can join: treat it like a password.\n"
-        + (_LENDING if lend else _hints(allow_upgrades, sandbox))
-        + builds_text(builds, platforms),
-        err=True,
-    )
-    if unserved:
-        names = ", ".join(map(str, unserved[:3])) + (f" and {len(unserved) - 3} more" if unserved[3:] else "")
-        cure = "leave out --offline" if offline else "use another Python there, or add them with --wheels"
-        click.echo(f"The line lacks wheels for {names}; for such a computer, {cure}.", err=True)
+        print_json({"command": command, "pid": made.pid, "port": port, "expires": until, **lacks})
+    elif unserved := lacks["lacks_wheels"]:
+        names = ", ".join(unserved[:3]) + (f" and {len(unserved) - 3} more" if unserved[3:] else "")
+        cure = "run this once with --prefetch" if offline else "use another Python there, or add --wheels"
+        complain(f"the line lacks wheels for {names}; for such a computer, {cure}")
     if host.startswith("127.") or host == "::1":
         complain(f"only this machine can reach {host}; name another address with --listen")
+
+
+def _stock(
+    wheels: Wheelhouse, source: PythonSource | None, home: Path, offline: bool, prefetch: bool
+) -> dict[str, list[str]]:
+    """Add the wheels of the cache, after filling it if `prefetch`; return what platforms get or lack."""
+    from swarm.core.errors import ConnectFailed
+    from swarm.provision import wheelhouse
+    from swarm.provision.bootstrap import progress
+
+    boards, laptops = wheelhouse.debian_platforms(*wheelhouse.DEBIAN_MACHINES.values()), []
+    if source:
+        oldest = [wheelhouse.debian_platform("3.11", machine) for machine in source.machines]
+        boards = [platform._replace(python=source.version) for platform in oldest]
+    else:
+        laptops = [one for one in wheelhouse.laptop_platforms() if str(one) not in map(str, boards)]
+    indexed, cache = list(filter(wheelhouse.is_indexed, boards)), home / wheelhouse.CACHE
+    if prefetch:
+        with progress("downloading wheels for all systems and Pythons"):
+            is_whole = wheelhouse.prefetch(wheels, [*indexed, *laptops], cache)
+        if not is_whole:
+            raise ConnectFailed("the package index does not answer; --offline uses the earlier downloads")
+    wheelhouse.complete(wheels, [], cache, download=False)
+    builds = builds_of(wheels, boards)
+    later = [] if offline or prefetch else [*indexed, *laptops]  # downloaded when such a machine asks
+    lacking = [] if source else [one for one in builds["needs_cryptography"] if one not in map(str, later)]
+    unserved = [one for one in (*indexed, *laptops) if one not in later and wheelhouse.missing(wheels, one)]
+    return builds | {"needs_cryptography": lacking, "lacks_wheels": list(map(str, unserved))}

@@ -11,13 +11,13 @@ import pytest
 import trio
 
 from swarm.cli.dashboard import feed
-from swarm.cli.dashboard.certificate import keep_certificate, server_context
 from swarm.cli.dashboard.events import described, read_events
 from swarm.cli.dashboard.metrics import metrics_text
 from swarm.client.monitor import why_idle, with_rates, with_sample
 from swarm.core.errors import ConnectFailed, ConnectionLost
 from swarm.daemon import watchers
 from swarm.daemon.sensors.counters import busiest_processes, read_counters
+from swarm.home.certificate import keep_certificate, server_context
 from tests.dashboards import GeneratedMesh
 
 TRAFFIC = (

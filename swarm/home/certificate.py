@@ -1,4 +1,4 @@
-"""TLS for browsers. They refuse the mesh's Ed25519 certificates, so the dashboard has one of its own."""
+"""Self-signed certificates, for those that cannot check the mesh's own: browsers, and the install line."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def keep_certificate(path: Path, names: list[str]) -> None:
         if all([name in covered for name in wanted]) and abs(age) < VALID - RENEW_BEFORE:
             return
     key = ec.generate_private_key(ec.SECP256R1())
-    subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "swarm dashboard")])
+    subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "swarm")])
     certificate = (
         x509.CertificateBuilder(subject, subject, key.public_key(), x509.random_serial_number())
         .not_valid_before(now - timedelta(days=1))
