@@ -99,10 +99,11 @@ class Committer:
     def refusal(self, reason: str, outside: str, is_of_node: bool) -> NeedsClient:
         """Return what follows from a node's refusal of an outside path, with the option that helps.
 
-        A file that the node has concerns no other node, unless it is also among the user's data here.
+        A file that the node has concerns no other node, unless it is also among the user's data here. Nor
+        does one whose folder this computer lacks.
         """
         path, project = Path(os.path.normpath(self._root / os.path.expanduser(outside))), self._workspace.root
-        if is_of_node and not self._is_users(path):
+        if (is_of_node and not self._is_users(path)) or not os.path.lexists(path.parent):
             return UnfitNode(reason)
         is_advised = is_users(path, project, True) or _is_temporary(path, project) or _cache_around(path)
         return _outside(path, project) if is_advised else NeedsClient(reason)

@@ -6,6 +6,7 @@ import contextlib
 import math
 import os
 import pickle
+import sys
 import threading
 import time
 from collections import defaultdict
@@ -289,9 +290,10 @@ class Offload:
             if reply.record is not None:
                 self._screen(batch, attempt)
             if reply.outside:
-                raise self._committer.refusal(reply.reason, reply.outside, reply.cause == core.UNFIT_NODE)
+                why = self._committer.refusal(reply.reason, reply.outside, reply.cause == core.UNFIT_NODE)
+                reply = reply._replace(cause=cause_of(why), reason=str(why))
             if reply.cause is not None:
-                self._fail(batch, reply.cause, reply.reason)
+                pool.post(self._on_refused, batch, reply.cause, reply.reason)
                 return
             attempt.values = [_loaded(*one) for one in reply.results]
             if self._recorder is not None:
@@ -316,6 +318,13 @@ class Offload:
             pool.post(pool.apply, self._scheduler.on_effects, batch)
         counts = list(map(len, attempt.values))
         pool.post(pool.apply, self._scheduler.on_reply, batch, counts, reply.seconds, reply.previous)
+
+    def _on_refused(self, batch: Batch, cause: int, reason: str) -> None:
+        """A foreign system's own libraries may be the obstacle, so nodes with another get their try."""
+        system = batch.node.kind.split()[0]
+        others = self._scheduler.backlog.nodes_for(batch.function, math.inf)
+        is_odd = system != sys.platform and any([one.kind.split()[0] != system for one in others])
+        self._fail(batch, core.UNFIT_NODE if is_odd and cause == core.NEEDS_CLIENT else cause, reason)
 
     def _count_bytes(self, batch: Batch, attempt: _Attempt) -> int:
         """Record what a batch has needed, and return how much of that has crossed the link."""

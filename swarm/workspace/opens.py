@@ -91,8 +91,8 @@ _NUMBERS: Final[Any] = (  # on x86_64, x86, arm, and both aarch64 and riscv64
     (_Call(LOOK, -1, 0, -1, os.O_NOFOLLOW), None, 196, 196, None),  # lstat64
     (_Call(LOOK, 0, 1, at_flags=3), 262, 300, 327, 79),  # fstatat
     (_Call(LOOK, 0, 1, at_flags=2), 332, 383, 397, 291),  # statx
-    (_Call(LOOK, -1, 0), 21, 33, 33, None),  # access
-    (_Call(LOOK, 0, 1), 269, 307, 334, 48),  # faccessat
+    (_Call(LOOK, -1, 0, name="access"), 21, 33, 33, None),
+    (_Call(LOOK, 0, 1, name="access"), 269, 307, 334, 48),
     (_Call(LOOK, 0, 1, at_flags=3), *[439] * 4),  # faccessat2
     (_Call(LIST, 0, -1), 217, 220, 217, 61),  # getdents64
     (_Call(READ_LINK, -1, 0), 89, 85, 85, None),  # readlink
@@ -452,6 +452,11 @@ class Request:
     def makes_folder(self) -> bool:
         """Whether it is ``mkdir``."""
         return self.action == USE and self.flags == _NEW
+
+    @property
+    def tests_program(self) -> bool:
+        """Whether it asks only if a file may be run."""
+        return self._call.name == "access" and self.arguments[self._call.path + 1] & 7 == os.X_OK
 
     @property
     def is_private(self) -> bool:

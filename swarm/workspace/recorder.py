@@ -2,6 +2,10 @@
 
 A program is *tried* if `execve` fails. Shells instead search with `stat`, for ``command -v`` too. So a shell
 whose search will fail is followed call by call for a moment, and has tried the program if it complains.
+
+Termux preloads an `execve` (termux-exec-package, `ExecIntercept.c`) that first tests the program with
+`access`, and reads its header. It makes no further call for a missing one. For a script it starts the
+interpreter, and in some editions it starts every program through Android's loader.
 """
 
 from __future__ import annotations
@@ -19,6 +23,7 @@ from typing import Final, final
 
 from swarm.workspace.observer import absolute
 from swarm.workspace.opens import LOOK, NETWORK, OPEN, RUN, UNKNOWN, Request
+from swarm.workspace.tracing import termux
 from swarm.workspace.tracing.builds import build_of, head_of, interpreter_of
 from swarm.workspace.tracing.fallbacks import MissingPrograms
 from swarm.workspace.tracing.trace import Child, Program, Trace
@@ -47,6 +52,7 @@ class _Process:
         has_missed: whether it has tried a program that does not exist.
         sought, steps: the missing program that it has last looked for, and how long it is still followed.
         failed: the paths of one program at which `execve` has failed.
+        found, lacked: on Termux, the program that it has just tested, and those that have failed the test.
         arguments: of its last `execve`, if that has failed or may start a fallback.
         shell: the process of the shell that it is, or that has forked it; else 0.
     """
@@ -62,6 +68,8 @@ class _Process:
     has_run: bool = False
     has_missed: bool = False
     failed: list[str] = field(default_factory=list)
+    found: str = ""
+    lacked: list[str] = field(default_factory=list)
     arguments: list[str] = field(default_factory=list)
     shell: int = 0
 
@@ -181,12 +189,17 @@ class Recorder:
             self._add(self._unknown, request.name, thread)
         elif action == LOOK:
             self._note_look(request)
+            if termux.IS_TERMUX and request.tests_program:
+                self._note_test(request)
         elif action == RUN:
-            self._calls[thread] = (request, _path_of(request))
+            self._calls[thread] = (request, self._program_of(request))
             if self._misses.is_waiting:
                 self._threads.get(thread, self._executor).arguments = request.program_arguments()
         elif action == NETWORK or request.is_change or (action == OPEN and not self._can_read(request)):
             self._calls[thread] = (request, "")
+        if action == OPEN and (found := self._threads.get(thread, self._executor).found):
+            if found == _path_of(request) and b"\0" not in head_of(found) and not interpreter_of(found):
+                self._note_program(thread, found)  # as after ENOEXEC
 
     def on_result(self, thread: int, result: int) -> None:
         """Take the result of a followed thread's call, which is minus the errno for a failure."""
@@ -200,11 +213,8 @@ class Recorder:
         elif -result == errno.ENOEXEC and b"\0" not in head_of(program):  # then a shell runs it as a script
             self._note_program(thread, program)
         elif process := self._running.get(self._threads.get(thread, self._executor).pid):
-            if process.failed and os.path.basename(process.failed[0]) != os.path.basename(program):
-                self._note_failed_start(process)
-            if not process.failed:
+            if self._add_failed(process, program):
                 process.arguments = request.program_arguments()
-            process.failed.append(program)
         elif self.is_probing(thread):
             self._add(self._probes, os.path.basename(program), thread)
 
@@ -212,7 +222,7 @@ class Recorder:
         """Take that a followed thread enters a call, and what that writes to standard error."""
         process = self._threads.get(thread, self._executor)
         process.steps -= 2
-        name = os.fsencode(process.sought)
+        name = os.fsencode(os.path.basename(process.sought))
         if name and (name + b": " in complaint or complaint.rstrip().endswith(b": " + name)):
             self._misses.note_try(process.sought, process.shell, [])
             process.sought, process.steps, process.has_missed = "", 0, True
@@ -230,10 +240,11 @@ class Recorder:
             self._own_pipes = _pipes_of(pid)
         executable = path
         with contextlib.suppress(OSError):
-            executable = os.readlink(f"/proc/{pid}/exe")
+            executable = _executable_of(pid)
         program = self._note_program(pid, path or executable)
         if build_of(executable) != program.build:
             self._note_program(pid, executable)
+        self._note_lacked(process)
         if process.failed and os.path.basename(process.failed[0]) == program.name:  # further along PATH
             process.failed.clear()
         self._note_failed_start(process)
@@ -258,6 +269,8 @@ class Recorder:
             and self._is_on
             and (thread in self._running or (process.may_stay and process.pid == thread))
         ):
+            if status:  # else it has only looked
+                self._note_lacked(process)
             self._note_failed_start(process)
             self._misses.note_end(thread, status)
             # A copy that was to become a missing program adds nothing to that miss.
@@ -286,6 +299,36 @@ class Recorder:
             process = self._threads.get(request.pid, self._executor)
             process.sought, process.steps = name, _STEPS_MAX * (process.executable in _SHELLS)
 
+    def _note_test(self, request: Request) -> None:
+        """Take a call with which Termux may begin to start a program."""
+        if (process := self._threads.get(request.pid, self._executor)) is self._executor:
+            return
+        path = _path_of(request)
+        name, process.found = os.path.basename(path), path * os.access(request.path, os.X_OK)
+        if process.found:  # further along PATH
+            process.lacked = [one for one in process.lacked if os.path.basename(one) != name]
+            process.steps *= os.path.basename(process.sought) != name
+        elif process.pid not in self._running:
+            return
+        elif process.executable in _SHELLS:  # ``[ -x`` may be this call too
+            is_search = os.path.dirname(path) in self._search_path
+            process.sought, process.steps = name if is_search else self._name_of([path]), _STEPS_MAX
+        elif len(process.lacked) < _FACTS_MAX:
+            process.lacked.append(path)
+
+    def _note_lacked(self, process: _Process) -> None:
+        paths, process.lacked = process.lacked, []
+        for path in paths:
+            if self._add_failed(process, path):
+                process.arguments = []
+
+    def _program_of(self, request: Request) -> str:
+        """Return the program that a `RUN` call is meant to start."""
+        process = self._threads.get(request.pid, self._executor)
+        found, process.found = process.found, ""
+        is_given = found and os.path.basename(found) in map(os.path.basename, request.program_arguments()[:3])
+        return found if is_given else _path_of(request)
+
     def _note_program(self, thread: int, path: str) -> Program:
         place = os.path.relpath(path, self._folder) if path.startswith(self._home) else path
         program = Program(os.path.basename(path), place, build_of(path))
@@ -295,17 +338,28 @@ class Recorder:
             self._programs[program] = None
         return program
 
+    def _add_failed(self, process: _Process, path: str) -> bool:
+        """Take a path at which a process could not start a program; return whether it is the first."""
+        if process.failed and os.path.basename(process.failed[0]) != os.path.basename(path):
+            self._note_failed_start(process)
+        process.failed.append(path)
+        return len(process.failed) == 1
+
     def _note_failed_start(self, process: _Process) -> None:
         paths, process.failed = process.failed, []
         if not paths:
             return
-        is_search = len(paths) > 1 or [os.path.dirname(paths[0])] == self._search_path
-        name = os.path.basename(paths[0]) if is_search else self._shown(paths[0])
-        existing = next(filter(os.path.isfile, paths), "")
+        name, existing = self._name_of(paths), next(filter(os.path.isfile, paths), "")
         if existing and (interpreter := interpreter_of(existing)) and not os.path.exists(interpreter):
-            name = name if is_search else interpreter
+            name = interpreter if "/" in name else name
         process.has_missed |= not existing
         self._misses.note_try(name, process.shell, process.arguments)
+
+    def _name_of(self, paths: list[str]) -> str:
+        """Return by which name the client would find a program that was sought at some paths."""
+        folder, name = os.path.split(paths[0])
+        is_search = len(paths) > 1 or [folder] == self._search_path or folder == termux.PROGRAMS
+        return name if is_search else self._shown(paths[0])
 
     def _shown(self, path: str) -> str:
         """Return a path as the client would write it."""
@@ -327,6 +381,15 @@ def _path_of(request: Request) -> str:
         return absolute(request.used, request.path) if request.given else os.path.realpath(request.path)
     except OSError:  # the caller has died
         return request.given
+
+
+def _executable_of(pid: int) -> str:
+    """Return the file that a process runs, which Android's loader may have been given; raises OSError."""
+    path = os.readlink(f"/proc/{pid}/exe")
+    if termux.IS_TERMUX and os.path.basename(path) in ("linker", "linker64"):
+        with open(f"/proc/{pid}/cmdline", "rb") as file:
+            return os.path.realpath(os.fsdecode(file.read().partition(b"\0")[2].partition(b"\0")[0]))
+    return path
 
 
 def _status_of(thread: int) -> tuple[bytes, int, int] | None:

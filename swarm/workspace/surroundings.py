@@ -11,6 +11,7 @@ from swarm.workspace.findings import ABSENT, Finding, state_at
 from swarm.workspace.folders.node_home import NodeHome, only_tests, prefixes
 from swarm.workspace.observer import installation
 from swarm.workspace.opens import LIST, OPEN, REMOVE, RUN, Request
+from swarm.workspace.tracing import termux
 
 _SYSTEM: Final = (
     *("/dev/", "/proc/", "/sys/", "/var/lib/", "/var/cache/", "/nix/", "/snap/"),
@@ -30,7 +31,10 @@ _HARMLESS_DEVICES: Final = (
     ),
     *("/dev/nvidia", "/dev/dri/", "/dev/kfd/"),
 )
-_SHARED_MEMORY: Final = "/dev/shm"  # noqa: S108 - only compared
+_SHARED_MEMORY: Final = ("/dev/shm/", termux.SEMAPHORES, termux.SHARED_MEMORY)  # noqa: S108 - only compared
+
+_NOT_INSTALLED: Final = (*_SHARED_MEMORY, *[f"{one}/" for one in termux.TEMPORARY])
+"""Temporary files in the system's own folders."""
 
 
 @final
@@ -64,7 +68,7 @@ class Surroundings:
         self.temporary = set(filter(os.path.lexists, self.temporary))
         if self._given != (libraries, programs, temporary):
             self._given, self._programs, self._scratch = (libraries, programs, temporary), programs, temporary
-            self._scratches = prefixes([temporary, "/tmp", "/var/tmp"])  # noqa: S108 - only compared
+            self._scratches = prefixes([temporary, "/tmp", "/var/tmp", *termux.TEMPORARY])  # noqa: S108
             places = self._node.installation(libraries, programs)
             apart = [one for one in places if not self._root.startswith(one)]
             self._installed = (*installation(), *_SYSTEM, *apart)
@@ -81,7 +85,7 @@ class Surroundings:
         if request.action == OPEN and os.path.isdir(path):  # so Python reports a file without a name
             return True
         if request.flags & os.O_EXCL and not is_there:
-            if folder == _SHARED_MEMORY or (request.is_private and f"{folder}/" in self._scratches):
+            if path.startswith(_SHARED_MEMORY) or (request.is_private and f"{folder}/" in self._scratches):
                 self.temporary.add(path)
                 self._found.pop(path, None)
                 return True
@@ -100,10 +104,12 @@ class Surroundings:
             return True
         if only_tests(request) and self._node.is_container(path):
             return True
+        if termux.is_tested_by_loader(path) and request.action != LIST:
+            return True
         folder, name = os.path.split(path)
         if folder in self._programs and not os.path.exists(path):
             self._lacked.add(name)
-        if f"{path}/".startswith(self._installed) and not path.startswith(f"{_SHARED_MEMORY}/"):
+        if f"{path}/".startswith(self._installed) and not path.startswith(_NOT_INSTALLED):
             return True
         if self.is_own(os.path.realpath(path)):  # the temporary folder of a Mac is behind a link
             return True

@@ -27,6 +27,7 @@ from swarm.exec.runtime.templates.registry import Status
 from swarm.workspace import opens
 from swarm.workspace.tracer_process import fork_server, receive, send
 from swarm.workspace.tracing.system_calls import harmless
+from swarm.workspace.tracing.termux import SEMAPHORES
 
 PROJECT: Final = "/dev/null/project"
 """Stands for the project's folders in a template's `sys.path`."""
@@ -36,7 +37,7 @@ or has looked at `PROJECT`. Only it can see who has done so."""
 
 _END, _PAUSE = "/dev/null/end", "/dev/null/pause"
 _OF_THE_KERNEL: Final = ("/proc/", "/sys/")
-_WRITABLE: Final = ("/dev/null", "/dev/shm/sem.")  # noqa: S108 - joblib tries out a semaphore
+_WRITABLE: Final = ("/dev/null", "/dev/shm/sem.", SEMAPHORES)  # noqa: S108 - joblib tries out a semaphore
 _PROBES: Final = ("ldconfig", "lscpu", "uname")
 """Programs that only describe the machine."""
 _NOT_INHERITED: Final = ("alarm", "setitimer", "timer_create", "umask", "fchdir", "setsid", "setpgid")

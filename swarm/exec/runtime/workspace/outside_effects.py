@@ -11,16 +11,18 @@ from typing import Final
 
 from swarm.exec.isolation.usage import process_tree
 from swarm.workspace.opens import NETWORK, OPEN, REMOVE, RUN, SIGNAL, TRACE, UNKNOWN, Request
+from swarm.workspace.tracing import termux
 
 _HARMLESS: Final = ("/dev/null", "/dev/tty", "/dev/stdin", "/dev/stdout", "/dev/stderr")
 """A task has no terminal, but shells try to open it."""
 _OF_ONE_RUN: Final = re.compile(
     r"/dev/shm/(?:sem\.mp-|sem\.loky-|psm_|pym-|joblib_memmapping_)|/tmp/hsperfdata_|/proc/\d+/coredump_filter"  # noqa: S108
+    rf"|{re.escape(termux.SEMAPHORES)}(?:mp-|loky-)|{re.escape(termux.SHARED_MEMORY)}psm_"
 )
 """What `multiprocessing`, joblib and Java keep for one run, under a name that no other run has."""
 _NEW_SEMAPHORE: Final = re.compile(r"/dev/shm/sem\.\w{6}")  # noqa: S108
 """glibc prepares a semaphore under a random name, and then links it to its own."""
-_TEMPORARY: Final = ("/tmp/", "/var/tmp/", "/dev/shm/")  # noqa: S108 - only compared
+_TEMPORARY: Final = ("/tmp/", "/var/tmp/", "/dev/shm/", *[f"{one}/" for one in termux.TEMPORARY])  # noqa: S108
 _MEMORY_DEVICES: Final = 1
 """The major number of /dev/zero, /dev/urandom and the like."""
 
