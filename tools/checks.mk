@@ -164,8 +164,8 @@ guests: $(PURE)/.dev $(PURE)/.swarm  ## emulated GUESTS join by an image, a card
 	$(PURE_BIN)/python -m tests.netns.guests $(SWARM_GUESTS) $(GUESTS)
 	$(call run_tests,0,$(PURE_BIN),tests/netns/test_guests.py -s)
 
-test-phone: $(PURE)/.dev $(PURE)/.swarm  ## a pure node without what phones and boards lack, one thing at a time and all (as root)
-	$(call run_tests,0,$(PURE_BIN),tests/netns/test_phone.py)
+test-phone: $(PURE)/.dev household-cache  ## an imitated phone, and a node without what small boards lack (as root)
+	$(call run_tests,0,$(PURE_BIN),tests/netns/test_phone.py tests/netns/test_bare_boards.py)
 
 bench: $(VENV)/.bench $(VENV)/.swarm  ## benchmarks, such as tasks beside the process pool, Ray and dask
 	$(call run_tests,1,$(BIN),tests -m bench -s)

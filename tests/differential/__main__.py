@@ -12,6 +12,7 @@ from collections import Counter
 from pathlib import Path
 
 from tests.differential import oracle
+from tests.differential.faults import AT_FIRST_BOARD
 from tests.differential.programs import SCRIPTS_SHARE, draw, parse
 from tests.differential.trials import run_all, shrink
 from tests.netns.unlike_household import PACKAGES, UnlikeHousehold
@@ -38,6 +39,7 @@ def read_arguments():
         "--shrink", type=int, default=3, metavar="N", help="how many wrong programs to shrink"
     )
     parser.add_argument("--no-lend", action="store_true", help="join both boards without --lend")
+    parser.add_argument("--no-phone", action="store_true", help="do without the phone")
     parser.add_argument("--keep", type=Path, metavar="DIR", help="save each program's report there")
     arguments = parser.parse_args()
     try:
@@ -50,7 +52,7 @@ def read_arguments():
 def main():
     arguments = read_arguments()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the household is taken apart
-    counts, wrong, helped = Counter(), [], 0
+    counts, wrong, helped, accepted = Counter(), [], 0, Counter()
     print(
         "starting the household" + f"; the first seed is {arguments.seed}" * (not arguments.programs),
         flush=True,
@@ -58,7 +60,7 @@ def main():
     packages = PACKAGES
     if not arguments.programs or any(program.needs_numpy for program in arguments.programs):
         packages += ("numpy",)
-    with UnlikeHousehold(not arguments.no_lend, packages) as house:
+    with UnlikeHousehold(not arguments.no_lend, packages, not arguments.no_phone) as house:
         house.start(laptop_node=True)
         end = time.monotonic() + arguments.seconds
         programs = arguments.programs or (
@@ -70,7 +72,10 @@ def main():
         ):
             counts[trial.outcome] += 1
             helped += oracle.has_used_nodes(trial.program, trial.ran)
-            print(f"{number:4} {trial.seconds:3.0f} s  {trial.outcome}: {trial.program}", flush=True)
+            if set(trial.program.faults).isdisjoint(AT_FIRST_BOARD):
+                accepted.update(trial.nodes)
+            where = f" ({' '.join(sorted(trial.nodes))})" * bool(trial.nodes)
+            print(f"{number:4} {trial.seconds:3.0f} s  {trial.outcome}{where}: {trial.program}", flush=True)
             if trial.outcome == oracle.WRONG:
                 wrong.append(trial)
                 print(*(f"{'':12}{reason:.300}" for reason in trial.reasons), sep="\n", flush=True)
@@ -82,6 +87,12 @@ def main():
             print(shrink(house, trial).report(), flush=True)
     print(f"{counts.total()} programs, {helped} with work from a board:", end=" ")
     print(", ".join(f"{counts[outcome]} {outcome}" for outcome in oracle.OUTCOMES))
+    if not arguments.no_phone:  # n0 has its cores, speed and programs
+        ratio = f"{accepted['phone'] / accepted['n0']:.2f}" if accepted["n0"] else "unknown"
+        print(
+            f"programs with accepted work from the phone: {accepted['phone']};",
+            f"from n0: {accepted['n0']}; ratio {ratio}",
+        )
     return bool(wrong or counts[oracle.INVALID])
 
 

@@ -14,7 +14,7 @@ with swarm.connect(workspace=True) as mesh:
     job = mesh.run_graph(graph)
     job.results()
     rows = mesh.call("job", {"job": job.id})["tasks_detail"]
-    print("ran on", *{row["node"] for row in rows}, file=sys.stderr)
+    print("job", job.id, "ran on", *{row["node"] for row in rows}, file=sys.stderr)
 """
 
 

@@ -16,6 +16,7 @@ AFTERWARDS = "lost-afterwards"
 AT_SCRIPTS = ("script", "script-leader", "partition")
 """These strike the node that runs the most scripts. See `scripts_on_one_board`."""
 LOSES_LAPTOP = ("leader", "offline", "asleep", *AT_SCRIPTS)
+AT_FIRST_BOARD = ("full-disk", AFTERWARDS)
 DURATION_S = 10.0
 
 

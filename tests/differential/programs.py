@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import random
+import re
 from typing import NamedTuple
 
 from tests.differential.faults import AFTERWARDS, AT_SCRIPTS, CTRL_C, FAULTS, LOSES_LAPTOP
@@ -112,6 +113,8 @@ class Program(NamedTuple):
         if not self.is_checked:
             unlikes = [PARTS[step.part].unlike for step in self.steps]
             names += [unlike for unlike in unlikes if unlike not in UNTRACED]
+            if any(re.match(r"os\.link\(|ln ", PARTS[step.part].call) for step in self.steps):
+                names += ["no attribute 'link'", "failed to create hard link"]  # on a phone
             names += ["No space left"] * ("full-disk" in self.faults)
         if not COMMANDS[self.command].is_pool:
             # A pipeline redirects both into one file, which then has the path and is not UTF-8.

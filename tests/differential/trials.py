@@ -10,8 +10,10 @@ import signal
 import subprocess
 import time
 from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
+from functools import partial
 from pathlib import Path
 
+from swarm.exec.ipc.step_orders import CHECK_NAME, MERGE_NAME
 from tests.differential import oracle, scripts
 from tests.differential.faults import (
     AFTERWARDS,
@@ -60,13 +62,14 @@ class Trial:
         outcome, reasons: the oracle's.
         ran: the run under swarm.
         strikes: the faults that it has met.
+        nodes: the names of those whose work was accepted, if its run was right.
     """
 
     def __init__(self, house, program):
         self.program, self.files = program, Files(house, program)
         self._house, self._command = house, COMMANDS[program.command]
         self._job = self._errors = ""
-        self.strikes, self._edited_at = [], 0.0
+        self.strikes, self._edited_at, self.nodes = [], 0.0, set()
         self._began = time.monotonic()
         self.files.reset()
         self._before = self.files.states()
@@ -102,6 +105,7 @@ class Trial:
         """Return the command with swarm. Calls sleep to meet the fault, and to make a map spread."""
         command, program, script = self._command, self.program, self.files.script
         added = [f"--with {folder}" for folder in self.files.added]
+        added += ["--timeline"] * command.is_pool
         nap = 0.6 if program.command in ("map", OVER_FILES) else 0.01
         if program.fault not in ("", AFTERWARDS):
             nap = {"loop": 0.4, "resumed": 0.4, "dask": 0.1, "each": 2}.get(program.runner, 1)
@@ -229,6 +233,24 @@ class Trial:
                 harms.append(f"finished tasks ran again without cause: {repeated}")
         return harms
 
+    def _accepted_nodes(self):
+        errors, laptop = self.ran.errors, self._house.client.nodes[0]
+        if self._command.is_pool:
+            return set(re.findall(r"timeline of (\w+):.* s call accepted", errors))
+        if self._command.builds_tasks:
+            return set(re.findall(r"ran at (\w+) ", errors))
+        jobs = set(re.findall(r"job ([a-z2-7]{16})", errors)[-1:])
+        rows = [
+            row
+            for job in jobs
+            for row in wait_for(partial(laptop.ask, "job", {"job": job}), LINGER_S, "the job")["tasks_detail"]
+        ]
+        return {
+            row["node"]
+            for row in rows
+            if row["state"] == "done" and row["name"] not in (CHECK_NAME, MERGE_NAME)
+        }
+
     def _follow(self):
         line = f"swarm attach {self._job}" if self._job else self.line()
         process = self._type(line) if self._job else self._process
@@ -259,6 +281,8 @@ class Trial:
         if unnamed := [name for name in files.leaked() if name not in self.ran.errors]:
             harms.append(f"secrets have reached a board unnamed: {', '.join(unnamed)}")
         self.outcome, self.reasons = oracle.judge(self.program, self._before, self._local, self.ran, harms)
+        if self.outcome in (oracle.WITH_NODES, oracle.AT_HOME):
+            self.nodes = self._accepted_nodes()
         self.seconds = time.monotonic() - self._began
         files.remove()
         return self

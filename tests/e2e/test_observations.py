@@ -201,16 +201,15 @@ for name in ("old", "new", "anew", "by_shell"):
     assert Path("calls").read_text() == "x" * 8
 
 
-def test_termux_starts_programs_and_a_log_needs_no_list_of_descriptors(host, tmp_path, monkeypatch):
+def test_a_log_needs_no_list_of_descriptors(host, tmp_path, monkeypatch):
     def log(number):
         if not (logger := logging.getLogger("kept")).handlers:
             logger.addHandler(logging.FileHandler("log"))
         logger.warning(number)
-        return hasattr(os, "getxattr")
 
-    node = host.node("phone", *ALONE, "--cores", "1")
-    site = str(Path(__file__).parents[1] / "netns/bionic")
-    node.begin("--new", environment={"PYTHONPATH": site, "LACKS": "linux,proc-fd"})
+    node = host.node("bare", *ALONE, "--cores", "1")
+    site = str(Path(__file__).parents[1] / "netns/lacking")
+    node.begin("--new", environment={"PYTHONPATH": site, "LACKS": "proc-fd"})
     node.wait_ready()
     monkeypatch.chdir(tmp_path)
     write({"a": "content"})

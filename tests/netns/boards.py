@@ -24,6 +24,7 @@ import pytest
 
 from swarm.exec.isolation.priority import OOM_SCORE
 from swarm.home.directory import Home, running_pid
+from swarm.home.launch import ready_of
 from tests.chaos.shim import Control
 from tests.identities import LAPTOP, board_identity
 from tests.mesh_processes import (
@@ -130,6 +131,8 @@ class Board:
         card: its SD card, if it was given one.
     """
 
+    service_options: tuple[str, ...] = ("--no-service",)
+
     def __init__(self, host: NamespaceHost, name: str, memory_bytes: int, options: tuple[str, ...]) -> None:
         self.name = name
         self.host = host
@@ -174,6 +177,10 @@ class Board:
         self.kill()
         self.node.join()
 
+    def wait_ready(self) -> None:
+        """Wait until the node that its install line has started is ready."""
+        self.node.ready = wait_for(lambda: ready_of(self.node.home), 30.0, f"the node {self.name}")
+
     def is_running(self) -> bool:
         """Return whether its daemon runs."""
         return running_pid(self.node.home) is not None
@@ -184,7 +191,7 @@ class Board:
 
     def received_bytes(self) -> int:
         """Return how much its network interface has received, headers included."""
-        return int(self.host.run("cat", "/sys/class/net/eth0/statistics/rx_bytes"))
+        return int(self.host.run("cat", f"/sys/class/net/{self.host.interface}/statistics/rx_bytes"))
 
     def daemon_peak_bytes(self) -> int:
         """Return the largest resident size that its daemon has had since it started."""
@@ -205,6 +212,7 @@ class Boards:
         hidden: more folders that the boards cannot see.
         card_mib: the size of a `Card` for each home; 0 uses the disk of this machine.
         lags_s: how far each board's wall clock is behind; by default about a second, as with a time server.
+        others: further machines after the boards: subclasses of `Board` that have an `identity` and a name.
 
     Attributes:
         lab: the network.
@@ -222,6 +230,7 @@ class Boards:
         hidden: Sequence[Path] = (),
         card_mib: int = 0,
         lags_s: Sequence[float] = (),
+        others: Sequence[type] = (),
     ) -> None:
         self._cpu = cpu
         self._boards: list[Board] = []
@@ -234,17 +243,20 @@ class Boards:
             identities = [board_identity(number) for number in range(count)]
             for number, lag_s in enumerate(lags_s):
                 identities[number] = identities[number]._replace(lag_s=lag_s)
+            identities += [kind.identity for kind in others]
             hosts = [self.lab.host(python, identity=identity) for identity in [*identities, LAPTOP]]
             for host in hosts:
-                others = [other.folder for other in hosts if other is not host]
-                _isolate(host, others if host is hosts[-1] else [*others, *hidden])
+                folders = [other.folder for other in hosts if other is not host]
+                _isolate(host, folders if host is hosts[-1] else [*folders, *hidden])
             self.client = hosts.pop()
-            for number, host in enumerate(hosts):
+            for number, host in enumerate(hosts[:count]):
                 self._boards.append(Board(host, f"n{number}", memory_mib * MIB, options))
             for board in self._boards if card_mib else []:
                 board.card = Card(board.host, board.node.home.root, card_mib)
             if mbit is not None:
                 self.lab.limit(f"{mbit}mbit")
+            for kind, host in zip(others, hosts[count:], strict=True):
+                self._boards.append(kind(host, memory_mib * MIB, options))
             self._refresher.start()
         except BaseException:
             self.close()

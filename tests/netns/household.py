@@ -26,8 +26,8 @@ import pytest
 from swarm.provision.installer import make_environment
 from swarm.provision.wheel_choice import PROJECT, choose, describe, normalized, this_platform
 from swarm.provision.wheelhouse import repack_installed
-from tests.mesh_processes import agreed_leader, finished, finished_json, wait_for
-from tests.netns import boards, lab
+from tests.mesh_processes import agreed_leader, finished, finished_json, finished_well, wait_for
+from tests.netns import boards, lab, phone
 from tests.netns.household_cache import (
     CACHE,
     LIBRARIES,
@@ -41,10 +41,11 @@ from tests.netns.household_cache import (
 COMMAND_TIMEOUT_S = 600.0  # a first import may send large packages while other lanes of tests run
 
 
-def needs_household() -> list[pytest.MarkDecorator]:
+def needs_household(has_phone: bool = False) -> list[pytest.MarkDecorator]:
     """Return the marks of tests that use the household."""
     missing = [version for version in VERSIONS if not python_of(version).exists()]
     reason = boards.why_not() or (f"`make household` installs Python {missing[0]}" if missing else "")
+    reason = reason or (phone.why_not() if has_phone else "")
     return [pytest.mark.household, pytest.mark.timeout(900), lab.skipped_for(reason)]
 
 
@@ -69,6 +70,7 @@ class Household(boards.Boards):
         cpu: as for `Boards`.
         mbit: as for `Boards`.
         lags_s: as for `Boards`.
+        has_phone: whether a `Phone` follows the boards.
 
     Attributes:
         work: the laptop's project folder, where :meth:`sh` runs.
@@ -85,12 +87,20 @@ class Household(boards.Boards):
         cpu: float | None = None,
         mbit: int | None = None,
         lags_s=(),
+        has_phone: bool = False,
     ) -> None:
-        self._versions = list(dict.fromkeys([laptop, *pythons]))
+        self._versions = list(dict.fromkeys([laptop, *pythons, *[phone.PYTHON] * has_phone]))
         self._pythons = pythons
         self._runtime = [path for one in self._versions for path in wheels_of(runtime_requirements(), one)]
         super().__init__(
-            len(pythons), *options, memory_mib=memory_mib, cpu=cpu, mbit=mbit, hidden=[CACHE], lags_s=lags_s
+            len(pythons),
+            *options,
+            memory_mib=memory_mib,
+            cpu=cpu,
+            mbit=mbit,
+            hidden=[CACHE],
+            lags_s=lags_s,
+            others=[phone.Phone] * has_phone,
         )
         self.work = self.client.folder / "work"
         self.index = self.client.folder / "index"
@@ -98,7 +108,7 @@ class Household(boards.Boards):
         try:
             self._set_up_laptop(laptop, packages)
             user = pwd.getpwnam("nobody")
-            for board, version in zip(self, pythons, strict=True):
+            for board, version in zip(self[: len(pythons)], pythons, strict=True):
                 host = board.host
                 for folder in (host.folder, host.folder / ".host/tmp"):
                     os.chown(folder, user.pw_uid, user.pw_gid)
@@ -158,10 +168,13 @@ class Household(boards.Boards):
         offer = finished_json(self.client.swarm(*invite, *invite_options))
         pasted = []
         for board in self:
-            options = shlex.join(["--no-service", "--json", "--name", board.name, *board.node.options])
+            options = shlex.join(
+                [*board.service_options, "--json", "--name", board.name, *board.node.options]
+            )
             pasted.append(board.host.spawn("sh", "-c", f"{offer['command']} {options}"))
         for board, process in zip(self, pasted, strict=True):
-            board.node.ready = finished_json(process)
+            finished_well(process)
+            board.wait_ready()
         os.kill(offer["pid"], signal.SIGTERM)
         wait_for(lambda: agreed_leader([founder, *(board.node for board in self)]), 20.0, "one mesh")
         if not laptop_node:
@@ -212,7 +225,7 @@ class Household(boards.Boards):
     def on_boards(self, *names: str):
         """Give the boards some of the default packages during the block, as their owners would with apt."""
         with contextlib.ExitStack() as undo:
-            for board, version in zip(self, self._pythons, strict=True):
+            for board, version in zip(self[: len(self._pythons)], self._pythons, strict=True):
                 wheels = [path for path in wheels_of(LIBRARIES, version) if path.name.split("-")[0] in names]
                 for wheel in wheels:
                     for folder in unpacked(wheel, version).glob("lib/*/site-packages/*/"):

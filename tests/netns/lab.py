@@ -124,6 +124,7 @@ class NamespaceHost(Host):
     Attributes:
         namespace: its name.
         address: its IPv4 address.
+        interface: the name of that interface, if it has been renamed.
         identity: its name, user and clocks.
         etc: its own files in `/etc`.
         root: of the userland in which programs are spawned, "" for this machine's own.
@@ -135,6 +136,7 @@ class NamespaceHost(Host):
         super().__init__(["ip", "netns", "exec", namespace], python)
         self.namespace = namespace
         self.address = address
+        self.interface = "eth0"
         self.identity = identity
         self.root = root
         self._mac = ""
@@ -196,14 +198,14 @@ class NamespaceHost(Host):
     def mac(self) -> str:
         """Return the address of the interface below IP, which a host keeps wherever it moves."""
         if not self._mac:
-            self._mac = self.run("cat", "/sys/class/net/eth0/address").strip()
+            self._mac = self.run("cat", f"/sys/class/net/{self.interface}/address").strip()
         return self._mac
 
     def ignore(self, hosts: Sequence[NamespaceHost], loss_percent: int = 0) -> None:
         """Drop whatever comes from some hosts, and a part of the rest; again with others replaces that."""
         matches = [f"ether saddr {host.mac()}" for host in hosts]
         if loss_percent:
-            matches.append(f'iifname "eth0" numgen random mod 100 < {loss_percent}')
+            matches.append(f'iifname "{self.interface}" numgen random mod 100 < {loss_percent}')
         self._drop(matches)
 
     def _drop(self, matches: Sequence[str]) -> None:

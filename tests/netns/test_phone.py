@@ -1,231 +1,223 @@
-"""Phones and small boards: a node that lacks one thing or all of them joins, computes, dies and comes back.
-
-`make test-phone` runs all of this on the pure build; the normal suite has the node that lacks everything.
-"""
+"""Everything works on a phone, or costs only that phone. `tests/netns/phone.py` describes the imitation."""
 
 from __future__ import annotations
 
-import contextlib
 import json
 import os
-import signal
-from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
 from swarm.exec.isolation.android import CHILD_COUNT_MAX
-from swarm.net.security.invitation import new_secret
-from tests.leaks import assert_no_leaks
-from tests.mesh_processes import (
-    Node,
-    agreed_leader,
-    clean_environment,
-    descendants,
-    finished_json,
-    finished_well,
-    new_invitation,
-    wait_for,
-)
-from tests.netns.lab import Lab, needs_lab
-from tests.netns.phone import CLOCK, LACKS, MEMORY_BYTES, PhoneHost, ProcessKiller, why_not
+from tests.mesh_processes import finished, wait_for
+from tests.netns import test_household as journeys
+from tests.netns.household import Household, needs_household
+from tests.netns.phone import MOBILE_DATA, PREFIX, WIFI, ProcessKiller
 
-pytestmark = needs_lab("mount")
+pytestmark = needs_household(has_phone=True)
 
-ONE_MESH_WITHIN_S = 30.0
-OTHER_TESTS = (
-    "daemon/test_local_api.py",
-    "exec/test_death.py",
-    "exec/test_programs.py",
-    "exec/test_python.py",
-    "net/test_http.py",
-    "net/test_peers.py",
-    "net/test_tls.py",
-    "net/test_udp.py",
-)
-"""Of tests/integration."""
-
-OWNER = "[policy]\nothers_max = 0\ncpu = 100\n"
-"""Without it tasks on a phone stand still while a suite of tests keeps the cores busy."""
-
-SIZE_BYTES = 200_000
-"""Of a value that does not ride inside messages."""
-
-# Submits from the phone: library functions, a program and a function of its own on the phone itself, and a
-# large value that is made on the desk and measured on the phone.
-PROGRAM = f"""
-import json, math, operator, time
-import swarm
-
-def own(number):
-    return number * number
-
-with swarm.connect() as mesh:
-    here, there = ["node=phone"], ["node=desk"]
-    factorials = [mesh.submit(swarm.task(math.factorial, number, tags=here)) for number in range(20)]
-    squares = [mesh.submit(swarm.task(own, number, tags=here)) for number in range(20)]
-    value = mesh.submit(swarm.task(operator.mul, b"x", {SIZE_BYTES}, tags=there))
-    size = mesh.submit(swarm.task(len, value, tags=here))
-    answer = [sum(mesh.gather(factorials)), sum(mesh.gather(squares)), size.result()]
-    words = mesh.submit(swarm.program(["uname"], tags=here)).result()
-print(json.dumps([*answer, words.decode().strip()]))
+JOBLIB = """
+import joblib, subprocess
+def work(n):
+    return int(subprocess.check_output(["expr", str(n), "+", "1"]))
+print(sum(joblib.Parallel(-1)(joblib.delayed(work)(n) for n in range(12))))
 """
-ANSWER = [128425485935180314, 2470, SIZE_BYTES, "Linux"]
-
-# Runs on the desk: longer tasks for both, while the phone is hit.
-LOSING = """
-import json, time
-import swarm
-
-def slow(number):
-    time.sleep(0.25)  # taking so long is the task
-    return number
-
-with swarm.connect() as mesh:
-    print(json.dumps(mesh.gather(mesh.map(slow, range(24)))))
+POOL = """
+import multiprocessing, os, socket, subprocess, sys, tempfile, time
+from multiprocessing.shared_memory import SharedMemory
+def work(n):
+    time.sleep(0.2)
+    {call}
+    return n
+if __name__ == "__main__":
+    with multiprocessing.Pool(2) as pool:
+        print(sum(pool.map(work, range(12), 1)))
 """
-
-FULL_S = 15.0
-"""Longer than the pause between two questions for the battery."""
-
-# Fills every executor of the phone, that for scripts, too.
-FILLING = f"""
-import time
-import swarm
-
-with swarm.connect() as mesh:
-    sleeping = [swarm.task(time.sleep, {FULL_S}, tags=["node=phone"], cpus=cpus) for cpus in (0, 1)]
-    mesh.gather([mesh.submit(task) for task in sleeping])
-"""
-
-# In place of Termux's command; it says that it was started, and is there for a while.
-BATTERY = """#!/bin/sh
-echo started >> {log}
-sleep 1
-echo '{{"present": true, "percentage": 95, "plugged": "PLUGGED_AC", "status": "FULL", "temperature": 30.5}}'
-"""
+BATTERY = """echo started >> ~/asked; sleep 1
+echo '{"present": true, "percentage": 95, "plugged": "PLUGGED_AC", "status": "FULL", "temperature": 30.5}'"""
 
 
-class Company:
-    """A mesh of an ordinary host and one that lacks something.
-
-    Attributes:
-        desk, phone: their nodes.
-        place: the poor host.
-    """
-
-    def __init__(self, lab: Lab, place: PhoneHost) -> None:
-        invitation = new_invitation("phones", secret=new_secret())
-        desk = lab.host()
-        self.desk = desk.node("desk", "--cores", "1")
-        self.desk.begin(invitation)
-        self.place = place
-        self.phone: Node = self.place.host.node("phone", "--preset", "phone")
-        self.phone.home.create()
-        self.phone.home.config.write_text(OWNER)
-        self.phone.begin(invitation, "--peer", f"{desk.address}:7117")
-        self.desk.wait_ready()
-        self.phone.wait_ready()
-        self.agree()
-
-    def agree(self) -> None:
-        """Wait until both know each other and one leader."""
-        wait_for(lambda: agreed_leader([self.desk, self.phone]), ONE_MESH_WITHIN_S, "one mesh with the phone")
-
-    def compute(self) -> None:
-        """Submit from the phone, which takes part."""
-        host = self.place.host
-        (host.folder / "program.py").write_text(PROGRAM)
-        home = {"SWARM_HOME": str(self.phone.home.root)}
-        assert finished_json(host.spawn(host.python, "program.py", environment=home)) == ANSWER
+@pytest.fixture(scope="module")
+def only_phone():
+    with Household(
+        pythons=(), packages=("joblib", "dask", "ipykernel", "pyspark", "streamparse"), has_phone=True
+    ) as made:
+        made.start()
+        yield made
 
 
-def two_children(node: Node) -> list[int]:
-    """Return the process ids of a node's fork server and first executor, nothing while it lacks one."""
-    found = descendants(node.pid)[:2]
-    return found if len(found) == 2 else []
+@pytest.fixture
+def alone(only_phone):
+    """Give a household whose only node is a phone."""
+    only_phone.clear_work()
+    return only_phone
 
 
-@contextlib.contextmanager
-def company(lab: Lab, lacks: list[str]) -> Iterator[Company]:
-    with contextlib.closing(PhoneHost(lab, lacks)) as place:
-        yield Company(lab, place)
-        assert_no_leaks(lab.homes())
+@pytest.fixture(scope="module")
+def phone_and_board():
+    with Household(pythons=["3.14"], packages=("joblib",), has_phone=True) as made:
+        made.start()
+        yield made
+
+
+@pytest.fixture
+def both(phone_and_board):
+    """Give a household with the board n0 and a phone."""
+    phone_and_board.clear_work()
+    return phone_and_board
+
+
+def accepted(errors):
+    """Return the nodes with accepted calls, given the standard error of ``--timeline``."""
+    return {line.split()[3][:-1] for line in errors.splitlines() if "s call accepted" in line}
 
 
 @pytest.mark.gate
-def test_a_phone_that_lacks_everything_computes(lab: Lab, capsys: pytest.CaptureFixture[str]) -> None:
-    left = {lack: why_not(lack) for lack in LACKS if why_not(lack)}
-    with (
-        company(lab, [lack for lack in LACKS if lack not in left]) as both,
-        ProcessKiller(both.phone) as killer,
-    ):
-        both.compute()
-        rows = finished_json(both.desk.host.swarm("nodes", "--json", "--home", str(both.desk.home.root)))
-        phone = next(row for row in rows if row["name"] == "phone")
-        assert (phone["state"], phone["slots"]) == ("alive", 1.0)
-        assert killer.killed == 0, f"{killer.most} child processes"
-        peak = both.place.peak_bytes()
-    assert peak <= MEMORY_BYTES
-    with capsys.disabled():
-        print(f"\na phone without {', '.join(LACKS)}: {killer.most} children, {peak / 2**20:.0f} MiB; {left}")
+def test_a_phone_joins_by_the_line_and_runs_joblib_calls_that_start_programs(alone):
+    assert alone[0].sh("sv status swarm").startswith(f"run: swarm: (pid {alone[0].node.pid})")
+    alone.write("job.py", JOBLIB)
+    output, errors = alone.sh("swarm python --remote --timeline job.py")
+    assert (output, accepted(errors)) == ("78\n", {"phone"}), errors
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        *("ls /", "ls /tmp", "ls /dev/shm", "ls /usr/bin", "ls /sys/class/net", "cat /proc/stat"),
+        *("cat /proc/net/route", "touch a && ln a b", "python -Ic 'import os; os.link'"),
+        "python -c 'import ctypes; ctypes.CDLL(None).syscall(434, 1, 0)'",
+    ],
+)
+def test_the_imitation_refuses_what_android_refuses(alone, line):
+    assert finished(alone[0].host.spawn("sh", "-c", line))[0] not in (0, 126, 127)
+
+
+def test_the_doctors_samples_pass(alone):
+    alone.sh("swarm doctor --work")
+
+
+@pytest.mark.parametrize(
+    "journey",
+    [
+        *("quickstart", "ray", "hadoop_streaming", "spark_counts_the_words_of_a_text", "rain", "bigflow"),
+        *("executor", "joblib", "notebook"),
+    ],
+)
+def test_a_journey_of_the_household(alone, journey):
+    with alone.boards_work():
+        getattr(journeys, f"test_{journey}")(alone)
+
+
+def test_a_dask_graph_a_workflow_and_make(alone):
+    graph = """import dask, swarm.compat.dask as mesh
+print(dask.delayed(sum)([1, 2]).compute(scheduler=mesh.get))"""
+    alone.write("in", "b\na\n")
+    alone.write("tool", "#!/usr/bin/env bash\nsleep 0.2; sort $1\n").chmod(0o755)
+    alone.write(
+        "flow.toml",
+        '[[tasks]]\nid = "a"\ncommand = "./tool in > a"\n[[tasks]]\nid = "b"\nneeds = ["a"]\ncommand = "cat a a > b"',
+    )
+    (alone.work / "Makefile").write_text("all: 1.o 2.o 3.o 4.o 5.o 6.o\n%.o: b\n\t./tool $< > $@\n")
+    with alone.boards_work():
+        assert alone.run(graph) == "3"
+    assert alone.sh("swarm submit --workspace flow.toml >&2; cat b")[0] == "a\nb\na\nb\n"
+    output, errors = alone.sh("swarm make --remote --timeline -sj; cat *.o")
+    assert (output, accepted(errors)) == ("a\na\nb\nb\n" * 6, {"phone"}), errors
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        "multiprocessing.get_context('fork').Lock()",
+        "memory = SharedMemory(create=True, size=8, track=False); memory.close(); memory.unlink()",
+        "subprocess.run('f=$(mktemp); echo > $f; rm $f', shell=True, check=True)",
+        "subprocess.run([sys.executable, '-c', 'import tempfile; tempfile.TemporaryFile()'], check=True)",
+    ],
+)
+def test_what_its_libraries_do_is_no_act_of_a_call(alone, call):
+    alone.write("job.py", POOL.format(call=call))
+    output, errors = alone.sh("swarm python --remote --timeline job.py")
+    assert (output, accepted(errors)) == ("66\n", {"phone"}), errors
+
+
+def test_its_temporary_folder_is_not_taken_for_part_of_its_python(alone):
+    (alone.client.folder / ".host/tmp/flag").touch()
+    alone.write("job.py", POOL.format(call="n *= n > 9 and os.path.exists(f'{tempfile.gettempdir()}/flag')"))
+    assert alone.sh("swarm python --remote job.py")[0] == "21\n"
+
+
+def test_runit_restarts_a_killed_node_and_termux_a_killed_runit(alone):
+    phone = alone[0]
+    before = phone.node.ready
+    phone.node.kill()
+    phone.wait_ready()
+    phone.restart()
+    assert phone.node.ready["id"] == before["id"]
+    assert alone.run("print(swarm.connect().submit(pow, 2, 5).result())") == "32"
 
 
 @pytest.mark.soak
-def test_a_phone_asks_for_its_battery_seldom_and_never_beside_all_executors(lab: Lab) -> None:
-    with contextlib.closing(PhoneHost(lab, ["sys", "compiler", "linux"])) as place:
-        log, command = place.host.folder / "asked", place.host.folder / "bin/termux-battery-status"
-        command.parent.mkdir()
-        command.write_text(BATTERY.format(log=log))
-        command.chmod(0o755)
-        both = Company(lab, place)
-        wait_for(lambda: both.phone.ask("status")["battery"] == 95, 20.0, "its battery is known")
-        with ProcessKiller(both.phone) as killer:
-            (place.host.folder / "filling.py").write_text(FILLING)
-            home = {"SWARM_HOME": str(both.phone.home.root)}
-            finished_well(place.host.spawn(place.host.python, "filling.py", environment=home), FULL_S + 60.0)
-            assert log.read_text().split() == ["started"], "once, before the tasks"
+def test_it_asks_for_its_battery_seldom_and_never_beside_all_executors():
+    filling = """import time
+with swarm.connect() as mesh:
+    mesh.gather([mesh.submit(swarm.task(time.sleep, 15, cpus=cpus)) for cpus in (0, 1)])"""
+    with Household(pythons=(), packages=(), has_phone=True) as house:
+        phone = house[0]
+        phone.install("termux-battery-status", BATTERY)
+        house.start()
+        wait_for(lambda: phone.node.ask("status")["battery"] == 95, 20.0, "its battery is known")
+        before = phone.sh("cat asked").split()
+        with ProcessKiller(phone.node) as killer:
+            house.run(filling)
+        assert len(phone.sh("cat asked").split()) <= len(before) + 2, "at most before and after the tasks"
         assert (killer.killed, killer.most) == (0, CHILD_COUNT_MAX)
 
 
-@pytest.mark.soak
-@pytest.mark.timeout(900)
-def test_tests_of_executors_and_network_pass_there(lab: Lab, pytestconfig: pytest.Config) -> None:
-    """All but the clock, whose shim their child processes do not expect, and the list of interfaces."""
-    lacks = [lack for lack in LACKS if not why_not(lack) and lack not in (CLOCK, "netlink")]
-    with contextlib.closing(PhoneHost(lab, lacks)) as place:
-        root = Path(__file__).resolve().parents[2]
-        known = clean_environment().get("PYTHONPATH", "")
-        words = ["-q", "-c", str(pytestconfig.inipath), "--rootdir", str(root), "-p", "no:cacheprovider"]
-        tests = [str(root / "tests/integration" / name) for name in OTHER_TESTS]
-        there = place.host.spawn(
-            place.host.python,
-            *["-m", "pytest", *words, *tests],
-            environment={"PYTHONPATH": os.pathsep.join([str(root), *([known] if known else [])])},
-        )
-        assert " passed" in finished_well(there, 850.0)
+@pytest.mark.parametrize(
+    "line",
+    ["find $1 -exec nl $1 ';'", "echo $1 | xargs nl", "env nl $1 | cat", "/usr/bin/nl $1 | cat"],
+)
+def test_a_task_that_lacks_a_program_there_moves_to_the_board(both, line):
+    both.write("task", f"sleep 0.3; echo x > $1; {line}; rm $1")
+    output, errors = both.sh('swarm map --range 1-8 -- sh -c "$(cat task)" sh {}')
+    assert output.split() == ["1", "x"] * 8, errors
 
 
-@pytest.mark.soak
-@pytest.mark.parametrize("lack", [*LACKS, "all"])
-def test_a_phone_computes_dies_and_comes_back(lab: Lab, lack: str) -> None:
-    if why_not(lack):
-        pytest.skip(why_not(lack))
-    lacks = [name for name in LACKS if not why_not(name)] if lack == "all" else [lack]
-    with company(lab, lacks) as both, ProcessKiller(both.phone, "linux" in lacks) as killer:
-        both.compute()
-        identity = both.phone.ready["id"]
-        desk = both.desk.host
-        (desk.folder / "losing.py").write_text(LOSING)
-        home = {"SWARM_HOME": str(both.desk.home.root)}
-        job = desk.spawn(desk.python, "losing.py", environment=home)
-        server, executor = wait_for(lambda: two_children(both.phone), what="an executor")
-        for child in (executor, server):
-            with contextlib.suppress(ProcessLookupError):
-                os.kill(child, signal.SIGKILL)
-        both.phone.kill()
-        assert json.loads(finished_well(job).splitlines()[-1]) == list(range(24))
-        assert both.phone.join()["id"] == identity
-        both.agree()
-        both.compute()
-        assert killer.killed == 0, f"{killer.most} child processes"
+@pytest.mark.parametrize(
+    "oddity",
+    [f"echo >> {PREFIX}/var/log/wrapper", "echo >> /data/local/wrapper", "echo >> ~/wrapper.log"],
+)
+def test_an_odd_program_costs_only_the_phone(both, oddity):
+    both[1].install("uname", oddity)
+    both.write("job.py", POOL.format(call="subprocess.run('uname', stdout=subprocess.DEVNULL)"))
+    output, errors = both.sh("swarm python --remote --timeline job.py")
+    assert (output, accepted(errors)) == ("66\n", {"n0"}), errors
+    assert "does not run on phone" in errors
+
+
+@pytest.mark.parametrize("interface", [MOBILE_DATA, "ccmni0"])
+def test_no_task_data_and_no_packages_cross_mobile_data(both, interface):
+    def network():
+        return {row["name"]: row["network"] for row in json.loads(both.command("nodes", "--json"))}["phone"]
+
+    phone = both[1]
+    both.add_packages("inflection")
+    for number in range(4):
+        (both.work / f"{number}.bin").write_bytes(os.urandom(2_000_000))
+    both.write("job.py", JOBLIB)
+    both.write("sizes.py", "import inflection, os\nprint(len(open('0.bin', 'rb').read()))")
+    phone.use_network(interface)
+    try:
+        wait_for(lambda: network() == "cellular", 30.0, "mobile data is noticed")
+        before = phone.traffic_bytes()
+        both.sh("swarm map *.bin --save out -- gzip {}; swarm map --workspace *.bin -- cksum {}")
+        assert both.sh("swarm python --remote job.py; swarm submit sizes.py")[0] == "78\n2000000\n"
+        large = """import os
+with swarm.connect() as mesh:
+    print(mesh.gather(mesh.map(len, [mesh.put(os.urandom(2_000_000))] * 4)))"""
+        assert both.run(large) == str([2_000_000] * 4)
+        assert phone.traffic_bytes() - before < 1_000_000
+        assert not list(phone.node.home.root.rglob("inflection*"))
+    finally:
+        phone.use_network(WIFI)
+    wait_for(lambda: network() == "wifi", 30.0, "Wi-Fi is noticed")
+    assert both.sh("swarm submit --tag node=phone sizes.py")[0] == "2000000\n"

@@ -15,6 +15,8 @@ umask      022          077                      002
 `crawl`    works        slow on "exotic" input   slow on "exotic" input
 `sketch`   the shell's  is missing               is missing
 =========  ===========  =======================  ================================
+
+A phone, if there is one, has the programs of n0.
 """
 
 from __future__ import annotations
@@ -102,16 +104,16 @@ class UnlikeHousehold(Household):
 
     Args:
         is_lent: whether n1 joins with `--lend`.
-        packages: as for `Household`.
+        packages, has_phone: as for `Household`.
 
     Attributes:
         activate: a line that adds `sketch` to the `PATH` of a shell on the laptop, as conda would.
     """
 
-    def __init__(self, is_lent=True, packages=PACKAGES):
+    def __init__(self, is_lent=True, packages=PACKAGES, has_phone=False):
         self._disks = []
         options = (f"--cores={WORKERS}", "--tag=board")
-        super().__init__(*options, packages=packages, memory_mib=2048, lags_s=LAGS_S)
+        super().__init__(*options, packages=packages, memory_mib=2048, lags_s=LAGS_S, has_phone=has_phone)
         try:
             both = _locales("C.UTF-8", LOCALE)
             _equip(self.client, _PROGRAMS, both, LOCALE, "022")
@@ -123,6 +125,9 @@ class UnlikeHousehold(Household):
             self.activate = 'PATH="$HOME/conda/bin:$PATH"'
             self[1].node.options += ["--lend"] * is_lent
             self._mount_disk(self[0].node.home.root)
+            for name, text in (_ON_BOARDS | {"caption": None}).items() if has_phone else ():
+                if text is not None:
+                    self[2].install(name, text)
         except BaseException:
             self.close()
             raise
@@ -154,13 +159,14 @@ class UnlikeHousehold(Household):
     def give_owners(self, names):
         """Put a file of each board's owner at each of these paths below the home."""
         for board in self:
+            owner = board.host.folder.stat().st_uid
             for name in names:
                 path = board.host.folder / name
                 for folder in [one for one in reversed(path.parents) if not one.exists()]:
                     folder.mkdir(exist_ok=True)
-                    shutil.chown(folder, "nobody")
+                    shutil.chown(folder, owner)
                 path.write_text(f"belongs to the owner of {board.name}\n")
-                shutil.chown(path, "nobody")
+                shutil.chown(path, owner)
 
     def close(self):
         for home in self._disks:

@@ -1,4 +1,4 @@
-"""Run a command from which parts of Linux are taken away, as on phones and small boards.
+"""Run a command from which parts of Linux are taken away, as on small boards.
 
 `python without.py FOLDER LACK... -- COMMAND...`, as root and in a mount namespace of its own, such as
 `ip netns exec` makes. FOLDER is all that can be written if the root cannot. See `LACKS`.
@@ -17,13 +17,11 @@ from pathlib import Path
 LACKS = {
     "semaphores": "no semaphores for multiprocessing, no /dev/shm",
     "proc-stat": "/proc/stat and its like may not be read",
-    "proc-net": "/proc/net may not be read",
     "sys": "/sys may not be read",
     "netlink": "no netlink and no list of interfaces: the own address has to be found by asking",
     "packages": "no psutil, no ujson, msgpack in pure Python",
     "compiler": "no compiler, and few other tools on the path",
     "root": "nothing can be written but one folder",
-    "linux": "Python says that it is on Android and lacks what it lacks there; some system calls kill",
 }
 STATISTICS = ("stat", "loadavg", "uptime", "vmstat", "diskstats")
 TOOLS = (
@@ -47,14 +45,12 @@ TOOLS = (
     ),
     *("sh", "sleep", "sort", "tail", "tee", "touch", "tr", "true", "uname", "wc"),
 )
-SITE = Path(__file__).resolve().parent / "bionic"
+SITE = Path(__file__).resolve().parent / "lacking"
 
 PR_CAPBSET_DROP, PR_SET_SECCOMP, PR_SET_NO_NEW_PRIVS = 24, 22, 38
-ALLOW, REFUSE, KILL = 0x7FFF0000, 0x00050000 | 13, 0x80000000
+ALLOW, REFUSE = 0x7FFF0000, 0x00050000 | 13
 AF_NETLINK, SIOCGIFCONF = 16, 0x8912
 SOCKET, IOCTL = {"x86_64": (41, 16), "aarch64": (198, 29)}.get(platform.machine(), (-1, -1))
-PUNISHED = (321 if platform.machine() == "x86_64" else 280, 425, 434, 437, 444, 445, 446)
-"""bpf, io_uring_setup, pidfd_open, openat2 and those of Landlock: on the list of few or no Androids."""
 
 
 def mount(*words: str) -> None:
@@ -95,8 +91,6 @@ def change_environment(lacks: list[str], folder: Path) -> None:
     )
     if "packages" in lacks:
         os.environ["MSGPACK_PUREPYTHON"] = "1"
-    if "linux" in lacks:
-        os.environ["ANDROID_ROOT"] = "/system"
     if "compiler" in lacks:
         tools = folder / "bin"
         tools.mkdir(exist_ok=True)
@@ -114,8 +108,8 @@ def give_up_rights() -> None:
         library.prctl(PR_CAPBSET_DROP, capability, 0, 0, 0)
 
 
-def filter_calls(lacks: list[str]) -> None:
-    """Have the kernel refuse system calls, or kill whoever uses them (seccomp(2))."""
+def refuse_netlink() -> None:
+    """Have the kernel refuse the system calls that list interfaces (seccomp(2))."""
     code = b""
 
     def add(operation: int, value: int, if_true: int = 0, if_false: int = 0) -> None:
@@ -123,18 +117,12 @@ def filter_calls(lacks: list[str]) -> None:
         code += operation.to_bytes(2, "little") + bytes([if_true, if_false]) + value.to_bytes(4, "little")
 
     load, is_equal, finish = 0x20, 0x15, 0x06
-    if "netlink" in lacks:
-        for call, argument, value in ((SOCKET, 16, AF_NETLINK), (IOCTL, 24, SIOCGIFCONF)):
-            add(load, 0)
-            add(is_equal, call, 0, 3)
-            add(load, argument)
-            add(is_equal, value, 0, 1)
-            add(finish, REFUSE)
-    if "linux" in lacks:
-        for call in PUNISHED:
-            add(load, 0)
-            add(is_equal, call, 0, 1)
-            add(finish, KILL)
+    for call, argument, value in ((SOCKET, 16, AF_NETLINK), (IOCTL, 24, SIOCGIFCONF)):
+        add(load, 0)
+        add(is_equal, call, 0, 3)
+        add(load, argument)
+        add(is_equal, value, 0, 1)
+        add(finish, REFUSE)
     add(finish, ALLOW)
     text = ctypes.create_string_buffer(code, len(code))
 
@@ -158,8 +146,8 @@ def main(words: list[str]) -> None:
     take_files(lacks, folder)
     change_environment(lacks, folder)
     give_up_rights()
-    if "netlink" in lacks or "linux" in lacks:
-        filter_calls(lacks)
+    if "netlink" in lacks:
+        refuse_netlink()
     os.execvp(command[0], command)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ctypes
+import os
 import pickle
 import struct
 import subprocess
@@ -16,6 +17,8 @@ from swarm.workspace import opens
 from swarm.workspace.tracing.builds import absent_here, build_of
 from swarm.workspace.tracing.judge import judge, unstarted
 from swarm.workspace.tracing.system_calls import COLUMNS, harmless
+from tests.chaos.shim import compiler
+from tests.netns.phone import compile_source
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux traces")
 
@@ -43,15 +46,25 @@ shutil.which("unheard"), os.system("absent; /bin/false")
 """
 
 
+@pytest.fixture(scope="module", params=["linux", "termux"])
+def system(request):
+    if request.param == "termux" and not compiler():
+        pytest.skip("Termux's exec needs a C compiler")
+    return request.param
+
+
 @pytest.fixture(scope="module")
-def traced(tmp_path_factory):
-    top = tmp_path_factory.mktemp("traces")
+def traced(system, tmp_path_factory):
+    top, variables = tmp_path_factory.mktemp("traces"), dict(os.environ)
+    if system == "termux":
+        preload = compile_source("termux_exec.c", top / "exec.so", prefix="/usr")
+        variables |= {"ANDROID_ROOT": "/system", "TERMUX__PREFIX": "/usr", "LD_PRELOAD": str(preload)}
     for name in ("home", "site-packages"):
         (top / name).mkdir()
     (top / "site-packages/prober.py").write_text(PROBES)
     (top / "site-packages/keeper.py").write_text(f"{PROBES}frame = sys._getframe()")
     (top / "secret").touch(0)
-    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "env": variables}
     with subprocess.Popen([sys.executable, "-c", EXECUTOR], cwd=top / "home", **pipes) as executor:
 
         def run(code, program="sh"):
@@ -77,6 +90,10 @@ def doubts(trace, **known):
         ("absent in out; rm in", True),
         ("x=$(absent); cat in", True),
         ("env absent || true", True),
+        ("find in -exec absent {} ';'", True),
+        ("echo in | xargs absent; :", True),
+        ("timeout 9 absent; :", True),
+        ("(exec absent); :", True),
         ("absent in || cat none; :", True),
         ("for a in 1 2; do absent; done; cat in", True),
         ("absent in out; cat in", True),
@@ -114,6 +131,10 @@ def test_a_missing_program_is_a_doubt_and_a_miss_unless_a_fallback_ran(traced, s
         ("bash -c 'kill -9 $$'; :", ["failed bash"]),
         ("read a < ../../secret; :", ["denied secret"]),
         ("/no/such/tool; :", ["missing tool"]),
+        ("env ./tool; :", ["missing tool", "failed env"]),
+        ("echo '#!/no/such/perl' > tool; chmod +x tool; ./tool; :", ["missing perl", "failed sh"]),
+        ("printf '#!/bin/sh\\nexit 3' > tool; chmod +x tool; ./tool; :", ["failed tool"]),
+        ("[ -x /no/such/tool ] || /usr/bin/test -x /bin/cat", []),
         ("mkfifo f; cat f f & : > f", ["left_alive cat"]),
     ],
 )
@@ -154,7 +175,8 @@ def test_a_confirmed_status_stays_doubtful_in_work_that_replaces_files(traced, t
 
 @pytest.mark.parametrize("shell", [False, True])
 @pytest.mark.parametrize(("then", "is_unstarted"), [("gzip in", False), ("rm in", True), ("id", True)])
-def test_a_fallback_of_python_works_on_the_same_operands(traced, shell, then, is_unstarted):
+def test_a_fallback_of_python_works_on_the_same_operands(traced, system, shell, then, is_unstarted):
+    is_unstarted |= system == "termux" and not shell  # no call shows the missing program's operands
     first, second = [one if shell else one.split() for one in ("absent -9 in", then)]
     code = f"from subprocess import run\ntry: run({first!r}, shell={shell})\nexcept OSError: pass\n"
     trace = traced(f"{code}run({second!r}, shell={shell})", sys.executable)
@@ -187,11 +209,12 @@ def test_a_temporary_file_that_was_made_and_removed_is_no_effect(traced, line, i
 
 
 def test_a_build_follows_the_content_and_not_the_place(traced, tmp_path):
-    for name, text in {"a": "#!/bin/sh\n:", "b": "#!/usr/bin/sh\n:", "c": "#!/bin/sh\n: 2"}.items():
+    for name, text in {"a": "#!/bin/sh\n:", "b": "#!/usr/bin/sh\n:", "c": "#!/bin/sh\n: 2", "d": ":"}.items():
         (tmp_path / name).write_text(text)
         (tmp_path / name).chmod(0o755)
-    builds = traced(f"cp {tmp_path}/a own; ./own; cd {tmp_path}; ./a; ./c").builds
+    builds = traced(f"cp {tmp_path}/a own; ./own; cd {tmp_path}; ./a; ./c; ./d").builds
     assert builds["a"] == build_of(f"{tmp_path}/b") != builds["c"]
+    assert builds["d"] == build_of(f"{tmp_path}/d")
     assert "own" not in builds
 
 
