@@ -144,7 +144,7 @@ class Surroundings:
                 yield Finding("root", os.path.relpath(path, self._root), state)
             if path.startswith(f"{self._home}/"):
                 yield Finding("home", os.path.relpath(path, self._home), state)
-            elif state == ABSENT and path.startswith(f"{self._scratch}/"):
+            if state == ABSENT and path.startswith(f"{self._scratch}/"):
                 yield Finding("temporary", os.path.relpath(path, self._scratch), state)
             if not path.startswith(f"{self._home}/."):
                 yield Finding("root", path, state)

@@ -25,7 +25,14 @@ from tests.chaos.shim import compiler
 from tests.identities import Identity
 from tests.mesh_processes import descendants, finished_well, is_running
 from tests.netns.boards import SMALL_MEMORY, Board
-from tests.netns.household_cache import cached, python_of, runtime_requirements, unpacked, wheels_of
+from tests.netns.household_cache import (
+    LIBRARIES,
+    cached,
+    python_of,
+    runtime_requirements,
+    unpacked,
+    wheels_of,
+)
 from tests.netns.lab import ip
 
 SOURCES = Path(__file__).with_name("android")
@@ -80,8 +87,8 @@ find grep gzip head id kill ln ls make md5sum mkdir mkfifo mktemp mv nice nohup 
 readlink realpath rm rmdir runsv runsvdir sed seq setsid sh sha256sum sleep sort split stat sv svlogd tail
 tar tee test timeout touch tr true uname uniq wc which xargs yes
 """
-_PACKAGES = ("cryptography", "cffi", "pycparser", "msgpack", "pip")
-"""Of Python, after the `pkg install` of docs/install.md."""
+_PACKAGES = ("cryptography", "cffi", "pycparser", "msgpack", "pyyaml")
+"""Of Python, after the `pkg install` of docs/install.md. Dask needs PyYAML, which pip builds there."""
 # termux-packages, packages/python/0001-fix-hardcoded-paths.patch
 _PATCHES = {
     "subprocess.py": ("'/system/bin/sh'", f"'{PREFIX}/bin/sh'"),
@@ -139,15 +146,16 @@ def _write(path: Path, text: str, mode: int = 0o644) -> None:
     path.chmod(mode)
 
 
+def _wheels() -> list[Path]:
+    wheels = wheels_of(runtime_requirements(), PYTHON) + wheels_of(LIBRARIES, PYTHON)
+    return sorted({path for path in wheels if path.name.split("-")[0] in _PACKAGES})
+
+
 def _build_python(library: Path) -> None:
     """Make the files that lie over those of conda-forge's Python."""
     own, original = library / f"python{PYTHON}", python_of(PYTHON).parents[1] / f"lib/python{PYTHON}"
-    for wheel in wheels_of(runtime_requirements(), PYTHON):
-        if (
-            wheel.name.split("-")[0] in _PACKAGES
-            and not (original / "site-packages" / wheel.name.split("-")[0]).exists()
-        ):
-            shutil.copytree(unpacked(wheel, PYTHON) / "lib", library, dirs_exist_ok=True)
+    for wheel in _wheels():
+        shutil.copytree(unpacked(wheel, PYTHON) / "lib", library, dirs_exist_ok=True)
     for name, (old, new) in _PATCHES.items():
         text = (original / name).read_text()
         assert old in text, name
@@ -171,6 +179,7 @@ def _build_image(root: Path) -> None:
     for name, target in _LINKS.items():
         (root / name[1:]).symlink_to(target)
     _write(root / "linkerconfig/ld.config.txt", "".join(f"dir.system = {one}\n" for one in _LOADER_FOLDERS))
+    _write(root / "opt/pyca/cryptography/openssl/openssl.cnf", "")  # Termux's own build does not look there
     _write(system / "closed", "", 0)
     compile_source("zygote.c", system / "bin/zygote")
     compile_source("bionic.c", system / "lib64/libc.so")
@@ -194,7 +203,7 @@ def _build_image(root: Path) -> None:
 def image() -> Path:
     """Return the cached root of a phone."""
     sources = [Path(__file__), *sorted(SOURCES.glob("*.*"))]
-    versions = [path.name for path in wheels_of(runtime_requirements(), PYTHON)]
+    versions = [path.name for path in _wheels()]
     key = hashlib.sha256(repr([*map(Path.read_bytes, sources), versions]).encode()).hexdigest()
     return cached(f"phone-{key[:16]}", _build_image)
 

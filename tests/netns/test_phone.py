@@ -23,7 +23,6 @@ print(sum(joblib.Parallel(-1)(joblib.delayed(work)(n) for n in range(12))))
 """
 POOL = """
 import multiprocessing, os, socket, subprocess, sys, tempfile, time
-from multiprocessing.shared_memory import SharedMemory
 def work(n):
     time.sleep(0.2)
     {call}
@@ -114,7 +113,8 @@ print(dask.delayed(sum)([1, 2]).compute(scheduler=mesh.get))"""
     alone.write("tool", "#!/usr/bin/env bash\nsleep 0.2; sort $1\n").chmod(0o755)
     alone.write(
         "flow.toml",
-        '[[tasks]]\nid = "a"\ncommand = "./tool in > a"\n[[tasks]]\nid = "b"\nneeds = ["a"]\ncommand = "cat a a > b"',
+        '[[tasks]]\nid = "a"\ncommand = "./tool in > a"\n'
+        '[[tasks]]\nid = "b"\nneeds = ["a"]\ncommand = "cat a a > b"',
     )
     (alone.work / "Makefile").write_text("all: 1.o 2.o 3.o 4.o 5.o 6.o\n%.o: b\n\t./tool $< > $@\n")
     with alone.boards_work():
@@ -128,7 +128,7 @@ print(dask.delayed(sum)([1, 2]).compute(scheduler=mesh.get))"""
     "call",
     [
         "multiprocessing.get_context('fork').Lock()",
-        "memory = SharedMemory(create=True, size=8, track=False); memory.close(); memory.unlink()",
+        "import _posixshmem as m; m.shm_open(name := f'/{os.getpid()}.{n}', 0o302); m.shm_unlink(name)",
         "subprocess.run('f=$(mktemp); echo > $f; rm $f', shell=True, check=True)",
         "subprocess.run([sys.executable, '-c', 'import tempfile; tempfile.TemporaryFile()'], check=True)",
     ],
