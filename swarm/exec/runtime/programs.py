@@ -40,7 +40,7 @@ from collections.abc import Callable, Iterable, Sequence
 from contextlib import AbstractContextManager, ExitStack, closing, nullcontext, suppress
 from functools import cache, partial
 from pathlib import Path, PurePosixPath
-from typing import IO, TYPE_CHECKING, Any, Final, Protocol
+from typing import IO, TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
 from swarm.core.errors import DecodeError
 from swarm.core.variants import first_met, why_no_variant
@@ -98,6 +98,8 @@ if TYPE_CHECKING:
     from swarm.exec.runtime.workspace.task_tree import TaskTree
     from swarm.trees.originals import Original
     from swarm.workspace.observations import Observations
+
+T = TypeVar("T")
 
 TAIL_SIZE_MAX: Final = 4096
 """Bytes of the last output that a failure shows."""
@@ -158,12 +160,8 @@ def run_program(
         AttemptFailed: it could not be started, ended badly, or did not make its outputs.
     """
     order = _ProgramOrder(_own_variant(map_of(payload)), output_count)
-    statuses = statuses_in(_tree[0].folder, order.writable) if _tree and order.created is not None else {}
-    scratch, folder = folder, _place_for(folder, [*order.inputs, *(() if step else order.outputs)])
-    files = _put_inputs(order, inputs, folder)
-    restore(statuses)
-    argv = _prepared(order, files, folder)
-    stdin = _stdin_of(order, InputFiles(inputs, scratch) if _tree else files)
+    scratch, prepare = folder, partial(_prepared, order, inputs, folder, step is not None)
+    folder, files, argv, stdin = _traced(prepare) if inputs or order.outputs else prepare()
     stdout = None if order.stdout is None else scratch.with_name(f"{scratch.name}{_STDOUT_SUFFIX}")
     _link_beside(folder, order.outputs, order.created is not None)
     label = f"program {order.label!r}"
@@ -190,7 +188,10 @@ def run_program(
             if any([SLOT_MARK in word for word in argv]):
                 slot = stack.enter_context(held_slot(writer.store.parent / ENVIRONMENTS))
                 argv = [word.replace(SLOT_MARK, str(slot)) for word in argv]
-            stack.enter_context(_checkpointing(order, folder, created, stdout))
+            if path := order.environment.get(CHECKPOINT_VARIABLE):
+                saving = _traced(_checkpointing, path, order, folder, created, stdout)
+                _traced(saving.__enter__)
+                stack.push(partial(_traced, saving.__exit__))
             tracer = _tracer_for(order.environment, writer.store.parent, created is not None)
             log = _guard_output(scratch.parent, tracer is not None, stream)
             run = _Run(label, argv, folder, environment, order.is_shell, stdin, stdout, log, tracer, created)
@@ -201,14 +202,22 @@ def run_program(
             run.finish(settle, _PIECE_SIZE if created is None else FAILED_STDOUT_SIZE_MAX)
         if written := files.written():
             raise wrong(f"{label} wrote into its input {written!r}, which is read-only; name it in write=[…]")
-        writer.expect([folder / path for path in order.outputs], all_stay=step is not None)
-        outputs = _collect(order, label, output_count - order.has_record, folder, stdout, writer)
+        count, all_stay = output_count - order.has_record, step is not None
+        collect = partial(_collect, order, label, count, folder, stdout, writer, all_stay)
+        outputs = _traced(collect) if order.outputs else collect()
         outputs += [_record(run, folder, environment, len(outputs), writer)] if order.has_record else []
+        if created is not None and not (step or run.trace.is_repeatable):  # it may have written outside
+            _traced(created.created.gather, stream)
         if created is not None and order.created is not None and 0 <= order.created < output_count:
             outputs[order.created] = created.keep(order.created, label, writer, stream)
         if step and created:
-            step.originals = _tree[0].untraced(created.created.gather, stream)
+            step.originals = created.created.gather(stream)
         return with_unstarted(outputs, run.trace)
+
+
+def _traced(work: Callable[..., T], *arguments: object) -> T:
+    """Do `TaskTree.traced` if there is a tree, whose files arrive only for a traced thread."""
+    return _tree[0].traced(work, *arguments) if _tree else work(*arguments)
 
 
 def _stdin_of(order: _ProgramOrder, files: InputFiles) -> Path | None:
@@ -218,13 +227,20 @@ def _stdin_of(order: _ProgramOrder, files: InputFiles) -> Path | None:
     return stdin
 
 
-def _prepared(order: _ProgramOrder, files: InputFiles, folder: Path) -> list[str]:
-    """Return a program's words, after making the files among them and the folders of its outputs."""
+def _prepared(
+    order: _ProgramOrder, inputs: list[TaskInput], scratch: Path, is_step: bool
+) -> tuple[Path, InputFiles, list[str], Path | None]:
+    """Return a program's folder, inputs, words and standard input, and make the folders of its outputs."""
+    statuses = statuses_in(_tree[0].folder, order.writable) if _tree and order.created is not None else {}
+    folder = _place_for(scratch, [*order.inputs, *(() if is_step else order.outputs)])
+    files = _put_inputs(order, inputs, folder)
+    restore(statuses)
     argv = [_word(item, files, folder) for item in order.argv]
     for path in order.outputs:
         with making(path):
             inside(folder, path).parent.mkdir(parents=True, exist_ok=True)
-    return [sys.executable, *argv[1:]] if order.is_python else argv
+    stdin = _stdin_of(order, InputFiles(inputs, scratch) if _tree else files)
+    return folder, files, [sys.executable, *argv[1:]] if order.is_python else argv, stdin
 
 
 def _record(
@@ -236,7 +252,7 @@ def _record(
     search_path = os.get_exec_path(environment)
     make = partial(record_of, run.trace, run.seen, folder, layout, writer.store.parent, search_path)
     # With added folders, only the tracer knows where the run's paths have led.
-    record = _tree[0].untraced(make) if layout and not layout.top else make()
+    record = _traced(make) if layout and layout.top else make()
     return writer.keep(index, ENCODING_RAW, record.packed())
 
 
@@ -284,12 +300,9 @@ def helper_pids() -> list[int]:
 
 
 def _checkpointing(
-    order: _ProgramOrder, folder: Path, files: TaskFiles | None, stdout: Path | None
+    path: str, order: _ProgramOrder, folder: Path, files: TaskFiles | None, stdout: Path | None
 ) -> AbstractContextManager[None]:
     """Restore the program's last checkpoint, and return the block in which its next ones are saved."""
-    path = order.environment.get(CHECKPOINT_VARIABLE)
-    if not path:
-        return nullcontext()
     with making(path):
         if files is None or not order.has_snapshots:
             restore_file(inside(folder, path))
@@ -588,7 +601,9 @@ def _collect(
     folder: Path,
     stdout: Path | None,
     writer: OutputWriter,
+    all_stay: bool,
 ) -> list[Output]:
+    writer.expect([folder / path for path in order.outputs], all_stay)
     paths = {index: path for path, index in order.outputs.items()}
     outputs: list[Output] = []
     for index in range(output_count):
@@ -626,7 +641,7 @@ class _Run:
         created: TaskFiles | None = None,
         inherited: Sequence[int] = (),
     ) -> None:
-        self._label, self._tracer = label, tracer
+        self._label, self._tracer, self._is_shell = label, tracer, is_shell
         self.trace = last_trace[0] = Trace()
         self.seen: Observations | None = None
         self._command = (["sh", "-c", *argv] if is_shell else argv, folder, environment)
@@ -656,7 +671,6 @@ class _Run:
                 spawn = partial(
                     subprocess.Popen,
                     argv,
-                    executable=None if is_shell or not tracer else _located(argv[0], environment),
                     cwd=folder,
                     shell=is_shell,
                     stdin=source,
@@ -671,10 +685,10 @@ class _Run:
                     tracer.check()
                 if is_shortage(error):
                     raise
-                raise _start_failure(error, label, argv[0], folder) from None
+                raise _traced(_start_failure, error, label, argv[0], folder) from None
 
     def _start(self, spawn: Callable[..., subprocess.Popen[Any]]) -> subprocess.Popen[bytes]:
-        _, folder, variables = self._command
+        argv, folder, variables = self._command
         if self._tracer is None:
             return spawn(env=variables)
         if not _tree:  # whose executor has it already
@@ -682,11 +696,10 @@ class _Run:
                 **(variables or os.environ),
                 "PYTHONPATH": import_probes.python_path(variables or os.environ),
             }
-        home = (_tree[0].root if _tree else folder).parent
-        self._tracer.tracer.call(
-            "begin_command", str(home), str(folder), os.get_exec_path(variables), self._siblings
-        )
-        return self._tracer.start(partial(spawn, env=variables))
+        home, search = str((_tree[0].root if _tree else folder).parent), os.get_exec_path(variables)
+        places = self._tracer.tracer.call("begin_command", home, str(folder), search, self._siblings)
+        program = None if self._is_shell else _located(argv[0], search, places, home)
+        return self._tracer.traced(partial(spawn, executable=program, env=variables))
 
     def _end_trace(self) -> None:
         if self._tracer is not None:
@@ -740,9 +753,9 @@ class _Run:
         if self.trace.is_complete:
             names = [name for name in unstarted(self.trace) if name in said]
         else:
-            names = reported_missing(said, status, folder, (variables or {}).get("PATH"))
+            names = _traced(reported_missing, said, status, folder, (variables or {}).get("PATH"))
         for name in names:
-            if is_first_step(name, argv, folder, status):
+            if _traced(is_first_step, name, argv, folder, status):
                 may_move = self.trace.is_repeatable or not self.trace.is_complete
                 raise AttemptFailed(not_found(name, said, status_text(127), may_move))
 
@@ -870,10 +883,13 @@ def _start_failure(error: OSError | ValueError, label: str, command: str, folder
     return wrong(f"{label} cannot be started: {why_not_started(error, command, folder)}")
 
 
-def _located(program: str, environment: dict[str, str] | None) -> str | None:
-    """Return where PATH has a program, if that is plain: a traced search would stop at each folder."""
-    for folder in () if "/" in program else (environment or os.environ).get("PATH", "").split(os.pathsep):
-        if not folder.startswith("/"):
+def _located(program: str, search: list[str], places: list[str], home: str) -> str | None:
+    """Return where PATH has a program, if that is plain: a traced search would stop at each folder.
+
+    The `places` are where its folders lead, which may be into the executor's `home`.
+    """
+    for folder, place in () if "/" in program else zip(search, places, strict=True):
+        if not place.startswith("/") or place.startswith(home):
             break
         if os.access(path := f"{folder}/{program}", os.X_OK) and not os.access(f"{path}/", os.F_OK):
             return path

@@ -456,11 +456,17 @@ class Runner:
         kind, payload, output_count, stem = frame[2], frame[5], frame[7], frame[8]
         writer, tree = OutputWriter(self._store, stem), self._environment.tree
         self._work.is_entered = False
-        os.chdir(self._home)
         folder = self._home / f"{stem}.{frame[1]}"
-        folder.mkdir()
 
         def run() -> list[Output]:
+            os.chdir(self._home)
+            folder.mkdir()
+            try:
+                return run_in_folder()
+            finally:
+                remove_folder(folder)
+
+        def run_in_folder() -> list[Output]:
             if kind == KIND_COMPARISON:
                 from swarm.exec.runtime.calls.comparisons import run_comparison  # few jobs have any
 
@@ -489,8 +495,6 @@ class Runner:
             self._say(
                 2, os.fsencode(f"swarm: starting again without a check for missed files, as {obstacle}\n")
             )
-        finally:
-            remove_folder(folder)
         return self._outputs_of_other(frame, inputs, settle)
 
     def _reviewed(

@@ -333,7 +333,7 @@ class StepTask:
         if seen is None or self._order.is_compared:
             return
         if self._tree.header.layout.top:  # only the tracer knows where the run's paths have led
-            self._note_uses(variables, trace, seen)
+            self._tree.traced(self._note_uses, variables, trace, seen)
         else:
             self._tree.untraced(self._note_uses, variables, trace, seen)
 

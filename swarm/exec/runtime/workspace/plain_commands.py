@@ -38,14 +38,14 @@ class PlainCommands:
             opens.check_support()
             self.tracer = TracerProcess(lambda calls: TraceServer(node_home).serve(calls))
             self.watcher = self.tracer.pid
-            self.start(self._install_filter)
+            self.traced(self._install_filter)
             self._has_filter = True
 
     def is_tracing(self) -> bool:
         """Return whether the command of the task in progress can be traced."""
         return self._has_filter and this_task().job != self._untraced_job
 
-    def start(self, spawn: Callable[[], T]) -> T:
+    def traced(self, spawn: Callable[[], T]) -> T:
         """Return what a function does that starts a process, which is then traced."""
         return self._starter.submit(spawn).result()
 

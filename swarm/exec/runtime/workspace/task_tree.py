@@ -1,4 +1,8 @@
-"""The workspace of an executor, as its tasks use it. `watcher` does the work on the files."""
+"""The workspace of an executor, as its tasks use it. `watcher` does the work on the files.
+
+The main thread is traced, since functions run in it. A command is looked after by a thread that is not, and
+which has a third one start the command and use the paths that the task names.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +45,7 @@ from swarm.trees.originals import Original
 from swarm.trees.walk import listed, walk
 from swarm.wire.facts import CANNOT_FETCH, Failure, digest_of
 from swarm.wire.live import WARNING
-from swarm.wire.messages import ENCODING_RAW, ERROR_TASK, KIND_PYTHON
+from swarm.wire.messages import ENCODING_RAW, ERROR_TASK, KIND_PROGRAM, KIND_PYTHON
 from swarm.workspace import opens
 from swarm.workspace.errors import NeedsPrivileges
 from swarm.workspace.folder_orders import ORDERS
@@ -109,6 +113,8 @@ class TaskTree:
         self._own_home: str | None = None  # while tasks have the client's
         self.is_managed = False
         self._unfiltered: ThreadPoolExecutor | None = None
+        self._filtered: ThreadPoolExecutor | None = None
+        self._unfiltered_id = 0
         self._events = FolderEvents()
         (self._side, side), (self._alarm, alarm) = socket.socketpair(), socket.socketpair()
         self.tracer: Final = TracerProcess(self._become_watcher, side, alarm, keeps_all=True)
@@ -182,7 +188,8 @@ class TaskTree:
         try:
             opens.check_support()
             self._unfiltered = ThreadPoolExecutor(1)
-            self._unfiltered.submit(int).result()  # a thread inherits the filter only when it starts
+            # A thread inherits the filter only when it starts.
+            self._unfiltered_id = self._unfiltered.submit(threading.get_ident).result()
             self.tracer.trace_this_thread()
             more = opens.VIEW_ACTIONS if self._can_have_client_paths() else ()
             opens.install_filter((*opens.TREE_ACTIONS, *more), self.header.is_watched or bool(more))
@@ -316,10 +323,14 @@ class TaskTree:
 
     def run_program(self, run: Callable[[], T], say: Callable[[int, bytes], None]) -> T:
         """Run a program or script in the tree, which is restored afterwards."""
+        is_command = frames[0][2] == KIND_PROGRAM
         try:
-            return (
-                self._unfiltered.submit(run).result() if self._unfiltered and self._why_unwatched else run()
-            )
+            if is_command and self._filtered is None and self.is_tracing():
+                self._filtered = ThreadPoolExecutor(1)
+                self._filtered.submit(int)  # it has to start from this thread
+            if self._unfiltered and (is_command or self._why_unwatched):
+                return self._unfiltered.submit(run).result()
+            return run()
         except NeedsPrivileges as obstacle:
             say(2, os.fsencode(f"swarm: starting again with the files sent ahead, as {obstacle}\n"))
             self._call("reset", False)
@@ -337,13 +348,15 @@ class TaskTree:
         """Return whether the system calls of programs are seen."""
         return self._unfiltered is not None and not self._why_unwatched
 
-    def start(self, spawn: Callable[[], T]) -> T:
-        """Return what a function does that starts a process, which inherits this thread's filter."""
-        return spawn()
+    def traced(self, work: Callable[..., T], *arguments: object) -> T:
+        """Call a function that starts a process, or uses paths as the task means them."""
+        if self._filtered is None or self._why_unwatched or threading.get_ident() != self._unfiltered_id:
+            return work(*arguments)
+        return self._filtered.submit(work, *arguments).result()
 
     def untraced(self, work: Callable[..., T], *arguments: object) -> T:
         """Call a function that opens no file of the tree, without a stop for the tracer at each path."""
-        if self._unfiltered is None or self._why_unwatched:
+        if self._unfiltered is None or self._why_unwatched or threading.get_ident() == self._unfiltered_id:
             return work(*arguments)
         return self._unfiltered.submit(work, *arguments).result()
 

@@ -82,8 +82,11 @@ class TraceServer:
 
     def begin_command(
         self, home: str, folder: str, search_path: list[str], siblings: list[int], is_command: bool = True
-    ) -> None:
-        """Begin a record; see `Recorder.begin`. The siblings are the executor's other children."""
+    ) -> list[str]:
+        """Begin a record, and return where the search path leads; see `Recorder.begin`.
+
+        The siblings are the executor's other children.
+        """
         self._scratch = self._scratch or Path(home).resolve()
         if folder.startswith(f"{home}/"):
             folder = f"{self._scratch}{folder[len(home) :]}"
@@ -91,8 +94,9 @@ class TraceServer:
         self._temporary.clear()
         self._observer = self._observer_for(folder)
         self._observer.records_all = True
-        self._tracer.recorder.begin(str(self._scratch), folder, self._on_node(search_path), is_command)
-        self._is_call = not is_command
+        search_path, self._is_call = self._on_node(search_path), not is_command
+        self._tracer.recorder.begin(str(self._scratch), folder, search_path, is_command)
+        return search_path
 
     def end_command(self) -> tuple[Trace, Observations]:
         """Return the record of the command, whose own process has ended."""
