@@ -25,6 +25,7 @@ class Executor:
         slept_s: for how long the host slept since then, or the executor stood still, as far as the end
             that is planned does not know it.
         beside: handle of the last task that waited for others here, 0 for none.
+        withdrawn: likewise of the last one that was barred from effects.
         left_s: how much of the first task is left, when its end came while it stood still; -1 otherwise.
     """
 
@@ -33,7 +34,7 @@ class Executor:
         self.begun_s = 0.0
         self.slept_s = 0.0
         self.left_s = -1.0
-        self.beside = 0
+        self.beside = self.withdrawn = 0
 
 
 def named_inputs(task: ExecutorTask) -> list[InputValue]:

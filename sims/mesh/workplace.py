@@ -146,16 +146,23 @@ class Workplace(Carrier):
             self._begin_task(host, number, executor, now)
 
     def _recall_tasks(self, now: float, local: float, host: Host, node: Node, effect: RecallTasks) -> None:
-        """Give back what the executor has not begun: all but the first of its queue."""
+        """Give back what the executor has not begun, which is all but its first task, or has withdrawn."""
         executor = host.executors.get(effect.executor)
         if executor is None:
             return
+        is_first = bool(executor.queue) and executor.queue[0].handle in effect.handles
         if effect.is_begun:  # simulated tasks have no effects
-            if executor.queue and executor.queue[0].handle in effect.handles:
+            if is_first and executor.withdrawn != effect.handles[0]:
+                executor.withdrawn = effect.handles[0]
                 node.receive_executor_frames(effect.executor, [[WITHDRAWN, effect.handles[0]]], local)
             return
         recalled: list[int] = []
         kept = executor.queue[:1]
+        if executor.withdrawn in effect.handles:
+            recalled.append(executor.withdrawn)
+            executor.left_s = -1.0
+            if is_first:
+                self._see_task(host, kept.pop(), executor.begun_s, now, "killed")
         for task in executor.queue[1:]:
             if task.handle in effect.handles:
                 recalled.append(task.handle)

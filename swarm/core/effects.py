@@ -554,7 +554,8 @@ class RecallTasks(Effect):
     """Take back those of the tasks, by their handles, that an executor has not begun.
 
     Answered by a frame `RECALLED` with the handles that will not run. With `is_begun` it is about the running
-    command instead, and is answered by `WITHDRAWN` if that has had no effect, else not at all.
+    command instead, and is answered by `WITHDRAWN` if that has had no effect, else not at all. A withdrawn
+    command runs on, and a plain recall stops it.
     """
 
     __slots__ = ("executor", "handles", "is_begun")

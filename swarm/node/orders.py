@@ -93,7 +93,8 @@ def obey(
             attempts = [name for name in attempts if not brought.claims.has(name)]
         core.release([name for name in attempts if not brought.is_part_of(records, name)], now)
     elif kind == RETRACT:
-        core.withdraw(attempts if body.has_more() and body.take_bool() else [], now)
+        if body.has_more() and body.take_bool():
+            core.withdraw(attempts, body.has_more() and body.take_bool(), now)
         rows = [list(attempt) for attempt in core.retract(attempts, now)]
         return [Message(leader, RETRACTED, [rows])]
     return []

@@ -88,6 +88,7 @@ def give_back(core: ExecCore, leader: NodeId, ballot: Ballot, now: float) -> lis
     core.printed.tell_again(ballot)
     if core.quarantine[0] != ballot:
         core.quarantine = (NO_BALLOT, "")  # A new leader finds out anew, also one that led before.
+    core.lifecycle.end_races()
     waiting, _ = core.inventory()
     rows: list[object] = [list(attempt) for attempt in core.retract(waiting, now)]
     return [Message(leader, RETRACTED, [batch]) for batch in cut_rows(rows)]

@@ -114,10 +114,10 @@ RELEASE_OBJECTS: Final = 63
 """[list of [job, task, output], unless_claimed: bool]; the last may be missing: keep the blocks that you have
 confirmed for a file"""
 RETRACT: Final = 64
-"""[list of [job, task, attempt], also begun?]: give back what has not started; with the flag, from level 6
-on, also commands that have had no effect"""
+"""[list of [job, task, attempt], also begun?, race?]: give back what has not started; with the first flag,
+from level 6 on, also commands that have had no effect; with the second, from level 8 on, let those run on"""
 RETRACTED: Final = 65
-"""[list of [job, task, attempt]]: the ones given back"""
+"""[list of [job, task, attempt]]: the ones given back; a second time, one that has run on and succeeded"""
 COMPLETIONS: Final = 66
 """[list of [job, completion]]: attempts that ended"""
 REFUSED: Final = 67

@@ -7,9 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from swarm.exec.ipc.withdrawal import CLAIM, WAITS, withdraw
-from swarm.exec.isolation.usage import is_held_by_tracer
-from tests.mesh_processes import Host, descendants, finished, wait_for
+from swarm.exec.ipc.withdrawal import CLAIM, WAITS, end_withdrawal, withdraw
+from tests.mesh_processes import Host, finished, wait_for
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs the tracer")
 both_kinds = pytest.mark.parametrize("flags", [(), ("--workspace",)])
@@ -64,18 +63,20 @@ def test_what_counts_as_an_effect(node, flags, tmp_path):
 
 @both_kinds
 def test_a_withdrawn_command_stops_before_its_first_effect(node, flags, tmp_path):
-    client = start_map(node, flags, f"mkfifo ../go; read < ../go; rm ../go; echo > {tmp_path}/a")
+    wait = "mkfifo ../go; read < ../go; rm ../go"
+    client = start_map(node, flags, f"[ -L ../{CLAIM} ] || {{ {wait}; }}; echo > {tmp_path}/a")
 
     def homes():
         return [Path(at) for at, names, _ in os.walk(node.home.root) if WAITS in names]
 
     wait_for(lambda: any((one / "go").exists() for one in homes()), 120.0)
     (home,) = homes()
-    assert not withdraw(home, lambda: True), "it only waits"
+    assert not withdraw(home), "it only waits"
     (home / WAITS).rmdir()
-    assert withdraw(home, lambda: True)
+    assert withdraw(home)
     (home / "go").write_text("\n")
-    wait_for(lambda: not (home / "go").exists() and any(map(is_held_by_tracer, descendants(node.pid))))
-    assert not (tmp_path / "a").exists()
-    (home / CLAIM).unlink()
-    assert (finished(client)[0], (tmp_path / "a").exists()) == (0, True)
+    # The node knows nothing of this withdrawal, so each attempt fails in the same executor.
+    assert (finished(client)[0] != 0, (tmp_path / "a").exists()) == (True, False)
+    end_withdrawal(home)
+    assert finished(start_map(node, flags, f"echo > {tmp_path}/a"))[0] == 0
+    assert (home.exists(), (tmp_path / "a").exists()) == (True, True)

@@ -27,9 +27,12 @@ PLAIN = TaskOptions()
 class Map:
     """A map of files. Unless the speeds `are_told`, all nodes look alike, as under quotas or busy owners."""
 
-    def __init__(self, house, seconds, are_told=True, options=PLAIN, computes=True, file_count=0):
+    def __init__(self, house, seconds, are_told=True, options=PLAIN, computes=True, file_count=0, cores=1):
         speeds, count, self.computes = SPEEDS[house], len(seconds), computes
-        specs = [HostSpec(name=f"n{at}", speed=one if are_told else 1) for at, one in enumerate(speeds)]
+        specs = [
+            HostSpec(name=f"n{at}", cores=cores, speed=one if are_told else 1)
+            for at, one in enumerate(speeds)
+        ]
         network = Network(NetworkConfig(topology="wifi"), len(specs), Rng(house))
         self.cluster = cluster = Cluster(specs, house, network, Trace(), NodeSettings())
         for host, speed in zip(cluster.hosts, speeds, strict=True):
@@ -59,6 +62,9 @@ class Map:
             check_scheduler(node.scheduler)
         return cluster.engine.now - began
 
+    def busy_hosts(self):
+        return [host for host in self.cluster.hosts if any(one.queue for one in host.executors.values())]
+
     def hosts(self):
         indexes = {host.node_id: host.index for host in self.cluster.hosts}
         return [indexes[one.node] for one in self.client.results.values()]
@@ -87,6 +93,44 @@ def test_a_short_map_sends_only_the_files_that_other_nodes_are_given(house, are_
 def test_a_long_map_uses_the_whole_house(house, are_told):
     seconds = [0.6 + at * 7 % 10 / 12 for at in range(60)]
     assert sum(seconds) / sum(SPEEDS[house]) / (Map(house, seconds, are_told).run() - COPIES_S) > 0.88
+
+
+def test_a_command_that_was_taken_over_counts_if_it_ends_first():
+    job = Map("hobby", [2.0] * 2, are_told=False)
+    while len(job.busy_hosts()) < 2:
+        job.run(0.1)
+    home, slow = job.busy_hosts()
+    home.factors = {(job.client.job, task): 50.0 for task in (2, 3)}
+    assert job.run() < 11 + COPIES_S
+    assert (sorted(job.hosts()), job.client.attempts) == ([0, slow.index], 4)
+    assert not any(node.exec.statistics()["kills"] for node in job.cluster.running())
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_races_end_whatever_fails(seed):
+    rng = Rng(f"races {seed}")
+    job = Map("busy", [1.0 + 3 * rng.unit() for _ in range(4)], are_told=False)
+    cluster = job.cluster
+    cluster.hosts[0].factors = {(job.client.job, task): 1.0 + 20 * rng.unit() ** 3 for task in range(4, 8)}
+    job.run(0.5 + 6 * rng.unit())
+    leader = next(host.index for host in cluster.hosts if host.node.election.is_leader())
+    cluster.kill(leader or 1 + seed % 5, power=True)
+    job.run()
+    cluster.run_until(cluster.engine.now + 1)
+    assert (job.client.state, len(job.client.results)) == ("done", 4)
+    for node in cluster.running():
+        node.exec.check_invariants()
+    assert not [host for host in job.busy_hosts() if host.node]
+
+
+def test_a_node_is_not_taken_for_faster_than_home_because_it_was_never_measured():
+    job = Map("drawer", [4.0] * 3, are_told=False, cores=4)
+    for node in job.cluster.running():
+        for worker in node.scheduler.dispatcher.workers.values():
+            if worker.node == job.cluster.hosts[0].node_id:  # as an earlier map has left it
+                worker.cpu_share, worker.cpu_share_until = 0.33, 1e18
+    job.run()
+    assert (job.hosts(), job.client.attempts) == ([0] * 3, 3)
 
 
 def test_a_long_task_stays_among_equal_nodes():

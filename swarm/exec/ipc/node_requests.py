@@ -14,7 +14,7 @@ from typing import Final
 
 SCRATCH_VARIABLE: Final = "SWARM_SCRIPT_SCRATCH"
 """Tells a script the scratch folder of its executor."""
-_STOP: Final = ".swarm-stop"
+STOP: Final = ".swarm-stop"
 _SNAPSHOT: Final = ".swarm-snapshot"
 _OFFER_S: Final = 0.5
 """An executor looks for requests about three times a second."""
@@ -31,12 +31,12 @@ ERROR: Final = "!"
 def announce_stop(home: Path) -> None:
     """On the node: let the executor's watcher and a script's sessions know that the task is stopped."""
     with contextlib.suppress(OSError):
-        (home / _STOP).symlink_to("stop")
+        (home / STOP).symlink_to("stop")
 
 
 def is_stop_announced(home: Path) -> bool:
     """Return whether :func:`announce_stop` was called."""
-    return bool(_read(home / _STOP))
+    return bool(_read(home / STOP))
 
 
 def request_snapshot(home: Path, token: str, subject: str) -> str:

@@ -1,33 +1,42 @@
 """Decides whether a running command is withdrawn or has an effect outside its folder, but never both.
 
-Each side first creates the same link in the executor's scratch folder, which only one of them can.
+Each side first creates the same link in the executor's scratch folder, which only one of them can. A
+withdrawn command goes on until its first effect, or until the node announces its stop. Its executor stays.
 """
 
 from __future__ import annotations
 
 import contextlib
 import os
-import time
-from collections.abc import Callable
 from pathlib import Path
 from typing import Final
+
+from swarm.exec.ipc.node_requests import STOP, announce_stop
 
 CLAIM: Final = ".swarm-claim"
 WAITS: Final = ".swarm-waits"
 """A name that is there while the command does not compute: it would be no faster elsewhere."""
 _TASK, _NODE = "task", "node"
-_POLL_S: Final = 0.01
 
 
-def withdraw(home: Path, is_running: Callable[[], bool]) -> bool:
-    """On the node: return whether the command is barred from all effects. If so, kill its executor."""
+class Withdrawn(Exception):
+    """The command has to stop, and nothing of it counts."""
+
+
+def withdraw(home: Path) -> bool:
+    """On the node: return whether the command is barred from all effects, until :func:`end_withdrawal`."""
     with contextlib.suppress(OSError):
         if not (home / WAITS).exists():
             (home / CLAIM).symlink_to(_NODE)
-            if is_running():
-                return True
-            (home / CLAIM).unlink()
+            return True
     return False
+
+
+def end_withdrawal(home: Path) -> None:
+    """On the node: prepare for the next task, after a withdrawn command has ended."""
+    for name in (CLAIM, STOP):
+        with contextlib.suppress(OSError):
+            (home / name).unlink()
 
 
 def begin_command(home: Path) -> None:
@@ -37,17 +46,12 @@ def begin_command(home: Path) -> None:
 
 
 def before_effect(home: Path) -> None:
-    """Keep the command on this node. If it was withdrawn, wait to be killed."""
-    while True:
-        try:
-            (home / CLAIM).symlink_to(_TASK)
-        except FileExistsError:
-            if _owner(home) in (_NODE, ""):
-                time.sleep(_POLL_S)
-                continue
-        except OSError:  # then the node cannot create it either
-            pass
-        return
+    """Keep the command on this node. If it was withdrawn, announce its stop and raise `Withdrawn`."""
+    with contextlib.suppress(OSError):  # it is there, or the node cannot create it either
+        (home / CLAIM).symlink_to(_TASK)
+    if _owner(home) == _NODE:
+        announce_stop(home)
+        raise Withdrawn
 
 
 def _owner(home: Path) -> str:

@@ -184,9 +184,14 @@ def queued_ratio(pids: list[int], proc: Path = PROC) -> float:
     return queued / ran if ran else 0.0
 
 
-def is_held_by_tracer(pid: int, proc: Path = PROC) -> bool:
-    """Return whether a process waits for its tracer."""
-    return _stat_fields(pid, proc)[:1] == ["t"]
+def thread_states(pids: list[int], proc: Path = PROC) -> set[str]:
+    """Return the states of all threads of these processes: "R" wants a core, and "t" waits for its tracer."""
+    states: set[str] = set()
+    for pid in pids:
+        with contextlib.suppress(OSError):
+            for thread in (proc / f"{pid}/task").iterdir():
+                states.update(_stat_fields(int(thread.name), thread.parent)[:1])
+    return states
 
 
 def at_normal_priority(pids: list[int], proc: Path = PROC) -> list[int]:

@@ -50,7 +50,7 @@ from swarm.exec.ipc.server_frames import (
     TERMINATE,
     THROTTLE,
 )
-from swarm.exec.ipc.withdrawal import withdraw
+from swarm.exec.ipc.withdrawal import end_withdrawal, withdraw
 from swarm.exec.isolation.killing import kill_marked, reason_of_end
 from swarm.exec.isolation.limits import ISOLATED, NONE, Limits, output_offence
 from swarm.exec.isolation.limits import VARIABLE as LIMITS_VARIABLE
@@ -71,6 +71,7 @@ from swarm.wire.executor_frames import (
     LEFT,
     RANGE,
     READY,
+    RECALLED,
     STOP_REASONS,
     STOPPED,
     WHEELS,
@@ -217,6 +218,9 @@ class ExecutorPool:
         link = self._links.get(executor)
         if link is None or link.kill_reason:
             return
+        if link.withdrawn:
+            link.withdrawn = 0
+            end_withdrawal(link.home)
         if tasks[0].kind == KIND_PROCESS:
             link.process, link.members = tasks[0], self.members()
         if tasks[0].units:
@@ -243,8 +247,8 @@ class ExecutorPool:
         link = self._links.get(executor)
         if link is None or link.kill_reason or self._nursery is None:
             return
-        if is_begun:
-            self._nursery.start_soon(self._withdraw, link, handles[0])
+        if is_begun or link.withdrawn in handles:
+            self._nursery.start_soon(self._withdraw if is_begun else self._stop_withdrawn, link, handles[0])
             return
         link.recall(handles)
         self._counts["recalled"] += 1
@@ -553,8 +557,18 @@ class ExecutorPool:
             self._kill_garbled(link, error)
 
     async def _withdraw(self, link: ExecutorLink, handle: int) -> None:
-        if link.is_open and withdraw(link.home, lambda: link.running()[0] == handle):
+        if link.running()[0] == handle and withdraw(link.home):
+            link.withdrawn = handle
             self._on_frame(link.executor, [[WITHDRAWN, handle]])
+
+    async def _stop_withdrawn(self, link: ExecutorLink, handle: int) -> None:
+        """Stop a command. If that takes long, the answer leaves it out, and the core kills its executor."""
+        announce_stop(link.home)
+        with trio.move_on_after(STOP_S):
+            while link.is_busy():  # noqa: ASYNC110 - it is rare
+                await trio.sleep(_POLL_S)
+        if link.is_open:
+            self._deliver(link, [[RECALLED, [] if link.is_busy() else [handle]]])
 
     def _kill_garbled(self, link: ExecutorLink, error: DecodeError) -> None:
         self._counts["bad_frames"] += 1

@@ -101,6 +101,7 @@ class ExecutorLink:
         offence: handle of the task for which it is killed, why, seconds it ran, and whose fault that is (one
             of the ERROR_ kinds).
         held: handle of the task for which it stands still (`swarm.exec.pool.cpu_throttle`), 0 for none.
+        withdrawn: likewise of its last command, if that may have no effect (`swarm.exec.ipc.withdrawal`).
         wants_grace: it has to stop something, or to store files, before it is killed.
         has_told_grace: the frames being delivered say so, or that it has stopped.
         is_terminated: it was sent SIGTERM for that.
@@ -121,7 +122,7 @@ class ExecutorLink:
         self.kill_reason = ""
         self.is_open = True
         self.scope = trio.CancelScope()
-        self.held = 0
+        self.held = self.withdrawn = 0
         self.wants_grace = self.has_told_grace = self.is_terminated = False
         self.process: ExecutorTask | None = None
         self.members: object = None

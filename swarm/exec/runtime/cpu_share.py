@@ -9,12 +9,7 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.exec.ipc.withdrawal import WAITS
-from swarm.exec.isolation.usage import (
-    cpu_seconds,
-    is_held_by_tracer,
-    process_tree,
-    queued_ratio,
-)
+from swarm.exec.isolation.usage import cpu_seconds, process_tree, queued_ratio, thread_states
 
 FIRST_S: Final = 0.1
 """A shorter command is taken to compute all the time."""
@@ -22,6 +17,8 @@ TELL_S: Final = 0.4
 """Before this, the kernel's ticks are too coarse for a share."""
 PAUSE_MAX_S: Final = 30.0
 """The pauses between two measurements double from the first to this."""
+_LOOKS: Final = 3
+"""A command that wants a core at so many looks in a row computes, however long its start has taken."""
 _CHANGE: Final = 0.2
 _PROCESSES_MAX: Final = 64
 
@@ -39,6 +36,7 @@ class CpuShare:
         self._pid, self._home, self._began = pid, home, time.monotonic()
         self._due_s, self._told, self._waits = FIRST_S, 0.0, False
         self._queued_ratio: float | None = None
+        self._eager_count = 0
 
     def look(self) -> None:
         """Measure if that is due, and tell the node of a change; cheap to call often."""
@@ -47,13 +45,16 @@ class CpuShare:
             return
         self._due_s = ran_s + min(ran_s, PAUSE_MAX_S)
         pids = process_tree(self._pid, _PROCESSES_MAX)
-        self._queued_ratio = queued_ratio(pids)
+        self._queued_ratio, states = queued_ratio(pids), thread_states(pids)
+        is_waiting = states.isdisjoint("Rt")  # the tracer holds it for files, which another node may have
+        self._eager_count = 0 if is_waiting else self._eager_count + ("R" in states)
         if ran_s < TELL_S:
             return
         share = min(cpu_seconds(pids) / ran_s, 1.0)
-        computes = share * (1.0 + self._queued_ratio) > 0.5
-        # The tracer holds a command while its files arrive, and another node may have them.
-        self._set_waiting(not computes and not any(map(is_held_by_tracer, pids)))
+        computes = share * (1.0 + self._queued_ratio) > 0.5 or self._eager_count >= _LOOKS
+        self._set_waiting(is_waiting and not computes)
+        if not (is_waiting or computes):
+            self._due_s = ran_s + FIRST_S
         if computes and tell_node and abs(share - self._told) > _CHANGE * self._told:
             self._told = share
             tell_node[0](share, ran_s)

@@ -49,10 +49,11 @@ from swarm.exec.ipc.node_requests import (
     SCRATCH_VARIABLE,
     answer_snapshot_request,
     clear_snapshot_requests,
+    is_stop_announced,
     take_snapshot_request,
 )
 from swarm.exec.ipc.variables import ATTEMPT_VARIABLE, CHECKPOINT_VARIABLE, SLOT_MARK, TRAITS_VARIABLE
-from swarm.exec.ipc.withdrawal import before_effect
+from swarm.exec.ipc.withdrawal import Withdrawn, before_effect
 from swarm.exec.isolation.killing import kill_children
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.usage import children_of, is_ending, process_tree
@@ -720,19 +721,23 @@ class _Run:
                 if pipe is not None:
                     os.set_blocking(pipe.fileno(), False)
                     selector.register(pipe, selectors.EVENT_READ, number)
-            self._pass_on(selector)
+            try:
+                self._pass_on(selector)
+            except Withdrawn:
+                process.kill()
         self._reap(0)
         status = process.wait()
         self._end_trace()
         kill_children(self._siblings)  # what it left running
-        for pipe in (process.stdout, process.stderr):
-            if pipe is not None:
-                pipe.close()
+        for pipe in filter(None, (process.stdout, process.stderr)):
+            pipe.close()
         if self._serve_at != serve_at:
             self._finish_serving()
-        if self._tracer is not None and not _tree:
-            self._tracer.check()
-        self._check_files()
+        try:
+            self._check_files()
+        finally:  # a withdrawn command can only succeed, and leaves no files otherwise
+            if self.home is not None and (status or is_stop_announced(self.home)):
+                before_effect(self.home)
         if self._stdout and self._tail[2]:  # streamed output would be shown again with each attempt
             self._check_begun(status)
         if status or self._kill_at:
@@ -761,6 +766,8 @@ class _Run:
 
     def _check_files(self) -> None:
         """Fail a program that has lost output or missed a file; give its output the client's paths."""
+        if self._tracer is not None and not _tree:
+            self._tracer.check()
         if self._write_error is not None:
             raise self._write_error
         for tree in _tree:
@@ -836,6 +843,8 @@ class _Run:
     def _serve(self, home: Path) -> None:
         """Take the node's request for the files so far, if there is one."""
         self._serve_at = time.monotonic() + _SERVE_S
+        if is_stop_announced(home):
+            before_effect(home)  # which ends a withdrawn command
         if self.files is not None:
             self.files.serve()
         elif request := take_snapshot_request(home):

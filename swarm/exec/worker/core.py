@@ -183,6 +183,7 @@ class ExecCore:
             run = self._runs.find(job, task, attempt)
             if run is None:
                 self._counts.unknown += 1
+                self.lifecycle.end_races(job, task)
             else:
                 self.lifecycle.drop(run, CANCELLED)
 
@@ -197,12 +198,16 @@ class ExecCore:
                 returned.append((job, task, attempt))
         return returned
 
-    def withdraw(self, attempts: list[AttemptKey], now: float) -> None:
+    def withdraw(self, attempts: list[AttemptKey], may_race: bool, now: float) -> None:
         """Have running commands given back if they have had no effect; `on_task_withdrawn` follows then."""
         self._advance_clock(now)
         for job, task, attempt in attempts:
             run = self._runs.find(job, task, attempt)
-            if run is not None and run.state is RunState.RUNNING and run.assignment.kind == KIND_PROGRAM:
+            if run is None or run.state is not RunState.RUNNING or run.assignment.kind != KIND_PROGRAM:
+                continue
+            executor = self._slots.executors[run.executor]
+            if len(executor.queue) == 1:  # a task behind it would be barred too
+                executor.is_tiny, run.may_race = False, may_race
                 self._effects.append(RecallTasks(run.executor, [run.handle], True))
 
     def release(self, names: list[ObjectName], now: float) -> None:
@@ -217,6 +222,7 @@ class ExecCore:
         self._advance_clock(now)
         for run in self._runs.of_job(job):
             self.lifecycle.drop(run, JOB_OVER)
+        self.lifecycle.end_races(job)
         if staying is None:
             self._table.forget_job(job)
         else:
@@ -331,12 +337,11 @@ class ExecCore:
             self._dispatcher.on_recalled(place, handles, now)
 
     def on_task_withdrawn(self, executor: int, handle: int, now: float) -> None:
-        """A command can have no effect any more: kill it, and give it back."""
+        """A command can have no effect any more: give it back."""
         self._advance_clock(now)
         run = self._sent_run(executor, handle)
         if run is not None:
-            self.lifecycle.give_back(run.key())
-            self.lifecycle.drop(run, "a faster node takes over")
+            self.lifecycle.withdraw(run)
 
     def on_task_evidence(self, executor: int, handle: int, evidence: bytes) -> None:
         """A command is about to end, and its completion is to carry this."""
@@ -366,7 +371,7 @@ class ExecCore:
         """A run saved its state. Only processes may pin it: there are few of them."""
         self._advance_clock(now)
         run = self._sent_run(executor, handle)
-        if run is not None and len(data) <= CHECKPOINT_SIZE_MAX:
+        if run is not None and not run.is_withdrawn and len(data) <= CHECKPOINT_SIZE_MAX:
             serial = 1 if run.checkpoint is None else run.checkpoint.serial + 1
             key = (run.assignment.job, run.assignment.task)
             if key in self.saved:  # it replaces one that has not been told, and may be owed a sync
@@ -388,7 +393,7 @@ class ExecCore:
         """A run has taken a snapshot, or waits for the segments of one."""
         self._advance_clock(now)
         run = self._sent_run(executor, handle)
-        if run is not None and len(head) <= CHECKPOINT_SIZE_MAX:
+        if run is not None and not run.is_withdrawn and len(head) <= CHECKPOINT_SIZE_MAX:
             run.checkpoint_head = head if is_checkpoint else run.checkpoint_head
             run.newer_head = b"" if is_checkpoint else head
             self._announce(run)
@@ -575,7 +580,7 @@ class ExecCore:
         for entry in self._table.entries(jobs):
             if entry.is_present:
                 objects.append((entry.name, entry.digest, entry.size, entry.encoding))
-        return [run.key() for run in runs], objects
+        return [run.key() for run in runs if not run.is_withdrawn], objects
 
     def statistics(self) -> dict[str, int]:
         """Return counters since the start and, with names in `_now`, how things stand."""

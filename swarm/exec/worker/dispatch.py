@@ -72,7 +72,7 @@ class Dispatcher:
         self.slots: Final = slots
         self.durations: Final = Durations(config.names_max, config.pipeline_task_max_s)
         self.sent: dict[int, Run] = {}
-        self.interrupted: list[int] = []  # orders of pinned runs that were taken from their executors
+        self.interrupted: list[int] = []  # orders of runs that were taken from executors, and start only once
         self.share = 1.0
         self._handle = 0
         self._awaited: dict[str, float] = {}  # resources that runs wait for, during a pass
@@ -122,12 +122,14 @@ class Dispatcher:
             self.advance(executor, now)
 
     def withdraw(self, run: Run, reason: str) -> None:
-        """Take an unwanted run from its executor: killed when it is running, else recalled as a ghost."""
+        """Take an unwanted run from its executor: killed if it may have effects, else recalled as a ghost."""
         executor = self.slots.executors[run.executor]
-        if run.state is RunState.RUNNING:
+        if run.state is RunState.RUNNING and not run.is_withdrawn:
             self.detach(run)
             self.kill(executor, reason)
         else:
+            if run.is_withdrawn:
+                self._timers.cancel(TIMER_TIMEOUT, executor.subject)
             handle = run.handle
             self._unsend(run)
             executor.has_ghosts = True
@@ -189,7 +191,7 @@ class Dispatcher:
 
     def _take_back(self, run: Run) -> None:
         self._unsend(run)
-        if run.assignment.pin:
+        if run.assignment.pin or run.is_withdrawn:
             self.interrupted.append(run.order)
         for index, name in enumerate(run.names):  # it has left those that were replaced while it had a copy
             if self._table.rejoin(name, run.order, reference_of(run, index)):
@@ -289,6 +291,8 @@ class Dispatcher:
         """Tasks that an executor had not begun are back: ready again, unless they were cancelled."""
         if executor.recall_count > 0:
             executor.recall_count -= 1
+        if executor.has_ghosts and executor.begun is not None and executor.queue == handles:
+            self.drop_outputs(executor.begun)  # a withdrawn command may have succeeded meanwhile
         self.take_back(executor, handles, now)
 
     def take_back(self, executor: Executor, handles: list[int], now: float) -> None:

@@ -5,6 +5,10 @@ and one that has ended recently is reported again. A pinned task starts at most 
 
 An attempt leaves in one of three ways. It *ends*, with a completion. It is *given back*, for the leader to
 assign again. Or it is *dropped* on the leader's order, without a report.
+
+A command that is given back while it runs is *withdrawn*, and races the task's next attempt until this node
+gets other work. If it succeeds, it is given back a second time. The leader may then withdraw that attempt in
+turn and assign the task here again, where it ends at once. So no run with an effect loses to one without.
 """
 
 from __future__ import annotations
@@ -68,6 +72,8 @@ class Lifecycle:
         self.completions: list[tuple[JobId, Completion]] = []
         self.returned: list[AttemptKey] = []
         self.ended: Final = EndedAttempts(config.ended_count_max, config.ended_bytes_max)
+        self._racing: Final[dict[AttemptKey, Run]] = {}
+        self._finished: Final[dict[tuple[JobId, int], tuple[Run, float, list[Output]]]] = {}
         self.wall_offset_s = 0.0
         self.own_jobs: list[JobId] = []
 
@@ -96,6 +102,8 @@ class Lifecycle:
             self._table.report_lost((job, unknown, 0), self._node_id)
             self.give_back(key)
             return
+        if self._racing:
+            self._stop_racing()
         self._order += 1
         run = Run(self._order, assignment, width, job in self.own_jobs)
         run.input_count = input_count
@@ -104,7 +112,37 @@ class Lifecycle:
             self._pinned.add(assignment)
         if run.awaits_call():
             run.missing_count = 1
-        self._inputs.request(run, now)
+        if not (self._finished and self._end_as_finished(run, now)):
+            self._inputs.request(run, now)
+
+    def withdraw(self, run: Run) -> None:
+        """Give back a running command that can have no effect any more."""
+        self.give_back(run.key())
+        run.is_withdrawn, self._racing[run.key()] = True, run
+        if not run.may_race:
+            self.drop(run, "")
+
+    def end_races(self, job: JobId = b"", task: int = -1) -> None:
+        """Stop withdrawn commands and drop their results: all, those of a job, or that of a task."""
+        if not job:
+            self._stop_racing()
+        for key in list(self._finished):
+            if not job or (key[0] == job and task in (-1, key[1])):
+                self._dispatcher.drop_outputs(self._finished.pop(key)[0].assignment)
+
+    def _stop_racing(self) -> None:
+        for run in list(self._racing.values()):
+            self.drop(run, "")
+
+    def _end_as_finished(self, run: Run, now: float) -> bool:
+        """End a run with the result of a withdrawn one of its task; return whether there is one."""
+        finished = self._finished.pop((run.assignment.job, run.assignment.task), None)
+        digests = [ref.digest or b"" for ref in run.assignment.inputs[: run.input_count]]
+        if finished is None or finished[0].digests != digests:
+            return False
+        run.digests, run.evidence, run.slot = digests, finished[0].evidence, finished[0].slot
+        self.end(run, finished[1], finished[2], None, now)
+        return True
 
     def awaiting_calls(self, job: JobId) -> dict[int, Run]:
         """Return the runs of a job that wait for their lent calls, by task."""
@@ -138,13 +176,20 @@ class Lifecycle:
     ) -> None:
         """Report the end of a run that no executor holds any more, and keep its outputs."""
         assignment = run.assignment
+        if run.is_withdrawn:
+            self._remove(run)
+            if outputs is None:
+                self._dispatcher.drop_outputs(assignment)
+            else:
+                self._finished[(assignment.job, assignment.task)] = (run, duration_s, outputs)
+                self.returned.append(run.key())
+            return
         completion = completion_of(run, self._node_id, duration_s, outputs, failure)
         if self.wall_offset_s:
             add_times(completion, run, now, self.wall_offset_s)
         self.completions.append((assignment.job, completion))
         self.ended.remember(run.key(), completion)
-        self._runs.remove(run)
-        self._inputs.release(run)
+        self._remove(run)
         if outputs is None:
             self._counts.failed += 1
             self._dispatcher.drop_outputs(assignment)
@@ -158,7 +203,7 @@ class Lifecycle:
                 self._inputs.update_runs()
 
     def fail_interrupted(self, now: float) -> None:
-        """End the pinned runs whose executors were killed; other runs start again."""
+        """End the pinned and withdrawn runs whose executors were killed; other runs start again."""
         for order in self._dispatcher.interrupted:
             run = self._runs.get(order)
             if run is not None:
@@ -175,6 +220,11 @@ class Lifecycle:
             self._dispatcher.unready(run)
         elif run.state is not RunState.WAITING:
             self._dispatcher.withdraw(run, reason)
+        self._remove(run)
+
+    def _remove(self, run: Run) -> None:
+        if run.is_withdrawn:
+            del self._racing[run.key()]
         self._runs.remove(run)
         self._inputs.release(run)
 

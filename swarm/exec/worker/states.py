@@ -85,6 +85,7 @@ class Run:
         source: handle of the run before it in its executor, while it lacks that one's output, else 0.
         is_alone: it was in the queue of an executor that died and shares none again, so that the next
             death finds the right one.
+        is_withdrawn, may_race: it was given back and can have no effect; it may go on all the same.
         printed_bytes: output so far by stream, empty before the first.
         text_room: for what it prints, None before it does.
         checkpoint: the newest that it has saved, or else was assigned with.
@@ -106,6 +107,8 @@ class Run:
         "input_count",
         "is_alone",
         "is_process",
+        "is_withdrawn",
+        "may_race",
         "missing_count",
         "names",
         "newer_head",
@@ -147,7 +150,7 @@ class Run:
         self.digests: list[bytes] = []
         self.checkpoint = assignment.checkpoint
         self.checkpoint_head = self.newer_head = b""
-        self.is_alone = False
+        self.is_alone = self.is_withdrawn = self.may_race = False
         self.printed_bytes: list[int] = []
         self.text_room: TextRoom | None = None
 

@@ -50,6 +50,8 @@ def take_retracted(
     pending.drop_attempts(sender, attempts)
     for job_id, index, attempt in attempts:
         job = jobs.get(job_id)
+        if job_id in dispatcher.maps.times:
+            dispatcher.maps.times[job_id].note_given_back((job_id, index, attempt), sender)
         if job is None or index not in job.tasks or job.tasks[index].running.get(attempt) != sender:
             continue
         if worker is not None:

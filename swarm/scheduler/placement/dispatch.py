@@ -235,6 +235,7 @@ class Dispatcher:
                 self.retract(node, attempts)
             for job in jobs:
                 if job.has_commands():
+                    self._effects.extend(self.maps.stop_losers(job, self.workers, now))
                     self._effects.extend(self.maps.take_over(job, self._listed, now))
             self.planner.wake_at = min(self.planner.wake_at, self.maps.wake_at)
         self.planner.finish(now)

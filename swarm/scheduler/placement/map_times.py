@@ -79,6 +79,9 @@ class MapTimes:
         computes: whether one of its commands was limited by the processor.
         takers: task -> the node that is to take it over, and until when that holds.
         look_at: when to look for such tasks next.
+        racers: the attempts that were given back for that and may run on, and their nodes.
+        finished: task -> the node on which one of those has succeeded.
+        home_share: of a core, that a command has last got on the submitter's node.
     """
 
     def __init__(self, job: Job, links: Links, now: float) -> None:
@@ -92,7 +95,9 @@ class MapTimes:
         self._result_bytes: Final = Mean(FAMILY_WEIGHT)
         self.computes = False
         self.takers: Final[dict[int, tuple[NodeId, float]]] = {}
-        self.look_at = 0.0
+        self.look_at, self.home_share = 0.0, 1.0
+        self.racers: Final[dict[AttemptKey, NodeId]] = {}
+        self.finished: Final[dict[int, NodeId]] = {}
         self._stages: Final[dict[str, Mean]] = {}  # seconds at speed 1
 
     def units_of(self, task: Task) -> float:
@@ -120,7 +125,7 @@ class MapTimes:
             units = self.units_of(task)
             self.by_node.setdefault(node, Rate(WEIGHT)).add(took_s, units, is_cold)
             self.runs.add(took_s, units, is_cold)
-            self._work.add(took_s * worker.command_speed(now), units, is_cold)
+            self._work.add(took_s * self._command_speed(worker, now), units, is_cold)
         self._result_bytes.add(float(sum([output.size for output in completion.outputs or []])))
         fetch_s = completion.fetch_began_s - completion.fetch_ended_s
         if fetch_s > 0 and size > 2 * LARGE_BYTES:
@@ -130,6 +135,13 @@ class MapTimes:
             if worker.given[key].began_at < 0:
                 worker.given[key].began_at = now
 
+    def note_given_back(self, key: AttemptKey, node: NodeId) -> None:
+        """Take that a node has given back an attempt; see `RETRACTED`."""
+        if self.racers.get(key) == node:
+            self.finished[key[1]] = node
+        elif key[1] in self.takers:
+            self.racers[key] = node
+
     def only_waits(self, now: float) -> bool:
         """Return whether its commands sleep or download, which a slow node does as fast as any."""
         seen_s = self.runs.seconds.value if self.by_node else now - self._began_at
@@ -137,7 +149,13 @@ class MapTimes:
 
     def speed(self, worker: Worker, now: float) -> float:
         """Return how fast a node should be at these commands."""
-        return 1.0 if self.only_waits(now) else worker.command_speed(now)
+        return 1.0 if self.only_waits(now) else self._command_speed(worker, now)
+
+    def _command_speed(self, worker: Worker, now: float) -> float:
+        """A node does not look faster than home just because its share of a core is not measured."""
+        is_measured = now < worker.cpu_share_until
+        share = 1.0 if is_measured else max(self.home_share, 1.0 / max(worker.slots, 1.0))
+        return worker.command_speed(now) * share
 
     def run_s(self, worker: Worker, size: float, now: float) -> float:
         """Return the expected run time of a task on a node."""

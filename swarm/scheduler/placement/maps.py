@@ -2,7 +2,8 @@
 
 A node with room gets the next task, unless the other nodes would finish all that are left before it could
 return this one. When none is left, an idle node takes over the one that holds up the end: the slow node is
-asked to give it back, and does so only if it has had no effect (`swarm.exec.ipc.withdrawal`).
+asked to give it back, and does so only if it has had no effect (`swarm.exec.ipc.withdrawal`). It runs on
+without effects, and if it ends first, the task moves back in the same way (`swarm.exec.worker.lifecycle`).
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ import math
 from typing import Final, final
 
 from swarm.core.effects import Effect, Message
-from swarm.core.ids import AttemptKey, JobId
+from swarm.core.ids import AttemptKey, JobId, NodeId
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
@@ -24,7 +25,7 @@ from swarm.scheduler.placement.planning.links import Links
 from swarm.scheduler.placement.second_runs import new_task_count, without_paused
 from swarm.scheduler.placement.shared_inputs import without_waiting_for_copy
 from swarm.scheduler.workers import Given, Worker
-from swarm.wire.messages import KIND_PROGRAM, RETRACT
+from swarm.wire.messages import CANCEL_ATTEMPTS, KIND_PROGRAM, RETRACT
 
 TINY_S: Final = 0.02
 """For shorter commands the choice costs more than it gains."""
@@ -69,7 +70,7 @@ class Maps:
         given = worker.given.get(key)
         if given is None or not (0 < share <= 1 and 0 <= ran_s < math.inf):
             return
-        given.is_computing, given.began_at = True, max(now - ran_s, given.since)
+        given.is_computing, given.began_at, given.ask_at = True, max(now - ran_s, given.since), 0.0
         if given.options.cpus >= 1:
             worker.cpu_share, worker.cpu_share_until = max(share, 0.001), now + CPU_SHARE_S + 2 * ran_s
         if key[0] in self.times:
@@ -93,6 +94,8 @@ class Maps:
                 return False
         is_spread = False
         for worker in workers:
+            if worker.node in job.home:
+                times.home_share = worker.cpu_share if now < worker.cpu_share_until else 1.0
             if worker.quarantine or worker.cut_from or worker.copies_nothing:
                 return False
             is_spread = is_spread or worker.host != workers[0].host
@@ -164,6 +167,19 @@ class Maps:
     def _is_free(self, worker: Worker, task: Task) -> bool:
         return worker.has_room(task.spec.options, 0.0, False, self._config, False, 0)
 
+    def stop_losers(self, job: Job, workers: dict[NodeId, Worker], now: float) -> list[Effect]:
+        """After a pass, stop the commands that race for a task which has ended."""
+        times = self.times_of(job, now)
+        effects: list[Effect] = []
+        for key, node in list(times.racers.items()):
+            is_there = node in workers and workers[node].has_reported  # a node that reports ends its races
+            if not is_there or job.verdict or job.is_suspended or job.is_final_task(key[1]):
+                del times.racers[key]
+                times.finished.pop(key[1], None)
+                if is_there:
+                    effects.append(Message(node, CANCEL_ATTEMPTS, [[list(key)]]))
+        return effects
+
     def take_over(self, job: Job, workers: list[Worker], now: float) -> list[Effect]:
         """After a pass, ask for those last tasks of a map that idle nodes would end sooner."""
         if new_task_count(job) or not job.running or job.is_suspended:
@@ -194,7 +210,7 @@ class Maps:
                 idle.remove(taker)
                 given.ask_at = now + max(now - given.since, 3 * LOOK_S)
                 times.takers[task.index] = (taker.node, now + min(left_s, CPU_SHARE_S))
-                effects.append(Message(slow.node, RETRACT, [[list(key)], True]))
+                effects.append(Message(slow.node, RETRACT, [[list(key)], True, True]))
         longest_s = runs[0][0] if runs and not effects else 0.0
         times.look_at = now + LOOK_S
         self.wake_at = min(self.wake_at, now + min(max(LOOK_S, longest_s / 20), 5.0))
@@ -220,6 +236,8 @@ class Maps:
         best_s = (left_s + times.return_s(slow) - GAIN_MIN_S) / MARGIN
         is_last_move = task.retractions + 1 >= RETRACTIONS_MAX
         for worker in idle:
+            if times.finished.get(task.index) == worker.node and times.return_s(worker) < best_s:
+                return worker
             if is_last_move and worker.node not in times.by_node and worker.node not in job.home:
                 continue  # it may have become slow since it was measured, and the task would have to stay
             is_tried = worker.node in times.by_node or now < worker.cpu_share_until

@@ -48,6 +48,7 @@ class CoreOnPool:
         self.completions: dict[int, Completion] = {}
         self.pids: dict[int, int] = {}
         self.exits: list[str] = []
+        self.returned: list[object] = []
         self._changed = trio.Event()
         self._wanted = trio.Event()
         self._functions: dict[Callable[..., Any], InputRef] = {}
@@ -78,7 +79,9 @@ class CoreOnPool:
                 self.pool.freeze_nowait(effect.is_frozen)
             else:
                 assert not isinstance(effect, FetchObject), "nothing is far away here"
-        for _, completion in self.core.take_reports().completions:
+        reports = self.core.take_reports()
+        self.returned += reports.returned
+        for _, completion in reports.completions:
             assert completion.task not in self.completions, f"task {completion.task} ended twice"
             self.completions[completion.task] = completion
         self._changed.set()

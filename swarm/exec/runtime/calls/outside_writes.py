@@ -19,6 +19,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Final, final
 
+from swarm.exec.ipc.node_requests import STOP
 from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.ipc.withdrawal import CLAIM, WAITS
 from swarm.exec.runtime.client_requests import is_traced
@@ -28,6 +29,7 @@ from swarm.trees.layout import PARENT
 from swarm.workspace.paths import is_filled
 
 _OF_EXECUTOR: Final = re.compile(r"work|working_dir|workspace-\w{8}|environment|own-.*|\.tmp")
+_MARKS: Final = (CLAIM, STOP, WAITS)
 _IN_WORD: Final = re.compile(r"""(?:^-\w|^|[\s<>|;&(='":,])((?:/|\.\./|~/|\$HOME/)[^\s<>|;&()'"]*)""")
 _NOT_RESULTS: Final = re.compile(
     r"/+$|/(?:dev|proc|sys)/|/tmp/(?:$|tmp[^/]*/$|pymp-|joblib_)|.*/__pycache__/"
@@ -141,7 +143,7 @@ class OutsideWrites:
 
     def _list_beside(self) -> dict[str, object]:
         own = self._folder.name
-        names = [path.name for path in self._folder.parent.iterdir() if path.name not in (CLAIM, WAITS)]
+        names = [name for name in os.listdir(self._folder.parent) if name not in _MARKS]  # noqa: PTH208
         others = [name for name in names if not name.startswith(own) and not _OF_EXECUTOR.fullmatch(name)]
         return {name: version_at(f"{self._folder.parent}/{name}") for name in others}
 

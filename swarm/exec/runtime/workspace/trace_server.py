@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final
 
 from swarm.core.errors import SwarmError
 from swarm.exec.ipc.missed_files import PLAIN_CURE, MissNotes
-from swarm.exec.ipc.withdrawal import before_effect
+from swarm.exec.ipc.withdrawal import Withdrawn, before_effect
 from swarm.exec.isolation import priority
 from swarm.exec.isolation.killing import kill_descendants
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
@@ -159,12 +159,13 @@ class TraceServer:
     def _judge(self, request: Request | None) -> int | None:
         try:
             result = None if request and request.action == UNKNOWN else self._answer(request)
-        except (SwarmError, OSError) as error:
-            self._fail(error)
+            if request is None or request.action not in VIEW_ACTIONS:
+                self._note(request)
+        except (SwarmError, OSError, Withdrawn) as error:
+            if not isinstance(error, Withdrawn):
+                self._fail(error)
             kill_descendants(os.getppid(), self._spared)
             return -errno.EIO
-        if request is None or request.action not in VIEW_ACTIONS:
-            self._note(request)
         return result
 
     def _fail(self, error: Exception) -> None:
