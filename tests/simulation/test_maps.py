@@ -10,7 +10,7 @@ from sims.mesh.trace import Trace
 from sims.network import Network, NetworkConfig
 from swarm.core.durability import Durability
 from swarm.core.rng import Rng
-from swarm.exec.runtime.cpu_share import FIRST_S
+from swarm.exec.runtime.cpu_share import TELL_S
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec, data_payload
 from swarm.wire.messages import ENCODING_RAW, KIND_DATA
@@ -57,7 +57,7 @@ class Map:
         cluster, began = self.cluster, self.cluster.engine.now
         while cluster.engine.now < began + limit_s and not self.client.wait_final(0.2, 0.1):
             for host in cluster.hosts if self.computes else ():
-                cluster.tell_cpu_shares(host.index, FIRST_S)
+                cluster.tell_cpu_shares(host.index, TELL_S)
         for node in cluster.running():
             check_scheduler(node.scheduler)
         return cluster.engine.now - began
