@@ -8,6 +8,8 @@ So while a single job has more ready tasks than the mesh has slots, its window i
 node with such a queue may delay its reports by half of the extra time, and then reports for all its slots in
 one message; the other half covers the leader's delay. The last tasks of the job use the usual window again,
 so they end together. When a second job has ready tasks, `shares` takes the queues back.
+
+Short commands are queued in any mesh (`maps`), so their reports are delayed in the same way.
 """
 
 from __future__ import annotations
@@ -37,24 +39,30 @@ class Batching:
         self._slots = 0.0
         self._contended_until = self._queued_until = -math.inf
         self._pauses_s: Final[dict[NodeId, float]] = {}
-        self._is_on = False
+        self._is_alone = False
 
     def begin(self, slots: float, waiting_jobs: int, now: float) -> None:
         """Begin a pass over a mesh with so many slots, in which so many jobs have ready tasks."""
         if waiting_jobs > 1:
             self._contended_until = now + DRAIN_S
         self._slots = slots
-        self._is_on = slots >= SLOTS_MIN and now >= self._contended_until
+        self._is_alone = now >= self._contended_until
 
     def covers(self, job: Job, task: Task) -> bool:
         """Return whether a task may be queued beyond the usual window."""
-        if not self._is_on or job.ready_count <= self._slots or job.has_validation or job.caller is not None:
+        return self._slots >= SLOTS_MIN and self._has_plenty(job, task)
+
+    def _has_plenty(self, job: Job, task: Task) -> bool:
+        if not self._is_alone or job.ready_count <= self._slots or job.has_validation or job.caller is not None:
             return False
         return self._estimates.is_measured(task) and not job.begins_chain(task)  # results would pile up
 
-    def note_chosen(self, worker: Worker, task: Task, now: float) -> None:
-        """Note the node for such a task. Only a node with a task queued for each slot may delay reports."""
-        self._queued_until = now + DRAIN_S
+    def note_chosen(self, worker: Worker, job: Job, task: Task, now: float) -> None:
+        """Note the node for a task. Only a node with a task queued for each slot may delay reports."""
+        if self.covers(job, task):
+            self._queued_until = now + DRAIN_S
+        elif not (job.has_commands() and self._has_plenty(job, task)):
+            return
         if worker.cpus >= 2 * worker.slots:
             self._pauses_s[worker.node] = extra_window_s(self._estimates.task_s(task) / worker.speed) / 2
 

@@ -365,6 +365,7 @@ class Dispatcher:
         able = self.nesting.admitting(job, task, without_failed_builds(job, task, workers, now))
         worker = self.maps.choose(job, task, able if job.review is None else without_paused(job, able), now)
         if worker is not None:
+            self.batching.note_chosen(worker, job, task, now)
             self._start(job, task, worker, True)
             return True
         if task.why != WHY_AWAITS_NODE:
@@ -419,8 +420,8 @@ class Dispatcher:
         admitting = self.nesting.admitting(job, task, able)
         is_batched = self.batching.covers(job, task)
         worker = choose_worker(job, task, admitting, self.estimates, self._config, now, is_batched)
-        if worker is not None and is_batched:
-            self.batching.note_chosen(worker, task, now)
+        if worker is not None and (is_batched or job.has_commands()):
+            self.batching.note_chosen(worker, job, task, now)
         return worker or self.nesting.lender(job, task, able)
 
     def _is_put_off(self, job: Job, task: Task, workers: list[Worker], now: float) -> bool:

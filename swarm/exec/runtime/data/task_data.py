@@ -185,7 +185,8 @@ class OutputWriter:
             return self.keep_file(index, ENCODING_RAW, path)
         packed = self.temporary_path(index)
         try:
-            check_room(self._store, folder_bytes(path))
+            if (size := folder_bytes(path)) > self._inline_room:
+                check_room(self._store, size)
             pack_directory(path, packed, comment, since)
             size = packed.stat().st_size
             if size <= self._inline_room:
