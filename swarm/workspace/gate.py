@@ -27,6 +27,7 @@ from swarm.workspace.opens import (
     USE,
     Request,
 )
+from swarm.workspace.paths import real_path
 from swarm.workspace.spellings import Spellings
 from swarm.workspace.tree import Tree
 
@@ -221,7 +222,7 @@ class Gate:
 
     def _name_of(self, path: str) -> str:
         with contextlib.suppress(OSError):
-            before, _, name = os.path.realpath(path).partition(f"{self._tree.root}/")
+            before, _, name = real_path(path).partition(f"{self._tree.root}/")
             return "" if before else name
         return ""
 

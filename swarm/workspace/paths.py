@@ -26,6 +26,23 @@ _CONTROL: Final = re.compile(rb"[\0-\7\x0e-\x1a]")
 _PICKLE_START: Final = pickle.PROTO + b"\5"
 
 
+def real_path(path: str) -> str:
+    """Do `os.path.realpath`, which is slow for the paths through /proc by which a tracer reaches files."""
+    if not path.startswith("/proc/"):
+        return os.path.realpath(path)
+    try:
+        descriptor = os.open(path, os.O_PATH)
+    except OSError:
+        folder, _, name = path.rpartition("/")
+        is_new = name not in ("", ".", "..") and not os.path.lexists(path)
+        return f"{real_path(folder).rstrip('/')}/{name}" if is_new else os.path.realpath(path)
+    try:
+        found = os.readlink(f"/proc/self/fd/{descriptor}")
+    finally:
+        os.close(descriptor)
+    return found if found[0] == "/" else os.path.realpath(path)
+
+
 def is_filled(path: Path) -> bool:
     """Return whether there is a file that can be read without fetching it: placeholders have no blocks."""
     with contextlib.suppress(OSError, ValueError):

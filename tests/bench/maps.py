@@ -36,11 +36,15 @@ SWARM = "swarm map --workspace in/* -- sh job.sh {}"
 PARALLEL = f"parallel --will-cite -j{WORKERS}"
 ALONE = f"ls in/* | xargs -n1 -P{WORKERS} sh job.sh"
 SAMPLE = """import subprocess, sys, time
-began, count = time.monotonic(), 0
-while time.monotonic() < began + float(sys.argv[1]):
-    subprocess.run(sys.argv[2], shell=True, check=True, cwd="work", stdout=subprocess.DEVNULL)
-    count += 1
-print(count / (time.monotonic() - began))
+from concurrent.futures import ThreadPoolExecutor
+began, workers = time.monotonic(), int(sys.argv[3])
+def repeat(_):
+    count = 0
+    while time.monotonic() < began + float(sys.argv[1]):
+        subprocess.run(sys.argv[2], shell=True, check=True, cwd="work", stdout=subprocess.DEVNULL)
+        count += 1
+    return count
+print(sum(ThreadPoolExecutor(workers).map(repeat, range(workers))) / (time.monotonic() - began))
 """
 
 
@@ -49,14 +53,17 @@ def make_inputs(house: House, work: str, count: int) -> None:
         house.sh(f"rm -rf in; {'sh clips.sh' if work == 'ffmpeg' else 'python logs.py'} {count}")
 
 
-def limit_per_s(house: House, work: str, command: str, seconds: float) -> float:
-    """Return how many files all machines get through in a second, each on a copy of its own."""
+def limit_per_s(house: House, work: str, command: str, seconds: float, workers: int = WORKERS) -> float:
+    """Return how many files all machines get through in a second, each with so many commands at once.
+
+    Each has a copy of its own. Commands that share a core also share its caches, which slows them down.
+    """
     make_inputs(house, work, 1)
     house.sh(f"cp in/0000 {work}.sample")
     house.lend_python(f"{work}.sample")
     command = command.replace("$1", f"{work}.sample")
     hosts = [house.client, *[board.host for board in house]]
-    samples = [host.spawn(host.python, "-c", SAMPLE, str(seconds), command) for host in hosts]
+    samples = [host.spawn(host.python, "-c", SAMPLE, str(seconds), command, str(workers)) for host in hosts]
     return sum([float(finished_well(one)) for one in samples])
 
 

@@ -1,13 +1,14 @@
 """Times a pipeline of three stages as a workflow and as a Makefile. It needs root and two idle cores.
 
-The limit is the time of its first two stages if every machine worked on files of its own.
+The limit is the time of its first two stages if every machine worked on files of its own, with as many
+commands at once as its node runs. The share of the higher limit with one command on each stands beside it.
 """
 
 from __future__ import annotations
 
 import argparse
 
-from tests.bench.houses import HOUSES, House
+from tests.bench.houses import HOUSES, WORKERS, House
 from tests.bench.maps import LOGS, limit_per_s, make_inputs, timed
 
 PACK, RECODE, JOIN = "bzip2 -c", "bzip2 -d | xz -T1", "md5sum out/*.xz > out/sums"
@@ -42,13 +43,16 @@ LINES = {"workflow": "swarm submit --workspace flow.toml", "make": "swarm make -
 def measure(house: House, given: argparse.Namespace) -> None:
     for name, text in {"logs.py": LOGS, "flow.toml": WORKFLOW, "Makefile": MAKEFILE}.items():
         house.write(name, text)
-    rate = limit_per_s(house, "logs", f'{PACK} "$1" | {RECODE}', given.seconds / 6)
+    command = f'{PACK} "$1" | {RECODE}'
+    rate, lone_rate = [limit_per_s(house, "logs", command, given.seconds / 6, one) for one in (WORKERS, 1)]
+    print(f"{house.name}: {rate:.2f} files/s with {WORKERS} commands on each machine, {lone_rate:.2f} with 1")
     count, checksums = round(rate * given.seconds), set()
     make_inputs(house, "logs", count)
     for number, name in enumerate(given.runs):
         run, checksum = timed(house, LINES[name])
         checksums.add(checksum)
-        share = f"{run.seconds:.1f} s, {count / rate / run.seconds:.2f} of the limit, {run.megabytes:.0f} MB"
+        share = f"{run.seconds:.1f} s, {count / rate / run.seconds:.2f} of the limit"
+        share += f" ({count / lone_rate / run.seconds:.2f} by one command), {run.megabytes:.0f} MB"
         print(
             f"{house.name}, {count} files, run {number + 1}, {name}: {share}\n  {run.errors[-300:]}",
             flush=True,

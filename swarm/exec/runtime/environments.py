@@ -30,7 +30,7 @@ from swarm.exec.ipc.environment import (
     described,
     note_entered,
 )
-from swarm.exec.ipc.submitter import enter_submitter
+from swarm.exec.ipc.submitter import SUBMITTER_VARIABLE, enter_submitter
 from swarm.exec.ipc.time_zones import enter_zone
 from swarm.exec.ipc.variables import POOL_VARIABLE
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
@@ -43,7 +43,7 @@ from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.packages.env_cache import EnvironmentFailed, MadeFolders, remove_unmarked
 from swarm.exec.runtime.packages.pip_packages import build_failure, collect_wheels
 from swarm.exec.runtime.packages.task_packages import TaskPackages
-from swarm.exec.runtime.preload import unload_shadowed, want_pools, want_steps, want_workspaces
+from swarm.exec.runtime.preload import unload_shadowed, want_commands, want_pools, want_steps, want_workspaces
 from swarm.exec.runtime.templates.handover import handover
 from swarm.packages.catalog import PLUGINS_VARIABLE
 from swarm.serialization import serialize
@@ -140,9 +140,10 @@ class ExecutorEnvironment:
             return None
         return [partial(listing_order.install, "")] if tree else []
 
-    def is_outdated(self, stem: str, packed: bytes) -> bool:
+    def is_outdated(self, stem: str, packed: bytes, is_command: bool) -> bool:
         """Return whether the task of some stem and environment needs a new executor."""
-        if not self._entered and any([mark.encode() in packed and want() for mark, want in _PRELOADED]):
+        groups = (*_PRELOADED, (SUBMITTER_VARIABLE, want_commands)) if is_command else _PRELOADED
+        if not self._entered and any([mark.encode() in packed and want() for mark, want in groups]):
             return True  # all slots start together, and each would import the same
         is_reserved = self.tree is not None and not stem.startswith(self.tree.only_job)
         return is_reserved or self.packages.is_outdated(stem)

@@ -2,7 +2,7 @@
 
 Importing the client costs an executor a third of a second and 8 MB more than sharing it. Once one executor
 has needed it, the fork server imports it, and those forked later share its pages. Nodes whose tasks never
-connect do not pay. The same holds for the code of workspaces, pools and steps.
+connect do not pay. The same holds for the code of workspaces, pools, commands and steps.
 """
 
 from __future__ import annotations
@@ -26,11 +26,15 @@ _POOLS: Final = (
     *("swarm.pools.worker.task", "swarm.exec.runtime.packages.virtual", "swarm.workspace.confinement"),
     *("importlib.metadata", "pickletools"),
 )
-_STEPS: Final = (
-    *("swarm.exec.runtime.steps.step_task", "swarm.exec.runtime.evidence", "swarm.workspace.steps.overlay"),
-    *("swarm.exec.placeholders.fan_out", "tarfile"),
+_COMMANDS: Final = (
+    *(*_WORKSPACES, "swarm.exec.runtime.workspace.scratch_tree", "tarfile"),
+    *("swarm.exec.runtime.evidence", "swarm.exec.runtime.reuse.task_record"),
 )
-_GROUPS: Final = (MODULES, _WORKSPACES, _POOLS, _STEPS)
+_STEPS: Final = (
+    *(*_COMMANDS, "swarm.exec.runtime.steps.step_task"),
+    *("swarm.workspace.steps.overlay", "swarm.exec.placeholders.fan_out"),
+)
+_GROUPS: Final = (MODULES, _WORKSPACES, _POOLS, _COMMANDS, _STEPS)
 
 _is_wanted: Final[list[mmap.mmap]] = []
 """A byte for each group, which the fork server shares with its executors."""
@@ -54,6 +58,11 @@ def want_workspaces() -> None:
 def want_pools() -> bool:
     """Do the same for the code of pools; return whether only a new executor would have it."""
     return _want(_POOLS)
+
+
+def want_commands() -> bool:
+    """Do as `want_pools` for the code of a map's commands."""
+    return _want(_COMMANDS)
 
 
 def want_steps() -> bool:

@@ -199,9 +199,10 @@ class Runner:
                 elif frame[4] is not None:  # tasks behind it may name its function without the bytes
                     frame[4] = self._function = TaskInput(frame[4], self._store)
                     self._functions.note(frame[4])
-                if frame[12] and not permitted and self._environment.is_outdated(frame[8], frame[12]):
-                    self._outbox.flush()
-                    return None
+                if frame[12] and not permitted:
+                    if self._environment.is_outdated(frame[8], frame[12], frame[2] == KIND_PROGRAM):
+                        self._outbox.flush()
+                        return None
                 permitted = permitted or self._permits.take() or self._wait_for_permit()
                 if permitted < 0:
                     return None
@@ -373,8 +374,6 @@ class Runner:
 
     def _outputs(self, frame: list[Any], inputs: list[TaskInput]) -> list[object]:
         inputs = inputs and unpack_members(inputs)
-        if frame[2] == KIND_PROGRAM:
-            begin_command(self._home)
         if frame[10] != self._threads.cpus and frame[2] != KIND_SCRIPT:  # which asks for no cores
             self._threads.follow(frame[10])
         if self._is_first:
@@ -460,6 +459,7 @@ class Runner:
 
         def run() -> list[Output]:
             os.chdir(self._home)
+            begin_command(self._home)
             folder.mkdir()
             try:
                 return run_in_folder()

@@ -53,7 +53,12 @@ class Batching:
         return self._slots >= SLOTS_MIN and self._has_plenty(job, task)
 
     def _has_plenty(self, job: Job, task: Task) -> bool:
-        if not self._is_alone or job.ready_count <= self._slots or job.has_validation or job.caller is not None:
+        if (
+            not self._is_alone
+            or job.ready_count <= self._slots
+            or job.has_validation
+            or job.caller is not None
+        ):
             return False
         return self._estimates.is_measured(task) and not job.begins_chain(task)  # results would pile up
 

@@ -11,6 +11,7 @@ from typing import Final
 
 from swarm.exec.isolation.usage import process_tree
 from swarm.workspace.opens import NETWORK, OPEN, REMOVE, RUN, SIGNAL, TRACE, UNKNOWN, Request
+from swarm.workspace.paths import real_path
 from swarm.workspace.tracing import termux
 
 _HARMLESS: Final = ("/dev/null", "/dev/tty", "/dev/stdin", "/dev/stdout", "/dev/stderr")
@@ -78,12 +79,12 @@ def _stays_inside(request: Request, home: Path) -> bool:
     paths = [
         one for path in (request.path, request.source) if path for one in (path, path.rpartition("/")[0])
     ]
-    return all([f"{os.path.realpath(path)}/".startswith(f"{home}/") for path in paths])
+    return all([f"{real_path(path)}/".startswith(f"{home}/") for path in paths])
 
 
 def _is_harmless(request: Request) -> bool:
     """Return whether a change leaves nothing that a second run would add to, wherever it is."""
-    given, path = request.given, os.path.realpath(request.path)
+    given, path = request.given, real_path(request.path)
     if _NEW_SEMAPHORE.fullmatch(given):
         return request.action == REMOVE or (request.action == OPEN and bool(request.flags & os.O_EXCL))
     return (

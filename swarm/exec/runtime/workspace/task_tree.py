@@ -111,7 +111,7 @@ class TaskTree:
         self._checks_case = self._is_nested = self._has_ruled_out_tracing = False
         self._has_client_paths = False
         self._own_home: str | None = None  # while tasks have the client's
-        self.is_managed = False
+        self.is_managed = self._may_hold_files = False
         self._unfiltered: ThreadPoolExecutor | None = None
         self._filtered: ThreadPoolExecutor | None = None
         self._unfiltered_id = 0
@@ -290,6 +290,7 @@ class TaskTree:
     def run_task(self, run: Callable[[], T]) -> T:
         """Run a task, and give the client what it wrote before its outcome is told."""
         is_done = False
+        self._may_hold_files |= frames[0][2] != KIND_PROGRAM  # nothing of a command outlives it
         try:
             outputs, is_done = run(), True
         except AttemptFailed as error:
@@ -376,7 +377,7 @@ class TaskTree:
         self, target: Path, warn: Callable[[str], object], goes_on: bool = False
     ) -> dict[str, Original]:
         """Move what the task wrote into a folder, and return the versions that it had."""
-        open_files = open_to_write() if self.header.is_in_place else {}
+        open_files = open_to_write() if self.header.is_in_place and self._may_hold_files else None
         originals, warnings, self.unrelocated, self.notes, holds_files = self._call(
             "gather", target, goes_on, open_files, relocated.outward
         )

@@ -386,7 +386,7 @@ class Watcher(TraceServer):
         return files
 
     def gather(
-        self, target: Path, goes_on: bool, open_files: OpenFiles, outward: list[Relocation]
+        self, target: Path, goes_on: bool, open_files: OpenFiles | None, outward: list[Relocation]
     ) -> tuple[dict[str, Original], list[str], list[str], Notes, bool]:
         """Move what the task wrote to a folder, and restore the tree unless it `goes_on`.
 
@@ -394,9 +394,9 @@ class Watcher(TraceServer):
         """
         tree, is_in_place = self._tree, self._manifest.header.is_in_place
         changes, was_held = tree.take_changes(), tree.held
-        if is_in_place and (changes or was_held):  # a helper that a call has started may serve the next
+        if open_files is not None and (changes or was_held):  # a call's helper may serve the next call
             open_files = self._with_those_of_children(open_files)
-        held = held_among(tree.root, [*changes, *was_held], open_files)
+        held = held_among(tree.root, [*changes, *was_held], open_files or {})
         tree.held = {*held} & {*changes, *was_held}
         appends = {**self._take_untraced_appends(), **self._gate.appends, **held}
         kept, tree.held = tree.held, tree.held.union(changes if goes_on else ())
