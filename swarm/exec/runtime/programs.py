@@ -657,11 +657,11 @@ class _Run:
         self._used: resource.struct_rusage | None = None
         self._siblings = children_of(os.getpid())
         with ExitStack() as files:
-            source: int | IO[bytes] = subprocess.DEVNULL
             target: int | IO[bytes] = subprocess.PIPE
-            if stdin is _UNREADABLE:
-                source = files.enter_context(_UNREADABLE.open("wb"))
-            elif stdin is not None:
+            source: IO[bytes]
+            if stdin is None or stdin is _UNREADABLE:
+                source = files.enter_context(_UNREADABLE.open("wb" if stdin else "r+b", 0))
+            else:
                 source = files.enter_context(stdin.open("rb"))
                 files.callback(stdin.unlink if _tree else tuple)  # else it would return as a result
             if stdout is not None:
@@ -795,7 +795,7 @@ class _Run:
 
     def _pass_on(self, selector: selectors.BaseSelector) -> None:
         """Stream until the program has ended; something that it left behind may still hold the pipes."""
-        wait_s = 0.001
+        wait_s = _POLL_S / 2  # the end of its pipes comes sooner, unless something holds them
         left = READS_MAX
         while True:
             is_over = self._reap(os.WNOHANG)

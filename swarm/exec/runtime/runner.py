@@ -172,19 +172,21 @@ class Runner:
             if now >= self._results_due:
                 self._outbox.flush()
             is_due = frame[9] or frame[11] or now >= self._leftovers.glance_due
-            if is_last[0] or (is_due and self._is_spent(frame[11])):
+            if is_last[0] or (is_due and self._is_spent(frame[11], frame[2] == KIND_PROGRAM)):
                 self._outbox.flush()
                 return
 
-    def _is_spent(self, disk_bytes: int) -> bool:
+    def _is_spent(self, disk_bytes: int, is_command: bool) -> bool:
         """Return whether tasks have left so much that the next one needs a fresh executor."""
-        leftovers = self._leftovers
+        leftovers, tree = self._leftovers, self._environment.tree
         if self._has_high_peak or leftovers.lacks_descriptors():
             return True
         if time.monotonic() >= leftovers.due:
             self._outbox.flush()  # no result waits for the measuring
         elif not disk_bytes:
             return False
+        if tree is not None and is_command:
+            return tree.untraced(leftovers.is_too_much, disk_bytes)
         return leftovers.is_too_much(disk_bytes)
 
     def _next_frame(self, permitted: int) -> list[Any] | None:
