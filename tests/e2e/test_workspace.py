@@ -338,6 +338,20 @@ def test_a_working_dir_beyond_the_limit_arrives_on_demand(laptop, monkeypatch):
         assert mesh.submit(swarm.program(["cat", ".small", "large"])).result() == b"1" + b"2" * 9
 
 
+def test_commands_and_functions_that_share_an_executor_get_their_files(laptop):
+    contents = {name: os.urandom(5_000_000) for name in ("moved", "read", "counted")}
+    for name, data in contents.items():
+        Path(name).write_bytes(data)
+    with swarm.connect(workspace=True) as mesh:
+        move = swarm.program(["sh", "-c", "mv m* out; echo $PPID"], outputs=["out"])
+        first = mesh.submit(move)
+        assert first["out"].result() == contents["moved"]
+        pid, data = mesh.submit(lambda: (os.getpid(), next(Path().glob("r*")).read_bytes())).result()
+        assert (pid, data == contents["read"]) == (int(first.result()), True)
+        last = mesh.submit(swarm.program(["sh", "-c", "echo $PPID; cat c*"])).result()
+        assert last == b"%d\n%b" % (pid, contents["counted"])
+
+
 def test_hidden_files_are_listed_and_fail_by_name(laptop):
     write({".done/1": "", ".env": "secret", ".DS_Store": "x", ".gitignore": "*.log"})
     with swarm.connect(workspace=True) as mesh:
