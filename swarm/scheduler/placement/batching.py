@@ -39,26 +39,21 @@ class Batching:
         self._slots = 0.0
         self._contended_until = self._queued_until = -math.inf
         self._pauses_s: Final[dict[NodeId, float]] = {}
-        self._is_alone = False
+        self._is_on = False
 
     def begin(self, slots: float, waiting_jobs: int, now: float) -> None:
         """Begin a pass over a mesh with so many slots, in which so many jobs have ready tasks."""
         if waiting_jobs > 1:
             self._contended_until = now + DRAIN_S
         self._slots = slots
-        self._is_alone = now >= self._contended_until
+        self._is_on = now >= self._contended_until
 
     def covers(self, job: Job, task: Task) -> bool:
         """Return whether a task may be queued beyond the usual window."""
         return self._slots >= SLOTS_MIN and self._has_plenty(job, task)
 
     def _has_plenty(self, job: Job, task: Task) -> bool:
-        if (
-            not self._is_alone
-            or job.ready_count <= self._slots
-            or job.has_validation
-            or job.caller is not None
-        ):
+        if not self._is_on or job.ready_count <= self._slots or job.has_validation or job.caller is not None:
             return False
         return self._estimates.is_measured(task) and not job.begins_chain(task)  # results would pile up
 

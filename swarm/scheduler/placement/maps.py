@@ -236,8 +236,8 @@ class Maps:
         best_s = (left_s + times.return_s(slow) - GAIN_MIN_S) / MARGIN
         is_last_move = task.retractions + 1 >= RETRACTIONS_MAX
         for worker in idle:
-            if times.finished.get(task.index) == worker.node and times.return_s(worker) < best_s:
-                return worker
+            if times.finished.get(task.index) == worker.node and self._is_free(worker, task):
+                return worker if times.return_s(worker) < best_s else None
             if is_last_move and worker.node not in times.by_node and worker.node not in job.home:
                 continue  # it may have become slow since it was measured, and the task would have to stay
             is_tried = worker.node in times.by_node or now < worker.cpu_share_until
