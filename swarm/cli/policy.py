@@ -79,8 +79,8 @@ def policy_command(ctx: click.Context, home: Path | None, as_json: bool) -> None
     """Show the rules for when this node computes, with their current readings.
 
     Set rules in the [policy] table of swarm.toml, or at run time with `swarm policy set`. A rule is ignored
-    if its sensor is unavailable on this machine. `transfers=free` restricts only inputs and results over 64
-    KiB; control messages (a few hundred bytes per second) use any network.
+    if its sensor is unavailable on this machine. Under `transfers=free`, a node on mobile data runs no tasks;
+    control messages (a few hundred bytes per second) use any network.
     """
     if ctx.invoked_subcommand is None:
         _show(_call("policy", {}, home), as_json)

@@ -197,12 +197,11 @@ class Assembly:
             machine[TRUSTS] = [key_id(key) for key in self.settings.trusted_keys]
         if self.settings.limits.sandbox == ISOLATED:
             machine[ISOLATES] = True
-        sensors, capacity = (
-            SystemSensors(self._interface_names, self.home.store),
-            Capacity(host.memory_bytes(), host.fitness(self.settings.memory_bytes)),
-        )
+        sensors = SystemSensors(self.home.store)
         slots = math.ceil(self.settings.cores)
         readings = sensors.read()
+        fitness = host.fitness(self.settings.memory_bytes, readings.network == "wired")
+        capacity = Capacity(host.memory_bytes(), fitness)
         told = capacity.facts(readings, slots, IDLE, time.monotonic())
         facts = merged(merged(machine, service_facts(self.registry)), told)
         config = NodeConfig(
@@ -359,9 +358,6 @@ class Assembly:
     def _spare_copies(self) -> list[tuple[ObjectName, int]]:
         alive = [member.node_id for member in self.node.gossip.members() if member.state == "alive"]
         return self.node.exec.spare_copies(alive)
-
-    def _interface_names(self) -> list[str]:
-        return [interface.name for interface in self.udp.usable_interfaces()]
 
     def seeds(self) -> list[Address]:
         """Return the addresses to try: given now, kept in the mesh file, in the invitation."""

@@ -252,9 +252,13 @@ class Daemon:
 
     def _attach_owner(self) -> None:
         pool, rates = self.pool, self.object_client.rates
-        self._assembly.owner.attach(
-            pool.throttle_nowait, pool.bound_memory_nowait, pool.server_pid, self._bytes_copied, rates.change
-        )
+        of_tasks = (pool.throttle_nowait, pool.bound_memory_nowait, pool.server_pid)
+        self._assembly.owner.attach(*of_tasks, self._bytes_copied, rates.change, self._meter)
+
+    def _meter(self, is_metered: bool) -> None:
+        rates = self.object_client.rates
+        rates.up.is_closed = rates.down.is_closed = is_metered
+        self.sessions.bar_other_hosts(is_metered)
 
     def run(self) -> int:
         """Run until stopped; return the exit code.

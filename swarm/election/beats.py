@@ -10,10 +10,13 @@ told on by everybody. Ongaro's thesis (2014), §6.2: a leader whom no majority a
 
 from __future__ import annotations
 
-from typing import Final, final
+from collections.abc import Callable
+from typing import Final, TypeAlias, final
 
 from swarm.core.ids import NO_NODE, NodeId
-from swarm.election.council import is_majority
+
+IsSleeper: TypeAlias = Callable[[NodeId], bool]
+"""Tells whether a member is far less likely to stay than this node."""
 
 
 @final
@@ -75,17 +78,23 @@ class Attendance:
     The *electorate* is the council this leadership rests on: the one that voted, later replaced by the
     present one whenever a majority of that has answered a beat. It therefore moves with slow changes, and a
     leader that lost most of it at once must be elected anew.
+
+    Both majorities leave out the *sleepers* that are absent: their silence says nothing about the leader.
     """
 
-    def __init__(self, node_id: NodeId, council: list[NodeId], now: float) -> None:
+    def __init__(
+        self, node_id: NodeId, council: list[NodeId], now: float, is_sleeper: IsSleeper | None = None
+    ) -> None:
         """Begin with beat 1; everybody has until a lease from now to answer.
 
         Args:
             node_id: the leader.
             council: those who elected it.
             now: seconds.
+            is_sleeper: tells who is one; None for nobody.
         """
         self._node_id: Final = node_id
+        self._is_sleeper: Final = is_sleeper
         self._council = council
         self._changed_at = now
         self._answered_at: dict[NodeId, float] = {}
@@ -122,8 +131,8 @@ class Attendance:
 
     def has_lost_electorate(self) -> bool:
         """Return whether no majority of the electorate is in the council any more."""
-        left = [member for member in self._electorate if member in self._council]
-        return not is_majority(len(left), len(self._electorate))
+        gone = [member for member in self._electorate if member not in self._council]
+        return not self._is_majority_without(gone, len(self._electorate))
 
     def answer(self, member: NodeId, now: float) -> bool:
         """Note an answer; return whether `member` belongs to the council."""
@@ -156,8 +165,10 @@ class Attendance:
         return NO_NODE if is_fitter else fallback
 
     def _is_quorum_since(self, since: float) -> bool:
-        count = 0
-        for member in self._council:
-            if member == self._node_id or self._answered_at[member] > since:
-                count += 1
-        return is_majority(count, len(self._council))
+        silent = [one for one in self._council if one != self._node_id and self._answered_at[one] <= since]
+        return self._is_majority_without(silent, len(self._council))
+
+    def _is_majority_without(self, absent: list[NodeId], total: int) -> bool:
+        """Return whether the rest of `total` members are more than those absent that should be there."""
+        missed = [member for member in absent if self._is_sleeper is None or not self._is_sleeper(member)]
+        return total - len(absent) > len(missed) or (len(absent) > 0 and not missed)

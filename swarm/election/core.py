@@ -14,7 +14,8 @@ and asks for votes. Voters refuse pre-votes while the leader's beat is fresh or 
 they grant a vote for any ballot that is not below their fence, after writing the promise to disk. Two who
 stand at once end with one, because the higher ballot stops the lower. A leader without answers of a
 majority of its council for a lease stops (*check-quorum*); one that lost most of the council that elected
-it stands again under a new ballot.
+it stands again under a new ballot. Neither misses a member that is known to sleep. And a follower that wakes
+gives its leader a whole lease to be heard, so that those who wake together elect nobody among themselves.
 
 Nodes outside the council vote when asked and follow, but never stand. Councils come from gossip and may
 differ between nodes: then two may lead for a moment, under two ballots, until they hear of each other.
@@ -37,9 +38,8 @@ from swarm.core.ids import NO_BALLOT, NO_NODE, Address, Ballot, NodeId
 from swarm.core.rng import Rng
 from swarm.election import packets
 from swarm.election.base import ElectionBase
-from swarm.election.beats import Attendance
+from swarm.election.beats import Attendance, IsSleeper
 from swarm.election.config import ElectionConfig
-from swarm.election.council import merge_addresses
 from swarm.election.counters import new_counters
 from swarm.election.fence import Fence
 from swarm.election.roles import Role
@@ -62,6 +62,7 @@ class Election(ElectionBase):
         fence: Ballot,
         promise: Ballot,
         is_amnesiac: bool = False,
+        is_sleeper: IsSleeper | None = None,
     ) -> None:
         """Restore a node.
 
@@ -73,9 +74,12 @@ class Election(ElectionBase):
             promise: as last persisted, NO_BALLOT when never.
             is_amnesiac: what was persisted may be lost. Then this node neither votes nor stands for a lease
                 after its start, in which it hears the fence of whoever is there.
+            is_sleeper: tells whose absence does not count against this node as a leader.
         """
         super().__init__(config, node_id, rng, Voter(config, Fence(fence, promise)), new_counters())
         self._is_amnesiac: Final = is_amnesiac
+        self._is_sleeper: Final = is_sleeper
+        self._woken_under = (NO_BALLOT, 0)
         self._members: list[tuple[NodeId, Address]] = []
 
     # Inputs
@@ -130,6 +134,21 @@ class Election(ElectionBase):
         self._advance(now)
         return self._seat.role is Role.LEADER and self._ask_to_stand(now, True)
 
+    def wake(self, now: float) -> None:
+        """See `ElectionBase`; the period is a lease, since a radio needs seconds to come back."""
+        self._woken_under = self.stamp()
+        super().wake(now)
+        if self._watch.is_trusted:
+            self._watch.refresh(now + self._config.lease_s - self._config.election_timeout_s)
+            self._follow(self._config.lease_s, now)
+
+    def _advance(self, now: float) -> None:
+        """Take a late timer for sleep; once a beat, or a node that is always late would never stand."""
+        super()._advance(now)
+        is_late = self._watch.is_trusted and now - self._timers.next_deadline() > self._config.trust_s
+        if is_late and self._woken_under != self.stamp():
+            self.wake(now)
+
     # Votes
 
     def _receive_vote_request(self, sender: NodeId, body: list[object], source: Address, now: float) -> None:
@@ -179,14 +198,14 @@ class Election(ElectionBase):
     # Leading
 
     def _open_book(self, vote_round: VoteRound, now: float) -> None:
-        attendance = Attendance(self._node_id, vote_round.voters(), now)
+        attendance = Attendance(self._node_id, vote_round.voters(), now, self._is_sleeper)
         self._seat.attendance = attendance
         if self._seat.council_ids != vote_round.voters():
             attendance.change_council(self._seat.council_ids, now)
         if attendance.has_lost_electorate():
             self._stand_again("electorate_lost", now)
         else:
-            self._send_beat(merge_addresses(self._members, self._seat.council))
+            self._send_beat(list(dict(self._members + self._seat.council).items()))
 
     def _on_beat_due(self, now: float) -> None:
         attendance = self._seat.attendance

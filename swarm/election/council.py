@@ -112,13 +112,3 @@ def rank_of(node_id: NodeId, council: list[tuple[NodeId, Address]], without: Nod
         if member != without:
             rank += 1
     return rank
-
-
-def merge_addresses(
-    members: list[tuple[NodeId, Address]], council: list[tuple[NodeId, Address]]
-) -> list[tuple[NodeId, Address]]:
-    """Return everybody in either list once, with the council's address where both have one."""
-    addresses = dict(members)
-    for member, address in council:
-        addresses[member] = address
-    return list(addresses.items())

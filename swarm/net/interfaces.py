@@ -97,6 +97,10 @@ class Interface(Record):
     def fields(self) -> tuple[object, ...]:
         return (self.name, self.index, self.is_loopback, self.ipv4, self.ipv6, self.networks)
 
+    def hosts(self) -> list[str]:
+        """Return its own addresses, of both families."""
+        return [address for address, _ in self.ipv4] + self.ipv6
+
     def is_link_of(self, host: str) -> bool:
         """Return whether another host's numeric address is on a link of this interface, by its network."""
         if is_link_local(host):
@@ -127,13 +131,19 @@ def list_interfaces() -> list[Interface]:
             found = _list_by_psutil()
     if all(interface.is_loopback for interface in found):
         return found + _list_by_probe()
-    routed = [host for interface in _list_by_probe() for host, _ in interface.ipv4]
+    routed = choose_routed(found)
 
     def rank(interface: Interface) -> tuple[bool, bool]:
         is_network = any(broadcast for _, broadcast in interface.ipv4)
-        return not is_network, not any(host in routed for host, _ in interface.ipv4)
+        return not is_network, interface not in routed
 
     return sorted(found, key=rank)
+
+
+def choose_routed(interfaces: Sequence[Interface]) -> list[Interface]:
+    """Return those of the interfaces by which packets would leave for the internet. Sends nothing."""
+    hosts = {host for probed in _list_by_probe() for host in probed.hosts()}
+    return [interface for interface in interfaces if hosts.intersection(interface.hosts())]
 
 
 def choose_usable(interfaces: Sequence[Interface], named: Sequence[str] = ()) -> list[Interface]:
@@ -162,16 +172,12 @@ def own_hosts(usable: Sequence[Interface]) -> list[str]:
     """
     ipv4 = [address for interface in usable for address, _ in interface.ipv4]
     ipv6 = [address for interface in usable for address in interface.ipv6]
-    ranked = sorted([(host_rank(host), host) for host in ipv4 + ipv6], key=_rank_of)
+    ranked = sorted(ipv4 + ipv6, key=host_rank)
     for worst in (ROUTABLE_IPV6, LINK_LOCAL, LOOPBACK):
-        found = [host for rank, host in ranked if rank <= worst]
+        found = [host for host in ranked if host_rank(host) <= worst]
         if found:
             return found
     return []
-
-
-def _rank_of(ranked: tuple[int, str]) -> int:
-    return ranked[0]
 
 
 def with_scopes(address: Address, usable: Sequence[Interface]) -> list[Address]:

@@ -8,6 +8,7 @@ from typing import Final
 import trio
 
 from swarm.core.errors import RemoteProtocolError
+from swarm.net.streams.tls import is_same_host
 from swarm.net.streams.websocket import (
     CLOSE_GOING_AWAY,
     CLOSE_NORMAL,
@@ -38,9 +39,10 @@ _COUNTERS: Final = (
 
 
 class _Session:
-    __slots__ = ("queue", "queue_bytes", "scope", "wake")
+    __slots__ = ("is_near", "queue", "queue_bytes", "scope", "wake")
 
-    def __init__(self) -> None:
+    def __init__(self, is_near: bool) -> None:
+        self.is_near = is_near
         self.queue: list[bytes] = []
         self.queue_bytes = 0
         self.wake = trio.Event()
@@ -71,6 +73,7 @@ class Sessions:
         self._on_batch_end: Final = on_batch_end
         self._sessions: Final[dict[int, _Session]] = {}
         self._next = 1
+        self._is_barred = False
         self._counts: Final[dict[str, int]] = dict.fromkeys(_COUNTERS, 0)
 
     def send_nowait(self, session: int, payload: bytes) -> None:
@@ -86,14 +89,22 @@ class Sessions:
             state.queue_bytes += len(payload)
             state.wake.set()
 
+    def bar_other_hosts(self, is_barred: bool) -> None:
+        """End and refuse the sessions of clients on other hosts, which turn to other nodes; or admit them."""
+        self._is_barred = is_barred
+        for state in self._sessions.values():
+            if is_barred and not state.is_near:
+                state.scope.cancel()
+
     async def serve(self, websocket: WebSocket, role: str, identity: bytes) -> None:
         """Serve a client's WebSocket until it ends, and close it."""
-        if len(self._sessions) >= SESSION_COUNT_MAX:
+        is_near = is_same_host(websocket.stream)
+        if len(self._sessions) >= SESSION_COUNT_MAX or (self._is_barred and not is_near):
             self._counts["refused"] += 1
             await websocket.aclose(CLOSE_TRY_LATER)
             return
         session, self._next = self._next, self._next + 1
-        state = self._sessions[session] = _Session()
+        state = self._sessions[session] = _Session(is_near)
         self._counts["opened"] += 1
         code = CLOSE_GOING_AWAY
         try:

@@ -189,13 +189,13 @@ class UdpEndpoint:
         if not _can_look():
             return  # what was found before still holds, as far as anybody knows
         self._targets.clear()
-        usable = host_interfaces.choose_usable(host_interfaces.list_interfaces(), self._named)
+        found = host_interfaces.list_interfaces()
+        usable = host_interfaces.choose_usable(found, self._named)
         if self._bound_to:
-            usable = [interface for interface in usable if _has_host(interface, self._bound_to)] or [
-                interface
-                for interface in host_interfaces.list_interfaces()
-                if _has_host(interface, self._bound_to)
+            bound = [
+                interface for interface in found if self._bound_to.partition("%")[0] in interface.hosts()
             ]
+            usable = [interface for interface in bound if interface in usable] or bound
         self._usable = usable
         if self._use_multicast:
             self._join_groups()
@@ -392,11 +392,6 @@ def _bound_host(udp: Sequence[socket.socket]) -> str:
     """Return the one address the sockets are bound to, "" when they take all."""
     hosts = [source_address(sock.getsockname())[0] for sock in udp]
     return "" if len(hosts) != 1 or hosts[0] in ("0.0.0.0", "::") else hosts[0]  # noqa: S104 - only compared
-
-
-def _has_host(interface: Interface, host: str) -> bool:
-    plain = host.partition("%")[0]
-    return plain in interface.ipv6 or plain in [address for address, _ in interface.ipv4]
 
 
 def _set_options(sock: socket.socket) -> None:

@@ -40,6 +40,9 @@ HELD: Final = "held"
 COPIES_NOTHING: Final = "no_copies"
 """Fact: true while the owner's rules let this node copy no objects; missing while it may."""
 
+METERED: Final = "metered"
+"""Fact: true while it is on mobile data that its owner does not want spent; missing otherwise."""
+
 SHARE: Final = "share"
 """Fact: share of the time for which the owner lets tasks run; missing for all. ``speed`` has it in it."""
 

@@ -63,7 +63,7 @@ from swarm.exec.worker.pause import DRAINING
 from swarm.gossip.core import Gossip
 from swarm.gossip.discovery import is_multicast
 from swarm.gossip.table.clones import instance_in
-from swarm.node.capacity import COPIES_NOTHING, HELD, REASON, SHARE, STRAIN
+from swarm.node.capacity import COPIES_NOTHING, HELD, METERED, REASON, SHARE, STRAIN
 from swarm.node.claims import Claims
 from swarm.node.config import NodeConfig
 from swarm.node.election import Foreigners, make_election, quorum_status, why_no_leader
@@ -84,6 +84,7 @@ from swarm.node.reports import (
 )
 from swarm.node.restore import remembered_members
 from swarm.node.routing import Router
+from swarm.node.staying import REMEMBERED_FACTOR, REMEMBERED_MAX_S, with_fitness
 from swarm.node.views import has_told, mesh_status, node_row, own_capacity, own_facts, work_status
 from swarm.scheduler.gateway.core import Gateway
 from swarm.scheduler.gateway.requests import Question
@@ -169,6 +170,7 @@ class Node:
         self._me: Final = config.node_id
         self.absences: Final = Absences(rows, config.is_amnesiac)
         self._facts = merged(own_facts(config), {AMNESIAC: self.absences.is_amnesiac or None})
+        self._sleep_counts_until = 0.0  # 0: it has not slept lately
         check_room(self._facts, config.gossip.facts_size_max_bytes)
         self.counts: dict[str, int] = dict.fromkeys(COUNTS, 0)
         self.gossip = Gossip(
@@ -176,14 +178,14 @@ class Node:
             config.node_id,
             config.name,
             list(config.addresses),
-            fitted(self._facts, config.gossip.facts_size_max_bytes),
+            self._told(self._facts),
             config.incarnation,
             rng,
             remembered_members(rows),
             config.interner,
         )
         self.roster = Roster(config.election)
-        self.election = make_election(config, rows, rng)
+        self.election = make_election(config, rows, rng, self.gossip)
         self.foreigners: Final = Foreigners(config.quorum)
         self.records = JobRecords(config.scheduler, config.node_id)
         self.records.restore(rows)
@@ -198,7 +200,6 @@ class Node:
         )
         self.relays: Final = self._router.relays
         self.handover = Handover()
-        self.handover.take(config.facts.get(STRAIN))
         self.exec = ExecCore(
             config.exec,
             config.node_id,
@@ -261,7 +262,7 @@ class Node:
         facts = merged(self._facts, change)
         if facts != self._facts and not self._is_leaving:
             self._facts = facts
-            self.gossip.set_facts(fitted(facts, self._config.gossip.facts_size_max_bytes), now)
+            self.gossip.set_facts(self._told(facts), now)
         self.exec.hold_back(reason, frozen_s, now)
         self._members_changed = True
 
@@ -358,9 +359,8 @@ class Node:
         if self.exec.holding.reason and changes.get(REASON) == self.capacity()[REASON]:
             changes = merged(changes, {REASON: ""})  # `HELD` says it, and is taken back at once
         facts = merged(self._facts, changes)
-        self.gossip.update_facts(fitted(facts, self._config.gossip.facts_size_max_bytes), now)
+        self.gossip.update_facts(self._told(facts), now)
         self._facts = facts
-        self.handover.take(facts.get(STRAIN))
         self.exec.copies_nothing = facts.get(COPIES_NOTHING) is True
         share = facts.get(SHARE, 1.0)
         if isinstance(share, float):
@@ -578,8 +578,26 @@ class Node:
 
     def _advance(self, now: float) -> None:
         assert now >= self._now, f"N3: time went back from {self._now} to {now}"
-        self._now = now
+        gap_s, self._now = now - self._now, now
+        if gap_s > self._config.election.lease_s or 0 < self._sleep_counts_until < now:
+            self._judge_staying(gap_s, now)
         self._take_election()
+
+    def _judge_staying(self, gap_s: float, now: float) -> None:
+        """Tell a lower fitness when a gap between inputs was sleep, and the whole one long afterwards."""
+        before = self._sleep_counts_until
+        until = before if before >= now else 0.0
+        if now - self.gossip.next_deadline() > self._config.election.lease_s:
+            until = max(until, now + min(REMEMBERED_FACTOR * gap_s, REMEMBERED_MAX_S))
+        self._sleep_counts_until = until
+        if bool(until) != bool(before) and not self._is_leaving:
+            self.gossip.set_facts(self._told(self._facts), now)
+            self._members_changed = True
+
+    def _told(self, facts: dict[str, object]) -> dict[str, object]:
+        """Return the own facts as others are told them."""
+        told = with_fitness(facts, self._sleep_counts_until > 0)
+        return fitted(told, self._config.gossip.facts_size_max_bytes)
 
     def _take_election(self) -> None:
         """Let every part know who leads before it takes or says more: an old leader would keep it to itself.
@@ -782,11 +800,13 @@ class Node:
             tell_scheduler(self.scheduler, self.gossip, whom, foreign, now)
             self._is_scheduler_new = False
         grace_s = tell_election(self.roster, self.gossip, touched, foreign, self.election, now)
-        again_s = min(grace_s, self.handover.look(self.election, now), self.absences.age(self._own, now))
+        is_strained = bool(self._facts.get(STRAIN) or METERED in self._facts or self._sleep_counts_until)
+        handover_s = self.handover.look(self.election, is_strained, now)
+        again_s = min(grace_s, handover_s, self.absences.age(self._own, now))
         self._timers.set(TIMER_COUNCIL, b"", now + max(again_s, LEAST_WAIT_S))
         if AMNESIAC in self._facts and not self.absences.is_amnesiac:
             self._facts = merged(self._facts, {AMNESIAC: None})
-            self.gossip.update_facts(fitted(self._facts, self._config.gossip.facts_size_max_bytes), now)
+            self.gossip.update_facts(self._told(self._facts), now)
         if (
             self.gateway.session_count() > 0
             or self.records.acceptances.has_open()

@@ -8,6 +8,7 @@ member for anything that counts, and named in the log and in `swarm status`.
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final, final
 
 from swarm.core.effects import Effect, Notify
@@ -23,16 +24,20 @@ from swarm.gossip.core import Gossip
 from swarm.gossip.table.members import Member
 from swarm.node.config import NodeConfig
 from swarm.node.restore import stored_ballot, stored_row
+from swarm.node.staying import is_sleeper
 
 QUORUM: Final = "quorum"
 """Fact of members of strict meshes: ``strict``."""
 
 
-def make_election(config: NodeConfig, rows: list[tuple[str, bytes, bytes]], rng: Rng) -> ElectionBase:
+def make_election(
+    config: NodeConfig, rows: list[tuple[str, bytes, bytes]], rng: Rng, gossip: Gossip
+) -> ElectionBase:
     """Return the election of the kind of mesh that the node belongs to, as an earlier run left it."""
     fence, promise = stored_ballot(rows, b"fence"), stored_ballot(rows, b"promise")
     if config.quorum != STRICT:
-        return Election(config.election, config.node_id, rng, fence, promise, config.is_amnesiac)
+        sleeps = partial(is_sleeper, gossip, config.node_id)
+        return Election(config.election, config.node_id, rng, fence, promise, config.is_amnesiac, sleeps)
     row = stored_row(rows, LEDGER_KEY)
     ledger = Ledger(config.node_id, rng, fence, promise, row)
     return StrictElection(config.election, config.strict, config.node_id, rng, ledger)

@@ -22,6 +22,7 @@ from swarm.node.capacity import (
     COPIES_NOTHING,
     DISK_FAULTS,
     HELD,
+    METERED,
     SHARE,
     SLOW_SYNC,
     STRAIN,
@@ -58,7 +59,7 @@ _GIVING_WAY: Final = (
     *CHANGING,
     "tz",
 )
-_GIVING_WAY_LAST: Final = (LEVEL_FACT, COPIES_NOTHING, SHARE, STRAIN, SERVICES_LEFT_OUT)
+_GIVING_WAY_LAST: Final = (LEVEL_FACT, METERED, COPIES_NOTHING, SHARE, STRAIN, SERVICES_LEFT_OUT)
 
 
 def merged(facts: dict[str, object], changes: dict[str, object]) -> dict[str, object]:

@@ -1,4 +1,4 @@
-"""A leader whose machine is strained (a battery nearly empty, heat) has a fitter member lead instead.
+"""A leader that is strained (a battery nearly empty, heat, mobile data, sleep) has a fitter member lead.
 
 It asks the fittest member of the council that answers its beats to stand (Ongaro's thesis, section 3.10), and
 leads on until a higher ballot ends its leadership: nothing stands still meanwhile, and nothing is lost when
@@ -22,16 +22,11 @@ class Handover:
     """Decides when this node, should it lead, asks another one to."""
 
     def __init__(self) -> None:
-        self._is_strained = False
         self._asked_at = -math.inf
 
-    def take(self, strain: object) -> None:
-        """Take the own fact ``strain``: a text that says what strains this machine, None for nothing."""
-        self._is_strained = bool(strain)
-
-    def look(self, election: ElectionBase, now: float) -> float:
+    def look(self, election: ElectionBase, is_strained: bool, now: float) -> float:
         """Ask when it is time; return in how many seconds to look again, `math.inf` for not by itself."""
-        if not self._is_strained or not election.is_leader():
+        if not is_strained or not election.is_leader():
             return math.inf
         left_s = self._asked_at + RETRY_S - now
         if left_s > 0:

@@ -18,7 +18,7 @@ from swarm.election.roster import Roster
 from swarm.gossip.core import Gossip
 from swarm.gossip.table.members import Member, MemberEntry
 from swarm.gossip.table.rumours import DEAD, STATE_NAMES
-from swarm.node.capacity import COPIES_NOTHING, DISK_FULL, HELD, MEMORY_FREE
+from swarm.node.capacity import COPIES_NOTHING, DISK_FULL, HELD, MEMORY_FREE, METERED
 from swarm.scheduler.leader.core import Scheduler
 from swarm.scheduler.leader.files import absences
 from swarm.scheduler.records.budget import RECORDS_FACT
@@ -78,7 +78,7 @@ def view_of(members: list[Member], me: NodeId, foreign: dict[NodeId, bool] | Non
         if member.node_id == me:
             view.mine = keeper
         elif is_present:
-            if member.facts.get("draining") is not True:
+            if member.facts.get("draining") is not True and METERED not in member.facts:
                 view.add_other(member, keeper)
         if member.state == "suspect":
             view.suspects.append(member.node_id)
@@ -168,18 +168,22 @@ def tell_scheduler(
     foreign: dict[NodeId, bool],
     now: float,
 ) -> None:
-    """Tell a leader's scheduler of members: of those that changed, or of all (None), by node id."""
+    """Tell a leader's scheduler of members: of those that changed, or of all (None), by node id.
+
+    Another node on mobile data counts as out of reach: it gets no records, and what it has is made anew.
+    """
     whom = [entry.node_id for entry in gossip.entries()] if touched is None else touched
     for node_id in sorted(whom):
         member = gossip.member(node_id)
         if member is not None:
-            if member.state == "left":
+            is_metered = METERED in member.facts and node_id != scheduler.term.me
+            if member.state == "left" or is_metered:
                 scheduler.on_goodbye(node_id)
-            is_present = member.state in PRESENT and node_id not in foreign
+            is_present = member.state in PRESENT and node_id not in foreign and not is_metered
             scheduler.on_member(node_id, member.name, member.facts, is_present, now)
         if member is None or member.state == "left":
             scheduler.lost_clients.find(node_id)
-        elif member.state == "dead":
+        elif member.state == "dead" or is_metered:
             scheduler.lost_clients.lose(node_id)
 
 

@@ -15,6 +15,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import EVERYWHERE, NO_NODE, NODE_ID_SIZE, NodeId
 from swarm.election.base import ElectionBase
 from swarm.gossip.core import Gossip
+from swarm.node.capacity import METERED
 from swarm.node.config import NodeConfig
 from swarm.node.leader_stream import LeaderStream
 from swarm.node.relays import Relays, relay_order
@@ -220,13 +221,18 @@ class Router:
     def _pass_on(self, origin: NodeId, body: Body, now: float) -> Effect:
         target, payload = body.take_id(NODE_ID_SIZE), body.take_bytes()
         addresses = self.gossip.addresses_of(target)
-        if not addresses or not self.relays.pass_on(origin, target, now):
+        if not addresses or not self._is_free(self._me) or not self.relays.pass_on(origin, target, now):
             return Message(origin, RELAY_LOST, [target])
         return Message(target, RELAYED, [payload])
 
     def _relays_for(self, peer: NodeId) -> list[NodeId]:
         known = [self.gossip.go_betweens().get(peer, b""), self.election.leader()]
-        return relay_order(self.gossip.alive_ids(), known, peer)
+        return relay_order([node for node in self.gossip.alive_ids() if self._is_free(node)], known, peer)
+
+    def _is_free(self, node: NodeId) -> bool:
+        """Return whether what passes through a member costs its owner nothing."""
+        entry = self.gossip.entry(node)
+        return entry is not None and METERED not in entry.description.facts
 
     # Datagrams
 

@@ -5,8 +5,8 @@ gives the reason, so there is always exactly one. A reading that is missing brea
 broken holds for `HOLDS_S` after the last moment in which it was; where that is minutes, the reason says so,
 and until when. Rules about heat ask for a few degrees less before they let go: whatever wavers about a limit
 stops and starts nothing. What the owner says by hand comes before all rules but those that protect the
-machine. How much of the processor and of the memory tasks may have is no such rule: it goes with every
-decision, and whoever runs the tasks keeps to it.
+machine, and the one against mobile data. How much of the processor and of the memory tasks may have is no
+such rule: it goes with every decision, and whoever runs the tasks keeps to it.
 
 Invariants:
     O1  There is a reason if and only if nothing may run.
@@ -27,6 +27,9 @@ AUTO: Final = "auto"
 ALWAYS: Final = "always"
 NEVER: Final = "never"
 MODES: Final = (AUTO, ALWAYS, NEVER)
+
+COSTS_MONEY: Final = "the network costs money"
+ON_MOBILE_DATA: Final = "on mobile data; `swarm policy set transfers=any` allows it"
 
 IN_USE_S: Final = 180
 """Somebody uses a machine that was touched within so long."""
@@ -112,6 +115,8 @@ class Decision:
         share: of the time for which tasks may run, above 0 to 1.
         memory: share of the machine's memory that tasks may fill together, above 0 to 1.
         transfers: why no objects may be copied, "" when they may.
+        is_metered: whether the network costs money that the owner does not want to spend. Then nothing runs
+            either, since small inputs and results travel in messages.
         upload_rate, download_rate: how fast, in bytes per second; 0 for any speed.
     """
 
@@ -121,6 +126,7 @@ class Decision:
     share: float = 1.0
     memory: float = 1.0
     transfers: str = ""
+    is_metered: bool = False
     upload_rate: int = 0
     download_rate: int = 0
 
@@ -192,15 +198,17 @@ class Policy:
         rules = self._rules
         self.verdicts = self._ask(ORDER, situation, now)
         self.transfer_verdicts = self._ask(TRANSFER_ORDER, situation, now)
-        reason = wish.reason(self.verdicts)
+        is_metered = transfer_wish.mode != ALWAYS and NO_WISH.reason(self.transfer_verdicts) == COSTS_MONEY
+        may_finish = wish.mode == NEVER and wish.finishes and not NO_WISH.reason(self.verdicts)
         is_in_use = _is_in_use(situation)
         return Decision(
-            reason=reason,
-            is_lenient=wish.mode == NEVER and wish.finishes and not NO_WISH.reason(self.verdicts),
+            reason=ON_MOBILE_DATA if is_metered else wish.reason(self.verdicts),
+            is_lenient=may_finish and not is_metered,
             frozen_s=float(rules.frozen_s),
             share=(min(rules.cpu, rules.cpu_in_use) if is_in_use else rules.cpu) / 100.0,
             memory=(min(rules.memory, rules.memory_in_use) if is_in_use else rules.memory) / 100.0,
             transfers=transfer_wish.reason(self.transfer_verdicts),
+            is_metered=is_metered,
             upload_rate=rules.upload_rate,
             download_rate=rules.download_rate,
         )
@@ -332,7 +340,7 @@ class Policy:
         allowed, network = self._rules.transfers, situation.network
         if allowed == "any":
             return None
-        reason = "" if network in ("wired", "wifi") else "the network costs money"
+        reason = "" if network in ("wired", "wifi") else COSTS_MONEY
         if network is None:
             reason = "" if self._rules.unknown_network else "the network is of unknown kind"
         if allowed == "none":

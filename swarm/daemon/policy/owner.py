@@ -29,7 +29,7 @@ from swarm.exec.worker.pause import GOES_ON
 from swarm.home.directory import Home, read_json_file, write_private
 from swarm.home.json_text import to_json
 from swarm.home.logs import Log
-from swarm.node.capacity import COPIES_NOTHING, SHARE
+from swarm.node.capacity import COPIES_NOTHING, METERED, SHARE
 
 if TYPE_CHECKING:
     from swarm.daemon.api.server import Operation
@@ -91,6 +91,7 @@ class Owner:
         self._server_pid: Callable[[], int] = _none
         self._bytes_copied: Callable[[], int] = _none
         self._limit_rates: Callable[[int, int], None] = _ignore_rates
+        self._meter: Callable[[bool], None] = _ignore
         self._traffic: Final = Traffic(home.root / "traffic.json", clock)
         kept = read_json_file(self._file) or {}
         self._set: dict[str, object] = _usable(given, kept.get("rules"))
@@ -116,6 +117,7 @@ class Owner:
         server_pid: Callable[[], int],
         bytes_copied: Callable[[], int],
         limit_rates: Callable[[int, int], None],
+        meter: Callable[[bool], None],
     ) -> None:
         """Take what this node is made of besides.
 
@@ -125,10 +127,11 @@ class Owner:
             server_pid: gives the process above them all.
             bytes_copied: counts bytes of objects that went to, and came from, other hosts.
             limit_rates: lets only so many of them leave, and come, per second; 0 for any number.
+            meter: ends and refuses transfers with other hosts and sessions of their clients, or no longer.
         """
         self._throttle, self._bound_memory = throttle, bound_memory
         self._server_pid, self._bytes_copied = server_pid, bytes_copied
-        self._limit_rates = limit_rates
+        self._limit_rates, self._meter = limit_rates, meter
 
     def by_name(self) -> dict[str, Operation]:
         """Return the operations as the local API wants them."""
@@ -150,8 +153,9 @@ class Owner:
         return self._is_busy() and (self.decision.is_lenient or not self.decision.reason)
 
     def is_waiting(self) -> bool:
-        """Return whether a reading may let tasks run again."""
-        return self.decision.reason != "" and self._computing.mode != NEVER
+        """Return whether a reading may let tasks run again, or stop transfers."""
+        is_held = self.decision.reason != "" and self._computing.mode != NEVER
+        return is_held or self._policy.rules.transfers == "free"
 
     def read_use(self) -> None:
         """Read how the machine is used, as far as a rule asks for it; blocks, for a thread."""
@@ -219,6 +223,9 @@ class Owner:
             self._may_transfer = trio.Event()
         if bool(decision.transfers) != bool(before.transfers):
             self._tell({COPIES_NOTHING: True if decision.transfers else None})
+        if decision.is_metered != before.is_metered:
+            self._meter(decision.is_metered)
+            self._tell({METERED: decision.is_metered or None})
         if decision.transfers != before.transfers:
             tell_executors(self._root, decision.transfers)
         self._hold_back(decision.reason, GOES_ON if decision.is_lenient else decision.frozen_s)

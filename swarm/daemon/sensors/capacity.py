@@ -10,7 +10,7 @@ from __future__ import annotations
 import math
 import sys
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from typing import Final, Protocol, final
@@ -44,7 +44,7 @@ READ_INTERVAL_S: Final = 5.0
 """Who pulls a charger wants to see something happen within 10 s, gossip's part included."""
 READ_INTERVAL_MAX_S: Final = 60.0
 READ_INTERVAL_WAITING_MAX_S: Final = 15.0
-"""While a reading may let tasks run again: somebody waits for that, but nobody is disturbed meanwhile."""
+"""While a reading may let tasks run again, or show that the network has begun to cost money."""
 READ_SHARE_MAX: Final = 0.001
 SMOOTHING_S: Final = 60.0
 """Temperatures follow within about this time: a processor jumps by 20 degrees within a second and back."""
@@ -61,7 +61,7 @@ class Listener(Protocol):
         ...
 
     def is_waiting(self) -> bool:
-        """Return whether a reading may let tasks run again."""
+        """Return whether a reading may let tasks run again, or stop transfers."""
         ...
 
     def read_use(self) -> None:
@@ -86,15 +86,12 @@ class SystemSensors:
     """The sensors of this machine: files on Linux, elsewhere psutil where it is installed.
 
     Args:
-        interface_names: gives the interfaces in use.
         store: the folder whose disk is watched, None for none.
     """
 
-    def __init__(
-        self, interface_names: Callable[[], Sequence[str]] = tuple, store: Path | None = None
-    ) -> None:
+    def __init__(self, store: Path | None = None) -> None:
         self._store: Final = store
-        self._files: Final = FileSensors(interface_names=interface_names)
+        self._files: Final = FileSensors()
         self._has_files: Final = sys.platform in ("linux", "android")
 
     def read(self) -> Readings:

@@ -130,7 +130,7 @@ def facts(tags: list[str]) -> dict[str, object]:
     }
 
 
-def fitness(memory: int) -> int:
+def fitness(memory: int, is_wired: bool = False) -> int:
     """Return how fit this machine is for the council as far as that stays, 8 to 152.
 
     8 for everybody, 50 for not being a phone, 30 for a wired network, and up to 64 for memory. What changes
@@ -138,10 +138,11 @@ def fitness(memory: int) -> int:
 
     Args:
         memory: bytes that the owner gives to the mesh.
+        is_wired: whether it starts on a cable.
     """
     score = 8 + min(memory // _GIB * 2, 64)
     score += 0 if is_android() else 50
-    score += 30 if _has_wire() else 0
+    score += 30 if is_wired else 0
     return int(score)
 
 
@@ -154,19 +155,6 @@ def _cpuinfo() -> str:
 
 def _platform() -> str:
     return "android" if is_android() else sys.platform
-
-
-def _has_wire() -> bool:
-    try:
-        interfaces = sorted(Path("/sys/class/net").iterdir())
-    except OSError:
-        return False
-    return any(
-        first_line(interface / "operstate") == "up"
-        and is_there(interface / "device")
-        and not is_there(interface / "wireless")
-        for interface in interfaces
-    )
 
 
 def is_there(path: Path) -> bool:

@@ -18,6 +18,8 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.daemon.sensors.host import first_line, is_there
+from swarm.net.interfaces import choose_routed, list_interfaces
+from swarm.node.capacity import NETWORKS
 
 SYSTEM_FOLDER: Final = Path("/sys/class")
 PROCESS_FOLDER: Final = Path("/proc")
@@ -37,7 +39,6 @@ _PROCESSOR_ZONES: Final = ("cpu", "soc", "x86_pkg", "pkg", "core", "mtktscpu", "
 _CELLULAR_NAMES: Final = ("rmnet", "ccmni", "wwan", "pdp", "ppp", "seth_")
 _WIFI_NAMES: Final = ("wlan", "wlp", "wlx", "swlan")
 _WIRED_NAMES: Final = ("eth", "enp", "eno", "ens", "end", "enx")
-_KIND_ORDER: Final = ("wired", "wifi", "cellular")
 _ETHERNET: Final = "1"
 
 
@@ -98,7 +99,6 @@ class FileSensors:
         system: where the classes of devices are.
         processes: where the kernel tells of itself.
         measure_load: gives load averages; by default the system does.
-        interface_names: gives the interfaces in use, for where /sys/class/net may not be read.
     """
 
     def __init__(
@@ -106,12 +106,10 @@ class FileSensors:
         system: Path | None = None,
         processes: Path | None = None,
         measure_load: Callable[[], Sequence[float]] | None = None,
-        interface_names: Callable[[], Sequence[str]] = tuple,
     ) -> None:
         self._system: Final = system or SYSTEM_FOLDER
         self._processes: Final = processes or PROCESS_FOLDER
         self._measure_load: Final = measure_load
-        self._interface_names: Final = interface_names
         self._zones: list[Path] = []
         self._pi_monitor: Path | None = None
         self._reads_left = 0
@@ -210,18 +208,30 @@ class FileSensors:
     def _read_network(self) -> str | None:
         """Return the best kind among the interfaces that are up."""
         interfaces = _entries(self._system / "net")
-        if interfaces:
+        if any(first_line(interface / "type") for interface in interfaces):
             kinds = [_kind_of(interface) for interface in interfaces]
         else:
-            kinds = [kind_of_name(name) for name in self._interface_names()]
-        for kind in _KIND_ORDER:
+            kinds = _kinds_by_name()
+        for kind in NETWORKS:
             if kind in kinds:
                 return kind
         return None
 
 
+def _kinds_by_name() -> list[str | None]:
+    """Return the kinds of the interfaces where only their names tell, as on Android.
+
+    A phone keeps mobile data up beside Wi-Fi, and uses it when that is its own hotspot or leads nowhere.
+    """
+    interfaces = list_interfaces()
+    if "cellular" in [kind_of_name(interface.name) for interface in choose_routed(interfaces)]:
+        return ["cellular"]
+    return [kind_of_name(interface.name) for interface in interfaces]
+
+
 def kind_of_name(name: str) -> str | None:
     """Return the kind of an interface by the customs of naming, None where there is none."""
+    name = name.removeprefix("v4-")  # Android's translator for IPv4 on a network that has only IPv6
     if name.startswith(_CELLULAR_NAMES):
         return "cellular"
     if name.startswith(_WIFI_NAMES):

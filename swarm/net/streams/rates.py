@@ -12,6 +12,8 @@ from typing import Final, final
 
 import trio
 
+from swarm.core.errors import ConnectionLost
+
 SLICE_S: Final = 0.1
 """How long one slice takes at the limit."""
 
@@ -22,10 +24,12 @@ class RateLimit:
 
     Attributes:
         bytes_s: bytes per second, 0 for any number. Threads read it, trio's thread alone changes it.
+        is_closed: whether no byte may pass, so that transfers under way break off. Likewise.
     """
 
     def __init__(self) -> None:
         self.bytes_s = 0
+        self.is_closed = False
         self._paid_at = -math.inf
 
     def change(self, bytes_s: int) -> None:
@@ -82,6 +86,8 @@ class Pace:
 
     def room(self, wanted: int) -> int:
         """Return how many of the next bytes may be moved, 0 for none before `wait`; for any thread."""
+        if self._limit.is_closed:
+            return 0
         return min(wanted, max(self._room, 0)) if self._limit.bytes_s else wanted
 
     def note(self, moved: int) -> None:
@@ -94,7 +100,13 @@ class Pace:
         return self._limit.bytes_s > 0 and self._room < min(left, 1)
 
     async def wait(self, left: int) -> None:
-        """Wait until what has moved is paid and, unless `left` is 0, some of so many further bytes may."""
+        """Wait until what has moved is paid and, unless `left` is 0, some of so many further bytes may.
+
+        Raises:
+            ConnectionLost: the limit is closed.
+        """
+        if left and self._limit.is_closed:
+            raise ConnectionLost("the transfer was broken off, because the network costs money")
         while self.is_held(left):
             size, delay_s = self._limit.take(left - self._room, trio.current_time())
             self._room += size

@@ -334,6 +334,8 @@ class ObjectServer:
     ) -> list[str]:
         """Bring the objects in the body of a PUT onto the disk; return their digests, hexadecimal."""
         self._counts["puts"] += 1
+        if http.rates.down.is_closed:
+            raise _Refused(503, f"this node takes no objects now: {self._why_closed()}", "closed")
         sizes = [item.size for item in objects]
         size = sum(sizes)
         if http.size != (length := delta.new_bytes() if delta else size):

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from swarm.core.errors import ConnectionLost
+from swarm.core.errors import ConnectionLost, StorageError
 from swarm.core.ids import JOB_ID_SIZE, ObjectName, object_path
 from swarm.net import dial
 from swarm.net.streams import bulk, http_stream
@@ -88,6 +88,28 @@ def test_transfers_under_way_feel_a_change(tmp_path: Path, taken: Taken) -> None
                     await until(partial(taken.bytes.get, limit))
                     limit.change(0)
                 (b.store / object_path(NAME)).unlink()
+
+    trio.run(main)
+
+
+def test_a_closed_limit_breaks_transfers_off_and_refuses_what_is_put(tmp_path: Path, taken: Taken) -> None:
+    async def fail(client: ObjectClient, holder: Station, taker: Station) -> None:
+        with pytest.raises(object_client.FetchFailed):
+            await fetch(client, LARGE, holder, taker)
+
+    async def main() -> None:
+        async with stations(tmp_path, 2) as (a, b), ObjectClient(b.credentials) as client:
+            for limit in (a.rates.up, client.rates.down):
+                limit.change(10_000)
+                async with trio.open_nursery() as nursery:
+                    nursery.start_soon(fail, client, a, b)
+                    await until(partial(taken.bytes.get, limit))
+                    limit.is_closed = True
+                    limit.change(0)
+                limit.is_closed = False
+            b.rates.down.is_closed = True
+            with pytest.raises(StorageError):
+                await client.put_object(b.address, NAME, SMALL, 0)
 
     trio.run(main)
 

@@ -8,7 +8,6 @@ from swarm.election.config import ElectionConfig
 from swarm.election.council import (
     Candidate,
     is_majority,
-    merge_addresses,
     rank_of,
 )
 from tests.shortcuts import choose_council
@@ -83,14 +82,6 @@ def test_ranks() -> None:
     assert rank_of(third, council, b"") == 2
     assert rank_of(third, council, bytes([1]) * 16) == 1
     assert rank_of(bytes([9]) * 16, council, b"") == 3
-
-
-def test_addresses_of_the_council_win() -> None:
-    one, two = bytes([1]) * 16, bytes([2]) * 16
-    assert merge_addresses([(one, ("old", 1))], [(one, ("new", 1)), (two, ("two", 2))]) == [
-        (one, ("new", 1)),
-        (two, ("two", 2)),
-    ]
 
 
 def test_candidates_compare_by_value() -> None:

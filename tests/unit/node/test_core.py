@@ -82,6 +82,12 @@ class NodeEnv:
         self.node.receive_packet(pack_frame(HELLO, Stamp(ONE, BALLOT, beat), hello), OTHER, self.now)
         self.pump()
 
+    def lose_leader(self) -> None:
+        """Let the lease run out twice: the node takes the first jump of time for sleep, and trusts on."""
+        for _ in range(2):
+            self.now += 15.0
+            self.node.handle_deadline(self.now)
+
     def pump(self) -> None:
         self.effects += self.node.take_effects()
         check_node(self.node)
@@ -156,8 +162,7 @@ def test_a_new_leader_hears_what_has_ended_before_it_hears_what_runs() -> None:
     env.node.on_executor_ready(0, 77, env.now)
     env.pump()
     (run,) = [effect for effect in env.effects if isinstance(effect, RunTasks)]
-    env.now += 30.0
-    env.node.handle_deadline(env.now)
+    env.lose_leader()
     env.node.receive_executor_frames(
         0, [[DONE, run.tasks[0].handle, [[b"d" * 16, 1, 0, b"x"]], 0.1]], env.now
     )
@@ -325,8 +330,7 @@ def test_what_a_client_put_is_told_to_the_leader() -> None:
 def test_what_a_client_put_while_no_leader_was_seen_is_told_when_it_is_back() -> None:
     """Else nobody knows where the bytes are, and where others cannot fetch them, no task gets them."""
     env = NodeEnv()
-    env.now += 30.0
-    env.node.handle_deadline(env.now)
+    env.lose_leader()
     env.pump()
     assert env.node.election.leader() == NO_NODE
     env.node.on_object_put((JOB, 0, 0), b"d" * 16, 100_000, 0, env.now)

@@ -448,8 +448,7 @@ def test_the_leader_is_told_of_lost_reports_when_it_is_heard_again() -> None:
 def test_a_leader_that_was_out_of_sight_is_told_of_lost_reports_as_well(how: str) -> None:
     """It leads on, and would wait for ever for the end of a task that it was told of in vain."""
     env = env_of_two()
-    env.now += 10.0
-    env.node.handle_deadline(env.now)
+    env.lose_leader()
     env.pump()
     assert env.node.election.leader() == NO_NODE
     if how == "stream":

@@ -13,6 +13,7 @@ import trio
 
 from swarm.core.errors import ConfigError, StorageError
 from swarm.daemon.policy import owner as owner_module
+from swarm.daemon.policy.core import ON_MOBILE_DATA
 from swarm.daemon.policy.owner import Owner
 from swarm.daemon.policy.owner_sensors import OTHERS_SPAN_S, PATIENCE_S, UseSensors
 from swarm.daemon.policy.presence import Presence
@@ -60,12 +61,14 @@ class Bench:
         )
         self.copied = 0
         self.rates: list[tuple[int, int]] = []
+        self.metered: list[bool] = []
         self.owner.attach(
             self.shares.append,
             self.bounds.append,
             os.getpid,
             lambda: self.copied,
             lambda up, down: self.rates.append((up, down)),
+            self.metered.append,
         )
         return self.owner
 
@@ -216,11 +219,13 @@ def test_copying_waits_for_a_free_network(tmp_path: Path, monkeypatch: pytest.Mo
     bench = Bench(tmp_path, Rules(transfers="free"))
     bench.owner.heed(Readings(network="cellular"))
     assert trio.run(bench.owner.wait_for_transfers) == "the network costs money"
-    assert bench.told == [{"no_copies": True}]
+    assert bench.told == [{"no_copies": True}, {"metered": True}]
+    assert bench.held[-1] == (ON_MOBILE_DATA, 60.0)
     assert why_none(tmp_path / "environments") == "the network costs money"
     bench.owner.heed(Readings(network="wifi"))
     assert trio.run(bench.owner.wait_for_transfers) == ""
-    assert bench.told[1:] == [{"no_copies": None}]
+    assert bench.told[2:] == [{"no_copies": None}, {"metered": None}]
+    assert bench.metered == [True, False]
     assert why_none(tmp_path / "environments") == ""
 
 

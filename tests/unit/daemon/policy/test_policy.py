@@ -187,7 +187,17 @@ def test_copying_waits_for_a_free_network(
     changes: dict[str, object], network: str | None, refusal: str
 ) -> None:
     decision = decide(with_values(Rules(), changes, "a test"), network=network)
-    assert (decision.reason, decision.transfers) == ("", refusal)
+    assert decision.transfers == refusal
+    assert decision.is_metered == bool(decision.reason) == (refusal == "the network costs money")
+
+
+def test_only_a_word_about_the_network_allows_mobile_data() -> None:
+    policy, asked = Policy(Rules(transfers="free"), 0.0), situation(network="cellular")
+    for wish in (Wish(mode=ALWAYS), Wish(mode=NEVER, finishes=True)):
+        decision = policy.decide(asked, wish, 1000.0, Wish(mode=NEVER))
+        assert (decision.is_metered, bool(decision.reason), decision.is_lenient) == (True, True, False)
+    decision = policy.decide(asked, Wish(), 1000.0, Wish(mode=ALWAYS))
+    assert (decision.is_metered, decision.reason, decision.transfers) == (False, "", "")
 
 
 @pytest.mark.parametrize(

@@ -35,8 +35,8 @@ from tests.mesh_processes import is_running, wait_for
 QUIET = (0.25, 0.3, 0.4)
 
 
-def sensors(machine: Machine, **more: Any) -> FileSensors:
-    return FileSensors(machine.system, machine.processes, lambda: QUIET, **more)
+def sensors(machine: Machine) -> FileSensors:
+    return FileSensors(machine.system, machine.processes, lambda: QUIET)
 
 
 def test_a_board_on_a_cable(tmp_path: Path) -> None:
@@ -63,10 +63,11 @@ def test_a_phone_with_broken_sensors(tmp_path: Path) -> None:
     )
 
 
-def test_a_box_without_any_sensor_knows_nothing(tmp_path: Path) -> None:
+def test_a_box_without_any_sensor_knows_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def forbidden() -> tuple[float, ...]:
         raise OSError("not allowed")
 
+    monkeypatch.setattr("swarm.daemon.sensors.readings.list_interfaces", list)  # not this machine's
     assert FileSensors(tmp_path / "none", tmp_path / "none", forbidden).read() == Readings()
     (tmp_path / "power_supply").write_text("a file where a folder was expected")
     assert FileSensors(tmp_path, tmp_path, forbidden).read() == Readings()
@@ -161,11 +162,8 @@ def test_a_cable_counts_more_than_wifi_and_containers_count_nothing(tmp_path: Pa
     assert sensors(machine).read().network == "wired"
 
 
-def test_where_interfaces_are_hidden_their_names_tell(tmp_path: Path) -> None:
-    machine = Machine(tmp_path, {})
-    assert sensors(machine, interface_names=lambda: ["rmnet1", "wlan0"]).read().network == "wifi"
-    assert sensors(machine, interface_names=lambda: ["rmnet1"]).read().network == "cellular"
-    assert sensors(machine, interface_names=lambda: ["tun0", "default"]).read().network is None
+def test_names_tell_the_kinds_of_interfaces() -> None:
+    assert [kind_of_name(name) for name in ("v4-rmnet_data0", "v4-wlan0")] == ["cellular", "wifi"]
     assert [kind_of_name(name) for name in ("eth0", "enp3s0", "en0", "lo")] == ["wired", "wired", None, None]
 
 
