@@ -175,8 +175,8 @@ def tell_scheduler(
     whom = [entry.node_id for entry in gossip.entries()] if touched is None else touched
     for node_id in sorted(whom):
         member = gossip.member(node_id)
+        is_metered = member is not None and METERED in member.facts and node_id != scheduler.term.me
         if member is not None:
-            is_metered = METERED in member.facts and node_id != scheduler.term.me
             if member.state == "left" or is_metered:
                 scheduler.on_goodbye(node_id)
             is_present = member.state in PRESENT and node_id not in foreign and not is_metered
