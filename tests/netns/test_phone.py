@@ -116,11 +116,11 @@ print(dask.delayed(sum)([1, 2]).compute(scheduler=mesh.get))"""
         '[[tasks]]\nid = "a"\ncommand = "./tool in > a"\n'
         '[[tasks]]\nid = "b"\nneeds = ["a"]\ncommand = "cat a a > b"',
     )
-    (alone.work / "Makefile").write_text("all: 1.o 2.o 3.o 4.o 5.o 6.o\n%.o: b\n\t./tool $< > $@\n")
+    (alone.work / "Makefile").write_text("all: 1.z 2.z 3.z 4.z 5.z 6.z\n%.z: b\n\t./tool $< > $@\n")
     with alone.boards_work():
         assert alone.run(graph) == "3"
     assert alone.sh("swarm submit --workspace flow.toml >&2; cat b")[0] == "a\nb\na\nb\n"
-    output, errors = alone.sh("swarm make --remote --timeline -sj; cat *.o")
+    output, errors = alone.sh("swarm make --remote --timeline -sj; cat *.z")
     assert (output, accepted(errors)) == ("a\na\nb\nb\n" * 6, {"phone"}), errors
 
 
