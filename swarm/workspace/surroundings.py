@@ -32,7 +32,6 @@ _HARMLESS_DEVICES: Final = (
     *("/dev/nvidia", "/dev/dri/", "/dev/kfd/"),
 )
 _SHARED_MEMORY: Final = ("/dev/shm/", termux.SEMAPHORES, termux.SHARED_MEMORY)  # noqa: S108 - only compared
-
 _NOT_INSTALLED: Final = (*_SHARED_MEMORY, *[f"{one}/" for one in termux.TEMPORARY])
 """Temporary files in the system's own folders."""
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-import re
 from typing import NamedTuple
 
 from tests.differential.faults import AFTERWARDS, AT_SCRIPTS, CTRL_C, FAULTS, LOSES_LAPTOP
@@ -19,6 +18,7 @@ SCRIPTS_SHARE = 0.15
 """Of the seeds, give scripts with tasks of their own."""
 DOUBTFUL_SHARE = 0.4
 """Of the programs that the laptop checks, begin with a part of `DOUBTFUL`."""
+DENIED_LINK = "failed to create hard link"
 
 
 class Step(NamedTuple):
@@ -107,14 +107,19 @@ class Program(NamedTuple):
             for unlike in [PARTS[step.part].unlike]
         )
 
+    @property
+    def may_lack_links(self):
+        """Return whether it makes hard links in unchecked work, which a phone cannot."""
+        calls = [PARTS[step.part].call for step in self.steps]
+        return not self.is_checked and any(call.startswith(("os.link(", "ln ")) for call in calls)
+
     def refusals(self):
         """Return the names of which one must be in the error, if swarm refuses the program."""
         names = [RUNNERS[self.runner].refusal, *[PARTS[step.part].refusal for step in self.steps]]
         if not self.is_checked:
             unlikes = [PARTS[step.part].unlike for step in self.steps]
             names += [unlike for unlike in unlikes if unlike not in UNTRACED]
-            if any(re.match(r"os\.link\(|ln ", PARTS[step.part].call) for step in self.steps):
-                names += ["no attribute 'link'", "failed to create hard link"]  # on a phone
+            names += ["no attribute 'link'", DENIED_LINK] * self.may_lack_links
             names += ["No space left"] * ("full-disk" in self.faults)
         if not COMMANDS[self.command].is_pool:
             # A pipeline redirects both into one file, which then has the path and is not UTF-8.

@@ -5,6 +5,8 @@ from __future__ import annotations
 import ctypes
 import os
 import pickle
+import re
+import shutil
 import struct
 import subprocess
 import sys
@@ -181,6 +183,15 @@ def test_a_fallback_of_python_works_on_the_same_operands(traced, system, shell, 
     code = f"from subprocess import run\ntry: run({first!r}, shell={shell})\nexcept OSError: pass\n"
     trace = traced(f"{code}run({second!r}, shell={shell})", sys.executable)
     assert unstarted(trace) == ["absent"] * is_unstarted
+
+
+def test_a_shell_that_androids_loader_starts_is_known_as_one(traced, system, tmp_path):
+    loader = re.search(r"/\S*/ld-linux\S*", Path("/proc/self/maps").read_text())
+    if system != "termux" or not loader:
+        pytest.skip("glibc's loader stands in for Android's")
+    shutil.copy(loader[0], tmp_path / "linker64")
+    trace = traced(f"{tmp_path}/linker64 /bin/sh -c 'absent; :'")
+    assert unstarted(trace) == ["absent"]
 
 
 def test_only_work_that_stays_in_its_folders_is_repeatable(traced):
