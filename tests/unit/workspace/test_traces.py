@@ -39,7 +39,7 @@ while argv := pickle.load(sys.stdin.buffer):
     Path(folder := tempfile.mkdtemp(dir=os.getcwd()), "in").write_text("a\\n")
     commands.tracer.call("begin_command", os.getcwd(), folder, os.get_exec_path(), [])
     with tempfile.TemporaryFile() as out:
-        commands.start(lambda: subprocess.call(argv, cwd=folder, stdin=subprocess.DEVNULL, stdout=out))
+        commands.traced(lambda: subprocess.call(argv, cwd=folder, stdin=subprocess.DEVNULL, stdout=out))
     os.write(1, pickle.dumps(commands.tracer.call("end_command")[0]))
 """
 PROBES = """
