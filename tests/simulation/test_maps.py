@@ -27,10 +27,20 @@ PLAIN = TaskOptions()
 class Map:
     """A map of files. Unless the speeds `are_told`, all nodes look alike, as under quotas or busy owners."""
 
-    def __init__(self, house, seconds, are_told=True, options=PLAIN, computes=True, file_count=0, cores=1):
+    def __init__(
+        self,
+        house,
+        seconds,
+        are_told=True,
+        options=PLAIN,
+        computes=True,
+        file_count=0,
+        cores=1,
+        others_speed=1,
+    ):
         speeds, count, self.computes = SPEEDS[house], len(seconds), computes
         specs = [
-            HostSpec(name=f"n{at}", cores=cores, speed=one if are_told else 1)
+            HostSpec(name=f"n{at}", cores=cores, speed=one if are_told else others_speed if at else 1)
             for at, one in enumerate(speeds)
         ]
         network = Network(NetworkConfig(topology="wifi"), len(specs), Rng(house))
@@ -131,6 +141,12 @@ def test_a_node_is_not_taken_for_faster_than_home_because_it_was_never_measured(
                 worker.cpu_share, worker.cpu_share_until = 0.33, 1e18
     job.run()
     assert (job.hosts(), job.client.attempts) == ([0] * 3, 3)
+
+
+def test_home_takes_over_although_it_has_run_nothing_and_its_benchmark_is_the_lowest():
+    job = Map("drawer", [4.0] * 3, are_told=False, cores=4, others_speed=2.0)
+    assert job.run() < 6 + COPIES_S
+    assert job.hosts() == [0] * 3
 
 
 def test_a_long_task_stays_among_equal_nodes():

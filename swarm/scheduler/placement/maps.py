@@ -234,13 +234,13 @@ class Maps:
             return None
         best: Worker | None = None
         best_s = (left_s + times.return_s(slow) - GAIN_MIN_S) / MARGIN
-        is_last_move = task.retractions + 1 >= RETRACTIONS_MAX
         for worker in idle:
             if times.finished.get(task.index) == worker.node and self._is_free(worker, task):
                 return worker if times.return_s(worker) < best_s else None
-            if is_last_move and worker.node not in times.by_node and worker.node not in job.home:
+            is_known = worker.node in times.by_node or worker.node in job.home
+            if task.retractions + 1 >= RETRACTIONS_MAX and not is_known:
                 continue  # it may have become slow since it was measured, and the task would have to stay
-            is_tried = worker.node in times.by_node or now < worker.cpu_share_until
+            is_tried = is_known or now < worker.cpu_share_until
             if worker.host == slow.host or not (is_tried or worker.speed > 2 * slow.speed):
                 continue
             run_s = times.run_s(worker, times.units_of(task), now)
