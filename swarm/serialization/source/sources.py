@@ -166,8 +166,9 @@ def note_piece(code: CodeType, piece: Piece, path: str = "") -> None:
 def _show_in_tracebacks(file: str, piece: Piece, path: str) -> None:
     """Have tracebacks print the lines of a piece, unless its file is here; the newest text counts."""
     if file not in _shown:
-        # A look at the other name would count as the use of a file outside the workspace.
-        if path == file and linecache.getlines(file):
+        # A look at the other name would count as the use of a file outside the workspace,
+        # and reading the file would make every call depend on all of its text.
+        if path == file and (file in linecache.cache or os.access(file, os.R_OK)):
             return
         _shown[file] = []
     lines = _shown[file]
