@@ -865,6 +865,7 @@ class Mesh:
                 self.desk.handlers,
                 lambda: self.caches.held(),  # noqa: PLW0108 - the addresses change
                 lambda: self.engine.session.peers,
+                self.engine.local_nodes,
             )
         return self._files
 

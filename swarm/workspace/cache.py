@@ -104,14 +104,21 @@ class ContentCache:
 
     def read(self, name: str, recipe: bytes) -> Iterator[bytes]:
         """Yield the content of a file; raises FileUnavailable."""
-        digests = chunks_in(recipe)
+        return self.scanned(name, self._chunks(name, chunks_in(recipe)))
+
+    def scanned(self, name: str, pieces: Iterator[bytes]) -> Iterator[bytes]:
+        """Yield the pieces of a file, and set `with_paths`."""
+        for piece in pieces:
+            if not self.with_paths and any([root in piece for root in self._roots]):
+                self.with_paths = name
+            yield piece
+
+    def _chunks(self, name: str, digests: list[bytes]) -> Iterator[bytes]:
         for at, digest in enumerate(digests):
             if (chunk := self._find(digest)) is None:
                 self._fetch(digests[at : at + _BATCH_CHUNKS], name)
                 if (chunk := self._find(digest)) is None:
                     raise self.unavailable(name, CHANGED)
-            if not self.with_paths and any([root in chunk for root in self._roots]):
-                self.with_paths = name
             yield chunk
 
     def prefetch(self, names: list[str]) -> None:

@@ -77,10 +77,10 @@ def _cut(data: bytes) -> int:
     return len(data)
 
 
-def record_of(digest: bytes, chunk: bytes) -> bytes:
+def record_of(digest: bytes, chunk: bytes, may_compress: bool = True) -> bytes:
     """Return a chunk as a pack has it."""
     sample = chunk[-_SAMPLE_BYTES:]
-    is_compressed = len(zlib.compress(sample, 1)) < 0.95 * len(sample)
+    is_compressed = may_compress and len(zlib.compress(sample, 1)) < 0.95 * len(sample)
     body = zlib.compress(chunk, 4) if is_compressed else chunk
     return _HEAD.pack(digest, len(body), is_compressed) + body
 

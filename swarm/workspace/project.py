@@ -637,6 +637,12 @@ class Workspace:
             recipe = self.source.recipe(name, self._path_of(name), size, mtime_ns, stamp)
         return recipe or CHANGED
 
+    def path_on_demand(self, name: str) -> Path | None:
+        """Return where a file is whose content has not been read and may leave, else None."""
+        entry = self.entries().get(name, Entry(0))
+        is_waiting = entry.is_file and entry.size and entry.state == ON_DEMAND and not entry.data
+        return Path(self._path_of(name)) if is_waiting and not self._why_kept(name, entry) else None
+
     def preserve(self, path: Path) -> None:
         """Keep the version of a file that tasks may still ask for; call this before changing the file."""
         with self._lock, contextlib.suppress(OSError, ValueError):

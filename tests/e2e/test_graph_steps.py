@@ -271,6 +271,32 @@ def test_a_fan_out_matches_what_a_shell_does():
     assert run("submit", "--workspace", "flow.json").stdout == "link\nsub\nd.txt\nB.x\na.x\nc.x\n" * 2
 
 
+def test_a_fan_out_takes_its_files_along_with_their_modes_times_and_links(tmp_path):
+    sizes = {"large": 2_000_000, "medium": 200_000, "small": 20_000, "tiny": 5, "empty": 0}
+    for name, size in sizes.items():
+        Path(f"data/{name}.bin").write_bytes(os.urandom(size))
+    os.link("data/large.bin", "data/twin.bin")
+    Path("data/medium.bin").chmod(0o555)
+    line = "stat -c '%a %h %Y' {}; cksum {}"
+    names = sorted(Path().glob("data/*.bin"))
+    expected = "".join([subprocess.getoutput(line.replace("{}", str(name))) + "\n" for name in names])
+    wait = f"mkdir -p {tmp_path}/begun; until [ -d {tmp_path}/go ]; do sleep 0.1; done"
+    flow(step("sum", f"{wait}; {line}", for_files="data/*.bin"))
+    command = [sys.executable, "-m", "swarm", "submit", "--workspace", "--unchecked", "flow.json"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+        wait_for((tmp_path / "begun").exists, 120.0)
+        [name.unlink() for name in names]
+        (tmp_path / "go").mkdir()
+        output, errors = process.communicate()
+    assert (process.returncode, output) == (0, expected), errors
+
+
+def test_a_fan_out_sends_no_private_key():
+    Path("data/id.txt").write_text("-----BEGIN OPENSSH PRIVATE KEY-----\n" + "A" * 70 + "\n")
+    done = run("submit", "--workspace", flow(step("s", "cat {}", for_files="data/i*")), code=1)
+    assert "AAAA" not in done.stdout
+
+
 def test_a_networkx_graph_passes_files_between_commands_and_functions():
     graph = networkx.DiGraph([("count", "add"), ("add", "show")])
     graph.add_node("count", command="wc -c < {} | tee {.}.n", for_files="data/*.txt")

@@ -56,6 +56,7 @@ class SessionFiles:
         handlers: of its desk.
         held_packs: returns the names of the cached objects that the mesh can be relied on for.
         peers: returns the session's `Peer` for each present node.
+        local_nodes: returns the ids of those on this host.
     """
 
     def __init__(
@@ -63,11 +64,12 @@ class SessionFiles:
         handlers: dict[str, Callable[[bytes], bytes]],
         held_packs: Callable[[], Collection[str]],
         peers: Callable[[], list[Any]] = list,
+        local_nodes: Callable[[], list[bytes]] = list,
     ) -> None:
         handlers.update({RECIPES: self._recipes, CHUNKS: self._chunks, WRITES: self._take_writes})
         handlers.update({VERSION: self._version, EXISTING: self._existing})
         self._holders_of_writes: dict[tuple[str, int], HeldWrites] = {}
-        self._held_packs, self._peers = held_packs, peers
+        self._held_packs, self._peers, self._local_nodes = held_packs, peers, local_nodes
         self._holders: dict[bytes, tuple[str, str, int]] = {}  # node, place and size, by digest of a request
         self._packs: WeakKeyDictionary[Workspace, dict[object, Data]] = WeakKeyDictionary()
         self._writers: dict[Workspace, ResultWriter] = {}
@@ -299,8 +301,9 @@ class SessionFiles:
                 digest: max([one.chunk(digest) for one in sources], default=b"")
                 for digest in split_digests(digests)
             }
-            records = b"".join([record_of(digest, chunk) for digest, chunk in chunks.items() if chunk])
-            if len(records) >= _FROM_PEER_BYTES_MIN:
+            is_far = not any([one.name == node and one.node in self._local_nodes() for one in self._peers()])
+            records = b"".join([record_of(digest, one, is_far) for digest, one in chunks.items() if one])
+            if is_far and len(records) >= _FROM_PEER_BYTES_MIN:
                 self._holders[key] = (node, place, len(records))
         return pack(records)
 

@@ -6,6 +6,7 @@ leader has a bounded number of inputs for each edge, and knows nothing of files.
 
 from __future__ import annotations
 
+import contextlib
 import functools
 from collections import Counter
 from collections.abc import Callable, Hashable, Mapping
@@ -16,17 +17,18 @@ from swarm.client.jobs.building.groups import MEMBERS_MIN
 from swarm.client.jobs.building.nested_tasks import inner_tasks
 from swarm.client.jobs.graphs import naming_task, nodes_used
 from swarm.client.specs.environments import on_top_of, with_variables
+from swarm.client.specs.local_inputs import read_input
 from swarm.client.specs.options import at_level, changed, make_options
 from swarm.client.specs.parts import Data, Inputs
 from swarm.client.specs.tasks import Call, Program, SliceNames, program
 from swarm.client.steps.fan_out import fan_out
-from swarm.core.errors import GraphError
+from swarm.core.errors import ConfigError, GraphError
 from swarm.exec.ipc.environment import described
 from swarm.exec.ipc.step_orders import CHECK, CHECK_NAME, CONCATENATE, MERGE, MERGE_NAME, RUN, StepOrder
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE
 from swarm.exec.runtime.listing_order import STEP_VARIABLE
 from swarm.wire.job_part import STEPS, TaskOptions
-from swarm.wire.levels import LEVEL_0_7
+from swarm.wire.levels import LEVEL_0_7, LEVEL_0_8
 
 if TYPE_CHECKING:
     from swarm.client.jobs.futures import Future
@@ -37,6 +39,8 @@ if TYPE_CHECKING:
 
 LAYERS_MAX: Final = 32
 """That a step passes on. With fewer, nodes copy files more often; with more, the leader has more inputs."""
+ITEM_BYTES_MAX: Final = 1024**3
+"""Of the files of fan-outs that travel as inputs, since the stores must hold all of those at once."""
 
 Sources: TypeAlias = tuple[tuple[int, int], ...]
 EarlierRuns: TypeAlias = Callable[[str, bytes], Data | None]
@@ -83,6 +87,8 @@ class Steps:
         self._inside = functools.cache(self._options_for)
         self._own_options = make_options()
         self._batch: Batch = {}
+        self._content_of = functools.lru_cache(1)(self._read)  # the rows of one file follow each other
+        self._room = ITEM_BYTES_MAX
         job.meta[STEPS] = True
 
     def begin(
@@ -180,16 +186,29 @@ class Steps:
         work = replace(program([name], stream=action != CONCATENATE), name=name, options=self._own_options)
         return self._add_task(work, StepOrder(action), sources, ())
 
+    def _read(self, name: str) -> Data | None:
+        """Return a submitted file as an input; None if it is sent ahead, or stays until a task opens it."""
+        path = None if self._workspace.is_detached else self._workspace.path_on_demand(name)
+        if path is None or self._builder.mesh_level() < LEVEL_0_8:
+            return None
+        entry = self._workspace.entries()[name]
+        with contextlib.suppress(ConfigError):  # a task that opens it then hears why
+            if entry.size <= self._room and (data := read_input(path)).file is not None:
+                self._room -= entry.size
+                return data if (data.size, data.file.mtime_ns) == (entry.size, entry.mtime_ns) else None
+        return None
+
     def _add_task(
         self, work: Call | Program, order: StepOrder, awaited: Sources, layers: Sources
     ) -> Future[Any]:
         def extend(payload: bytes, inputs: Inputs, environment: bytes) -> tuple[bytes, int]:
-            inputs.sources += layers
             earlier = None
             if self._earlier_runs is not None and order.action == RUN:
                 earlier = self._earlier_runs(order.step if order.batches else work.name, environment)
-                inputs.sources += [earlier] if earlier else []
+            file = self._content_of(order.file) if order.file and earlier is None else None  # it may not run
+            inputs.sources += [one for one in (file, *layers, earlier) if one is not None]
             whole = order._replace(layer_count=len(layers), has_earlier_runs=earlier is not None)
+            whole = whole._replace(file=order.file if file else "")
             return whole.added_to(payload, isinstance(work, Program)), 2 * (order.action == RUN)
 
         work.options = at_level(work.options, LEVEL_0_7)

@@ -73,8 +73,9 @@ def fan_out(
         )
         raise GraphError(f"no file matches {patterns[0]!r} in {workspace.root}; {cure}")
     rows = rows_of(files, values)
+    names = [row[0].text if files else "" for row in rows]
     return [
-        (replace(work, argv=words, name=f"{work.name}[{label}]"), order._replace(item=at))
+        (replace(work, argv=words, name=f"{work.name}[{label}]"), order._replace(item=at, file=names[at]))
         for at, (label, words) in enumerate(commands_of(argv, work.shell, rows, columns, range(len(rows))))
     ]
 

@@ -1,7 +1,7 @@
 """What makes a program or a call a step of a graph in the workspace. It is the end of the task's payload.
 
-Behind its own inputs, such a task has the layers of its ancestors, and then perhaps its earlier runs. Behind
-its own outputs, it has its layer and its records (`swarm.workspace.steps`).
+Behind its own inputs, such a task has perhaps its item's file, the layers of its ancestors, and perhaps its
+earlier runs. Behind its own outputs, it has its layer and its records (`swarm.workspace.steps`).
 """
 
 from __future__ import annotations
@@ -27,6 +27,7 @@ class StepOrder(NamedTuple):
         batches: if the node matches `for_files`, among how many tasks the items are divided; else 0.
         values, columns: then the rows of ``for_each``, and the names of their columns.
         is_compared: its outputs have to be equal on all nodes, as for a quorum.
+        file: the submitted file that is its item, if an input has the content.
     """
 
     action: int = RUN
@@ -42,10 +43,11 @@ class StepOrder(NamedTuple):
     values: tuple[tuple[str, ...], ...] = ()
     columns: tuple[str, ...] = ()
     is_compared: bool = False
+    file: str = ""
 
     def added_to(self, payload: bytes, is_program: bool) -> bytes:
         """Return a payload with this order. It stays a pickle, or a program's map."""
-        packed = pack(list(self))
+        packed = pack(list(self if self.file else self[:-1]))  # a job with `--id` is named by these bytes
         ending = packed + len(packed).to_bytes(4, "little") + STEP_MARK
         described: Any = unpack_untrusted(payload) if is_program else None
         return pack({**described, "step": ending}) if is_program else payload + ending

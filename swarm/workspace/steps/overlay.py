@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import os
 import posixpath
@@ -14,15 +13,12 @@ from typing import IO, TYPE_CHECKING, Any, Final, cast, final
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE
-from swarm.trees.descriptors import reading
 from swarm.trees.layout import is_within, steps_to
-from swarm.trees.privacy import is_key
 from swarm.wire.facts import digest_of
-from swarm.workspace.folders.identity import is_same
 from swarm.workspace.manifest import AHEAD, ON_DEMAND, Entry, Manifest
 from swarm.workspace.observations import Observations, version_of
 from swarm.workspace.steps import layers
-from swarm.workspace.steps.layers import FOLDER, LINK, NOTE, REMOVED, TAIL, TAILS, Change, is_recent
+from swarm.workspace.steps.layers import FILE, FOLDER, LINK, NOTE, REMOVED, TAIL, TAILS, Change, is_recent
 from swarm.workspace.steps.listings import Listings
 from swarm.workspace.steps.records import Seen, StepRecord
 from swarm.workspace.steps.wildcards import matching
@@ -31,8 +27,6 @@ if TYPE_CHECKING:
     from swarm.workspace.cache import ContentCache
     from swarm.workspace.tree import Tree
 
-_LOCAL_BYTES_MAX: Final = 16 * 1024 * 1024
-"""Of a file that is read from the client's own folder: it is in memory until its digest is known."""
 _STEP_NS: Final = 250_000
 """Inherited files get times by the numbers of their steps, since the clocks of nodes differ."""
 _TICK_NS: Final = 250
@@ -47,22 +41,15 @@ class Overlay:
 
     Args:
         open_remote: opens a layer that other nodes have, given its digest and description.
-        has_client: whether files that were not sent ahead can be had.
     """
 
     def __init__(
-        self,
-        tree: Tree,
-        manifest: Manifest,
-        open_remote: Callable[[bytes, bytes], IO[bytes]],
-        has_client: bool,
+        self, tree: Tree, manifest: Manifest, open_remote: Callable[[bytes, bytes], IO[bytes]]
     ) -> None:
         self._tree, self._content, self._base = tree, tree.content, manifest.entries
         self._layout = manifest.header.layout
         self._digests, self._open_remote = [b""], open_remote
-        root = manifest.header.roots.partition("\n")[0]
-        self._client_folder = root if has_client and root and is_same(root, manifest.header.inode) else ""
-        self._read_last: dict[bytes, bytes] = {}
+        self._given: Change | None = None
         self._matches: dict[tuple[str, ...], list[str]] = {}
         self._inherited: dict[str, list[Change]] = {}
         self._notes: dict[str, Change] = {}
@@ -104,6 +91,17 @@ class Overlay:
         self._until_ns = self._start_of(last_step + 1)
         if self._since_ns < (now_ns := time.time_ns()) < self._until_ns:  # what it writes has to be newer
             time.sleep((self._until_ns - now_ns) / 1e9)
+
+    def fill(self, name: str, digest: bytes, source: Path | bytes) -> None:
+        """Give a submitted file the content that has come as an input; raises OSError."""
+        name = self._layout.tree_name(name)
+        status = os.lstat(path := f"{self._tree.root}/{name}")
+        if self._tree.placeholder_at(path, status):
+            self._given = Change((0, 0), name, FILE, size=self._base[name].size, digest=digest, source=source)
+            try:
+                self._tree.fill(path, status)
+            finally:
+                self._given = None
 
     def _apply_notes(self, entries: dict[str, Entry]) -> None:
         links: dict[bytes, list[str]] = {}
@@ -164,7 +162,7 @@ class Overlay:
     def recipe(self, name: str) -> bytes:
         """Return that of a file; an inherited one has only its digest."""
         if name not in self._inherited:
-            return self._read_at_client(name) or self._content.recipe(name)
+            return self._given.digest if self._given else self._content.recipe(name)
         start, parts = self._parts_of(name)
         return (
             layers.digest_of_pieces(self.read(name, b""))
@@ -175,32 +173,16 @@ class Overlay:
     def read(self, name: str, recipe: bytes) -> Iterator[bytes]:
         """Yield the content of a file."""
         if name not in self._inherited:
-            content = self._read_last.pop(recipe, b"")
-            yield from [content] if content else self._content.read(name, recipe)
+            given = self._given
+            yield from (
+                self._content.scanned(name, given.pieces()) if given else self._content.read(name, recipe)
+            )
             return
         start, parts = self._parts_of(name)
         if start.size:
             yield from self._content.read(name, self._content.recipe(name))
         for one in parts:
             yield from one.pieces()
-
-    def _read_at_client(self, name: str) -> bytes:
-        """Read a file as the client would, if this node sees it; return its digest, else b""."""
-        entry = self._base[name]
-        if (
-            self._client_folder
-            and entry.state == ON_DEMAND
-            and not entry.data
-            and entry.size <= _LOCAL_BYTES_MAX
-        ):
-            path = f"{self._client_folder}/{self._layout.own_name(name)}"
-            with contextlib.suppress(OSError), reading(path, os.O_NONBLOCK) as file:
-                content, status = file.read(entry.size) or b"", os.fstat(file.fileno())
-                version = (len(content), status.st_size, status.st_mtime_ns)
-                if version == (entry.size, entry.size, entry.mtime_ns) and not is_key(path):
-                    self._read_last = {(digest := digest_of(content)): content}
-                    return digest
-        return b""
 
     def prefetch(self, names: list[str]) -> None:
         """Fetch the submitted ones among some files."""

@@ -96,7 +96,9 @@ class StepTask:
         self._payload, self._order = split_order(frame[5], self._is_program)
         end = len(inputs) - self._order.has_earlier_runs
         start = end - self._order.layer_count
-        self._inputs, self._layers, self._earlier = inputs[:start], inputs[start:end], inputs[end:]
+        own = start - bool(self._order.file)
+        self._inputs, self._file = inputs[:own], inputs[own:start]
+        self._layers, self._earlier = inputs[start:end], inputs[end:]
         self._described = map_of(self._payload) if self._is_program else {}
         self._finished = scratch.with_name(f"{scratch.name}.runs")
         self._record = self._new_record(self._order.item, frame[3])
@@ -116,6 +118,8 @@ class StepTask:
             "show",
             [(one.digest, source_of(one), one.encoding == ENCODING_REMOTE_LAYER) for one in self._layers],
         )
+        for one in self._file:
+            self._tree.overlay("fill", self._order.file, one.digest, source_of(one))
         if sys.version_info < (3, 11, 5):  # its vfork stops the thread that fetches a remote program
             subprocess._USE_VFORK = False  # type: ignore[misc]  # noqa: SLF001 - the documented switch
         self._finished.mkdir()

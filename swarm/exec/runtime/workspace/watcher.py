@@ -192,9 +192,7 @@ class Watcher(TraceServer):
         """Call a method of the job's `Overlay`."""
         from swarm.workspace.steps.overlay import Overlay  # only graphs need it
 
-        self._overlay = self._overlay or Overlay(
-            self._tree, self._manifest, self._open_layer, bool(client_requests.ticket[0])
-        )
+        self._overlay = self._overlay or Overlay(self._tree, self._manifest, self._open_layer)
         return getattr(self._overlay, method)(*arguments)
 
     def newer(self, job: str, task: int) -> bytes:
