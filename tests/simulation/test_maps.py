@@ -149,6 +149,24 @@ def test_home_takes_over_although_it_has_run_nothing_and_its_benchmark_is_the_lo
     assert job.hosts() == [0] * 3
 
 
+def test_the_inputs_of_a_long_map_reach_one_other_node_each():
+    job = Map("hobby", [1.0] * 60)
+    job.run()
+    copies = [name for host in job.cluster.hosts[1:] for name in host.store if name[1] < 60]
+    assert job.hosts().count(0) < 45
+    assert len(copies) <= len(set(copies)) + 4, "the last tasks go to whoever is free"
+
+
+def test_a_map_goes_on_when_the_laptop_closes_with_results_in_place_of_inputs():
+    job = Map("hobby", [0.5] * 60)
+    job.run(22.0)
+    assert not any([(job.client.job, 0, 0) in host.store for host in job.cluster.hosts[1:]])
+    job.cluster.kill(0, power=True)
+    job.client.lender.home, job.client.lender.has_files = -1, False
+    job.run()
+    assert (job.client.state, len(job.client.results)) == ("done", 60)
+
+
 def test_a_long_task_stays_among_equal_nodes():
     job = Map("rack", [0.5, 0.5, 10.0, 0.5], are_told=False)
     assert job.run() < 42

@@ -17,8 +17,10 @@ from swarm.cli.jobs.result_text import shown
 from swarm.cli.jobs.result_tree import ResultTree
 from swarm.cli.jobs.terminal import write_stream
 from swarm.cli.shared import complain
+from swarm.client.management.queries import ASK_TIMEOUT_S
 from swarm.client.management.result_files import ResultFolder, save_flat, writing_into
 from swarm.client.management.results import CREATED, FILE, STDOUT, VALUE, Result, list_results, report_fetched
+from swarm.wire.messages import INLINE_SIZE_MAX
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -103,8 +105,11 @@ class Delivery:
         """
         from swarm.core.errors import SwarmError
 
-        begun, done = time.monotonic(), job.counts[1]
-        if not is_last and (done == self._done_count or begun < self._look_at or job.is_finished()):
+        begun, (total, done, _, _) = time.monotonic(), job.counts
+        has_news, has_paused = done != self._done_count, begun >= self._look_at
+        is_awaited = done == total and bool(job.reason)  # its end waits for copies of its results
+        is_due = (has_news or has_paused) if is_awaited else (has_news and has_paused)
+        if not is_last and (not is_due or job.is_finished()):
             return
         self._done_count, pause_s = done, PAUSE_MIN_S
         with contextlib.suppress(SwarmError, TimeoutError):
@@ -112,10 +117,9 @@ class Delivery:
             pause_s = max(pause_s, PAUSE_FACTOR * min(time.monotonic() - begun, done * LISTING_S))
             self.expect(tasks)
             if self.is_tree and (steps := [one[-1] for one in tasks if one[-1].step]):
-                has_node = opened.engine.session.node in opened.engine.local_nodes() and not is_last
                 pause_s = max(pause_s, STEPS_PAUSE_S)
                 for step in steps:  # they are saved together, once their edges are checked
-                    self._step_results(opened).fetch_early(step, has_node)
+                    self._step_results(opened).source_of(step.step[0])
                 self.deliver_steps(opened, job.job, "cancelled", tasks if is_last else ())
             for listed in (
                 self._fetched_ahead(opened, tasks) if self.save or self.output or self.folders else ()
@@ -124,7 +128,16 @@ class Delivery:
                 if self._is_to_save(listed) and (is_last or not listed[0].pieces):
                     self._save([one.fetched(opened, is_lazy=True) for one in listed])
                 self.on_saved(listed)
+            if is_awaited and all([self._is_delivered(one) for listed in tasks for one in listed]):
+                opened.call("saved", {"job": job.job, "tasks": done}, ASK_TIMEOUT_S)
         self._look_at = time.monotonic() + pause_s
+
+    def _is_delivered(self, result: Result) -> bool:
+        """Return whether a result is saved or printed, or so small that the job's record has it."""
+        if result.role == STDOUT and result.order in self.printed:
+            return True
+        is_saved = result.order in self._saved and not (self.is_tree and result.role == STDOUT)
+        return is_saved or (result.size <= INLINE_SIZE_MAX and not result.pieces)
 
     def expect(self, tasks: Iterable[list[Result]]) -> None:
         """Choose the default folder if these tasks have created files that have no other place."""

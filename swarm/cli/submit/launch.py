@@ -133,8 +133,7 @@ def launch(work: Work, given: dict[str, Any]) -> int:
         delivery.prepare()
         remember_destination(job.job, delivery)
         if not given["word"]:  # else its parts have to be the same each time
-            # The files of steps are saved only at the end, so they replace no input that is still needed.
-            is_tree = given["is_tree"] and delivery.save is not None and not work.has_steps
+            is_tree = given["is_tree"] and delivery.save and not work.has_steps  # those are saved at the end
             opened.engine.lend_to(job, Path(delivery.save or "").resolve() if is_tree else None)
         shows_output = given["shows_output"] or work.is_script
         with _cancelled_if_incomplete(opened, job):

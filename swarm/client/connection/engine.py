@@ -162,7 +162,7 @@ class Engine:
                         raise
                     self._error = ConnectionLost(f"the connection to the mesh was lost: {error}")
                     return
-                self._loans.is_near = is_own_address(opened.address)
+                self._loans.is_near = self.results.is_near = is_own_address(opened.address)
                 self._forget_why()
                 self.session.on_connected()
                 self.notify()

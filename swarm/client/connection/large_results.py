@@ -2,11 +2,13 @@
 
 Who holds a result can give it at once, and several holders give the pieces of a very large one. The attached
 node would have to copy it into its own store first, which may be full; it is asked when no holder can be
-reached from here. A result of medium size brings along others that are likely to be read next.
+reached from here. A node of this host is also asked for a result that lacks its second copy, which then
+crosses the network only once. A result of medium size brings along others that are likely to be read next.
 """
 
 from __future__ import annotations
 
+import contextlib
 import math
 from collections.abc import Awaitable, Callable, Sequence
 from types import NoneType
@@ -45,6 +47,7 @@ class _Found(NamedTuple):
     encoding: int
     data: bytes | None
     holders: list[NodeId]
+    lacks_copy: bool
 
 
 @final
@@ -57,6 +60,9 @@ class LargeResults:
         ask: asks the mesh a question (`Engine.call`).
         attached: returns the address of the attached node.
         is_coming: returns whether a job that this client follows goes on, so that its results may still come.
+
+    Attributes:
+        is_near: whether the attached node runs on this host.
     """
 
     def __init__(
@@ -67,6 +73,7 @@ class LargeResults:
         attached: Callable[[], Address],
         is_coming: Callable[[JobId], bool],
     ) -> None:
+        self.is_near = False
         self._session = session
         self._transport = transport
         self._ask = ask
@@ -109,6 +116,9 @@ class LargeResults:
         found = await self._ask_for("locate", name)
         if found.data is not None:
             return found.data, found.encoding
+        if self.is_near and found.lacks_copy and self._session.node not in found.holders:
+            with contextlib.suppress(Refused):  # its store may be full
+                return await self._fetch_attached(name)
         places = {peer.node: peer.address for peer in self._session.peers}
         places[self._session.node] = self._attached()
         holders = sorted(found.holders, key=lambda node: node != self._session.node)
@@ -207,5 +217,5 @@ def _found(answer: object) -> _Found:
     if isinstance(size, int) and isinstance(encoding, int) and isinstance(digest, bytes):
         if len(digest) == DIGEST_SIZE and isinstance(holders, list) and isinstance(data, (bytes, NoneType)):
             nodes = [node for node in holders if isinstance(node, bytes)]
-            return _Found(size, digest, encoding, data, nodes)
+            return _Found(size, digest, encoding, data, nodes, fields.get("lacks_copy") is True)
     raise ConnectionLost(f"the attached node describes a result as {answer!r}")

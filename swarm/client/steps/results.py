@@ -14,7 +14,6 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import TYPE_CHECKING, final
 
-from swarm.client.errors import Refused
 from swarm.client.management.queries import ASK_TIMEOUT_S, asker, job_details
 from swarm.client.management.results import Result
 from swarm.core.errors import StorageError
@@ -68,19 +67,6 @@ class StepResults:
         if (key := _key_of(output)) not in self._fetched:
             self._fetched[key] = self.spooled(output.fetched(self._opened).content())
         return self._fetched[key]
-
-    def fetch_early(self, files: Result, has_node: bool) -> None:
-        """Fetch a layer while its job runs, through the attached node if this computer `has_node`.
-
-        It then crosses the network once: as the result, as its replica, and for later steps here.
-        """
-        layer = files.step[0]
-        if has_node and layer.data is None and _key_of(layer) not in self._fetched:
-            with contextlib.suppress(Refused):  # its store may be full
-                self._opened.call(
-                    "fetch", {"job": layer.job, "task": layer.task, "output": layer.output}, ASK_TIMEOUT_S
-                )
-        self.source_of(layer)
 
     def records(self, files: Result) -> list[StepRecord]:
         """Return those of a task's runs."""

@@ -225,17 +225,17 @@ class ResultKeeper:
     def _sync_all(self, paths: list[Path]) -> list[int | Exception]:
         """Sync the files that are not noted as they are; return when each was modified (ns), or its error."""
         ends: list[int | Exception] = []
-        began_s = time.monotonic()
+        began_s, has_new = time.monotonic(), False
         for path in paths:
             try:
-                modified_ns = path.lstat().st_mtime_ns
-                ends.append(
-                    modified_ns if self._kept.is_noted(path.name, modified_ns) else _sync_gently(path)
-                )
+                is_new = not self._kept.is_noted(path.name, modified_ns := path.lstat().st_mtime_ns)
+                ends.append(_sync_gently(path) if is_new else modified_ns)
+                has_new = has_new or is_new
             except (OSError, ValueError) as error:
                 ends.append(error)
         try:
-            sync_folder(self._store)
+            if has_new:
+                sync_folder(self._store)
         except OSError as error:
             return [error] * len(paths)
         if len(paths) > 1:

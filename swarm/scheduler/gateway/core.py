@@ -78,6 +78,7 @@ LEADER_OPS: Final = (
     "items",
     "remove",
     "fetched",
+    "saved",
     "checkpoint",
     LEND,
     FILES_OP,

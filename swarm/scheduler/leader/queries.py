@@ -232,5 +232,6 @@ def _locate(job: Job, args: dict[str, object], is_sure: bool) -> tuple[bool, obj
         "encoding": output.encoding,
         "data": output.data,
         "holders": holders,
+        "lacks_copy": len(holders) == 1 and task.is_kept and not job.is_session,
     }
     return (True, value)

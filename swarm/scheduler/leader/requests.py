@@ -69,6 +69,7 @@ class Requests:
         self._listings: Final = components.listings
         self._directory: Final = components.directory
         self._loans: Final = components.loans
+        self._results: Final = components.results
         self._effects: Final = components.effects
         self._takeover: Final = takeover
         self._loads: Final = takeover.loads
@@ -170,6 +171,13 @@ class Requests:
                     job.history.pool_times = times
             else:
                 job.items = counts
+        return (True, None)
+
+    def answer_saved(self, asked: Request, now: float) -> Answer:
+        """Take that a client has saved the results of so many tasks of a job; it counts if those are all."""
+        job = find_job(self._jobs, asked.args.get("job"))
+        if isinstance(job, Job) and asked.args.get("tasks") == job.work_count and not job.failed:
+            self._results.note_saved(job, now)
         return (True, None)
 
     def answer_only_on(self, asked: Request, now: float) -> Answer:
@@ -297,6 +305,7 @@ _ANSWERS: Final[dict[str, Callable[[Requests, Request, float], Answer]]] = {
     "checkpoint": Requests.answer_checkpoint,
     "items": Requests.answer_items,
     LEND: Requests.answer_lender,
+    "saved": Requests.answer_saved,
     "only_on": Requests.answer_only_on,
     **dict.fromkeys(SUSPENDING_OPS, Requests.answer_intent),
     **dict.fromkeys(PROCESS_OPS, Requests.answer_process),

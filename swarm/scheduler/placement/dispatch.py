@@ -365,6 +365,7 @@ class Dispatcher:
         able = self.nesting.admitting(job, task, without_failed_builds(job, task, workers, now))
         worker = self.maps.choose(job, task, able if job.review is None else without_paused(job, able), now)
         if worker is not None:
+            task = self.maps.nearest(job, task, worker, workers, now)
             self.batching.note_chosen(worker, job, task, now)
             self._start(job, task, worker, True)
             return True

@@ -19,7 +19,7 @@ from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.decisions import WHY_AWAITS_NODE, WHY_EARLIEST, WHY_TAKEN_OVER
 from swarm.scheduler.placement.left_out import program_of
 from swarm.scheduler.placement.map_times import MapTimes, size_of
-from swarm.scheduler.placement.node_choice import ALIKE, is_within_reach
+from swarm.scheduler.placement.node_choice import ALIKE, is_within_reach, missing_bytes
 from swarm.scheduler.placement.planning.forecast import LARGE_BYTES, RETRACTIONS_MAX, can_be_planned, width_on
 from swarm.scheduler.placement.planning.links import Links
 from swarm.scheduler.placement.second_runs import new_task_count, without_paused
@@ -38,6 +38,8 @@ GAIN_MIN_S: Final = 0.15
 LOOK_S: Final = 0.1
 RUNS_MAX: Final = 16
 """So many of the runs that end last are considered in one look."""
+NEAR_TASKS: Final = 4
+"""For each node: among so many tasks, it most likely has the replica of one."""
 CPU_SHARE_S: Final = 600.0
 """How long a measured share of a core is believed."""
 
@@ -136,6 +138,22 @@ class Maps:
             return None
         task.why = WHY_TAKEN_OVER if best.node == taker else WHY_EARLIEST
         return best
+
+    def nearest(self, job: Job, task: Task, worker: Worker, workers: list[Worker], now: float) -> Task:
+        """Return what a node is to run: this task, or one of the next few whose input it has already."""
+        if not job.lent or task.attempts or missing_bytes(job, task, worker.node) < LARGE_BYTES:
+            return task
+        passed, found, size_max = [task], task, MARGIN * size_of(job, task)
+        while found is task and len(passed) <= NEAR_TASKS * len(workers):
+            if (other := job.pop_ready(task.klass)) is None:
+                break
+            passed.append(other)
+            if missing_bytes(job, other, worker.node) < LARGE_BYTES and size_of(job, other) <= size_max:
+                if not other.attempts and self.covers(job, other, workers, False, now):
+                    found, other.why = other, task.why
+        for other in [one for one in passed if one is not found]:
+            job.push_back(other)
+        return found
 
     def _are_others_sooner(
         self, times: MapTimes, task: Task, workers: list[Worker], chosen: Worker, within_s: float, now: float

@@ -3,9 +3,9 @@
 Small outputs ride in completions and are where the record is. A large one is a file where its task ran. While
 its job runs, a lost one is made again (lineage); afterwards nobody does that. So a job whose tasks are all
 final *waits* until its large results are safe: `result_copies` nodes have confirmed them on disk. After
-`result_wait_s` one is enough, and the other replicas follow the end. When nothing more is heard for long,
-what holders have that are out of reach counts as lost, whatever gossip says of them. If all are there and
-only their disks fail, the job ends as it is, and the log says so.
+`result_wait_s`, or once a client has saved them all, one is enough, and the other replicas follow the end.
+When nothing more is heard for long, what holders have that are out of reach counts as lost, whatever gossip
+says of them. If all are there and only their disks fail, the job ends as it is, and the log says so.
 
 Outputs of tasks with the option `replicas` get that many holders at once, for as long as somebody needs them.
 Any other needed output gets a second holder, among the steadiest nodes, once waiting has cost as much as the
@@ -79,7 +79,7 @@ class _Barrier:
 
     def __init__(self, entries: list[Entry], copies_until: float, now: float) -> None:
         self.entries: Final = entries
-        self.copies_until: Final = copies_until
+        self.copies_until = copies_until
         self.patience_s: Final = FETCH_S + max([entry.size() for entry in entries]) // SLOWEST_DISK_BYTES_S
         self.heard_at = now
         self.looks_from = now
@@ -114,11 +114,16 @@ class Results(Owner):
 
     def note_task(self, job: Job, task: Task, now: float) -> None:
         """Handle new outputs of a task, or a change of their holders."""
-        is_tracked = self.replicator.find((job.job, task.index, ALL_OUTPUTS)) is not None
+        is_due = not job.is_session and job.lent.get(task.index, False)
+        is_tracked = is_due or self.replicator.find((job.job, task.index, ALL_OUTPUTS)) is not None
         self._experience.losses.update_rates(self.term.workers, now)
         is_at_risk = self._copy_delay_s(job, task) <= COPY_DELAY_MAX_S
         if is_tracked or is_at_risk or self._wanted(job, task) or 0 < self._most(task) < len(task.holders):
             self.track(job, task, now)
+        if is_due:  # the results that were made of it are copied too, or in its place
+            for index in task.dependents:
+                if not job.tasks.is_packed(index):
+                    self.track(job, job.tasks[index], now)
 
     def lose_node(self, node: NodeId, now: float) -> None:
         """Judge the stored outputs anew, soon: every loss raises the rates."""
@@ -186,6 +191,8 @@ class Results(Owner):
         entry.uses = -1 if task.consumers_left or job.is_safekeeping else len(task.dependents)
         copy_at = math.inf if entry.wanted else entry.tracked_at + self._copy_delay_s(job, task)
         entry.is_optional, entry.preferred = copy_at <= now, self._experience.losses.steadiest
+        if job.is_attached and task.is_kept and job.home.keys().isdisjoint(task.holders):
+            entry.preferred = list(job.home)  # the client fetches it anyway, and through that node
         if entry.is_optional:
             entry.wanted = 2
         else:
@@ -204,7 +211,7 @@ class Results(Owner):
         replicas = task.spec.options.replicas
         if task.spec.kind == KIND_DATA:
             return self._wanted_of_loan(job, task) if is_needed_loan(job, task) else 0
-        if not job.verdict and not job.is_safekeeping:
+        if not (job.verdict or job.is_safekeeping or _is_copied_at_once(job, task)):
             return replicas if replicas > 1 else 0
         if job.is_session or not task.is_kept:
             return 0
@@ -218,8 +225,7 @@ class Results(Owner):
         risk = min([holder.loss_rate for holder in holders], default=0.0) * task.lineage_s
         if risk <= 0:
             return math.inf
-        size = sum([output.size for output in task.outputs or []])
-        copy_s = COPY_OVERHEAD_S + size / self._experience.links.rate_bytes_s(holders[0].node, True)
+        copy_s = COPY_OVERHEAD_S + _size_of(task) / self._experience.links.rate_bytes_s(holders[0].node, True)
         return to_ms(copy_s / risk)
 
     def _wanted_of_loan(self, job: Job, task: Task) -> int:
@@ -229,6 +235,9 @@ class Results(Owner):
             return 1 if is_due else 0
         if job.verdict or not job.has_lender or (job.is_safekeeping and _is_for_retry(job, task)):
             return replicas
+        holders = [self.term.workers[node] for node in task.holders if node in self.term.workers]
+        if _is_superseded(job, task) and not any([holder.is_draining for holder in holders]):
+            return 0
         return max(replicas - 1, min(replicas, 2)) if is_due else 0
 
     def _most(self, task: Task) -> int:
@@ -372,6 +381,13 @@ class Results(Owner):
             barrier.heard_at = now
             self.term.touched[entry.key[0]] = True
 
+    def note_saved(self, job: Job, now: float) -> None:
+        """Take that a client has saved all results of a job: it waits for no second copy any more."""
+        barrier = self._barriers.get(job.job)
+        if barrier is not None:
+            barrier.copies_until = now
+            self.term.touched[job.job] = True
+
     def stop_waiting(self, job: Job) -> None:
         """Wait no more for a job: it has ended, or has something to make again."""
         if self._barriers.pop(job.job, None) is not None:
@@ -402,6 +418,26 @@ def is_needed_loan(job: Job, task: Task) -> bool:
         if not job.tasks.is_kept(index) or (not job.tasks.is_packed(index) and _is_stored(job.tasks[index])):
             return not job.verdict
     return False
+
+
+def _is_copied_at_once(job: Job, task: Task) -> bool:
+    """Return whether a task's results get their copies before the end: of a step, or in place of inputs."""
+    if job.is_session or not task.is_kept:
+        return False
+    return (job.has_steps and job.is_attached) or any([job.lent.get(one) for one in task.spec.inputs[::2]])
+
+
+def _is_superseded(job: Job, source: Task) -> bool:
+    """Return whether all tasks with a lent input have ended with results that are quicker to copy than it."""
+    if source.consumers_left or source.is_kept or _is_for_retry(job, source):
+        return False
+    stored = [job.tasks[index] for index in source.dependents if not job.tasks.is_packed(index)]
+    is_smaller = sum([_size_of(task) for task in stored]) <= _size_of(source)
+    return is_smaller and all([job.tasks.is_kept(index) for index in source.dependents])
+
+
+def _size_of(task: Task) -> int:
+    return sum([output.size for output in task.outputs or []])
 
 
 def _is_for_retry(job: Job, task: Task) -> bool:

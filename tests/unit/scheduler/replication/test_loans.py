@@ -140,7 +140,40 @@ def test_the_input_of_a_large_result_is_needed_until_the_end():
     env, given = lent()
     env.done(given[0], is_large=True)
     env.wait(LEASE_S + 1)
+    assert replicated(env) >= {0, 1}
+
+
+def test_a_result_is_copied_in_place_of_its_input_until_the_client_is_gone():
+    env, given = lent()
+    env.done(given[0], is_large=True)
+    ended, waiting = given[0].order.task, given[1].order.task
+    env.wait(LOOK_S - 1)
+    assert not replicated(env)
+    env.wait(2.0)
+    assert replicated(env) == {ended, waiting - 2}
+    env.receive(ONE, WATCH, [JOB, False])
+    env.wait(0.1)
+    assert ended - 2 in replicated(env)
+
+
+def test_a_result_is_copied_when_its_task_ends_after_its_input_was_due():
+    env, given = lent()
+    env.wait(LOOK_S + 1)
     assert replicated(env) == {0, 1}
+    env.done(given[0], is_large=True)
+    env.wait(0.0)
+    assert replicated(env) == {given[0].order.task}
+
+
+def test_a_node_that_drains_hands_on_the_input_of_a_finished_task_too():
+    env, given = lent()
+    env.done(given[0], is_large=True)
+    env.wait(LOOK_S + 1)
+    env.take(OBJECT_WANTED)
+    env.core.dispatcher.workers[ONE].is_draining = True
+    env.core.results.replicator.note_members(env.now)
+    env.wait(LOOK_S)
+    assert given[0].order.task - 2 in replicated(env)
 
 
 def test_a_session_ends_with_its_client():

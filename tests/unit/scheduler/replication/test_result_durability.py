@@ -72,6 +72,27 @@ def test_a_copy_that_does_not_come_is_waited_for_a_little_and_runs_nothing_again
     env.take_given(0)
 
 
+def test_once_a_client_has_saved_the_results_one_disk_will_do_and_the_copy_follows() -> None:
+    env, maker, other = waiting()
+    env.ask("saved", job=JOB, tasks=1)
+    env.wait(0.0)
+    assert not env.job().verdict, "no disk has it yet"
+    keep(env, maker)
+    assert (env.job().verdict, env.now) == ("done", 0.0)
+    assert env.take(OBJECT_WANTED, other)
+    env.receive(other, OBJECT_COPIED, [[[JOB, 0, 0, env.made[JOB, 0, 0]]]])
+    assert list(env.job().tasks[0].holders) == [maker, other]
+
+
+def test_a_client_that_only_watches_or_has_saved_a_part_shortens_no_wait() -> None:
+    env, maker, _ = waiting()
+    env.watch()
+    keep(env, maker)
+    env.ask("saved", job=JOB, tasks=0)
+    env.wait(CONFIG.result_wait_s - 0.01)
+    assert not env.job().verdict
+
+
 def test_the_disk_of_the_copy_will_do_when_that_of_the_maker_is_stuck() -> None:
     env, _, other = waiting()
     env.receive(other, OBJECT_COPIED, [[[JOB, 0, 0, env.made[JOB, 0, 0]]]])
