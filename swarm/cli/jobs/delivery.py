@@ -20,7 +20,6 @@ from swarm.cli.shared import complain
 from swarm.client.management.queries import ASK_TIMEOUT_S
 from swarm.client.management.result_files import ResultFolder, save_flat, writing_into
 from swarm.client.management.results import CREATED, FILE, STDOUT, VALUE, Result, list_results, report_fetched
-from swarm.wire.messages import INLINE_SIZE_MAX
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -137,7 +136,7 @@ class Delivery:
         if result.role == STDOUT and result.order in self.printed:
             return True
         is_saved = result.order in self._saved and not (self.is_tree and result.role == STDOUT)
-        return is_saved or (result.size <= INLINE_SIZE_MAX and not result.pieces)
+        return is_saved or (result.data is not None and not result.pieces)
 
     def expect(self, tasks: Iterable[list[Result]]) -> None:
         """Choose the default folder if these tasks have created files that have no other place."""
