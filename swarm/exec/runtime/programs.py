@@ -203,8 +203,7 @@ def run_program(
             run.finish(settle, _PIECE_SIZE if created is None else FAILED_STDOUT_SIZE_MAX)
         if written := files.written():
             raise wrong(f"{label} wrote into its input {written!r}, which is read-only; name it in write=[…]")
-        count, all_stay = output_count - order.has_record, step is not None
-        collect = partial(_collect, order, label, count, folder, stdout, writer, all_stay)
+        collect = partial(_collect, order, label, output_count, folder, stdout, writer, step is not None)
         outputs = _traced(collect) if order.outputs else collect()
         outputs += [_record(run, folder, environment, len(outputs), writer)] if order.has_record else []
         if created is not None and not (step or run.trace.is_repeatable):  # it may have written outside
@@ -607,7 +606,7 @@ def _collect(
     writer.expect([folder / path for path in order.outputs], all_stay)
     paths = {index: path for path, index in order.outputs.items()}
     outputs: list[Output] = []
-    for index in range(output_count):
+    for index in range(output_count - order.has_record):
         if index == order.stdout and stdout is not None:
             outputs.append(keep_place(stdout, index, label, "stdout", writer))
         elif index not in paths:
