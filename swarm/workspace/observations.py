@@ -2,16 +2,58 @@
 
 from __future__ import annotations
 
+import contextlib
+import functools
 import os
 import stat
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
+from swarm.trees.descriptors import reading
+from swarm.trees.originals import digest_and_size
 from swarm.workspace.manifest import Entry
 from swarm.workspace.tracing.trace import Trace
 
 if TYPE_CHECKING:
     from swarm.workspace.findings import Finding
+
+ABSENT: Final = b""
+FOLDER: Final = b"folder"
+UNREADABLE: Final = b"unknown"
+"""What :func:`digest_at` gives for a path that has no content."""
+
+
+class Seen(NamedTuple):
+    """What finished work has found at one path. Maps, steps, graphs and pools all compare it in this way.
+
+    Attributes:
+        version: as :func:`version_of`. For a file that a step has inherited: the mode, the size, a time that
+            a step has set, and the number of its hard links.
+        digest: of the content, b"" if that is unknown. For a folder, a time that a step has set.
+        is_inherited: whether an earlier step has changed it.
+        is_read, is_missed: whether the work has opened it for its content, and has looked for it in vain.
+    """
+
+    version: tuple[int, ...]
+    digest: bytes
+    is_inherited: bool = False
+    is_read: bool = False
+    is_missed: bool = False
+
+    def matches(self, path: Path, version: tuple[int, ...], is_own: bool = False) -> bool:
+        """Return whether the work would find the same at a path, which has a `version` now.
+
+        A program may use the time of any file, so that counts too. But if the job itself has written the file
+        (`is_own`), every run gives it another time, and equal content is enough.
+        """
+        if version == self.version:
+            return True
+        if not version[1:] or version[:2] != self.version[:2]:
+            return False
+        has_same_time = version[2] == self.version[2]
+        if not self.digest:
+            return has_same_time and not self.is_read
+        return (has_same_time or is_own) and digest_at(path) == self.digest
 
 
 class Observations(NamedTuple):
@@ -49,7 +91,7 @@ class Observations(NamedTuple):
         """
         found = {name for name, version in self.versions.items() if version_at(root / name) != version}
         for name, given in self.listed.items():
-            if name in self.versions and not _lists_as(root / name, given):
+            if name in self.versions and not lists_as(root / name, given):
                 found.add(name)
         return sorted(found.union(filter(os.path.exists, self.missed - self.versions.keys())))
 
@@ -108,7 +150,23 @@ def version_at(path: Path) -> tuple[int, ...]:
         return ()
 
 
-def _lists_as(folder: Path, given: frozenset[str]) -> bool:
+def digest_at(path: Path) -> bytes:
+    """Return the digest of a file, else `ABSENT`, `FOLDER` or `UNREADABLE`."""
+    version = version_at(path)
+    return digest_of_version(path, version) if version[1:] else FOLDER if version else ABSENT
+
+
+@functools.lru_cache(4096)
+def digest_of_version(path: Path, version: tuple[int, ...]) -> bytes:
+    """Return the digest of a file that has a version now, or `UNREADABLE`. Each version is read once."""
+    if stat.S_ISREG(version[0]):
+        with contextlib.suppress(OSError), reading(path) as file:
+            return digest_and_size(file)[0]
+    return UNREADABLE
+
+
+def lists_as(folder: Path, given: frozenset[str]) -> bool:
+    """On the client: return whether a workspace would give a folder the same names now."""
     from swarm.workspace.capture import is_unlisted  # nodes do not need it
 
     try:

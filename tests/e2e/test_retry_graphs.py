@@ -1,5 +1,6 @@
 """`swarm retry --update` of a script with a graph of functions. Each run of a task makes a random token."""
 
+import os
 import textwrap
 
 import pytest
@@ -155,11 +156,27 @@ def test_a_change_of_anything_that_a_task_has_read_reaches_its_result(project, t
     project.install("solver", "echo 1")
     first = project.run("submit", "dag.py", str(tmp_path / "outside"))
     project.write({name: text.replace("1", "2") for name, text in files.items()})
-    project.write({"steady": "1", "parts/b": "", "flag": "", "extra.py": "VALUE = 2"})
+    project.write({"parts/b": "", "flag": "", "extra.py": "VALUE = 2"})
     project.install("solver", "echo 2")
     second = project.run("retry", "--update", first.job)
     assert second.reused_from(first) == {"steady-b", "steady-c"}, second.err
     assert {values(second)[name] for name in ran_again(second, first)} == {"2"}
+
+
+TIMES = """
+    Path("made").write_text("1")
+    def dated(name): return token(Path(name).read_text() + time.ctime(os.path.getmtime(name))[-4:])
+    add("given", dated, "given", tags=["name=pi0"])
+    add("made", lambda: token(Path("made").read_text()), tags=["name=pi1"])
+"""
+
+
+def test_the_time_of_a_file_counts_unless_the_script_has_written_it(project):
+    project.write({"dag.py": "import time" + script(TIMES, "workspace=True"), "given": "1"})
+    first = project.run("submit", "dag.py")
+    os.utime(project.folder / "given", (10**9, 10**9))
+    second = project.run("retry", "--update", first.job)
+    assert (values(second)["given"], second.reused_from(first)) == ("12001", {"made"}), second.err
 
 
 FILES = """

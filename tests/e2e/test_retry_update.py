@@ -115,6 +115,27 @@ def test_a_mended_script_reuses_exactly_the_calls_that_nothing_has_changed_for(p
     assert re.search(r"reused 36 of 90 calls; 24 .*'edited'", second.err), second.err
 
 
+DATED = """
+import multiprocessing, os, sys, time
+from pathlib import Path
+def given(_): return Path("given").read_text() + time.ctime(os.path.getmtime("given"))[-4:]
+def made(_): return Path("made").read_text() + os.urandom(6).hex()
+Path("made").write_text("1")
+for function in made, given:
+    with multiprocessing.get_context("fork").Pool() as pool:
+        print(function.__name__, *pool.map(function, range(4), 1))
+sys.exit(1)
+"""
+
+
+def test_a_call_runs_again_if_a_file_that_it_has_read_has_a_new_time(project):
+    project.write({"job.py": DATED, "given": "1"})
+    first = project.run("submit", "--spread", "job.py", code=1)
+    os.utime(project.folder / "given", (10**9, 10**9))
+    second = project.run("retry", "--update", first.job, code=1)
+    assert (second.tokens()["given"], second.reused_from(first)) == (["12001"] * 4, {"made"}), second.err
+
+
 def test_a_plain_retry_takes_limits_fetches_files_and_names_changes(project):
     script = "import time; time.sleep(1); print(len(open('da' + chr(116) + 'a').read()), input())"
     project.write({"job.py": script, "data": "x" * 300_000, "notes": "old"})

@@ -7,7 +7,6 @@ change, as they would a database. Other overlaps get a warning.
 
 from __future__ import annotations
 
-import contextlib
 from collections.abc import Container, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
@@ -92,11 +91,9 @@ def _records(opened: Mesh, results: Listing) -> Iterator[tuple[Result, TaskRecor
 
 
 def _is_unchanged(path: Path, read: _Read) -> bool:
-    from swarm.wire.facts import digest_of
-    from swarm.workspace.observations import version_at
+    from swarm.workspace.observations import digest_at, version_at
 
     version = version_at(path)
-    with contextlib.suppress(OSError):
-        if read.digest and version[1:2] == read.version[1:2]:
-            return digest_of(path.read_bytes()) == read.digest
+    if read.digest and version[1:2] == read.version[1:2]:
+        return digest_at(path) == read.digest
     return version == read.version

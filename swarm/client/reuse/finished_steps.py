@@ -14,7 +14,6 @@ from swarm.client.errors import Refused
 from swarm.client.management.task_records import finished_tasks
 from swarm.client.reuse.finished_tasks import Present, change_of_settings
 from swarm.client.reuse.node_check import changed_files
-from swarm.client.reuse.task_changes import digest_at
 from swarm.client.specs.parts import Data
 from swarm.client.specs.source_files import SourceFile
 from swarm.client.steps.results import StepResults, saved_position
@@ -23,10 +22,10 @@ from swarm.home.directory import Home, default_home
 from swarm.trees.results import has_appended
 from swarm.trees.save_log import SaveLog
 from swarm.wire.messages import ENCODING_RAW
-from swarm.workspace.observations import version_at
+from swarm.workspace.observations import Seen, digest_at, version_at
 from swarm.workspace.steps.earlier_runs import EarlierRun, packed_runs
 from swarm.workspace.steps.layers import FILE, SAVED_TAIL, TAIL, TAILS, Change, histories
-from swarm.workspace.steps.records import Seen, StepRecord
+from swarm.workspace.steps.records import StepRecord
 
 if TYPE_CHECKING:
     from swarm.client.management.results import Listing, Result
@@ -143,8 +142,8 @@ class FinishedSteps:
         """
         if (now := version_at(path := self._root / name)) == seen.version:
             return False
-        if now[:2] == seen.version[:2] and digest_at(path) == seen.digest:
-            return now[2] == seen.version[2] or self._is_own(name)  # a program may use the time
+        if seen.matches(path, now, self._is_own(name)):
+            return True
         if name not in record.changes:
             return not now and self._is_own(name)
         if name in self._appended:

@@ -16,6 +16,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any, Final, NamedTuple, TypeAlias, final
 
 from swarm.client.specs.environments import workspace_entries, workspace_of
+from swarm.exec.runtime.reuse.script_environment import is_written_by_script
 from swarm.exec.runtime.reuse.task_record import TaskRecord, digest_of_modules, digest_of_names
 from swarm.trees.descriptors import reading
 from swarm.trees.layout import from_result_name, is_within
@@ -26,11 +27,10 @@ from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_MEMBER, ENCODING_RA
 from swarm.wire.slices import member_untrusted
 from swarm.workspace.capture import is_unlisted
 from swarm.workspace.manifest import WITHHELD, Entry
-from swarm.workspace.observations import version_at, version_of
+from swarm.workspace.observations import ABSENT, FOLDER, digest_at, version_at, version_of
 
 Content: TypeAlias = tuple[bytes, int]
 """The digest and the encoding of an input."""
-_ABSENT, _FOLDER, _UNKNOWN = b"", b"folder", b"unknown"
 _LINE_BYTES_MAX: Final = 4096
 _OF_DELIVERY: Final = ("inputs", "times", "write", "record")
 """The keys of a program's payload that say how it gets its files, and not what it does."""
@@ -77,20 +77,6 @@ def content_of(given: Output) -> Content:
     return entry.digest, entry.encoding
 
 
-def digest_at(path: Path) -> bytes:
-    """Return the digest of a file here; folders, absent and unreadable paths each have a constant."""
-    version = version_at(path)
-    return _digest_at(path, version) if version[1:] else _FOLDER if version else _ABSENT
-
-
-@functools.lru_cache(4096)
-def _digest_at(path: Path, version: tuple[int, ...]) -> bytes:
-    if stat.S_ISREG(version[0]):
-        with contextlib.suppress(OSError), reading(path) as file:
-            return digest_and_size(file)[0]
-    return _UNKNOWN
-
-
 @final
 class Folder:
     """The folder of a job as it is now.
@@ -115,11 +101,7 @@ class Folder:
             return name not in record.listed or record.listed[name] in self._listings_of(name)
         if not before:
             return before == () and name not in record.read and is_unlisted(self.root, name)
-        return (
-            name in record.digests
-            and before[:3] == now[:3]  # with the time, which a program may use
-            and digest_at(self.path_of(name)) == record.digests[name]
-        )
+        return record.seen_at(name).matches(self.path_of(name), now)
 
     def _listings_of(self, name: str) -> set[bytes]:
         """Return the digests of a folder's names, with and without what the job itself has done there."""
@@ -161,19 +143,16 @@ class WorkspaceVersion:
         )
 
     def _is_as_seen(self, name: str, record: TaskRecord) -> bool:
-        """Compare a file that was read by its content, and one that was only tested by its size and time."""
         place, before = self._layout.tree_name(name), record.versions[name]
         if (entry := Entry(stat.S_IFDIR) if place == "." else self._entries.get(place)) is None:
             above = filter(None, map(self._entries.get, map(str, PurePosixPath(place).parents)))
             return not before and all([one.is_folder for one in above])  # else a link may lead to it
-        if before == version_of(entry):
-            return True
-        if name not in record.read:  # a traceback tests the script, and so does `Path(__file__).resolve()`
-            return before[:3] == entry[:3] or (bool(before) and self._root / name == self._script)
-        if name not in record.digests or before[:2] != entry[:2] or entry.state in WITHHELD:
-            return False
-        path = self._root / name  # which the script may have changed, unlike what its tasks get
-        return version_at(path)[:3] == entry[:3] and digest_at(path) == record.digests[name]
+        path, version = self._root / name, version_of(entry)
+        if before == version or (before and path == self._script and name not in record.read):
+            return True  # a traceback tests the script, and so does `Path(__file__).resolve()`
+        if name in record.read and (entry.state in WITHHELD or version_at(path)[:3] != version[:3]):
+            return False  # the script has changed it, unlike what its tasks get
+        return record.seen_at(name).matches(path, version, is_written_by_script(entry.mtime_ns))
 
 
 @final
@@ -220,7 +199,7 @@ class FileChanges:
         is_listed = name in record.listed
         if around := [place for place in self._differing if is_within(name, place)]:
             if around == [name] and name in self._before and self._is_folder(name) and not is_listed:
-                return name in self._now or self._digest_now(name) == _FOLDER
+                return name in self._now or self._digest_now(name) == FOLDER
             # A workspace has the files of a folder one by one, and those that are no longer inputs.
             is_known = has_workspace and bool(record.versions.get(name))
             return is_known and self._folder.is_as_seen(name, record)
@@ -243,7 +222,7 @@ class FileChanges:
     def _digest_now(self, name: str) -> bytes:
         if name not in self._now:
             return digest_at(self._folder.path_of(name))
-        return _FOLDER if self._now[name][1] == ENCODING_DIRECTORY else self._now[name][0]
+        return FOLDER if self._now[name][1] == ENCODING_DIRECTORY else self._now[name][0]
 
     @functools.cached_property
     def _left(self) -> tuple[dict[str, bytes], dict[str, bytes]]:
@@ -254,12 +233,12 @@ class FileChanges:
         with tarfile.open(fileobj=io.BytesIO(data)) as archive:
             originals = read_originals(archive.pax_headers.get("comment", ""))
             left = {
-                from_result_name(name): _ABSENT for name, one in originals.items() if one.change == DELETED
+                from_result_name(name): ABSENT for name, one in originals.items() if one.change == DELETED
             }
             for member in archive:
                 name = from_result_name(posixpath.normpath(member.name))
                 if member.isdir():
-                    left[name] = _FOLDER
+                    left[name] = FOLDER
                 elif member.isreg() and (file := archive.extractfile(member)):
                     left[name] = digest_and_size(file)[0]
                     if (

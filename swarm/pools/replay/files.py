@@ -9,16 +9,16 @@ from pathlib import Path
 from typing import Final, NamedTuple, TypeAlias
 
 from swarm.adapter.confinement import Footprint
-from swarm.adapter.files import reading
-from swarm.adapter.replay import digest_and_size, version_at
+from swarm.adapter.replay import UNREADABLE, Seen, digest_at, is_written_by_script, lists_as, version_at
 from swarm.adapter.workers import Observations
 from swarm.pools.calls import Conflict
 from swarm.pools.worker.history import Provenance
 
 Content: TypeAlias = tuple[int, int, bytes, int]
-"""The owner's permissions, the size, the digest if the file was read, and otherwise its time.
+"""A `Seen` as journals store it: the owner's permissions, the size, the digest if it was read, and the time.
 
-A folder has its type and the size -1, and what is absent has no type either."""
+The time is 0 if only the content counts, as in all records up to 0.7.0. A folder has its type and the size
+-1, and what is absent has no type either."""
 
 _SCRIPT: Final = Path(getattr(sys.modules["__main__"], "__file__", ""))
 _confirmed: Final[set[int]] = set()
@@ -52,7 +52,7 @@ class Inputs(NamedTuple):
                 _confirm(root, name, content)
         for name, names in [*seen.listed.items(), *self.listed.items()]:
             is_due = name in self.current or hash((root, name, names)) not in _confirmed
-            if is_due and not _lists_as(root, seen, name, names):
+            if is_due and not _lists_as(root / name, names):
                 raise Conflict(f"{name!r} has changed")
             _confirmed.add(hash((root, name, names)))
         for name in self.continued:
@@ -66,7 +66,7 @@ def inputs_of(root: Path, footprint: Footprint, provenance: Provenance, appended
     seen = footprint.seen
     current = [name for name, one in provenance.versions.items() if version_at(root / name)[:3] == one[:3]]
     current = [name for name in current if name not in provenance.listed]
-    current += [name for name, names in provenance.listed.items() if _lists_as(root, seen, name, names)]
+    current += [name for name, names in provenance.listed.items() if _lists_as(root / name, names)]
     return Inputs(
         {
             name: _content(root / name, one, name in seen.read)
@@ -84,17 +84,22 @@ def inputs_of(root: Path, footprint: Footprint, provenance: Provenance, appended
     )
 
 
-def _lists_as(root: Path, seen: Observations, name: str, names: frozenset[str]) -> bool:
-    listing = seen._replace(versions={name: (stat.S_IFDIR,)}, listed={name: names}, missed=frozenset())
-    return not listing.conflicts(root)
+def _lists_as(folder: Path, names: frozenset[str]) -> bool:
+    return folder.is_dir() and lists_as(folder, names)
 
 
 def _confirm(root: Path, name: str, content: Content) -> tuple[int, ...]:
-    version = version_at(root / name)
-    is_read = bool(content[2])
-    if not is_read and version and content[0] and root / name == _SCRIPT:
+    (mode, size, digest, time_ns), path = content, root / name
+    version = version_at(path)
+    if version and mode and not digest and path == _SCRIPT:
         return version  # an import tests it, and so does `Path(__file__).resolve()`
-    if (is_read and version[1:2] != content[1:2]) or _content(root / name, version, is_read) != content:
+    if size < 0 or not version[1:]:
+        is_same = _content(path, version, False) == content
+    else:
+        seen = Seen((mode, size, time_ns), digest, is_read=bool(digest))
+        is_own = not time_ns or is_written_by_script(version[2])
+        is_same = seen.matches(path, (version[0] & stat.S_IRWXU, *version[1:]), is_own)
+    if not is_same:
         raise Conflict(f"{name!r} has changed")
     _confirmed.add(hash((root, name, content)))
     return version
@@ -104,11 +109,9 @@ def _confirm(root: Path, name: str, content: Content) -> tuple[int, ...]:
 def _content(path: Path, version: tuple[int, ...], is_read: bool) -> Content:
     if not version[1:]:
         return sum(version), -1, b"", 0
-    digest = b""
-    if is_read and version_at(path)[:3] == version[:3]:
-        with reading(path) as file:
-            digest = digest_and_size(file)[0]
+    digest = digest_at(path) if is_read else b""
     # Fetching the content of a placeholder changes the last field.
-    if is_read and (not digest or version_at(path)[:3] != version[:3]):
+    if is_read and (digest == UNREADABLE or version_at(path)[:3] != version[:3]):
         raise Conflict(f"{path.name!r} changes while it runs")
-    return version[0] & stat.S_IRWXU, version[1], digest, 0 if is_read else version[2]
+    time_ns = 0 if is_read and is_written_by_script(version[2]) else version[2]
+    return version[0] & stat.S_IRWXU, version[1], digest, time_ns

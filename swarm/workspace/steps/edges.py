@@ -13,8 +13,9 @@ from fnmatch import fnmatchcase
 from typing import Final, NamedTuple, final
 
 from swarm.trees.layout import steps_to
+from swarm.workspace.observations import Seen
 from swarm.workspace.steps.layers import FILE, FOLDER, LINK, REMOVED, TAIL, TAILS
-from swarm.workspace.steps.records import DECLARED, Seen, StepRecord
+from swarm.workspace.steps.records import DECLARED, StepRecord
 from swarm.workspace.steps.wildcards import matches
 
 EDGES_MAX: Final = 20

@@ -16,11 +16,11 @@ from swarm.core.ids import DIGEST_SIZE
 from swarm.trees.layout import is_within, steps_to
 from swarm.wire.facts import digest_of
 from swarm.workspace.manifest import AHEAD, ON_DEMAND, Entry, Manifest
-from swarm.workspace.observations import Observations, version_of
+from swarm.workspace.observations import Observations, Seen, version_of
 from swarm.workspace.steps import layers
 from swarm.workspace.steps.layers import FILE, FOLDER, LINK, NOTE, REMOVED, TAIL, TAILS, Change, is_recent
 from swarm.workspace.steps.listings import Listings
-from swarm.workspace.steps.records import Seen, StepRecord
+from swarm.workspace.steps.records import StepRecord
 from swarm.workspace.steps.wildcards import matching
 
 if TYPE_CHECKING:

@@ -8,29 +8,12 @@ from typing import Any, Final, NamedTuple
 import msgpack
 
 from swarm.core.errors import DecodeError
+from swarm.workspace.observations import Seen
 
 _PLAIN_BYTES_MAX: Final = 256 * 1024 * 1024
 
 DECLARED: Final = b"declared"
 """Stands for the digest of an output that a program passes on as a result."""
-
-
-class Seen(NamedTuple):
-    """What a run has found at a name.
-
-    Attributes:
-        version: as `swarm.workspace.observations.version_of`; for an inherited file the mode, the size,
-            a time that a step has set, and the number of its hard links.
-        digest: of the content; b"" if that has not come to the node. For a folder, a time that a step set.
-        is_inherited: whether an ancestor has changed it.
-        is_read, is_missed: whether the run has opened it for its content, and has looked for it in vain.
-    """
-
-    version: tuple[int, ...]
-    digest: bytes
-    is_inherited: bool
-    is_read: bool = False
-    is_missed: bool = False
 
 
 class StepRecord(NamedTuple):

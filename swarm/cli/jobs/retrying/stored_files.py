@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, final
 
-from swarm.client.reuse.task_changes import content_of, digest_at
+from swarm.client.reuse.task_changes import content_of
 from swarm.client.specs.options import changed
 from swarm.core.errors import ConfigError
 from swarm.core.ids import DIGEST_SIZE
@@ -24,7 +24,7 @@ from swarm.wire.messages import ENCODING_RAW, KIND_DATA, KIND_PROGRAM, KIND_SCRI
 from swarm.wire.orders import without_attachment
 from swarm.workspace.capture import is_unlisted
 from swarm.workspace.manifest import Manifest, manifest_untrusted
-from swarm.workspace.observations import version_at
+from swarm.workspace.observations import digest_at, version_at
 from swarm.workspace.packs import MAGIC, manifest_in
 from swarm.workspace.project import Workspace
 

@@ -7,6 +7,7 @@ import functools
 import os
 import re
 import sys
+import time
 import zlib
 from pathlib import Path
 from typing import Final
@@ -25,6 +26,12 @@ ANY_MODULE: Final = "*"
 def given_variables() -> list[tuple[str, str]]:
     """Return the user's variables that came with the job."""
     return sorted([one for one in _description().variables.items() if not one[0].startswith("SWARM_")])
+
+
+def is_written_by_script(mtime_ns: int) -> bool:
+    """Return whether the time of a file shows that it was written since this attempt has begun."""
+    folder = os.environ.get(INHERITED_VARIABLE)
+    return bool(folder) and Path(f"{folder}/description").stat().st_mtime_ns <= mtime_ns <= time.time_ns()
 
 
 def is_inferred(given: Description) -> bool:

@@ -19,7 +19,7 @@ from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.runtime.reuse.node_files import NodeFile, programs_of, uses_packages, version_at
 from swarm.trees.layout import Layout, is_within
 from swarm.wire.facts import digest_of
-from swarm.workspace.observations import Observations, unobserved
+from swarm.workspace.observations import UNREADABLE, Observations, Seen, digest_of_version, unobserved
 from swarm.workspace.tracing.trace import Trace
 
 _HASHED_BYTES_MAX: Final = 256 * 1024
@@ -56,6 +56,10 @@ class TaskRecord(NamedTuple):
     node_files: tuple[NodeFile, ...]
     uses_packages: bool
     modules: dict[str, bytes]
+
+    def seen_at(self, name: str) -> Seen:
+        """Return what it has found at one of the names in `versions`."""
+        return Seen(self.versions[name], self.digests.get(name, b""), is_read=name in self.read)
 
     def packed(self) -> bytes:
         """Return the bytes of the output."""
@@ -109,6 +113,7 @@ def record_of(
         for one in inside(seen.read - seen.written)
         if 0 < sum(versions.get(one, ())[1:2]) <= _HASHED_BYTES_MAX
     ]
+    digests = {name: digest_of_version(folder / name, versions[name]) for name in small}
     # Programs count by their builds, and not by each place in which they were looked for.
     missed = [one for one in seen.missed if one.rpartition("/")[0] not in search]
     tested = [one for one in seen.tested if one[0] == "/" and not os.path.isdir(one)]  # noqa: PTH112 - never raises
@@ -129,7 +134,7 @@ def record_of(
         inside(trace.replaced),
         inside(seen.created),
         dict(sorted(versions.items())),
-        {name: _digest(folder / name, versions[name]) for name in small},
+        {name: digest for name, digest in digests.items() if digest != UNREADABLE},
         {layout.own_name(name): digest_of_names(one) for name, one in seen.listed.items() if name[0] != "/"},
         tuple(sorted({*[one.rpartition("/")[2] for one in missed], *["*"] * bool(seen.listed)})),
         tuple(sorted([*programs_of(trace, search), *files])),
@@ -159,10 +164,3 @@ def digest_of_modules(folder: Path) -> bytes:
 @functools.cache
 def _own_folders(node_home: Path) -> set[str]:
     return {str(node_home), str(node_home.resolve()), str(Path(__file__).parents[3])}
-
-
-@functools.lru_cache(1024)
-def _digest(path: Path, _version: tuple[int, ...]) -> bytes:
-    with contextlib.suppress(OSError):
-        return digest_of(path.read_bytes())
-    return b""
