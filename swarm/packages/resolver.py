@@ -44,11 +44,18 @@ class Index(NamedTuple):
         packages: a name, perhaps with a marker; "" for all that the index has.
         url: "" if no index may supply them.
         is_last: pip's own settings do not count for the packages that it lacks.
+        is_flat: it is a folder or page of wheels, as for ``--find-links``.
     """
 
     packages: str
     url: str
     is_last: bool = True
+    is_flat: bool = False
+
+    def options(self) -> list[str]:
+        """Return the lines that make pip use it alone."""
+        lines = ["--no-index", f"--find-links {self.url}"] if self.is_flat else [f"--index-url {self.url}"]
+        return lines if self.url else []
 
 
 class _TooLarge(Unavailable):
@@ -99,7 +106,9 @@ class Resolver:
         wheels = WheelCache(cache)
         self._sources = Sources(wheels, options, given, links)
         self._usual = Sources(wheels, [], given, []) if options else self._sources
-        self._indexes = {one: Sources(wheels, [], given, [], one.url) for one in indexes}
+        self._indexes = {
+            one: Sources(wheels, one.options(), given, [], is_only=bool(one.url)) for one in indexes
+        }
         self._has_options = any([line.startswith("-") for line in options])
         self._names_sources = bool(links) or self._has_options or any([one.url for one in indexes])
         self._earlier: dict[str, Release] = {}

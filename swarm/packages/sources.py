@@ -117,15 +117,20 @@ class Sources:
         options: lines for pip that name no package; comments among them tell versions of local files apart.
         given: has the files that lines name as ``./NAME``.
         links: further folders with wheels.
-        index: the URL of the only index to use, "" for pip's settings.
+        is_only: whether the options name the only index, so that pip's own ``find-links`` do not count.
     """
 
     def __init__(
-        self, cache: WheelCache, options: Sequence[str], given: Path, links: Sequence[Path], index: str = ""
+        self,
+        cache: WheelCache,
+        options: Sequence[str],
+        given: Path,
+        links: Sequence[Path],
+        is_only: bool = False,
     ) -> None:
         self._cache, self._given = cache, given
-        self._options = [f"--index-url {index}"] if index else list(options)
-        self._variables = {"PIP_FIND_LINKS": "."} if index else {}
+        self._options = list(options)
+        self._variables = {"PIP_FIND_LINKS": "."} if is_only else {}
         self._links = [word for place in (given, *links) for word in ("--find-links", str(place))]
         self._settings = [*self._options, *self._variables, *map(os.environ.get, INDEX_VARIABLES)]
         self._repacked: dict[str, Release] = {}

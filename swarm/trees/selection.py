@@ -185,7 +185,8 @@ class Selection:
     ) -> list[str]:
         """Return a line about what is sent unasked, and one for each reason why something is not."""
         size = f"{self._size / 1e6:.1f} MB" if self._size >= 10**6 else f"{max(self._size / 1e3, 0.1):.1f} kB"
-        lines = [f"sending {listed(self._shown)} ({size})"] if self._shown else []
+        why = "matched by words in the command or its scripts"
+        lines = [f"sending {listed(self._shown)} ({size}), {why}"] if self._shown else []
         reasons = [
             one for one in self.withheld.values() if with_large or not one.startswith((_TOO_LARGE, _COMPUTED))
         ]

@@ -52,21 +52,21 @@ class Origins:
         from swarm.packages.resolver import Index  # work without packages needs no resolver
 
         listed = self._listed_indexes()
-        urls = {str(one.get("name")): one["url"] for one in reversed(listed)}
+        by_name = {str(one.get("name")): one for one in reversed(listed)}
         found = [Index(name, "") for name in sorted(self._of_poetry)]
         for name, (sources, _) in self._sources.items():
             for source in [one if isinstance(one, dict) else {} for one in sources]:
                 if not source.keys() & {"extra", "group"}:
-                    found.append(
-                        Index(
-                            name + _marker(source.get("marker")), urls.get(str(source.get("index", "")), "")
-                        )
-                    )
+                    named = by_name.get(str(source.get("index", "")), {"url": ""})
+                    packages = name + _marker(source.get("marker"))
+                    found.append(Index(packages, named["url"], is_flat=named.get("format") == "flat"))
         for index in found:
             if parsed_line(index.packages) is None:
                 raise ConfigError(f"{self._where} has a source for {index.packages!r}; name a package there")
         general = [
-            Index("", one["url"], bool(one.get("default"))) for one in listed if not one.get("explicit")
+            Index("", one["url"], bool(one.get("default")), one.get("format") == "flat")
+            for one in listed
+            if not one.get("explicit")
         ]
         return found + sorted(general, key=lambda one: one.is_last)
 
@@ -120,7 +120,7 @@ class Origins:
             raise self._refusal(name, f"[tool.uv.sources] ({masked(repr(source)):.200})")
         inside = f"#subdirectory={source['subdirectory']}" if "subdirectory" in source else ""
         match source:
-            case {"path": str(path)} if "\0" not in path and (folder / path).exists():
+            case {"path": str(path)} if "\0" not in path and _is_package(folder / path):
                 return (folder / path).resolve()
             case {"url": str(url)}:
                 return url + inside
@@ -164,6 +164,11 @@ def _inner_lines(project: Path, extras: Collection[str], known: set[str]) -> lis
             raise origins._refusal(name_in(text), "[tool.uv.sources]")
         found += [line for line in origins.followed(text, known) if line != text]
     return found
+
+
+def _is_package(path: Path) -> bool:
+    """Return whether a path is an archive or a project. A folder of wheels is neither."""
+    return any(map(Path.is_file, [path, path / "pyproject.toml", path / "setup.py", path / "setup.cfg"]))
 
 
 def _members(table: dict[str, Any], folder: Path) -> list[Path]:

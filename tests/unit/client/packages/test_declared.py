@@ -80,12 +80,17 @@ def test_an_installed_build_is_looked_for_where_the_project_says(laptop):
             '[[tool.uv.index]]\nname = "a"\nurl = "mine"\nexplicit = true'
         ),
         '[[tool.uv.index]]\nurl = "empty"\n[[tool.uv.index]]\nurl = "mine"',
+        (
+            '[tool.uv.sources]\nlab = {index = "a"}\n'
+            '[[tool.uv.index]]\nname = "a"\nurl = "flat"\nformat = "flat"'
+        ),
     ],
 )
 def test_a_source_is_followed_although_the_index_has_a_namesake(laptop, monkeypatch, table):
     monkeypatch.delenv("PIP_NO_INDEX")
     monkeypatch.setenv("PIP_INDEX_URL", laptop.root.as_uri())
     make_wheel(Path("index"), "lab", "9.0")
+    make_wheel(Path("flat"), "lab")
     write("mine/lab/index.html", f'<a href="{make_wheel(Path("mine/lab"), "lab").name}"></a>')
     assert sent(laptop, header=f'dependencies = ["lab"]\n{table}') == ["lab-1.0"]
     write("pyproject.toml", f'[project]\ndependencies = ["lab"]\n{table}')
@@ -115,6 +120,7 @@ def test_a_repository_as_a_source():
             ("tool.uv.sources", one)
             for one in ('{path = "gone"}', '{index = "a"}', "{workspace = true}", "{new = 1}", "3")
         ],
+        ("tool.uv.sources", '{path = "index"}'),
         ("tool.poetry.dependencies", '{source = "ours"}'),
     ],
 )
