@@ -117,8 +117,8 @@ class ScriptedNode:
     def on_executor_ready(self, executor: int, pid: int, now: float) -> None:
         self.calls.append(("on_executor_ready", executor, pid, now))
 
-    def on_executor_exit(self, executor: int, reason: str, last_output: str, now: float) -> None:
-        self.calls.append(("on_executor_exit", executor, reason, last_output, now))
+    def on_executor_exit(self, executor: int, reason: str, status: str, last_output: str, now: float) -> None:
+        self.calls.append(("on_executor_exit", executor, reason, status, last_output, now))
 
     def receive_executor_frames(self, executor: int, frames: list[list[object]], now: float) -> None:
         self.calls.append(("receive_executor_frames", executor, frames, now))

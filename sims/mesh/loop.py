@@ -237,7 +237,7 @@ class Loop(Workplace, ABC):
             if arrival.source in host.executors:
                 node.on_executor_ready(arrival.source, 1000 + arrival.source, local)
         elif kind == kinds.EXIT:
-            node.on_executor_exit(arrival.source, "killed", "", local)
+            node.on_executor_exit(arrival.source, "killed", "", "", local)
         elif kind == kinds.RECALL:
             assert isinstance(extra, RecallTasks), "a recall carries its effect"
             self._recall_tasks(now, local, host, node, extra)

@@ -238,10 +238,10 @@ class Driver:
         """See `Node.on_executor_ready`."""
         self._node.on_executor_ready(executor, pid, self._input("on_executor_ready", (executor, pid)))
 
-    def on_executor_exit(self, executor: int, reason: str, last_output: str) -> None:
+    def on_executor_exit(self, executor: int, reason: str, status: str, last_output: str) -> None:
         """See `Node.on_executor_exit`."""
-        now = self._input("on_executor_exit", (executor, reason, last_output))
-        self._node.on_executor_exit(executor, reason, last_output, now)
+        now = self._input("on_executor_exit", (executor, reason, status, last_output))
+        self._node.on_executor_exit(executor, reason, status, last_output, now)
 
     def receive_executor_frames(self, executor: int, frames: list[list[object]]) -> None:
         """See `Node.receive_executor_frames`."""

@@ -46,7 +46,7 @@ class ExecutorStarts:
         self._failures = None
         self._tell_ready(executor, pid)
 
-    def on_exit(self, executor: int, reason: str, last_output: str) -> None:
+    def on_exit(self, executor: int, reason: str, status: str, last_output: str) -> None:
         """An executor has ended, or did not start."""
         if executor in self._ready:
             self._ready.remove(executor)
@@ -54,7 +54,7 @@ class ExecutorStarts:
             now = self._clock()
             first, last = self._failures or (now, now)
             self._failures = (first if now - last < FORGET_S else now, now)
-        self._tell_exit(executor, reason, last_output)
+        self._tell_exit(executor, reason, status, last_output)
 
     def why_none(self) -> str:
         """Return why this node should have no tasks, "" when executors start or nobody knows."""

@@ -401,10 +401,10 @@ class Node:
         self._advance(now)
         self.exec.on_executor_ready(executor, pid, now)
 
-    def on_executor_exit(self, executor: int, reason: str, last_output: str, now: float) -> None:
+    def on_executor_exit(self, executor: int, reason: str, status: str, last_output: str, now: float) -> None:
         """An executor ended, whyever."""
         self._advance(now)
-        self.exec.on_executor_exit(executor, reason, last_output, now)
+        self.exec.on_executor_exit(executor, reason, status, last_output, now)
         self._tell_claims(now)
 
     def receive_executor_frames(self, executor: int, frames: list[list[object]], now: float) -> None:

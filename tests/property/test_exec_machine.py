@@ -184,7 +184,7 @@ class ExecMachine(RuleBasedStateMachine):
             self.node.start_executors()
         elif self.node.starting:
             executor = self.node.starting.pop()
-            self.node.core.on_executor_exit(executor, "no", "", self.node.now)
+            self.node.core.on_executor_exit(executor, "no", "", "", self.node.now)
             self.node.pump()
 
     @precondition(lambda self: self.node.recalled)

@@ -88,15 +88,17 @@ def _send(pid: int, number: signal.Signals) -> None:
         os.kill(pid, number)
 
 
+def status_text(status: int) -> str:
+    """Return the exit code of a process, or the name of the signal that killed it; see `Failure.status`."""
+    if status >= 0:
+        return str(status)
+    with suppress(ValueError):
+        return signal.Signals(-status).name
+    return f"signal {-status}"
+
+
 def reason_of_end(status: int) -> str:
-    """Return how a process ended, in words."""
-    code = os.waitstatus_to_exitcode(status)
-    if code >= 0:
-        return f"exited with {code}"
-    try:
-        name = signal.Signals(-code).name
-    except ValueError:
-        name = f"signal {-code}"
-    if name == "SIGKILL":
+    """Return how a process ended, in words; `status` is as subprocess has it."""
+    if status == -signal.SIGKILL:
         return "killed by SIGKILL, from outside or because memory ran out"
-    return f"killed by {name}"
+    return f"{'exited with' if status >= 0 else 'killed by'} {status_text(status)}"

@@ -6,8 +6,8 @@ time:
 
 * ``on_ready(executor, pid)`` once per successful start;
 * ``on_frame(executor, frames)`` with the frames of `swarm.wire.executor_frames` but READY, in order;
-* ``on_exit(executor, reason, last_output)`` once per :meth:`ExecutorPool.spawn_nowait`, after everything the
-  executor said, and after its whole process group was killed.
+* ``on_exit(executor, reason, status, last_output)`` once per :meth:`ExecutorPool.spawn_nowait`, after all
+  that the executor said, and after its process group was killed. `status` is "" if the node has ended it.
 
 The fork server starts with the first executor, and ends `REST_S` after the last. A process that hibernates
 (`swarm.exec.pool.hibernation`) keeps its number, and the callbacks hear nothing of its change of executors.
@@ -51,7 +51,7 @@ from swarm.exec.ipc.server_frames import (
     THROTTLE,
 )
 from swarm.exec.ipc.withdrawal import end_withdrawal, withdraw
-from swarm.exec.isolation.killing import kill_marked, reason_of_end
+from swarm.exec.isolation.killing import kill_marked, reason_of_end, status_text
 from swarm.exec.isolation.limits import ISOLATED, NONE, Limits, output_offence
 from swarm.exec.isolation.limits import VARIABLE as LIMITS_VARIABLE
 from swarm.exec.isolation.scratch_removal import remove_folder
@@ -96,7 +96,7 @@ _POLL_S: Final = 0.02
 _SERVER_LOST: Final = "the fork server of this node was killed, and with it all tasks that ran here"
 
 OnReady = Callable[[int, int], None]
-OnExit = Callable[[int, str, str], None]
+OnExit = Callable[[int, str, str, str], None]
 OnFrame = Callable[[int, list[list[object]]], None]
 
 
@@ -618,6 +618,7 @@ class ExecutorPool:
         if not link.is_hibernating:
             self._hibernations.pop(link.executor, None)
         if not link.wants_grace and not link.is_terminated:
+            link.status = link.status if link.kill_reason else "SIGTERM"
             self.kill_nowait(link.executor, "killed by SIGTERM")  # which somebody else has sent
 
     def _dismiss(self, link: ExecutorLink) -> None:
@@ -643,7 +644,9 @@ class ExecutorPool:
         _, generation, status, words = frame
         for link in self._links.values():
             if link.generation == generation:
-                self._end(link, link.kill_reason or words or reason_of_end(status))
+                code, own_reason = os.waitstatus_to_exitcode(status), link.kill_reason or words
+                link.status = link.status if own_reason else status_text(code)
+                self._end(link, own_reason or reason_of_end(code))
                 return
 
     def _stop_task(self, executor: int, handle: int, reason: str, seen_s: float, fault: int) -> None:
@@ -706,15 +709,15 @@ class ExecutorPool:
         if link.pins() and self._nursery is not None:
             self._nursery.start_soon(self._tell_exit_after_reset, link, reason)
         else:
-            self._on_exit(link.executor, reason, link.last_output())
+            self._on_exit(link.executor, reason, link.status, link.last_output())
 
     async def _tell_exit_after_reset(self, link: ExecutorLink, reason: str) -> None:
         """Its pins stay reserved until then, so that a reset never hits their next owner."""
         await reset_pins(link.pins())
-        self._on_exit(link.executor, reason, link.last_output())
+        self._on_exit(link.executor, reason, link.status, link.last_output())
 
     async def _tell_exit_soon(self, executor: int, reason: str) -> None:
-        self._on_exit(executor, reason, "")
+        self._on_exit(executor, reason, "", "")
 
     def _order(self, frame: list[object], descriptors: list[int]) -> None:
         self._orders.append((pack_executor_frame(frame), descriptors))

@@ -119,7 +119,7 @@ class ExecutorLink:
         self.generation = generation
         self.home = home
         self.pid = self.successor = 0
-        self.kill_reason = ""
+        self.kill_reason = self.status = ""
         self.is_open = True
         self.scope = trio.CancelScope()
         self.held = self.withdrawn = 0

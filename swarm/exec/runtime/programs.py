@@ -31,7 +31,6 @@ import json
 import os
 import resource
 import selectors
-import signal
 import subprocess
 import sys
 import tempfile
@@ -54,7 +53,7 @@ from swarm.exec.ipc.node_requests import (
 )
 from swarm.exec.ipc.variables import ATTEMPT_VARIABLE, CHECKPOINT_VARIABLE, SLOT_MARK, TRAITS_VARIABLE
 from swarm.exec.ipc.withdrawal import Withdrawn, before_effect
-from swarm.exec.isolation.killing import kill_children
+from swarm.exec.isolation.killing import kill_children, status_text
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.usage import children_of, is_ending, process_tree
 from swarm.exec.runtime import import_probes
@@ -907,12 +906,3 @@ def _located(program: str, search: list[str], places: list[str], home: str) -> s
 def verdict(label: str, status: int) -> str:
     """Return how a process ended, in words; `status` as subprocess has it."""
     return f"{label} {'exited with' if status >= 0 else 'was killed by'} {status_text(status)}"
-
-
-def status_text(status: int) -> str:
-    """Return the exit code of a process, or the name of the signal that killed it; see `Failure.status`."""
-    if status >= 0:
-        return str(status)
-    with suppress(ValueError):
-        return signal.Signals(-status).name
-    return f"signal {-status}"

@@ -249,7 +249,7 @@ class ExecCore:
             return
         self._dispatcher.on_ready(place, pid, now)
 
-    def on_executor_exit(self, executor: int, reason: str, last_output: str, now: float) -> None:
+    def on_executor_exit(self, executor: int, reason: str, status: str, last_output: str, now: float) -> None:
         """An executor has gone, killed or by itself, or could not be started."""
         self._advance_clock(now)
         place = self._slots.find(executor)
@@ -260,9 +260,8 @@ class ExecCore:
             self._effects.append(not_started(executor, reason, last_output))
         run = self._dispatcher.on_exit(place, now)
         if run is not None:
-            self.lifecycle.end(
-                run, max(0.0, now - place.head_since), None, failure_of_death(reason, last_output), now
-            )
+            failure = failure_of_death(reason, status, last_output)
+            self.lifecycle.end(run, max(0.0, now - place.head_since), None, failure, now)
 
     def on_task_done(
         self, executor: int, handle: int, outputs: list[Output], duration_s: float, now: float

@@ -80,11 +80,12 @@ def failure_of_timeout(timeout_s: float) -> Failure:
     return Failure(ERROR_TIMEOUT, "", f"the task ran longer than its timeout of {timeout_s:g} s", "", b"")
 
 
-def failure_of_death(reason: str, last_output: str) -> Failure:
+def failure_of_death(reason: str, status: str, last_output: str) -> Failure:
     """Return the failure of an attempt whose executor died.
 
     Args:
         reason: how it died, for people.
+        status: as in `Failure`.
         last_output: the last text it printed; its last line goes into the message, all of it stands in
             place of a traceback.
     """
@@ -92,9 +93,7 @@ def failure_of_death(reason: str, last_output: str) -> Failure:
     lines = last_output.strip().splitlines()
     if lines:
         message = f"{message}; its last output: {lines[-1].strip()[:_LAST_LINE_MAX]}"
-    words = reason.replace(",", " ").split()
-    has_status = len(words) > 2 and reason.startswith(("exited with ", "killed by "))
-    return Failure(ERROR_EXECUTOR_DIED, "", message, last_output, b"", words[2] if has_status else "")
+    return Failure(ERROR_EXECUTOR_DIED, "", message, last_output, b"", status)
 
 
 def failure_of_count(output_count: int, wanted_count: int) -> Failure:

@@ -131,9 +131,9 @@ class CoreOnPool:
         self.core.on_executor_ready(executor, pid, time.monotonic())
         self._wanted.set()
 
-    def _on_exit(self, executor: int, reason: str, last_output: str) -> None:
+    def _on_exit(self, executor: int, reason: str, status: str, last_output: str) -> None:
         self.exits.append(reason)
-        self.core.on_executor_exit(executor, reason, last_output, time.monotonic())
+        self.core.on_executor_exit(executor, reason, status, last_output, time.monotonic())
         self._wanted.set()
 
     def _on_frame(self, executor: int, frames: list[list[object]]) -> None:

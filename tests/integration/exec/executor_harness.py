@@ -64,8 +64,9 @@ class Harness:
         self.ready[executor] = pid
         self._changed.set()
 
-    def _on_exit(self, executor: int, reason: str, last_output: str) -> None:
+    def _on_exit(self, executor: int, reason: str, status: str, last_output: str) -> None:
         self.ready.pop(executor, None)
+        self.last_status = status
         self.exits.append((executor, reason, last_output))
         self._changed.set()
 

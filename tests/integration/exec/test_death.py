@@ -69,7 +69,7 @@ def test_exit_in_a_task(tmp_path: Path) -> None:
         task = h.call(leave, 3)
         h.pool.run_nowait(0, [task])
         executor, reason, last_output = await next_exit(h)
-        assert (executor, reason) == (0, "exited with 3")
+        assert (executor, reason, h.last_status) == (0, "exited with 3", "3")
         assert sorted(last_output.splitlines()) == ["last words", "raw words"]
         assert h.output[task.handle] == {1: b"last words\n", 2: b"raw words\n"}
         h.pool.spawn_nowait(0)  # the same number again
@@ -121,7 +121,7 @@ def test_crash_in_a_task(tmp_path: Path) -> None:
     async def test(h: Harness) -> None:
         h.pool.run_nowait(0, [h.call(crash)])
         _, reason, last_output = await next_exit(h)
-        assert reason == "killed by SIGSEGV"
+        assert (reason, h.last_status) == ("killed by SIGSEGV", "SIGSEGV")
         assert "Segmentation fault" in last_output  # where in the Python code it was
 
     run_with_pool(tmp_path, test)

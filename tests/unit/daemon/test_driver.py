@@ -130,7 +130,7 @@ def test_inputs_reach_the_node_with_the_time(tmp_path: Path) -> None:
         driver.receive_client(1, b"c")
         driver.on_client_closed(1)
         driver.on_executor_ready(0, 77)
-        driver.on_executor_exit(0, "gone", "last")
+        driver.on_executor_exit(0, "gone", "", "last")
         driver.receive_executor_frames(0, [[3, 1]])
         driver.on_object_fetched(NAME, False)
         driver.on_object_missing(NAME, [PEER])
@@ -470,7 +470,7 @@ def test_effects_that_cause_inputs_get_another_turn(tmp_path: Path) -> None:
         class Echo(NotedWorld):
             def spawn_executor(self, executor: int, is_own: bool) -> None:
                 bench.node.effects.append(packet(7))
-                bench.driver.on_executor_exit(executor, "no descriptors", "")
+                bench.driver.on_executor_exit(executor, "no descriptors", "", "")
 
         echo = Echo()
         bench.driver._world = echo

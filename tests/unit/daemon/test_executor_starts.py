@@ -22,7 +22,7 @@ class Bench:
         """Have a start fail after each of these pauses."""
         for pause_s in pauses_s:
             self.now += pause_s
-            self.starts.on_exit(0, "exited with 1", "")
+            self.starts.on_exit(0, "exited with 1", "", "")
 
 
 def test_starts_that_go_on_failing_hold_the_node_back_for_a_while() -> None:
@@ -35,7 +35,7 @@ def test_starts_that_go_on_failing_hold_the_node_back_for_a_while() -> None:
     assert bench.starts.why_none() == ""
     bench.fail(1.0)  # the first task that came showed that it is as before
     assert bench.starts.why_none() == NO_EXECUTOR
-    assert bench.heard == [(0, "exited with 1", "")] * 5
+    assert bench.heard == [(0, "exited with 1", "", "")] * 5
 
 
 def test_one_executor_that_starts_is_enough() -> None:

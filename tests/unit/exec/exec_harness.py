@@ -245,14 +245,14 @@ class FakeNode:
         """Let the killed executors go."""
         for executor in self.dying.copy():
             self.dying.remove(executor)
-            self.core.on_executor_exit(executor, "killed", "", self.now)
+            self.core.on_executor_exit(executor, "killed", "", "", self.now)
         self.pump()
 
     def die(self, executor: int, last_output: str = "") -> None:
         """An executor ends by itself."""
         del self.queues[executor]
         self.recalled = [answer for answer in self.recalled if answer[0] != executor]
-        self.core.on_executor_exit(executor, "killed by signal 11", last_output, self.now)
+        self.core.on_executor_exit(executor, "killed by signal 11", "SIGSEGV", last_output, self.now)
         self.pump()
 
     def finish(self, executor: int, *outputs: Output, duration_s: float = 0.001) -> ExecutorTask:

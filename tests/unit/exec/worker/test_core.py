@@ -158,7 +158,7 @@ def test_the_death_of_an_executor_fails_its_task_with_the_reason() -> None:
     assert completion.failure.message == (
         "the executor died while it ran the task: killed by signal 11; its last output: stack smashed"
     )
-    assert completion.failure.traceback == "one\nstack smashed\n"
+    assert (completion.failure.status, completion.failure.traceback) == ("SIGSEGV", "one\nstack smashed\n")
     assert completion.duration_s == 1.5
 
 
@@ -235,7 +235,7 @@ def test_late_answers_of_a_killed_executor_are_ignored() -> None:
     node.core.on_task_output(0, handle, 1, b"x", node.now)
     node.core.on_executor_ready(0, 5, node.now)
     node.core.on_executor_ready(77, 5, node.now)
-    node.core.on_executor_exit(1, "", "", node.now)
+    node.core.on_executor_exit(1, "", "", "", node.now)
     node.pump()
     assert node.core.statistics()["stray_executor_events"] == 5
     assert node.completions == []
@@ -366,7 +366,7 @@ def test_executors_that_do_not_start_are_tried_again_ever_more_slowly() -> None:
     pauses: list[float] = []
     for _ in range(4):
         node.starting.remove(0)
-        node.core.on_executor_exit(0, "no memory", "", node.now)
+        node.core.on_executor_exit(0, "no memory", "", "", node.now)
         effects = node.pump()
         assert [effect.event for effect in effects if isinstance(effect, Notify)] == ["executor_not_started"]
         pauses.append(node.core.next_deadline() - node.now)
