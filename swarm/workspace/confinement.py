@@ -10,6 +10,7 @@ import stat
 import time
 from collections import Counter
 from collections.abc import Callable, Collection
+from pathlib import Path
 from typing import Final, final
 
 from swarm.workspace.errors import Outdated, Refused
@@ -156,7 +157,7 @@ class Confinement:
                 raise Refused(f"it writes {name!r}, which is a hard link")
             if stat.S_ISREG(mode) and os.path.getsize(path) > start:
                 with open(path, "rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
-                    marks = (os.path.basename(self._tree.root), *temporary)  # pickle splits a `Path`
+                    marks = (Path(self._tree.root).parent.name, *temporary)  # pickle splits a `Path`
                     if any([data.find(os.fsencode(one), start) >= 0 for one in marks]):
                         raise Refused(f"it writes an absolute path into {name!r}")
                     return len(data) - start

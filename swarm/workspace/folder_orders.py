@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable
-from pathlib import Path
 from typing import Final, final
 
 from swarm.workspace.manifest import Entry
+from swarm.workspace.paths import scratch_of
 
 ORDERS: Final = "environment/listing/orders"
-"""Where those files are, beside the tree."""
+"""Where those files are, in the executor's scratch folder."""
 
 
 @final
@@ -22,7 +22,7 @@ class FolderOrders:
     """Keeps the files for the tree at `root`; its methods raise OSError."""
 
     def __init__(self, root: str) -> None:
-        self._root, self._place = root, Path(root).parent / ORDERS
+        self._root, self._place = root, scratch_of(root) / ORDERS
         self._orders: dict[str, bytes] = {}
         self._written: dict[str, bytes] = {}
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import operator
 import os
@@ -19,6 +20,7 @@ ENTRIES_MAX: Final = 200_000
 UNASKED_BYTES_MAX: Final = 100_000_000
 """Of the files that are taken in advance where they cannot arrive at `open`."""
 _PLAIN_BYTES_MAX: Final = 128 * 1024 * 1024
+_HEADER_BYTES_MAX: Final = 1024 * 1024
 
 ON_DEMAND: Final = 0
 AHEAD: Final = 1
@@ -198,6 +200,16 @@ def manifest_untrusted(data: bytes, base: dict[str, Entry] | None = None) -> Man
         return Manifest(Header(*header), entries, cached)
     except (zlib.error, ValueError, TypeError, LookupError, AttributeError, OverflowError) as error:
         raise DecodeError(f"the manifest of the workspace is malformed: {error}") from None
+
+
+def folder_name_untrusted(data: bytes) -> str:
+    """Return the name of the client's folder from the start of a manifest, or a stand-in if it has none."""
+    unpacker, name = msgpack.Unpacker(unicode_errors="surrogatepass"), ""
+    with contextlib.suppress(zlib.error, msgpack.UnpackException, ValueError, TypeError, AttributeError):
+        unpacker.feed(zlib.decompressobj().decompress(data, _HEADER_BYTES_MAX))
+        unpacker.read_array_header()
+        name = unpacker.unpack()[0].partition("\n")[0].rpartition("/")[2]
+    return "folder" if name in ("", ".", "..") or "\0" in name else name
 
 
 def smallest_first(sizes: dict[str, int], room: int) -> list[str]:

@@ -17,6 +17,7 @@ from typing import Final, final
 from swarm.trees.layout import FOLDERS_VARIABLE
 
 TREE_PREFIX: Final = "workspace-"
+"""Begins the name of the folder that holds a tree, which itself has the name of the client's folder."""
 UNOBSERVED: Final = "/././."
 """Ends the path of a folder that Python's importer or swarm lists, and not the task."""
 _BEFORE: Final = r"(?:(?<![\w.~)}-])|(?<=-[A-Za-z]))"
@@ -41,6 +42,11 @@ def real_path(path: str) -> str:
     finally:
         os.close(descriptor)
     return found if found[0] == "/" else os.path.realpath(path)
+
+
+def scratch_of(root: Path | str) -> Path:
+    """Return the scratch folder of the executor that has a tree at `root`."""
+    return Path(root).parent.parent
 
 
 def is_filled(path: Path) -> bool:
@@ -70,7 +76,7 @@ class Relocation:
 
     def __init__(self, sources: Sequence[str], target: str, of_trees: bool = False) -> None:
         self.target, self.last = target, ""
-        name = target[target.rfind(f"/{TREE_PREFIX}") :]
+        name = target[target.rfind(f"/{TREE_PREFIX}", 0, target.rfind("/")) :]
         forms = [re.escape(one) for one in sorted(sources, key=len, reverse=True)]
         forms[:0] = [r"(?:/[^/\n\0:'\"]+){1,32}?" + re.escape(name)] * of_trees
         self._marks = [os.fsencode(one) for one in (*sources, *[name] * of_trees)]

@@ -11,6 +11,7 @@ from swarm.workspace.findings import ABSENT, Finding, state_at
 from swarm.workspace.folders.node_home import NodeHome, only_tests, prefixes
 from swarm.workspace.observer import installation
 from swarm.workspace.opens import LIST, OPEN, REMOVE, RUN, Request
+from swarm.workspace.paths import scratch_of
 from swarm.workspace.tracing import termux
 
 _SYSTEM: Final = (
@@ -126,7 +127,7 @@ class Surroundings:
 
     def shown(self, path: str) -> str:
         """Return a path as the user knows it."""
-        if f"{path}/".startswith(f"{os.path.dirname(os.path.dirname(self._root))}/"):
+        if f"{path}/".startswith(f"{scratch_of(self._root).parent}/"):
             return os.path.relpath(path, self._root)
         return f"~{path[len(self._home) :]}" if self._home and path.startswith(f"{self._home}/") else path
 
@@ -150,7 +151,7 @@ class Surroundings:
 
     def _is_setting(self, path: str) -> bool:
         """Return whether a path is hidden in the home folder, and is not merely near the tree."""
-        near = os.path.dirname(os.path.dirname(os.path.dirname(self._root)))
+        near = scratch_of(self._root).parent.parent
         return path.startswith(f"{self._home}/.") and not f"{path}/".startswith(f"{near}/")
 
     def _which(self, name: str) -> str | None:

@@ -26,10 +26,12 @@ class Notes(NamedTuple):
     Attributes:
         folder_times: of the folders that are new or have another time.
         links: the names of each file that has several, and whether the task was given it at that name.
+        edited: the files in which the node's path was replaced.
     """
 
     folder_times: dict[str, int]
     links: dict[int, dict[str, bool]]
+    edited: list[str]
 
 
 @final
@@ -53,7 +55,7 @@ class Writes:
         self._rename = layout.result_name
         self._tree, self._target, self._appends = tree, target, appends
         self.originals: dict[str, Original] = {}
-        self.notes = Notes({self._rename(name): one for name, one in tree.folder_times.items()}, {})
+        self.notes = Notes({self._rename(name): one for name, one in tree.folder_times.items()}, {}, [])
         self.warnings: list[str] = []
         self.unrelocated: list[str] = []
 
@@ -104,23 +106,33 @@ class Writes:
             names = self.notes.links.setdefault(status.st_ino, {})
             names[self._rename(name)] = self._tree.has_inode(name, status)
 
+    def has_path(self, name: str, mark: bytes) -> bool:
+        """Return whether a gathered file works only on this node, given a unique part of its paths."""
+        place = self._target / self._rename(name)
+        if mark in os.fsencode(name):
+            return True
+        if place.is_symlink() or not place.is_file() or not contains(place, mark):
+            return False
+        with place.open("rb") as file:
+            return not (self._is_cached(Path(name)) or is_only_for_debuggers(file, mark))
+
     def _relocate(self, name: str, outward: Relocation) -> None:
-        root, place = Path(self._tree.root), self._target / self._rename(name)
-        # The tree's name also shows in a path that is split or escaped. A client that is a task may share it.
-        mark = os.fsencode(root if root.name in outward.target else root.name)
+        above, place = Path(self._tree.root).parent, self._target / self._rename(name)
+        # Its name also shows in a path that is split or escaped. A client that is a task may share it.
+        mark = os.fsencode(above if above.name in outward.target else above.name)
         if mark in os.fsencode(outward.target) or not place.exists():
             return
-        if mark in os.fsencode(name):  # it is named after the folder
-            self.unrelocated.append(self._rename(name))
-        if not _contains(place, mark):
+        if contains(place, mark):
+            outward.rewrite(place)
+            if not contains(place, mark):
+                self.notes.edited.append(name)
+                self.warnings.append(
+                    f"{name!r} had the node's path of your folder, which was replaced by yours"
+                )
+        elif mark not in os.fsencode(name):
             return
-        outward.rewrite(place)
-        if not _contains(place, mark):
-            self.warnings.append(f"{name!r} had the node's path of your folder, which was replaced by yours")
-        elif not self._is_cached(Path(name)):
-            with place.open("rb") as file:
-                if not is_only_for_debuggers(file, mark):
-                    self.unrelocated.append(self._rename(name))
+        if self.has_path(name, mark):
+            self.unrelocated.append(self._rename(name))
 
     def _is_cached(self, name: Path) -> bool:
         tags = [str(one / "CACHEDIR.TAG") for one in name.parents if one.name.startswith(".")]
@@ -189,7 +201,8 @@ class Writes:
         return place
 
 
-def _contains(path: Path, mark: bytes) -> bool:
+def contains(path: Path, mark: bytes) -> bool:
+    """Return whether a file has some bytes; raises OSError."""
     with path.open("rb", 0) as file:
         starts = range(0, path.stat().st_size, _PIECE_BYTES)
         return any(mark in os.pread(file.fileno(), _PIECE_BYTES + len(mark), at) for at in starts)

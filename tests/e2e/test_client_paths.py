@@ -1,6 +1,7 @@
 """Traced work sees its folder at the client's path, on nodes that lack that path and on one that has it."""
 
 import json
+import os
 import shutil
 import subprocess
 import sys
@@ -111,6 +112,24 @@ def test_the_calls_of_a_pool_run_on_nodes_and_write_what_local_ones_do(project):
     assert "did 100%" in subprocess.run(command, capture_output=True, text=True, check=True).stderr
     shutil.rmtree("out")
     assert outcome(*command) == local
+
+
+@pytest.mark.parametrize("project", ["hidden"], indirect=True)
+def test_a_call_whose_files_a_node_would_edit_runs_at_home(project):
+    line = "mkdir -p out; p=$(pwd -P); echo ${#p}:$p > out/length"
+    call = f"multiprocessing.get_context('fork').Pool(2).map(os.system, [{line!r}])"
+    Path("pool.py").write_text(f"import multiprocessing, os\nprint({call})")
+    words = ["python", "--remote", "--unchecked", "--env=SWARM_WATCH_OPENS=0", "pool.py"]
+    assert swarm_outcome(*words) == outcome(sys.executable, "pool.py")
+
+
+@pytest.mark.parametrize("flags", [[], ["--env=SWARM_WATCH_OPENS=0"]])
+def test_the_files_beside_an_absolute_input_go_where_the_map_saves(project, flags):
+    typed = f"{os.environ['PWD']}/data/a.txt"
+    words = ["map", "--workspace", "--save=out", "--tree", *flags, typed]
+    printed, files = swarm_outcome(*words, "--", "sh", "-c", "echo {}; cp {} {.}.copy")
+    assert printed == (f"{project}/data/a.txt\n" if flags else f"{typed}\n")  # a replaced path has no links
+    assert (files["out/data/a.copy"], Path("data/a.copy").exists()) == (b"a\n", False)
 
 
 @pytest.mark.parametrize("project", ["hidden"], indirect=True)

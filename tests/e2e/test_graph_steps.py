@@ -447,8 +447,47 @@ def test_a_saved_file_with_the_path_of_a_node_that_cannot_trace_is_an_error():
     assert report["unrelocated"] == ["index", "words"]
     run("results", report["job"], "--save=apart", code=1)
     run("results", report["job"], "--save=.", "--tree", "--allow-missing")
-    named = flow(step("name", 'touch "$(basename "$PWD").txt"'))
+    named = flow(step("name", 'touch "$(pwd -P | tr / _).txt"'))
     assert len(run("submit", "--workspace", UNTRACED, "--json", named, code=1)["unrelocated"]) == 1
+
+
+def test_the_folder_has_its_own_name_on_a_node_that_cannot_trace():
+    name, line = Path.cwd().name, 'n=$(basename "$(pwd -P)"); echo $n; cp "../$n/data/a.txt" $n.txt'
+    done = run("map", "--workspace", UNTRACED, "data/a.txt", "--", "sh", "-c", line)
+    assert (done.stdout, text(f"{name}.txt")) == (f"{name}\n", "a\n")
+
+
+@pytest.mark.parametrize("is_map", [True, False])
+def test_work_whose_files_were_edited_keeps_the_originals(is_map):
+    line = "pwd -P > data/d.txt"
+    words = ["map", "data/a.txt", "--", "sh", "-c", line] if is_map else ["submit", flow(step("edit", line))]
+    run(words[0], "--workspace", UNTRACED, *words[1:])
+    (kept,) = Path().glob("swarm-*/originals/data/d.txt")
+    assert (text(kept), text("data/d.txt")) == ("d\n", f"{Path.cwd()}\n")
+
+
+@pytest.mark.parametrize("flags", [[], [UNTRACED]])
+def test_a_map_gets_its_inputs_as_they_were_typed(flags):
+    typed = [f"{Path.cwd()}/data/a.txt", f"../{Path.cwd().name}/data/d.txt"]
+    done = run("map", "--workspace", *flags, *typed, "--", "sh", "-c", "echo {}; cp {} {.}.copy")
+    assert (done.stdout.splitlines(), text("data/a.copy"), text("data/d.copy")) == (typed, "a\n", "d\n")
+    for words in (["--files"], []):
+        assert (
+            run("map", "--workspace", *flags, *words, "--", "ls", ":::", typed[0]).stdout == f"{typed[0]}\n"
+        )
+
+
+@pytest.mark.parametrize(("end", "name"), [("", "/dev/stdout"), ("> list", "list")])
+def test_the_temporary_folder_of_a_plain_map_is_an_error_in_its_results(end, name):
+    words = ["data/a.txt", "--", "sh", "-c", f"realpath {{}} {end}"]
+    assert run("map", "--json", *words, code=1)["unrelocated"] == [name]
+    assert "--workspace" in run("map", *words, code=1).stderr
+    run("map", "--allow-missing", *words)
+
+
+def test_files_above_the_folder_return():
+    run("map", "--workspace", "--save=.", "--tree", "data/a.txt", "--", "sh", "-c", "touch ../a ../../b")
+    assert (text("_parent/a"), text("_parent/_parent/b")) == ("", "")
 
 
 @pytest.mark.parametrize("line", ["ln -s /dev/null odd", "mkfifo odd"])

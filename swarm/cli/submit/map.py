@@ -22,6 +22,7 @@ from swarm.cli.submit.map_items import (
     cell_item,
     common_folder,
     file_items,
+    is_below,
     range_items,
     report_private_content,
     table_rows,
@@ -242,7 +243,7 @@ def _rows(given: dict[str, Any], lists: list[list[str]]) -> tuple[Sequence[Row],
         raise click.UsageError("the rows have different numbers of columns, so ':::' cannot add one")
     check_count(len(first) * math.prod(map(len, lists)))
     items = [
-        [_in_added_folder(cell_item(value, given["are_files"]), value, given) for value in values]
+        [_as_typed(cell_item(value, given["are_files"]), value, given) for value in values]
         for values in lists
     ]
     return ShrunkList((*row, *more) for row in first for more in itertools.product(*items)), names
@@ -262,7 +263,7 @@ def _listed_rows(
         rows = table_rows(cells, given["are_files"], given["shared"])
         if given["workspace"] and given["are_files"]:
             rows = [
-                tuple(map(_in_added_folder, *pair, itertools.repeat(given)))
+                tuple(map(_as_typed, *pair, itertools.repeat(given)))
                 for pair in zip(rows, cells, strict=True)
             ]
     elif given["are_files"]:
@@ -279,15 +280,18 @@ def _file_rows(names: list[str], given: dict[str, Any], has_lists: bool) -> list
     here = Path.cwd()
     is_here = given["in_place"] and all([here in absolute(Path(name)).parents for name in names])
     items = file_items(names, given["keep_paths"] or has_lists or is_here)
-    return [(_in_added_folder(item, name, given),) for item, name in zip(items, names, strict=True)]
+    return [(_as_typed(item, name, given),) for item, name in zip(items, names, strict=True)]
 
 
-def _in_added_folder(item: Item, name: str, given: dict[str, Any]) -> Item:
-    """Return an input that the workspace has outside the project as plain text, and any other as it is."""
-    if not given["workspace"] or item.origin in (None, Path.cwd()):
+def _as_typed(item: Item, name: str, given: dict[str, Any]) -> Item:
+    """Return an input as a task with the workspace gets it: in an added folder, it is plain text."""
+    if not given["workspace"] or item.origin is None or is_below(name):
         return item
+    from swarm.trees.privacy import is_home
     from swarm.workspace.folders.added import folders_among
 
+    if item.origin == Path.cwd():  # on a node, the path of a home folder does not lead to the workspace
+        return item if is_home(item.origin) else item._replace(spelled=name.replace(os.sep, "/"))
     added = [os.path.realpath(os.path.expanduser(one)) for one in given["shared"]]  # noqa: PTH111 - a Path may raise
     is_added = any(map((item.file.parent.resolve() / item.file.name).is_relative_to, added))
     is_argument = given["in_place"] and folders_among([name], Path.cwd())

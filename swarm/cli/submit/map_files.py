@@ -60,6 +60,7 @@ class NamedFiles:
 
     def of_task(self, row: Row, number: int) -> list[Item]:
         """Return the files that a task gets besides its items."""
+        row = tuple([item._replace(spelled="") if item.spelled else item for item in row])
         expand, found = self._template.expand, dict[str, Item]()
         texts = [(one, text) for one in self._patterns for text in expand(one, row, number)]
         for line in [text for one in self._lines for text in expand(one, row, number)]:

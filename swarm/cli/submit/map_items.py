@@ -108,6 +108,8 @@ def kept_item(name: str) -> Item:
     if is_below(name):
         return Item(name.replace(os.sep, "/"), here)
     path = absolute(Path(name))
+    if (typed := _folder(os.environ.get("PWD", "."))) in path.parents and typed.resolve() == here:
+        path = here / path.relative_to(typed)  # the shell has entered the folder through a link
     origin = here if here in path.parents else _folder(path.anchor)
     return Item(path.relative_to(origin).as_posix(), origin)
 

@@ -48,12 +48,14 @@ class Item(NamedTuple):
         origin: the folder of this computer that this path starts from, None for a number or line.
         given: the path that it was given by, if that has been shortened.
         is_withheld: it spells a file that stays on this computer.
+        spelled: replaces a placeholder instead of `text`, since tasks find the file by the user's own path.
     """
 
     text: str
     origin: Path | None = None
     given: str = ""
     is_withheld: bool = False
+    spelled: str = ""
 
     @property
     def place(self) -> str:
@@ -279,4 +281,6 @@ def _values(key: str, part: str, row: Row, number: int) -> list[str]:
 
 
 def _text_of(item: Item) -> str:
+    if item.spelled:
+        return item.spelled
     return f"./{item.text}" if item.origin and item.text.startswith("-") else item.text  # not an option

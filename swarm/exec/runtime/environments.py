@@ -165,7 +165,9 @@ class ExecutorEnvironment:
             from swarm.exec.runtime.workspace.task_tree import TaskTree  # most executors have none
 
             want_workspaces()
-            self.tree = self.tree or TaskTree(description.workspace, self._home, self._store, self._fetch)
+            self.tree = self.tree or TaskTree(
+                description.workspace, files[0], self._home, self._store, self._fetch
+            )
             self.tree.update(files[0], files[-1], is_nested)
 
     def _use_tree(self, tree: TaskTree) -> None:

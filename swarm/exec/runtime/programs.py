@@ -382,7 +382,7 @@ def _track_files(
     created = TreeFiles(tree, scratch, words, keeps_times=bool(_tree) and not is_compared)
     created.has_stayed_inside = lambda: last_trace[0].is_repeatable
     if not is_compared:
-        created.doubts = lambda: doubts_for_archive(last_trace[0])
+        created.doubts = lambda: doubts_for_archive(last_trace[0]) or (_tree[0].doubts() if _tree else {})
     return TaskFiles(created, scratch.parent, store)
 
 

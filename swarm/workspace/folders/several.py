@@ -14,6 +14,7 @@ from swarm.workspace.folders.identity import is_on_network, shared_places, share
 from swarm.workspace.folders.node_home import NodeHome, only_tests, prefixes
 from swarm.workspace.folders.view import python_folders
 from swarm.workspace.opens import OPEN, Request
+from swarm.workspace.paths import scratch_of
 
 
 @final
@@ -42,7 +43,7 @@ class SeveralFolders:
         needed = [*own, *python, "/proc", "/sys"]
         needed += [temporary] if node.name_of(temporary) else []
         needed = [one for one in needed if not any([is_within(place, one) for place in places])]
-        self._own = tuple([f"{one}/" for one in (*needed, *shared, os.path.dirname(root))])
+        self._own = tuple([f"{one}/" for one in (*needed, *shared, scratch_of(root))])
         self._writable = prefixes([one for one in self._own if one[:-1] not in (*python, *sys.path)])
         self._installed = (*self._own, *node.installation(sys.path, os.get_exec_path()))
         self._above_installed = {step for one in self._installed for step in steps_to(one)[:-2]}

@@ -15,6 +15,7 @@ from swarm.workspace.folders.identity import is_on_network, is_same
 from swarm.workspace.folders.view import ANCESTORS, python_folders
 from swarm.workspace.manifest import Header
 from swarm.workspace.opens import REMOVE, Request
+from swarm.workspace.paths import scratch_of
 from swarm.workspace.tree import Tree
 
 
@@ -41,7 +42,7 @@ class SingleFolder:
         # The results of other work are compared with what it has read in the tree.
         self._uses_originals = self._sees_project and not header.is_in_place
         self._spelled_out = header.spelled_out
-        scratch = os.path.dirname(tree.root)
+        scratch = str(scratch_of(tree.root))
         programs = map(os.path.dirname, os.get_exec_path())
         environments = [path for path in programs if os.path.exists(f"{path}/pyvenv.cfg")]
         needed = [

@@ -16,9 +16,10 @@ from typing import Final, Protocol, final
 
 from swarm.trees.layout import is_within, steps_to
 from swarm.workspace.opens import LIST, NETWORK, READ_LINK, RUN, WHERE, Request
+from swarm.workspace.paths import scratch_of
 
 ANCESTORS: Final = "ancestors"
-"""The folder beside the tree that has those empty folders."""
+"""The folder in the executor's scratch folder that has those empty folders."""
 
 
 def python_folders() -> list[str]:
@@ -53,8 +54,8 @@ class ClientView:
         self._root, self._top, self._rules = root, tops[0].rstrip("/"), rules
         self._parent = os.path.dirname(self._top)
         self._is_posix = tops[0].startswith("/")
-        self._own = (f"{os.path.dirname(root)}/", "/proc/")
-        self._stand_ins = f"{os.path.dirname(root)}/{ANCESTORS}"
+        self._own = (f"{scratch_of(root)}/", "/proc/")
+        self._stand_ins = f"{scratch_of(root)}/{ANCESTORS}"
         posix = [top.rstrip("/") for top in tops if self._is_posix]
         self._ancestors = {step for top in posix for step in steps_to(top) if step}
         for path in self._ancestors:

@@ -26,7 +26,7 @@ from swarm.exec.runtime.client_requests import is_traced
 from swarm.formats.terminal import printable
 from swarm.trees.changes import version_at, version_of
 from swarm.trees.layout import PARENT
-from swarm.workspace.paths import is_filled
+from swarm.workspace.paths import TREE_PREFIX, is_filled
 
 _OF_EXECUTOR: Final = re.compile(r"work|working_dir|workspace-\w{8}|environment|own-.*|\.tmp")
 _MARKS: Final = (CLAIM, STOP, WAITS)
@@ -111,10 +111,13 @@ class WatchedPaths:
 
 @final
 class OutsideWrites:
-    """Made before a command starts in `folder` with these arguments, which name the outside `places`."""
+    """Made before a command starts with these arguments, which name the outside `places`.
 
-    def __init__(self, folder: Path, arguments: Sequence[str]) -> None:
-        self._folder = folder
+    It runs in the workspace at `root`, if it has one, and otherwise in `folder`, where its files gather.
+    """
+
+    def __init__(self, folder: Path, arguments: Sequence[str], root: Path | None = None) -> None:
+        self._folder, self._root = folder, root or folder
         self._beside = self._list_beside()
         paths = [path for word in arguments for path in (word, *_IN_WORD.findall(word))]
         places = [place for path in paths if (place := self._place_of(path))]
@@ -125,13 +128,15 @@ class OutsideWrites:
         """Move what was written into ``..`` into the folder, and return the warnings."""
         node = os.environ.get(NODE_VARIABLE, "this node")
         warnings: list[str] = []
-        for name, version in self._list_beside().items():
-            if self._beside.get(name) != version:
+        for path, version in self._list_beside().items():
+            if self._beside.get(path) != version:
+                name = os.path.relpath(path, self._root)
+                returned = name.replace("../", f"{PARENT}/")
                 with contextlib.suppress(OSError):
-                    (self._folder / PARENT).mkdir(exist_ok=True)
-                    (self._folder.parent / name).rename(self._folder / PARENT / name)
+                    (self._folder / returned).parent.mkdir(parents=True, exist_ok=True)
+                    Path(path).rename(self._folder / returned)
                     where = f"is outside the task's folder on {node}"
-                    warnings.append(f"{'../' + name!r} {where}; it is returned as {PARENT + '/' + name!r}")
+                    warnings.append(f"{name!r} {where}; it is returned as {returned!r}")
         if has_stayed_inside:  # by its trace, so what has changed outside is the doing of others
             return list(map(printable, warnings))
         job = self._folder.name.partition(".")[0]
@@ -142,17 +147,20 @@ class OutsideWrites:
         return [*map(printable, warnings), *map(left_on_node, places)]
 
     def _list_beside(self) -> dict[str, object]:
-        own = self._folder.name
-        names = [name for name in os.listdir(self._folder.parent) if name not in _MARKS]  # noqa: PTH208
+        own, scratch, above = self._folder.name, self._folder.parent, self._root.parent
+        names = [name for name in os.listdir(scratch) if name not in _MARKS]  # noqa: PTH208
         others = [name for name in names if not name.startswith(own) and not _OF_EXECUTOR.fullmatch(name)]
-        return {name: version_at(f"{self._folder.parent}/{name}") for name in others}
+        paths = [f"{scratch}/{name}" for name in others]
+        if above.name.startswith(TREE_PREFIX):
+            paths += [f"{above}/{name}" for name in os.listdir(above) if name != self._root.name]  # noqa: PTH208
+        return {path: version_at(path) for path in paths}
 
     def _place_of(self, path: str) -> str:
         """Return the absolute path to watch for a word, "" if it names nothing outside."""
         path = re.sub(r"^(~|\$HOME)(?=/)", lambda _: os.environ.get("HOME", "~"), path)
         if not path.startswith(("/", "../")):
             return ""
-        return os.path.normpath(self._folder / re.split(r"[$*?`{%]", path)[0])  # the rest is computed
+        return os.path.normpath(self._root / re.split(r"[$*?`{%]", path)[0])  # the rest is computed
 
 
 def left_on_node(place: str) -> str:

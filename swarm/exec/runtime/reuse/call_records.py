@@ -28,6 +28,7 @@ from swarm.serialization.caching.fingerprint import script_objects
 from swarm.serialization.serialize import function_name
 from swarm.wire.facts import RECORD_BYTES_MAX
 from swarm.wire.messages import KIND_PYTHON
+from swarm.workspace.paths import scratch_of
 
 _CACHED: Final = type(functools.cache(len))
 _OBJECTS_MAX: Final = 50_000
@@ -43,7 +44,7 @@ class CallRecords:
         self._remembered, self._packed = _NOTHING, _NOTHING.packed()
         self._names, self._module_count = {""}, len(sys.modules)
         self._state: list[object] | None = []
-        self._path = tree.root.with_name("activity")
+        self._path = scratch_of(tree.root) / "activity"
         self._path.write_bytes(b"\0")
         self._activity = shared_byte(self._path)
         sys.meta_path.append(self)

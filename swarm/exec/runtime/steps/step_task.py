@@ -45,6 +45,7 @@ from swarm.wire.messages import (
     KIND_PROGRAM,
 )
 from swarm.workspace.observations import Observations, unobserved
+from swarm.workspace.paths import scratch_of
 from swarm.workspace.steps import layers
 from swarm.workspace.steps.earlier_runs import EarlierRun, runs_in
 from swarm.workspace.steps.layers import FILE, FOLDER, LINK, NOTE, REMOVED, TAIL, Change
@@ -207,7 +208,8 @@ class StepTask:
                 self._refuse_outside(made)
                 made = self._with_notes(made, began)
                 unrelocated = tuple(map(from_result_name, self._tree.unrelocated))
-                self._record = self._record._replace(unrelocated=unrelocated)
+                doubts = self._record.doubts or self._tree.doubts()
+                self._record = self._record._replace(unrelocated=unrelocated, doubts=doubts)
             placed = self._tree.overlay(
                 "placed", [one._replace(order=record.order) for one in made], self._record.is_reused
             )
@@ -288,7 +290,7 @@ class StepTask:
         frame[5], frame[7] = self._payload, frame[7] - 2
         importlib.invalidate_caches()
         tree.adopt()
-        tracing, outside = contextlib.ExitStack(), OutsideWrites(self._scratch, ())
+        tracing, outside = contextlib.ExitStack(), OutsideWrites(self._scratch, (), tree.root)
 
         def settle(used: None) -> None:
             tracing.close()  # before its result is stored, which would count as an effect
@@ -296,7 +298,7 @@ class StepTask:
                 self._settle(used)
 
         if tree.is_tracing():
-            places = (str(tree.root.parent), str(tree.folder), os.get_exec_path())
+            places = (str(scratch_of(tree.root)), str(tree.folder), os.get_exec_path())
             tree.tracer.call("begin_command", *places, children_of(os.getpid()), False)
             tracing.callback(lambda: self.observe(None, *tree.tracer.call("end_command")))
         folder: Any = _StepFolder(tree.enter)
@@ -408,7 +410,7 @@ class StepTask:
 
     def _with_notes(self, made: list[Change], began: float) -> list[Change]:
         """Add notes to the changes of the run that has ended, in place of the times of this node's clock."""
-        (folder_times, links), order = self._tree.notes, self._record.order
+        (folder_times, links, _), order = self._tree.notes, self._record.order
         files = [{from_result_name(name): one for name, one in names.items()} for names in links.values()]
         linked: list[Change] = self._tree.overlay("link_notes", order, files) if files else []
         notes = {note.name: note for note in linked}

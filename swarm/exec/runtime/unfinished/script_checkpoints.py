@@ -49,6 +49,7 @@ from swarm.wire.live import WARNING
 from swarm.wire.messages import ENCODING_RAW, ENCODING_SNAPSHOT
 from swarm.wire.snapshots import MAGIC, Head
 from swarm.workspace.folder_orders import ORDERS
+from swarm.workspace.paths import scratch_of
 
 _SQLITE_HEADER: Final = b"SQLite format 3\0"
 _FROZEN_BURST_S: Final = 10.0
@@ -321,7 +322,7 @@ def _checksum(path: Path) -> int:
 
 
 def _restore(files: Iterable[tuple[SavedFile, Iterator[bytes]]], folder: Path) -> None:
-    top = next((one for one in folder.parents if (one.parent / ORDERS).is_dir()), folder)  # of a workspace
+    top = next((one for one in folder.parents if (scratch_of(one) / ORDERS).is_dir()), folder)
     writer = TreeWriter(top)
     for (given, mode, is_tail, _, mtime, _, _), pieces in files:
         name = given if top == folder else os.path.relpath(folder / from_result_name(given), top)

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from typing import Any
 
 FOLDER = "environment/locked"
-"""Has the logs; it is beside the tree."""
+"""Has the logs; it is in the executor's scratch folder."""
 LOG = "opened"
 """Gets a line with the inode of each file."""
 MISSES = "missed"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
@@ -14,6 +15,7 @@ from swarm.trees.changes import Written
 from swarm.trees.originals import Original, pack_originals
 from swarm.wire.facts import Output
 from swarm.wire.messages import ENCODING_RAW
+from swarm.workspace.writes import contains
 
 if TYPE_CHECKING:
     from swarm.exec.runtime.workspace.scratch_tree import ScratchTree
@@ -37,8 +39,13 @@ class TreeFiles:
         self.has_stayed_inside: Callable[[], bool] = bool
         self._tree, self._scratch = tree, scratch
         self._originals: dict[str, Original] | None = None
-        self._outside = OutsideWrites(scratch, arguments)
+        self._outside = OutsideWrites(scratch, arguments, tree.root)
         tree.named = list(self._outside.places)
+
+    def check_output(self, stdout: Path) -> None:
+        """Note whether the standard output of a task without a workspace names its temporary folder."""
+        if self._tree.root == self._scratch and contains(stdout, os.fsencode(self._scratch.name)):
+            self._tree.unrelocated.append("/dev/stdout")
 
     def written(self, tails: Path) -> dict[str, Written | None]:
         """Return what the running task has changed so far; see `swarm.workspace.writes.written_so_far`."""

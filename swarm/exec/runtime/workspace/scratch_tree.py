@@ -36,7 +36,7 @@ class ScratchTree:
     def __init__(self, folder: Path, as_sent: AsSent, working_dir: Path | None = None) -> None:
         self.named: list[str] = []
         self.unrelocated: list[str] = []
-        self._as_sent = as_sent
+        self.root, self._as_sent = folder, as_sent
         self._trees = [Tree(one, FolderEvents(is_wanted=False)) for one in (folder, working_dir) if one]
         for tree in self._trees:
             tree.adopt(tree.all_changes(), with_digests=False)
@@ -61,6 +61,8 @@ class ScratchTree:
                 sources |= dict.fromkeys(changes, tree)
                 tree.held = set() if tree is self._trees[0] else set(changes)  # for the next tasks
                 (writes := Writes(tree, gathered, None, Layout())).gather(changes)
+                mark = os.fsencode(self.root.name)
+                self.unrelocated += [name for name in changes if writes.has_path(name, mark)]
                 for line in writes.warnings:
                     warn(line)
         finally:

@@ -24,7 +24,8 @@ from typing import Any, Final, NoReturn, TypeVar, final
 from swarm.core.errors import SwarmError
 from swarm.core.ids import DIGEST_SIZE
 from swarm.exec.ipc.cached_files import USED, mark_used
-from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, NODE_VARIABLE
+from swarm.exec.ipc.submitter import submitter
+from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, NODE_VARIABLE, POOL_VARIABLE
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.runtime import listing_order, progress_reporting
@@ -51,8 +52,9 @@ from swarm.workspace.errors import NeedsPrivileges
 from swarm.workspace.folder_orders import ORDERS
 from swarm.workspace.folders.identity import is_same, shared_places
 from swarm.workspace.inotify import FolderEvents
-from swarm.workspace.manifest import Header
-from swarm.workspace.paths import TREE_PREFIX, Relocation
+from swarm.workspace.manifest import Header, folder_name_untrusted
+from swarm.workspace.packs import manifest_in
+from swarm.workspace.paths import TREE_PREFIX, Relocation, scratch_of
 from swarm.workspace.tracer_process import TracerProcess, receive, send
 from swarm.workspace.writes import Notes
 
@@ -71,7 +73,7 @@ class TaskTree:
     Its methods raise AttemptFailed when a file cannot arrive, and OSError when the node is at fault.
 
     Args:
-        identity: of the workspace.
+        identity, ahead: of the workspace, and its first pack.
         home: the executor's scratch folder.
         store: of the node.
         fetch: has the node copy objects from its peers, given digests and sizes.
@@ -90,15 +92,18 @@ class TaskTree:
     """
 
     def __init__(
-        self, identity: bytes, home: Path, store: Path, fetch: Callable[[list[object]], str]
+        self, identity: bytes, ahead: TaskInput, home: Path, store: Path, fetch: Callable[[list[object]], str]
     ) -> None:
-        self.root = self.folder = self.seen_folder = home.resolve() / f"{TREE_PREFIX}{identity[:4].hex()}"
+        with ahead.open() as file:
+            name = folder_name_untrusted(manifest_in(file))
+        self.root = home.resolve() / f"{TREE_PREFIX}{identity[:4].hex()}" / name
+        self.folder = self.seen_folder = self.root
         self.header, self.is_entered = Header(), False
         self._entrance: tuple[int, os.stat_result] | None = None  # a descriptor of the folder
         self._store, self._fetch, self._returned = store, fetch, home / "returned"
         self._originals: dict[str, Original] | None = None
         self.unrelocated: list[str] = []
-        self.notes = Notes({}, {})
+        self.notes = Notes({}, {}, [])
         self._version: tuple[str, bytes] | None = None
         self._given: tuple[TaskInput, TaskInput, bool] | None = None
         self.is_newer, self._hooks = False, home / locked_opens.FOLDER
@@ -165,7 +170,7 @@ class TaskTree:
 
     def order_listings(self) -> None:
         """Have this Python and those that it starts list folders and read paths as the client does."""
-        orders = self.root.parent / ORDERS
+        orders = scratch_of(self.root) / ORDERS
         orders.mkdir(parents=True, exist_ok=True)
         with contextlib.suppress(FileExistsError):
             (orders.parent / "sitecustomize.py").symlink_to(sitecustomize.__file__)
@@ -194,9 +199,10 @@ class TaskTree:
             more = opens.VIEW_ACTIONS if self._can_have_client_paths() else ()
             opens.install_filter((*opens.TREE_ACTIONS, *more), self.header.is_watched or bool(more))
             is_traced[0] = True
-            (self.root.parent / ORDERS).with_name(sitecustomize.TRACED).touch()
+            (scratch_of(self.root) / ORDERS).with_name(sitecustomize.TRACED).touch()
         except OSError as error:
             self._unfiltered = None
+            self._relocate()  # now that the submitter is known
             self._lock(str(error.strerror))
 
     def use_client_paths(self) -> None:
@@ -263,6 +269,10 @@ class TaskTree:
     def return_changes(self, without: list[str]) -> None:
         """Gather what the task has written for the client, except at some paths."""
         originals = self.gather(self._returned, _warn)
+        if (self.unrelocated or self.doubts()) and POOL_VARIABLE in os.environ:  # it runs the call at home
+            text = f"{[*self.unrelocated, *self.notes.edited][0]!r} would not return as it was written"
+            remove_folder(self._returned)
+            raise AttemptFailed(Failure(ERROR_TASK, "FileUnavailable", sendable(text), "", b""))
         for path in [self._returned / one for one in without]:
             remove_folder(path) if path.is_dir() and not path.is_symlink() else path.unlink(missing_ok=True)
         originals = {
@@ -387,6 +397,11 @@ class TaskTree:
             warn(line)
         return dict(originals)
 
+    def doubts(self) -> dict[str, str]:
+        """Return those of `pack_originals` about files that a tracing node would not have had to edit."""
+        node, edited = os.environ.get(NODE_VARIABLE, "a node"), self.notes.edited
+        return {"": f"{node} had to replace a path in {edited[0]!r}"} if edited and self.is_locked() else {}
+
     def printed(self, data: bytes) -> bytes:
         """Return a task's output as the client is to see it, and notice a complaint about a locked file."""
         for line in os.fsdecode(data).splitlines() if self._locked else ():
@@ -434,10 +449,13 @@ class TaskTree:
                 [Relocation([str(self.folder)], str(self.seen_folder))] if is_nested else []
             )
             return
-        if roots and not self.header.is_in_place and is_same(roots[0], self.header.inode):
-            roots = []  # a node that sees the very folder needs no other paths
+        # A script that sees the very folder needs no other paths. The files of a map must reach its results.
+        may_share = not (self.header.is_in_place or submitter().is_reviewed)
+        if roots and may_share and is_same(roots[0], self.header.inode):
+            roots = []
+        forms = [str(self.folder), json.dumps(str(self.folder))[1:-1]]
         relocated.inward[:] = [Relocation(roots, str(self.folder), is_nested)] if roots or is_nested else []
-        relocated.outward[:] = [Relocation([str(self.folder)], roots[0])] if roots else []
+        relocated.outward[:] = [Relocation(forms, roots[0])] if roots else []
 
     def _reserve(self) -> None:
         self.only_job = f"{RunningTask(frames[0]).job}."
@@ -467,9 +485,8 @@ class TaskTree:
             if not opens.obey_modes():
                 raise AttemptFailed(node_failure(f"{text}; run the node as an ordinary user"))
             _warn(text)
-        self._checks_case = (
-            self.header.folds_case and not self.root.with_name(self.root.name.upper()).exists()
-        )
+        above = self.root.parent
+        self._checks_case = self.header.folds_case and not above.with_name(above.name.upper()).exists()
         if not self._hooks.exists():
             self._hooks.mkdir(parents=True)
             if self.header.is_in_place:

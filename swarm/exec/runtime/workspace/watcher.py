@@ -69,7 +69,7 @@ from swarm.workspace.observations import Footprint, Observations
 from swarm.workspace.observer import TaskObserver, installation
 from swarm.workspace.opens import LIST, LOOK, UNKNOWN, VIEW_ACTIONS, Request
 from swarm.workspace.packs import LOG, manifest_in
-from swarm.workspace.paths import Relocation
+from swarm.workspace.paths import Relocation, scratch_of
 from swarm.workspace.source import EXISTING, VERSION, WRITES
 from swarm.workspace.tracer_process import receive, send
 from swarm.workspace.tracing.trace import Trace
@@ -118,7 +118,7 @@ class Watcher(TraceServer):
         self._content: ContentCache | None = None
         self._overlay: Overlay | None = None
         self._events, self._alarm = events, alarm
-        beside = map(root.with_name, ("environment", "returned", ANCESTORS))
+        beside = map(scratch_of(root).joinpath, ("environment", "returned", ANCESTORS))
         own = (*beside, store, store.parent / ENVIRONMENTS)
         self._own = tuple([f"{form}/" for one in own for form in {one, one.resolve()}])
         self._skipped = (*installation(), *self._own)
@@ -231,7 +231,7 @@ class Watcher(TraceServer):
     def _spared_home(self) -> NodeHome:
         if self._home is None:
             overlay = Path(self._node_home, ENVIRONMENTS, "caches")
-            self._home = NodeHome(overlay, [str(self._store.parent), str(Path(self._tree.root).parent)])
+            self._home = NodeHome(overlay, [str(self._store.parent), str(scratch_of(self._tree.root))])
         return self._home
 
     def path_to_top(self) -> str:
@@ -273,7 +273,7 @@ class Watcher(TraceServer):
         byte = shared_byte(activity) if last is None else last.activity
         self._call = CallObserver(self._observer_for(str(root)), byte, Path(self._node_home))
         folder = root / self._manifest.header.layout.project
-        self._tracer.recorder.begin(str(root.parent), str(folder), self._on_node(search_path), False)
+        self._tracer.recorder.begin(str(scratch_of(root)), str(folder), self._on_node(search_path), False)
         if last is None:
             return None
         trace = last.paths.with_paths(trace._replace(effect=last.effect))
@@ -296,7 +296,7 @@ class Watcher(TraceServer):
         self._refusal, self._stop_signal = None, stop_signal
         root = Path(self._tree.root)
         self._tracer.recorder.begin(
-            str(root.parent), str(root / self._manifest.header.layout.project), search_path, False
+            str(scratch_of(root)), str(root / self._manifest.header.layout.project), search_path, False
         )
 
     def end_setup(self) -> Observations:
@@ -366,7 +366,7 @@ class Watcher(TraceServer):
 
     def adopt(self) -> None:
         """Let what the executor has put into the tree, and has looked for, not count as a program's doing."""
-        self._scratch = Path(self._tree.root).parent
+        self._scratch = scratch_of(self._tree.root)
         self.reset(True)
         self.forget_observations()
 
@@ -422,7 +422,7 @@ class Watcher(TraceServer):
     def _with_those_of_children(self, files: OpenFiles) -> OpenFiles:
         has_children = (
             self._tree.is_locked
-            and (Path(self._tree.root).parent / locked_opens.FOLDER / locked_opens.STARTED).exists()
+            and (scratch_of(self._tree.root) / locked_opens.FOLDER / locked_opens.STARTED).exists()
         )
         if has_children and not has_proc():
             return open_in_group(files)
@@ -433,7 +433,7 @@ class Watcher(TraceServer):
         tree = self._tree
         if not tree.is_locked:
             return {}
-        sizes = locked_opens.take_appends(str(Path(tree.root).parent / locked_opens.FOLDER))
+        sizes = locked_opens.take_appends(str(scratch_of(tree.root) / locked_opens.FOLDER))
         return {name: size == (tree.original(name) or Original(b"", 0)).size for name, size in sizes.items()}
 
     def upload(self, folder: Path, originals: dict[str, Original], about: list[object]) -> None:
