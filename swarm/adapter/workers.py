@@ -5,6 +5,7 @@ from __future__ import annotations
 import posixpath
 from collections.abc import Callable, Sequence
 
+from swarm.exec.ipc.submitter import own_umask
 from swarm.exec.runtime.calls.child_processes import enter_call
 from swarm.exec.runtime.client_requests import ask_client, call_watcher, is_traced
 from swarm.exec.runtime.data import relocated
@@ -34,6 +35,7 @@ __all__ = [
     "files_open_to_write",
     "later_modules",
     "own_modules",
+    "own_umask",
     "path_with_own_python",
     "paths_for_client",
     "paths_for_task",

@@ -114,7 +114,6 @@ class Prober:
 
     def __init__(self, evidence: Evidence, reach: Reach | None) -> None:
         self._evidence = evidence
-        self._reach = reach
         keys = reach.keys if reach is not None else None
         evidence.has_secret = keys is not None
         self._identity = reach.credentials.identity if reach is not None else os.urandom(NODE_ID_SIZE)

@@ -18,10 +18,10 @@ from swarm.client.management.queries import ASK_TIMEOUT_S, asker, job_details
 from swarm.client.management.results import Result
 from swarm.core.errors import StorageError
 from swarm.core.ids import DIGEST_SIZE, short
-from swarm.trees.descriptors import reading
-from swarm.trees.originals import APPENDED, DELETED, NEW_MODE, REPLACED, Original, digest_and_size
+from swarm.trees.originals import APPENDED, DELETED, NEW_MODE, REPLACED, Original
 from swarm.wire.facts import completion_untrusted
 from swarm.wire.messages import ENCODING_DIRECTORY
+from swarm.workspace.observations import digest_at
 from swarm.workspace.steps import layers
 from swarm.workspace.steps.edges import MissingEdge, missing_edges
 from swarm.workspace.steps.layers import FILE, FOLDER, LINK, NOTE, REMOVED, TAIL, TAILS, Change
@@ -155,14 +155,9 @@ def _original_of(parts: list[Change], path: Path, is_own: bool) -> Original | No
         return None
     change = REPLACED if kind == present == FILE else DELETED
     if is_own and present == FILE:
-        return Original(_digest_at(path), path.stat().st_size, change, path.stat().st_mtime_ns)
+        return Original(digest_at(path), path.stat().st_size, change, path.stat().st_mtime_ns)
     digest, size, mtime_ns = parts[0].original or (b"", 0, 0)
     return Original(digest, size, change, mtime_ns)
-
-
-def _digest_at(path: Path) -> bytes:
-    with reading(path) as file:
-        return digest_and_size(file)[0]
 
 
 def saved_position(history: list[Change], path: Path) -> int:
@@ -172,7 +167,7 @@ def saved_position(history: list[Change], path: Path) -> int:
         if path.is_symlink():
             present, content = LINK, layers.digest_of_pieces([os.fsencode(path.readlink())])
         elif path.is_dir() or path.is_file():
-            present, content = (FOLDER, b"") if path.is_dir() else (FILE, _digest_at(path))
+            present, content = (FOLDER, b"") if path.is_dir() else (FILE, digest_at(path))
     has_tails = present == FILE and any([one.kind in TAILS for one in history])
     digest = blake2b(digest_size=DIGEST_SIZE)
     for at, one in enumerate(history):

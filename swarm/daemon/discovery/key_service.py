@@ -65,7 +65,6 @@ class KeyService:
     ) -> None:
         self._home = home
         self._key = key
-        self._mesh = invitation.mesh
         self._given = invitation.secret
         self._sealer = sealer
         self._log = log

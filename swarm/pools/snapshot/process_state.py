@@ -12,7 +12,7 @@ import warnings
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from swarm.adapter.workers import use_windows_text, windows_encoding
+from swarm.adapter.workers import own_umask, use_windows_text, windows_encoding
 from swarm.pools.snapshot.loggers import LoggerState, logger_states
 
 
@@ -49,7 +49,7 @@ def current_state(is_inherited: bool) -> ProcessState:
     if os.name == "nt":
         streams = [sys.__stdout__, sys.__stderr__]
         state = state._replace(windows_streams=tuple([(one.encoding, one.errors) for one in streams if one]))
-    state = state._replace(umask=_own_umask())
+    state = state._replace(umask=own_umask())
     if not is_inherited:
         return state
     state = state._replace(loggers=logger_states(), log_threshold=logging.root.manager.disable)
@@ -57,14 +57,6 @@ def current_state(is_inherited: bool) -> ProcessState:
     for action, text, kind, module, _ in filters:
         state.filters.insert(0, (action, _pattern(text), (kind.__module__, kind.__name__), _pattern(module)))
     return state._replace(recursion_limit=sys.getrecursionlimit())
-
-
-def _own_umask() -> int:
-    """Ask Linux first: elsewhere it is read by setting it, which other threads may notice."""
-    with contextlib.suppress(OSError, IndexError):
-        return int(Path("/proc/self/status").read_bytes().partition(b"\nUmask:")[2].split()[0], 8)
-    os.umask(umask := os.umask(0o077))
-    return umask
 
 
 def _pattern(given: re.Pattern[str] | str | None) -> str:
