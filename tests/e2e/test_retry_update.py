@@ -209,6 +209,14 @@ def test_a_map_does_not_run_on_its_own_results(project):
     assert sorted(files["rows"].split()) == [b"a", b"b", b"c"]
 
 
+def test_a_map_does_not_edit_a_file_again_when_its_position_has_changed(project):
+    project.write({"a": "1\n", "b": "1\n", "list": "a\n"})
+    first = project.run("map", "--workspace", "--files", "--lines=list", "--", "sed", "-i", "s/^/{#}/", "{}")
+    project.write({"list": "b\na\n"})
+    assert "'a'" in project.run("retry", "--update", first.job, code=1).err
+    assert (project.folder / "a").read_text() == "11\n"
+
+
 def test_a_map_appends_each_row_once(project):
     project.write({"rows": "head\n", "a": "a1\n", "b": "b1\n", "items": "a\nb"})
     first = project.run("map", "--workspace", "--lines=items", "--", "sh", "-c", "cat $0 >> rows", "{}")

@@ -93,11 +93,13 @@ def plan_reuse(mesh: Mesh, results: Listing, specs: list[TaskSpec], present: Pre
     changed = changed_files(mesh, {(one.node, file) for one in records for file in one.node_files})
     objects = [data_output_untrusted(one.payload) if one.kind == KIND_DATA else None for one in specs]
     needed = {source for spec in specs for source in spec.inputs[::2]}
+    unmatched: dict[str, Command] = {}
     for index, spec in enumerate(specs):
         if spec.kind != KIND_PROGRAM or index in needed:
             continue
         command = command_of(spec.payload, [objects[source] for source in spec.inputs[::2]])
         if not by_key[command.key]:
+            unmatched[spec.name] = command
             continue
         earlier = by_key[command.key].popleft()
         files = FileChanges(earlier.command, command, folder, functools.partial(_archive_of, mesh, earlier))
@@ -108,19 +110,26 @@ def plan_reuse(mesh: Mesh, results: Listing, specs: list[TaskSpec], present: Pre
         if not why:
             plan.reused[index] = earlier.results[0].order
             continue
-        if name := files.consumed_input(record):
-            raise SwarmError(
-                f"finished tasks must run again because {why}, but task {spec.name!r} has already replaced "
-                f"or deleted its input {name!r}; restore the inputs, or map only the remaining ones"
-            )
+        _refuse_consumed(files, earlier, why)
         _refuse_appends(files, earlier, why)
         plan.reasons.append(why)
     for earlier in itertools.chain(*by_key.values()):
-        files = FileChanges(
-            earlier.command, earlier.command, folder, functools.partial(_archive_of, mesh, earlier)
-        )
+        now = unmatched.get(earlier.results[0].name)  # the same item, at another position or spelled anew
+        fetch = functools.partial(_archive_of, mesh, earlier)
+        files = FileChanges(earlier.command, now or earlier.command, folder, fetch)
+        if now is not None:
+            _refuse_consumed(files, earlier, "their commands have changed")
         _refuse_appends(files, earlier, "their items have changed")
     return plan._replace(replacements=replacements_of(specs, plan.reused))
+
+
+def _refuse_consumed(files: FileChanges, earlier: _Earlier, why: str) -> None:
+    """Raise SwarmError if a task that runs again would get its own result as its input."""
+    if name := files.consumed_input(earlier.task.record):
+        raise SwarmError(
+            f"finished tasks must run again because {why}, but task {earlier.results[0].name!r} has already "
+            f"replaced or deleted its input {name!r}; restore the inputs, or map only the remaining ones"
+        )
 
 
 def _refuse_appends(files: FileChanges, earlier: _Earlier, why: str) -> None:
