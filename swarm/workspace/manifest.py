@@ -205,10 +205,13 @@ def manifest_untrusted(data: bytes, base: dict[str, Entry] | None = None) -> Man
 def folder_name_untrusted(data: bytes) -> str:
     """Return the name of the client's folder from the start of a manifest, or a stand-in if it has none."""
     unpacker, name = msgpack.Unpacker(unicode_errors="surrogatepass"), ""
-    with contextlib.suppress(zlib.error, msgpack.UnpackException, ValueError, TypeError, AttributeError):
+    with contextlib.suppress(
+        zlib.error, msgpack.exceptions.UnpackException, ValueError, TypeError, LookupError
+    ):
         unpacker.feed(zlib.decompressobj().decompress(data, _HEADER_BYTES_MAX))
         unpacker.read_array_header()
-        name = unpacker.unpack()[0].partition("\n")[0].rpartition("/")[2]
+        header: Any = unpacker.unpack()
+        name = str(header[0]).partition("\n")[0].rpartition("/")[2]
     return "folder" if name in ("", ".", "..") or "\0" in name else name
 
 

@@ -9,7 +9,12 @@ class Packer:
 
 class Unpacker:
     def __init__(
-        self, *, strict_map_key: bool = ..., max_buffer_size: int = ..., raw: bool = ...
+        self,
+        *,
+        strict_map_key: bool = ...,
+        max_buffer_size: int = ...,
+        raw: bool = ...,
+        unicode_errors: str = ...,
     ) -> None: ...
     def feed(self, next_bytes: bytes | bytearray | memoryview) -> None: ...
     def __iter__(self) -> Iterator[Any]: ...

@@ -88,7 +88,7 @@ from swarm.wire.codec import unpack_untrusted
 from swarm.wire.facts import Failure, Output
 from swarm.wire.messages import ENCODING_RAW, ERROR_TASK
 from swarm.wire.snapshots import PAYLOAD_KEY
-from swarm.workspace.paths import is_filled
+from swarm.workspace.paths import is_filled, scratch_of
 from swarm.workspace.tracing.builds import interpreter_of
 from swarm.workspace.tracing.judge import unstarted
 from swarm.workspace.tracing.trace import Trace
@@ -695,7 +695,8 @@ class _Run:
                 **(variables or os.environ),
                 "PYTHONPATH": import_probes.python_path(variables or os.environ),
             }
-        home, search = str((_tree[0].root if _tree else folder).parent), os.get_exec_path(variables)
+        home = str(scratch_of(_tree[0].root) if _tree else folder.parent)
+        search = os.get_exec_path(variables)
         places = self._tracer.tracer.call("begin_command", home, str(folder), search, self._siblings)
         program = None if self._is_shell else _located(argv[0], search, places, home)
         return self._tracer.traced(partial(spawn, executable=program, env=variables))
@@ -768,6 +769,8 @@ class _Run:
             self._tracer.check()
         if self._write_error is not None:
             raise self._write_error
+        if self.files is not None and self._stdout is not None:
+            self.files.created.check_output(self._stdout)
         for tree in _tree:
             tree.printed(self._tail[2])  # a line may have come in pieces
             if self._stdout is not None and self._stdout.stat().st_size <= FAILED_STDOUT_SIZE_MAX:
