@@ -29,6 +29,7 @@ from swarm.client.processes.process import ask
 from swarm.client.submitter import Submitter
 from swarm.core.errors import ConfigError, SwarmError, TransportError
 from swarm.core.ids import short
+from swarm.core.node_names import long_name
 from swarm.processes import (
     LIVING_STATES,
     ChannelError,
@@ -167,8 +168,8 @@ def host_of(node: Mapping[str, Any]) -> str:
 
 
 def names_of(node: Mapping[str, Any]) -> set[str]:
-    """Return the name, id and IP address of a row of :meth:`swarm.Mesh.nodes`."""
-    return {node["name"], node["id"], host_of(node)}
+    """Return the name, with its id and without, the id and the IP address of a row of `Mesh.nodes`."""
+    return {node["name"], node["name"].removesuffix(long_name("", node["id"])), node["id"], host_of(node)}
 
 
 def node_of(mesh: Mesh, process: Mapping[str, Any], nodes: Sequence[Mapping[str, Any]]) -> str:

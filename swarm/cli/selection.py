@@ -10,6 +10,7 @@ import click
 from swarm.cli.shared import C, complain
 from swarm.cli.text import printable, state_text
 from swarm.core.machines import CPU_TAG, machine_tags, usual_tag
+from swarm.core.node_names import long_name
 from swarm.core.tags import tag_of
 
 LEAST_LOADED: Final = "least-loaded:"
@@ -57,7 +58,7 @@ def choose_nodes(rows: list[dict[str, Any]], selected: tuple[str, ...]) -> list[
 
     Raises:
         ConnectFailed: one that is meant is not alive, or nobody is.
-        UsageError: a word matches no node.
+        UsageError: a word matches no node, or is the name of several.
     """
     from swarm.core.errors import ConnectFailed
 
@@ -71,6 +72,11 @@ def choose_nodes(rows: list[dict[str, Any]], selected: tuple[str, ...]) -> list[
     for word in [part.strip() for text in selected for part in text.split(",") if part.strip()]:
         is_ranked = word.startswith(LEAST_LOADED)
         meant = _least_loaded(living, word) if is_ranked else [row for row in rows if _matches(row, word)]
+        if "=" not in word and not is_ranked and len(names := [r["name"] for r in meant if r in living]) > 1:
+            raise click.UsageError(
+                f"{word!r} means {len(names)} nodes ({', '.join(names)}); name one, "
+                f"or write node={word} for all of that name"
+            )
         meant = meant or [row for row in rows if word in (row.get("tags") or [])]  # a node's name wins
         if not meant:
             known = ", ".join([str(row.get("name")) for row in living])
@@ -84,10 +90,14 @@ def choose_nodes(rows: list[dict[str, Any]], selected: tuple[str, ...]) -> list[
 
 
 def _tell_skipped(meant: list[dict[str, Any]], living: list[dict[str, Any]]) -> None:
-    names = {row.get("name") for row in living}  # a node that was set up anew has replaced its namesake
-    for row in [row for row in meant if row.get("name") not in names]:
+    names = set(map(_own_name, living))  # a node that was set up anew has replaced its namesake
+    for row in [row for row in meant if _own_name(row) not in names]:
         why = "has left the mesh" if row.get("state") == "left" else "is lost"
         complain(f"{printable(row.get('name'))} {why} and was skipped")
+
+
+def _own_name(row: dict[str, Any]) -> str:
+    return str(row.get("name")).removesuffix(long_name("", str(row.get("id"))))
 
 
 def _matches(row: dict[str, Any], word: str) -> bool:
@@ -100,5 +110,5 @@ def _matches(row: dict[str, Any], word: str) -> bool:
             f"id={row.get('id')}",
         ]
         return usual_tag(tag_of(word, "--on")) in tags
-    name, node = row.get("name"), str(row.get("id", ""))
-    return word in (name, f"{name}-{node[:8]}") or (len(word) >= 4 and node.startswith(word.lower()))
+    name, node = _own_name(row), str(row.get("id", ""))
+    return word in (name, long_name(name, node)) or (len(word) >= 4 and node.startswith(word.lower()))

@@ -74,6 +74,7 @@ from swarm.client.submitter import Start, Submitter
 from swarm.client.waiting import futures_in, wait_for_some
 from swarm.core.errors import ConnectionLost, GraphError, LocalProtocolError, SwarmError
 from swarm.core.ids import GATHERED, JOB_ID_SIZE, Address, JobId, parse_short, short
+from swarm.core.node_names import named_apart
 from swarm.exec.ipc.environment import described
 from swarm.exec.runtime.progress_reporting import step_aside
 from swarm.exec.runtime.this_task import is_in_task, this_task
@@ -553,8 +554,8 @@ class Mesh:
         return dict(self.call("status"))
 
     def nodes(self) -> list[dict[str, Any]]:
-        """Return one mapping for each member of the mesh."""
-        return list(self.call("nodes"))
+        """Return one mapping for each member of the mesh. Members with one name are called NAME-ID."""
+        return named_apart(self.call("nodes"))
 
     def slots(self) -> int:
         """Return how many tasks of one core the living nodes can run at once."""

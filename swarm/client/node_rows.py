@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final
 
 from swarm.core.machines import TRUSTS, why_refused
@@ -56,11 +55,3 @@ def why_rejects(mesh: Mesh, node: Mapping[str, Any]) -> str:
 def why_not_callable(mesh: Mesh, node: Mapping[str, Any], level: int) -> str:
     """Return why a node would not run this client's task of a feature level now, "" when it would."""
     return why_unavailable(node) or why_too_old(node, level) or why_rejects(mesh, node)
-
-
-def named_apart(nodes: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
-    """Return rows of nodes in which those that share a name, as new boards do, are called NAME-ID."""
-    counts = Counter([node["name"] for node in nodes])
-    return [
-        {**node, "name": node["name"] + f"-{node['id'][:8]}" * (counts[node["name"]] > 1)} for node in nodes
-    ]

@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from typing import Final
 
+from swarm.core.node_names import NODE_TAG, long_name
+
 ARCH_TAG: Final = "arch="
 OS_TAG: Final = "os="
 CPU_TAG: Final = "cpu="
@@ -125,8 +127,12 @@ def machine_tags(facts: dict[str, object]) -> list[str]:
 
     ``arch=`` with its architecture, also ``arch=arm`` for every ARM with 32 bits, and ``os=`` with its system
     (``linux``, ``android``, ``darwin``); and ``cpu=`` with each of the `CPU_FEATURES` that it has.
+    ``node=NAME-ID`` holds even while it has no namesake.
     """
-    tags: list[str] = []
+    told = facts.get("tags")
+    parts = [str(tag).partition("=") for tag in told] if isinstance(told, list) else []
+    values = {key: value for key, _, value in parts}
+    tags = [NODE_TAG + long_name(values["node"], values["id"])] if "node" in values and "id" in values else []
     arch, system = facts.get("arch"), facts.get("platform")
     if isinstance(arch, str) and arch:
         tags.append(ARCH_TAG + arch)

@@ -21,6 +21,7 @@ import sys
 import time
 import traceback
 from collections.abc import Sequence
+from functools import lru_cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, final
 
@@ -168,6 +169,8 @@ class Daemon:
         self.pool.fetch_wheels = lambda wanted: self._wheels.fetch(wanted)  # noqa: PLW0108 - made when needed
         self.pool.fetch_range = self._fetch_range
         self.pool.members = parts.living_members
+        name_at = lru_cache(1)(lambda _digest: parts.node.gossip.names()[parts.key.node_id])
+        self.pool.node_name = lambda: name_at(parts.node.gossip.digest())
         self.links = PeerLinks(credentials, driver.receive_message, driver.on_peer_lost)
         self._on_session = (parts.inputs.on_session_opened, driver.receive_client, driver.on_client_closed)
         self.sessions = Sessions(*self._on_session)

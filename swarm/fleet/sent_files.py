@@ -12,6 +12,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
+from swarm.core.ids import short
 from swarm.deploy.receiving import digest_of_file
 from swarm.exec.runtime.this_task import this_task
 from swarm.fleet import stopping
@@ -123,4 +124,4 @@ def _runs_here(pid: str) -> bool:
     """Return whether a process lives, and not on another node. No lock can tell: it may hibernate."""
     while (row := ask_mesh(FIND, {"pid": pid})) is None:
         stopping.sleep(1.0)
-    return row["state"] in LIVING and row.get("node") in (None, this_task().node)
+    return row["state"] in LIVING and (not row.get("node") or short(row["node_id"]) == this_task().node_id)

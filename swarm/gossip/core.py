@@ -34,7 +34,8 @@ from typing import Final
 
 from swarm.core.effects import Effect
 from swarm.core.errors import ConfigError, DecodeError
-from swarm.core.ids import EVERYWHERE, NODE_ID_SIZE, Address, NodeId, is_address
+from swarm.core.ids import EVERYWHERE, NODE_ID_SIZE, Address, NodeId, is_address, short
+from swarm.core.node_names import long_name, need_long_names
 from swarm.core.rng import Rng
 from swarm.gossip import invariants
 from swarm.gossip.anti_entropy import AntiEntropy
@@ -533,11 +534,29 @@ class Gossip:
         return effects
 
     def members(self) -> list[Member]:
-        """Return all members, ourselves and those dead or left a while ago included, sorted by id."""
-        return [entry.view() for entry in sorted(self._membership.table.members(), key=_id_of)]
+        """Return all members, ourselves and those dead or left a while ago included, sorted by id.
+
+        They have the names of :meth:`names`.
+        """
+        names = self.names()
+        return [entry.view(names[entry.node_id]) for entry in sorted(self.entries(), key=_id_of)]
+
+    def names(self) -> dict[NodeId, str]:
+        """Return what each member is called: its own name, or NAME-ID if another has that too."""
+        entries = self.entries()
+        are_long = need_long_names([(entry.description.name, entry.is_listed()) for entry in entries])
+        names = {entry.node_id: entry.description.name for entry in entries}
+        for at, entry in enumerate(entries):
+            if are_long[at]:
+                names[entry.node_id] = long_name(entry.description.name, short(entry.node_id))
+        return names
+
+    def digest(self) -> bytes:
+        """Return bytes that change with the present members, and with what they say of themselves."""
+        return self._membership.table.digest()
 
     def member(self, node_id: NodeId) -> Member | None:
-        """Return one member, None when unknown."""
+        """Return one member under its own name, None when unknown."""
         entry = self._membership.table.get(node_id)
         return None if entry is None else entry.view()
 

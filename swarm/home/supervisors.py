@@ -429,7 +429,7 @@ class TermuxService(Supervisor):
     def advice(self) -> str:
         return (
             f"termux-services starts it with Termux; it has a wake lock (`sv status {self._folder.name}`).\n"
-            "To have it run from the start of the phone: the app Termux:Boot (docs/operations/platforms.md)"
+            "To have it run from the start of the phone: the app Termux:Boot (docs/operations/phones.md)"
         )
 
 

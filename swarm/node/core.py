@@ -918,7 +918,7 @@ class Node:
     def status(self) -> dict[str, object]:
         """Return what `swarm status --json` shows, without what only the daemon knows."""
         members = self.gossip.members()
-        value = mesh_status(self._me, self._config.name, members, self.election)
+        value = mesh_status(self._me, members, self.election)
         value["quorum"] = quorum_status(self.election, self._config.quorum, members, self.foreigners.ids)
         value.update(work_status(self.scheduler, self.records, self.exec))
         value.update(self.capacity())

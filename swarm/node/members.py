@@ -172,15 +172,16 @@ def tell_scheduler(
 
     Another node on mobile data counts as out of reach: it gets no records, and what it has is made anew.
     """
-    whom = [entry.node_id for entry in gossip.entries()] if touched is None else touched
-    for node_id in sorted(whom):
+    names = gossip.names()
+    renamed = [node_id for node_id, name in names.items() if scheduler.names.get(node_id, name) != name]
+    for node_id in sorted(list(names) if touched is None else list({*touched, *renamed})):
         member = gossip.member(node_id)
         is_metered = member is not None and METERED in member.facts and node_id != scheduler.term.me
         if member is not None:
             if member.state == "left" or is_metered:
                 scheduler.on_goodbye(node_id)
             is_present = member.state in PRESENT and node_id not in foreign and not is_metered
-            scheduler.on_member(node_id, member.name, member.facts, is_present, now)
+            scheduler.on_member(node_id, names[node_id], member.facts, is_present, now)
         if member is None or member.state == "left":
             scheduler.lost_clients.find(node_id)
         elif member.state == "dead" or is_metered:

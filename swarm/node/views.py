@@ -97,13 +97,13 @@ def as_notices(findings: list[dict[str, str]]) -> list[dict[str, str]]:
     return [{"code": one["code"], "text": f"{one['text']}; {one['cure']}"} for one in findings]
 
 
-def mesh_status(me: NodeId, name: str, members: list[Member], election: ElectionBase) -> dict[str, object]:
+def mesh_status(me: NodeId, members: list[Member], election: ElectionBase) -> dict[str, object]:
     """Return who this node is, whom it follows, how many members it knows and whose hardware is faulty."""
     leader = election.leader()
     ballot = election.ballot()
     return {
         "node": short(me),
-        "name": name,
+        "name": name_of(members, me),
         "leader": name_of(members, leader),
         "leader_id": short(leader) if leader else "",
         "ballot": [ballot[0], short(ballot[1]) if ballot[1] else ""],

@@ -177,7 +177,7 @@ class Remote:
         )
         chosen: dict[str, Any] = {
             "name": name.partition(":")[2],
-            "tags": [f"node={node.name}"],
+            "tags": [session.tags.get(node.name, f"node={node.name}")],
             "python": python,
         }
         chosen["environment"] = self._environment(session, name, str(batch.number) * is_fresh)

@@ -59,6 +59,7 @@ class Session:
         self.token: Final = os.urandom(8).hex()
         self.workers: dict[tuple[str, bytes], str] = {}
         self.needs: set[str] = set()
+        self.tags: Final[dict[str, str]] = {}  # by name; an older leader knows no tag node=NAME-ID
         self.endings: Final[set[Any]] = set()
         self._rows: list[dict[str, Any]] = []
         self._rows_due_s, self._times = 0.0, b""
@@ -85,6 +86,7 @@ class Session:
                     _sessions.pop(None, None)
                     self._is_exiting.set()
                 raise
+            self.tags.update({one["name"]: f"id={one['id']}" for one in self._rows})
             self._rows_due_s = time.monotonic() + NODES_AGE_S / 2
         own = "" if with_own else own_node_id()
         rows = [one for one in self._rows if one["id"] != own and options.node in ("", one["name"])]

@@ -123,7 +123,7 @@ def _start_at_boot(swarm: str, place: list[str], is_phone: bool) -> None:
         _trouble_of(swarm, "join", *place)  # in case it was stopped for the service
         print(f"swarm: the node runs, but will not start at boot: {trouble}", file=sys.stderr)
     elif is_phone:
-        print("it starts with Termux; the app Termux:Boot starts that at boot (docs/operations/platforms.md)")
+        print("it starts with Termux; the app Termux:Boot starts that at boot (docs/operations/phones.md)")
     elif sys.platform == "darwin":
         print("it starts when you log in; if macOS asks, allow Python to use the local network")
     elif is_root or _lingers():

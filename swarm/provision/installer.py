@@ -138,6 +138,9 @@ def _make_release(paths: Sequence[Path], prefix: Path, python: Path, platform: P
         if missing[1] in sys.stdlib_module_names:
             error = f"this Python was built without the standard module {missing[1]}; "
             error += "give --python a complete one, such as python-build-standalone's install_only"
+        elif missing[1] in ("cffi", "_cffi_backend", "pycparser") and platform.system == "android":
+            error = "the package python-cryptography has failed to build cffi; "
+            error += "run `pkg install clang libffi && pip install cffi` first"
         elif missing[1] in ("cryptography", "msgpack") and not python.is_relative_to(prefix.resolve()):
             command = "pkg install python-" if platform.system == "android" else "sudo apt install python3-"
             error += f"run `{command}{missing[1]}` first"

@@ -97,7 +97,7 @@ class _Server:
     def _living(self) -> dict[str, str]:
         try:
             rows = call_local(Home(self._order.home), "nodes")
-        except SwarmError:  # its machines can still join through other members
+        except (SwarmError, OSError):  # its machines can still join through other members
             return {}
         return {row["id"]: row["name"] for row in rows if row["state"] == "alive"}
 
@@ -151,7 +151,7 @@ class _Server:
             wheels = dict(self.wheels)
         invitation = invitations.get(own_host) or next(iter(invitations.values()))
         send(stream, wheels=list(wheels), pythons=list(pythons), invitation=invitation, warning=warning)
-        files = {about.file: path for about, path in (*wheels.items(), *pythons.items())}
+        files = {one.file: wheels[one] for one in wheels} | {one.file: pythons[one] for one in pythons}
         while "file" in (asked := json.loads(stream.readline(_MESSAGE_SIZE_MAX))):
             with files[asked["file"]].open("rb") as file:
                 shutil.copyfileobj(file, stream)

@@ -7,19 +7,15 @@ import hashlib
 import importlib.metadata
 import importlib.util
 import re
-import tempfile
 import zipfile
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Final
 
 from swarm.core.errors import ConfigError
-from swarm.packages.pip import PipFailed, run_pip
-from swarm.packages.platforms import assumed_platform
+from swarm.packages.pip import PipFailed
 from swarm.packages.resolver import download_wheels
-from swarm.packages.sources import SILENT_INDEX, words_for
-from swarm.packages.specifiers import applies, parsed
+from swarm.packages.sources import SILENT_INDEX
 from swarm.provision.wheel_choice import (
     FOR_EXTRA,
     PROJECT,
@@ -138,49 +134,6 @@ def complete(wheels: Wheelhouse, platforms: Iterable[Platform], cache: Path, dow
                 is_whole = False
             _add_cached(wheels, cache)
     return is_whole
-
-
-def prefetch(wheels: Wheelhouse, platforms: Sequence[Platform], cache: Path) -> bool:
-    """Fill the cache of :func:`complete` for many platforms; return False if the index does not answer.
-
-    It takes one run of pip for each platform that lacks a wheel, several at once, and builds nothing from
-    source.
-    """
-
-    def fetch(family: list[Platform]) -> bool:
-        with tempfile.TemporaryDirectory(dir=cache) as scratch:  # its Pythons share the largest wheel
-            has_answered = all(_download(wheels, platform, Path(scratch)) for platform in family)
-            for path in Path(scratch).glob("*.whl"):
-                path.replace(cache / path.name)
-        return has_answered
-
-    _add_cached(wheels, cache)
-    families: dict[tuple[str, str], list[Platform]] = {}
-    for platform in platforms:
-        if missing(wheels, platform):
-            families.setdefault((platform.system, platform.machine), []).append(platform)
-    cache.mkdir(parents=True, exist_ok=True)
-    with ThreadPoolExecutor() as threads:
-        return all(threads.map(fetch, families.values()))
-
-
-def _download(wheels: Wheelhouse, platform: Platform, folder: Path) -> bool:
-    """Get what the index has of the wheels that a platform lacks; return whether it has answered."""
-    target, wanted = assumed_platform(str(platform)), _wanted(wheels, platform)
-    if "cryptography" in wanted and any(target.takes(one.name) for one in folder.glob("cryptography-*.whl")):
-        wanted["cryptography"] = ["cffi"]  # all that it still lacks; pip reads its long page for seconds
-    for names in dict.fromkeys([tuple(wanted), tuple(missing(wheels, platform))]):  # then only the essential
-        needs = [parsed(line) for name in names for line in wanted[name]]
-        # pip would judge the markers by this computer.
-        lines = [f"{need.name}{need.specifier}" for need in needs if applies(need, target)]
-        try:
-            run_pip(["download", "--dest", str(folder), *words_for(target)], lines, folder)
-        except PipFailed as error:
-            if "Retrying (" in error.output:
-                return False
-        else:
-            break
-    return True
 
 
 def _add_cached(wheels: Wheelhouse, cache: Path) -> None:

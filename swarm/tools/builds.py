@@ -27,8 +27,9 @@ from typing import Any, Final, final
 from swarm.client.jobs.futures import Future
 from swarm.client.mesh import Mesh
 from swarm.client.node_calls import call_on
-from swarm.client.node_rows import named_apart, why_not_callable
+from swarm.client.node_rows import why_not_callable
 from swarm.core.errors import ConfigError, SwarmError
+from swarm.core.node_names import named_apart
 from swarm.errors import ConnectionLost, TaskCancelled
 from swarm.tools.agents import in_thread
 from swarm.tools.commands import write_all

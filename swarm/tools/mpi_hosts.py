@@ -14,8 +14,9 @@ from typing import Any, Final, TypeAlias
 
 from swarm.client.mesh import Mesh
 from swarm.core.errors import ConfigError
+from swarm.core.node_names import long_name
 from swarm.net.interfaces import list_interfaces
-from swarm.reservations import host_of
+from swarm.reservations import host_of, names_of
 from swarm.tools.agents import in_thread
 from swarm.tools.mpi_request import Host
 from swarm.tools.survey import survey
@@ -50,9 +51,7 @@ def find_nodes(mesh: Mesh, nodes: Sequence[Row], hosts: Sequence[Host]) -> dict[
     for name, known in found.items():
         found[name] = rows = known or meant(name, _short(name)) or meant(*_resolve(name))
         if len({host_of(row) for row in rows}) != 1:
-            counts = Counter([row["name"] for row in nodes])
-            apart = [row["name"] + f"-{row['id'][:8]}" * (counts[row["name"]] > 1) for row in rows or nodes]
-            choice = ", ".join(sorted(apart))
+            choice = ", ".join(sorted([row["name"] for row in rows or nodes]))
             problem = f"{name!r} means {len(rows)} nodes" if rows else f"{name!r} is no live node"
             raise ConfigError(f"{sources[name]}: {problem}; write one of {choice}")
     if local:
@@ -74,8 +73,8 @@ def _system_names() -> list[str]:
 
 
 def _known_names(row: Row) -> set[str]:
-    name = str(row["name"]).lower()
-    return {name, f"{name}-{row['id'][:8]}", row["id"], row["id"][:8], host_of(row)}
+    names = {name.lower() for name in names_of(row)}
+    return names | {long_name(row["name"].lower(), row["id"]), row["id"][:8]}
 
 
 def _is_local(name: str) -> bool:

@@ -7,7 +7,6 @@ from typing import Any, Final, NamedTuple
 
 from swarm.client.mesh import Mesh
 from swarm.client.node_calls import call_on_each
-from swarm.client.node_rows import named_apart
 from swarm.core.errors import SwarmError
 from swarm.net.interfaces import choose_usable, list_interfaces
 from swarm.reservations import host_of
@@ -60,7 +59,7 @@ def survey(
     )
     kinds: dict[str, list[Site]] = {}
     unfit = {}
-    for node in sorted(named_apart(nodes), key=lambda row: row["name"]):
+    for node in sorted(nodes, key=lambda row: row["name"]):
         found, reason = outcomes[node["id"]]
         if reason:
             unfit[node["name"]] = reason

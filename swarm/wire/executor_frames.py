@@ -23,6 +23,7 @@ With ``[RANGE, start, size, remote layer]`` it asks for bytes that other nodes h
 
 With ``[CLAIM, 0, name, is it wanted?]`` a process takes a unit of a resource or gives it back. The node
 answers ``[CLAIM, names, job]``: all that the process has claimed, and a job that holds that resource.
+``[RENAME, name]`` tells an executor what its node is called from the next task on.
 
 A task saves its state with ``[CHECKPOINT, handle, data, kind]`` (`swarm.wire.task_checkpoints`). A RUN that
 resumes has these data after its units. That of a signed task has units and these data, even if empty, and
@@ -77,6 +78,7 @@ SNAPSHOT: Final = 18
 SEEK: Final = 19
 EVIDENCE: Final = 20
 RANGE: Final = 21
+RENAME: Final = 22
 
 RANGE_BYTES_MAX: Final = 2 * 1024 * 1024
 GRACE_S: Final = 10.0

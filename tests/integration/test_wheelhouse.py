@@ -8,7 +8,7 @@ import pytest
 
 from swarm.cli.node.provisioning import wheels_for
 from swarm.provision.wheel_choice import choose, describe
-from swarm.provision.wheelhouse import PYTHONS, complete, debian_platform, laptop_platforms, missing, prefetch
+from swarm.provision.wheelhouse import PYTHONS, complete, debian_platform, laptop_platforms, missing
 from tests.wheels import make_wheel
 
 pytestmark = pytest.mark.slow
@@ -56,8 +56,6 @@ def test_laptops_get_the_wheels_of_their_own_python_and_markers(tmp_path, monkey
     wheels = {describe(path): path for path in (*paths, make_wheel(tmp_path, "swarm_mesh", needs=needs))}
     names = ("3.12-linux-x86_64", "3.14-darwin-x86_64", "3.15-darwin-x86_64")
     laptops = [one for one in laptop_platforms() if str(one) in names]
-    assert prefetch(wheels, laptops, cache)
-    monkeypatch.setattr("swarm.provision.wheelhouse.run_pip", lambda *_: pytest.fail("they are in the cache"))
-    assert prefetch(wheels, laptops, cache)
+    complete(wheels, laptops, cache, download=True)
     chosen = [{wheel.name: wheel.version for wheel in choose(wheels, one)} for one in laptops]
     assert [versions["cryptography"] for versions in chosen] == ["49", "48", "48"]

@@ -90,6 +90,12 @@ def test_the_imitation_refuses_what_android_refuses(alone, line):
     assert finished(alone[0].host.spawn("sh", "-c", line))[0] not in (0, 126, 127)
 
 
+def test_it_is_named_after_its_model(alone):
+    python = "~/.local/share/swarm/current/bin/python"
+    source = "from swarm.daemon.sensors.host import host_name; print(host_name())"
+    assert alone[0].sh(f"{python} -c '{source}'") == "Pocket-7\n"
+
+
 def test_the_doctors_samples_pass(alone):
     alone.sh("swarm doctor --work")
 

@@ -171,13 +171,10 @@ class Server:
         if not task.isdecimal() or len(task) > 10:
             raise HttpError(400, f"{task[:20]!r} is not the index of a task")
         told, mesh = self._feed.call("job", {"job": job, "task": int(task)}), self._feed.mesh
-        problem = SwarmError("it is not running at this moment")
-        for node in [node for node in mesh.nodes() if node["name"] == told["tasks_detail"][0]["node"]]:
-            try:
+        for node in mesh.nodes():
+            if node["name"] == told["tasks_detail"][0]["node"]:
                 return {"stack": stack_of(mesh, node["id"], told["job"], int(task))}
-            except SwarmError as error:  # another node may have the same name
-                problem = error
-        raise problem
+        raise SwarmError("it is not running at this moment")
 
 
 async def _in_thread(function: Callable[[], T]) -> T:

@@ -185,7 +185,7 @@ def _read_wheels(given: tuple[Path, ...], scratch: Path, with_own: bool) -> dict
 
 def _roll(action: str, given: dict[str, Any], act: Callable[[Rollout, Row], str]) -> int:
     """Act on one node after the other until one fails; return the exit code."""
-    from swarm.client.node_rows import named_apart
+    from swarm.core.node_names import named_apart
     from swarm.fleet.rollout import Failed, Rollout, Skipped
 
     rollout = Rollout(action, given["home"], given["mesh"], given["drain"], given["timeout"])

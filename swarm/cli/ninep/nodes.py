@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any, Final
 
 from swarm.cli.ninep.entries import Entry, Folder, GeneratedFile, refusal, status_file
 from swarm.client.management.result_files import file_name
-from swarm.client.node_rows import named_apart
 from swarm.core.ids import short
 from swarm.gpio.board import Board, PinError, pins_of
 
@@ -30,9 +29,9 @@ class Nodes:
         self._lock = threading.Lock()
 
     def folders(self) -> list[Entry]:
-        """Return a folder for each node; those that share a name get the start of their id as well."""
+        """Return a folder for each node."""
         rows = [row for row in self._mesh.nodes() if row["state"] in ("alive", "suspect")]
-        return [Folder(file_name(row["name"]), partial(self._files, row["id"])) for row in named_apart(rows)]
+        return [Folder(file_name(row["name"]), partial(self._files, row["id"])) for row in rows]
 
     def close(self) -> None:
         """Make all pins inputs again."""

@@ -465,12 +465,11 @@ def invite_command(
 
 def _unisolated_nodes(root: Path) -> list[str]:
     """Return the nodes that run tasks without isolation, also those that are away and may return."""
-    from swarm.client.node_rows import named_apart
     from swarm.core.machines import ISOLATES
     from swarm.home.api_client import call_local
     from swarm.home.directory import Home
 
-    nodes = named_apart(call_local(Home(root), "nodes"))
+    nodes = call_local(Home(root), "nodes")
     return sorted([node["name"] for node in nodes if node["slots"] != 0 and not node.get(ISOLATES)])
 
 

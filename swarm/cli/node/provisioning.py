@@ -245,12 +245,12 @@ def _stock(
     else:
         laptops = [one for one in wheelhouse.laptop_platforms() if str(one) not in map(str, boards)]
     indexed, cache = list(filter(wheelhouse.is_indexed, boards)), home / wheelhouse.CACHE
-    if prefetch:
-        with progress("downloading wheels for all systems and Pythons"):
-            is_whole = wheelhouse.prefetch(wheels, [*indexed, *laptops], cache)
-        if not is_whole:
-            raise ConnectFailed("the package index does not answer; --offline uses the earlier downloads")
     wheelhouse.complete(wheels, [], cache, download=False)
+    for platform in [*indexed, *laptops] if prefetch else []:
+        with progress(f"downloading wheels for {platform}"):
+            is_whole = wheelhouse.complete(wheels, [platform], cache, download=True)
+        if not is_whole and platform in indexed:  # the index may lack some for a laptop, never for a board
+            raise ConnectFailed(f"cannot download wheels for {platform}; check pip's index")
     builds = builds_of(wheels, boards)
     later = [] if offline or prefetch else [*indexed, *laptops]  # downloaded when such a machine asks
     lacking = [] if source else [one for one in builds["needs_cryptography"] if one not in map(str, later)]

@@ -52,14 +52,13 @@ def session(home: Path | None, mesh: str, name: str) -> Iterator[Mesh]:
 
 
 def _one_node(mesh: Mesh, word: str) -> dict[str, Any]:
-    from swarm.client.node_rows import named_apart
     from swarm.reservations import host_of
 
     rows = mesh.nodes()
     found = [row for row in rows if host_of(row) == word and row["state"] == "alive"][:1]
     found = found or choose_nodes(rows, (word,))
     if len(found) != 1:
-        names = ", ".join([row["name"] for row in named_apart(found)])
+        names = ", ".join([row["name"] for row in found])
         raise click.UsageError(f"{word!r} means {len(found)} nodes ({names}); name one, or use `swarm run`")
     return found[0]
 

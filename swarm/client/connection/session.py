@@ -530,7 +530,7 @@ class Session:
             cores = fields.take_number() if fields.has_more() else 0.0
             peers.append(Peer(peer, peer_name, address, cores, fields.take_int() if fields.has_more() else 0))
             names[peer] = peer_name
-        self.node, self.node_name, self.peers = node, name, peers
+        self.node, self.node_name, self.peers = node, names.get(node, name), peers
         self.memory_free = body.take_int() if body.has_more() else 0
         self.leader_level = body.take_int() if body.has_more() else 0
         self.mesh_level = body.take_int() if body.has_more() else 0

@@ -101,8 +101,8 @@ def supply_module(way: Nodes, catalog: Catalog, name: str, module: str) -> list[
 
 
 def _named(nodes: Sequence[Node], name: str) -> Node:
-    for node in nodes:
-        if node.name == name:
+    for node in sorted(nodes, key=lambda one: one.name != name):
+        if name in (node.name, node.name[:-9]):  # an older node does not know that it is called NAME-ID
             return node
     raise ConfigError(f"the submitter's node does not know {name}; check `swarm nodes`, and submit again")
 

@@ -45,7 +45,7 @@ def is_named(member: Member, names: Sequence[str]) -> bool:
     for item in names:
         if not item:
             continue
-        if item == member.name or (len(item) >= 6 and short(member.node_id).startswith(item.lower())):
+        if member.is_called(item) or (len(item) >= 6 and short(member.node_id).startswith(item.lower())):
             return True
         for host, port in member.addresses:
             if item in (host, f"{host}:{port}", f"[{host}]:{port}"):

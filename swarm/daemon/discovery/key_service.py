@@ -161,7 +161,7 @@ class KeyService:
             found = [
                 member
                 for member in members
-                if text and (member.name == text or short(member.node_id).startswith(text.lower()))
+                if text and (member.is_called(text) or short(member.node_id).startswith(text.lower()))
             ]
             if len(found) != 1:
                 raise ConfigError(

@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import os
 import socket
+import subprocess
 import sys
 import time
 from hashlib import blake2b
@@ -30,8 +31,13 @@ _GIB: Final = 1024**3
 
 
 def host_name() -> str:
-    """Return the machine's name without its domain; "node" when it has none."""
-    return socket.gethostname().split(".")[0] or "node"
+    """Return the machine's name without its domain, or a phone's model; "node" when it has none."""
+    name = socket.gethostname().split(".")[0] or "node"
+    if name == "localhost" and is_android():  # every phone has that host name
+        with contextlib.suppress(OSError, subprocess.SubprocessError):
+            model = subprocess.check_output(["/system/bin/getprop", "ro.product.model"], timeout=10)
+            return "-".join(model.decode(errors="replace").split()) or name
+    return name
 
 
 def allow_descriptors() -> None:

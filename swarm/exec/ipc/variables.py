@@ -11,7 +11,7 @@ SLOT_MARK: Final = "\0slot\0"
 """In the words of a program: stands for its slot number. No real argument can contain a NUL."""
 
 NODE_VARIABLE: Final = "SWARM_NODE"
-"""In the environment of every task: the name of the node that runs it."""
+"""In the environment of every task: the name of the node that runs it, as `swarm nodes` shows it."""
 
 NODE_ID_VARIABLE: Final = "SWARM_NODE_ID"
 """In the environment of every task: the id of that node, as `swarm nodes --json` shows it."""

@@ -50,6 +50,7 @@ from swarm.exec.ipc.server_frames import (
     TERMINATE,
     THROTTLE,
 )
+from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.ipc.withdrawal import end_withdrawal, withdraw
 from swarm.exec.isolation.killing import kill_marked, reason_of_end, status_text
 from swarm.exec.isolation.limits import ISOLATED, NONE, Limits, output_offence
@@ -72,6 +73,7 @@ from swarm.wire.executor_frames import (
     RANGE,
     READY,
     RECALLED,
+    RENAME,
     STOP_REASONS,
     STOPPED,
     WHEELS,
@@ -114,6 +116,7 @@ class ExecutorPool:
         fetch_wheels: copies wheels into the store, given digests and sizes; returns why not, else "".
         fetch_range: returns the answer to the fields of a frame RANGE.
         members: returns a value that changes with the living members of the mesh and their tags.
+        node_name: returns what the mesh calls this node at present.
     """
 
     def __init__(
@@ -140,6 +143,7 @@ class ExecutorPool:
         self._hibernations: dict[int, Hibernation] = {}
         """By executor, until the woken process asks for grace: from then on it stops by itself."""
         self.members: Callable[[], object] = tuple
+        self.node_name: Callable[[], str] = lambda: environment.get(NODE_VARIABLE, "")
         writers = FolderWriters(self._store, environment)
         self._watchdog = Watchdog(
             limits, self._scratch, self._links.values, self._stop_task, self._hold_task, writers
@@ -232,6 +236,9 @@ class ExecutorPool:
             cpus = whole_cores(cpus) if tasks[0].kind == KIND_PROCESS else cpus
             link.group.bound(tasks[0].memory_bytes if is_made else 0, cpus)
             link.environment = environment
+        if (name := self.node_name()) != (link.node_name or self._environment.get(NODE_VARIABLE, "")):
+            link.node_name = name
+            link.answer([RENAME, name])
         if not link.send_nowait(tasks):
             self._counts["queue_full"] += 1
             self.kill_nowait(executor, "did not take its tasks: too many bytes are waiting")

@@ -153,6 +153,7 @@ class ExecutorLink:
         self.group: ExecutorGroup | None = None
         self.environment = b""
         self.resources: list[str] = []
+        self.node_name = ""  # of the last frame RENAME
         self.claimed: list[str] = []
         self.wanted: list[tuple[bytes, int]] = []
         """digests and sizes of the wheels that it has just asked for"""
@@ -238,7 +239,7 @@ class ExecutorLink:
         return True
 
     def answer(self, frame: list[object]) -> None:
-        """Answer a frame WHEELS, RANGE or CLAIM."""
+        """Answer a frame WHEELS, RANGE or CLAIM, or send a RENAME."""
         self._backlog += pack_executor_frame(frame)
         self._wake.set()
 

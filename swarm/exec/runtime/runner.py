@@ -53,7 +53,7 @@ from swarm.exec.runtime.programs import Settle, Stream, helper_pids, run_program
 from swarm.exec.runtime.progress_reporting import Teller
 from swarm.exec.runtime.ranges import run_items
 from swarm.exec.runtime.templates.handover import Offer, handover
-from swarm.exec.runtime.this_task import UNITS_FIELD, enter_task, is_last
+from swarm.exec.runtime.this_task import UNITS_FIELD, enter_task, is_last, take_node_name
 from swarm.exec.runtime.unfinished.stopping import stoppable
 from swarm.wire.executor_frames import (
     CPU_SHARE,
@@ -195,6 +195,7 @@ class Runner:
             while self._frames:
                 frame = self._frames.popleft()
                 if frame[0] != RUN:
+                    take_node_name(frame)
                     continue
                 if frame[4] is True:
                     frame[4] = self._function

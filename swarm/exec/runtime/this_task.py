@@ -10,6 +10,7 @@ from swarm.core.resources import GPU
 from swarm.exec.ipc.variables import CUDA_VARIABLE, GUESTS_VARIABLE, NODE_ID_VARIABLE, NODE_VARIABLE
 from swarm.exec.runtime import progress_reporting
 from swarm.exec.runtime.checkpointing import frames, restored_state
+from swarm.wire.executor_frames import RENAME
 
 RESOURCES_VARIABLE: Final = "SWARM_RESOURCES"
 """In the environment of a task that holds units of resources: which, as ``gpu=0,1 licence=3``."""
@@ -33,7 +34,7 @@ class RunningTask:
         number: its place in the job, for `swarm job ID` and `swarm logs ID NUMBER`.
         attempt: 1 for the first run; more when a node died, or it failed and has retries.
         node: name of the node that runs it.
-        node_id: id of that node, as in :meth:`swarm.Mesh.nodes`; two nodes may have one name.
+        node_id: id of that node, as in :meth:`swarm.Mesh.nodes`.
         cpus: cores that it asked for.
         memory_bytes, disk_bytes: what it asked for, 0 for nothing.
         resources: the units that it holds alone, by name, numbered from 0: ``{"gpu": [1]}``.
@@ -114,6 +115,12 @@ def enter_task(frame: list[Any]) -> None:
     frames[:] = [frame]
     if len(frame) > UNITS_FIELD and frame[UNITS_FIELD]:
         _show_units(frame[UNITS_FIELD])
+
+
+def take_node_name(frame: list[Any]) -> None:
+    """Let later tasks see the node's name in a frame, if that is a RENAME."""
+    if frame[0] == RENAME:
+        os.environ[NODE_VARIABLE] = frame[1]
 
 
 def _show_units(held: list[Any]) -> None:

@@ -8,7 +8,8 @@ from hashlib import blake2b
 from typing import Final, final
 
 from swarm.core.hosts import LINK_LOCAL, host_rank
-from swarm.core.ids import EVERYWHERE, Address, NodeId
+from swarm.core.ids import EVERYWHERE, Address, NodeId, short
+from swarm.core.node_names import long_name
 from swarm.core.records import Record
 from swarm.core.rng import Rng
 from swarm.gossip.table.limits import choose_indexes
@@ -54,6 +55,10 @@ class Member(Record):
         self.facts: Final = facts
         self.since: Final = since
         self.place: Final = place
+
+    def is_called(self, name: str) -> bool:
+        """Return whether that is its name, with the beginning of its id or without."""
+        return self.name in (name, long_name(name, short(self.node_id)))
 
     def fields(self) -> tuple[object, ...]:
         return (
@@ -141,11 +146,11 @@ class MemberEntry:
         """Return whether nothing is held about the member but its own words."""
         return self.state == ALIVE and not self.sources and self.description.incarnation == self.incarnation
 
-    def view(self) -> Member:
-        """Return a copy for others to read."""
+    def view(self, name: str = "") -> Member:
+        """Return a copy for others to read, with another name if one is given."""
         return Member(
             self.node_id,
-            self.description.name,
+            name or self.description.name,
             self.addresses[:],
             self.incarnation,
             STATE_NAMES[self.state],

@@ -36,8 +36,8 @@ def ask_to_import(
         environment = workspace.environment({"inherit": session.mesh.environment, "env_vars": owner})
         arguments = job.put(with_needs(request.state, request.needs)), request.variables, request.imports
         futures = {}
-        for name in [one["name"] for one in session.nodes(with_own)]:
-            chosen = {"name": "import", "tags": [f"node={name}"], "environment": environment, "retries": 0}
+        for name, tag in [(one["name"], f"id={one['id']}") for one in session.nodes(with_own)]:
+            chosen = {"name": "import", "tags": [tag], "environment": environment, "retries": 0}
             with with_version(workspace):
                 futures[name] = job.submit(task_of(import_ahead, arguments, {}, chosen))
             timeline.mark(timeline.PACKAGES)

@@ -126,6 +126,14 @@ def test_a_release_that_does_not_load_leaves_nothing(tmp_path: Path, daemon, nee
     assert list(tmp_path.iterdir()) == [wheel]
 
 
+def test_a_phone_that_lacks_cffi_is_told_to_build_it(tmp_path: Path, monkeypatch) -> None:
+    phone = wheel_choice.this_platform()._replace(system="android")
+    monkeypatch.setattr(installer, "this_platform", lambda: phone)
+    wheel = small_swarm(tmp_path, "1.0", "raise ImportError(\"No module named '_cffi_backend'\")")
+    with pytest.raises(InstallError, match="pip install cffi"):
+        install([wheel], tmp_path / "share/swarm")
+
+
 @pytest.mark.parametrize(("name", "words"), [(PURE, "is damaged"), ("swarm.zip", "not named like a wheel")])
 def test_what_is_no_wheel_is_named(tmp_path: Path, name: str, words: str) -> None:
     (tmp_path / name).write_text("text")

@@ -14,7 +14,6 @@ from swarm.cli.shared import complain, print_json
 from swarm.cli.text import counted, printable
 from swarm.client.management.queries import asker, job_row
 from swarm.client.management.result_files import ResultFolder, file_name
-from swarm.client.node_rows import named_apart
 from swarm.core.ids import short
 from swarm.deploy.fetch import fetch_listed
 from swarm.fleet.requests import was_started_here
@@ -62,7 +61,7 @@ def save_files(opened: Mesh, command: LastingCommand, given: dict[str, Any]) -> 
         raise click.UsageError(f"the files of {name!r} are saved as DIR/NODE/FILE; use only --save DIR")
     root = given["save"] or Path(f"swarm-{file_name(name)}")
     members = sorted(opened.nodes(), key=lambda row: (row["name"], row["id"]))
-    nodes = [row for row in named_apart(members) if only in (None, row["name"])]
+    nodes = [row for row in members if only in (None, row["name"])]
     if not nodes:
         raise click.UsageError(f"no node is named {only!r}; see `swarm nodes`")
     gone = [] if only else sorted(command.nodes - {row["id"] for row in members})
