@@ -54,6 +54,7 @@ from swarm.serialization.stand_ins import (
     MOVED,
     EmptyCells,
     EmptyModules,
+    Sentinel,
     StandIn,
     itself,
     leave_environ,
@@ -138,7 +139,7 @@ class ByValuePickler(cloudpickle.Pickler):
             if self._buffers is None or self._unfinished.is_in_class():
                 return item.copy(order="K").__reduce_ex__(5)
             return self._buffers.reduce_read_only(item)
-        if type(item) is object:
+        if type(item) is object or (type(item) is Sentinel and not is_installed(item)):
             return reduce_sentinel(item, os.environ.get("SWARM_JOB", "") if self._own_folder else None)
         if id(item) in MOVED:
             return MOVED[id(item)].__reduce__()

@@ -27,9 +27,10 @@ from swarm.serialization.sent_modules import (
     roots_of,
     with_variables,
 )
-from swarm.serialization.stand_ins import StandIn
+from swarm.serialization.stand_ins import Sentinel, StandIn
 
 _CACHED: Final = type(functools.lru_cache(len))
+_DEFINITIONS: Final = (ModuleType, FunctionType, _CACHED, Sentinel)
 _WRAPPED: Final = ("__wrapped__", "__func__", "func", "fget", "fset")
 """Where decorators, methods and properties keep their functions."""
 
@@ -52,7 +53,7 @@ class Imports:
 
     def reduce(self, item: Any) -> Any:
         """Return how to import a module, a function or a class; NotImplemented if it cannot be imported."""
-        is_definition = type(item) in (ModuleType, FunctionType, _CACHED) or issubclass(type(item), type)
+        is_definition = type(item) in _DEFINITIONS or issubclass(type(item), type)
         reference = self._reference(item) if is_definition else None
         return NotImplemented if reference is None else (with_variables, (reference, self._variables(item)))
 
@@ -71,7 +72,7 @@ class Imports:
         subfolder = self.modules.subfolder_of(module)
         if subfolder is None:
             return None
-        name = "" if is_module else item.__qualname__
+        name = "" if is_module else getattr(item, "__qualname__", item.__name__)
         with contextlib.suppress(AttributeError):
             if imported(module, "", name) is item:
                 self._named.add(module)

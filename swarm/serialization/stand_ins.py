@@ -8,6 +8,7 @@ What this module's functions are called stands in pickles: they keep their names
 
 from __future__ import annotations
 
+import builtins
 import dataclasses
 import inspect
 import itertools
@@ -98,19 +99,23 @@ _sentinel_keys: Final[dict[int, str]] = {}
 _numbers: Final = itertools.count()
 
 
-def reduce_sentinel(item: object, job: str | None) -> tuple[Any, ...]:
-    """Return how to find an ``object()`` again, which is good for nothing but being itself.
+def reduce_sentinel(item: Any, job: str | None) -> tuple[Any, ...]:
+    """Return how to find an ``object()`` or a `Sentinel` again, which is good for nothing but being itself.
 
     Args:
         item: the object.
         job: of a script in the mesh, whose pickles are equal in all its lives.
     """
+    if type(item) is not object and item is _global(item.__module__, item.__name__):
+        module = "__main__" if item.__module__ == "__mp_main__" else item.__module__
+        return named_sentinel, (f"{module} {item.__name__} {item!r}", item.__name__, repr(item))
     while id(item) not in _sentinel_keys:  # a number may be taken by what an earlier life sent
-        if len(_sentinels) >= SENTINELS_MAX:
+        if len(_sentinels) >= SENTINELS_MAX and type(item) is object:
             return object, ()
         origin = f"{_PROCESS}:{os.getpid()}" if job is None else job  # executors are forks
         _keep_sentinel(f"{origin}:{next(_numbers)}", item)
-    return sentinel, (_sentinel_keys[id(item)],)
+    key = _sentinel_keys[id(item)]
+    return (sentinel, (key,)) if type(item) is object else (named_sentinel, (key, item.__name__, repr(item)))
 
 
 def sentinel(key: str) -> object:
@@ -118,6 +123,32 @@ def sentinel(key: str) -> object:
     if key in _sentinels:
         return _sentinels[key]
     return object() if len(_sentinels) >= SENTINELS_MAX else _keep_sentinel(key, object())
+
+
+def named_sentinel(key: str, name: str, text: str) -> object:
+    """Return the one `Sentinel` of a key, which may begin with the module that has it; `text` is its repr."""
+    own = _sentinels.get(key) or _global(key.partition(" ")[0], name)
+    return own if type(own) is Sentinel else _keep_sentinel(key, Sentinel(name, repr=text))
+
+
+def _global(module: str, name: str) -> Any:
+    return getattr(sys.modules.get(module), name, None)
+
+
+class _Sentinel:
+    """The ``sentinel`` of Python 3.15, for older ones."""
+
+    def __init__(self, name: str, repr: str) -> None:  # noqa: A002 - as in Python
+        self.__name__, self._text = name, repr
+
+    def __repr__(self) -> str:
+        return self._text
+
+    def __reduce__(self) -> str:
+        return self.__name__  # so copying returns it
+
+
+Sentinel: Final[type] = getattr(builtins, "sentinel", _Sentinel)
 
 
 def _keep_sentinel(key: str, item: object) -> object:

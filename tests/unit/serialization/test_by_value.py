@@ -22,6 +22,7 @@ from swarm.serialization import by_value
 from swarm.serialization.by_value import make_path
 from swarm.serialization.serialize import dump_function, dump_value, load_value
 from swarm.serialization.source import sources
+from swarm.serialization.stand_ins import Sentinel
 
 ROOT = str(Path(__file__).resolve().parents[3])
 
@@ -228,3 +229,15 @@ def test_a_function_without_source_says_so_in_another_python(monkeypatch: pytest
 
 def test_a_path_from_windows_arrives_as_a_path_of_this_system() -> None:
     assert make_path("WindowsPath", r"data\a.csv") == Path("data/a.csv")
+
+
+def test_a_named_sentinel_stays_itself_in_another_process_and_on_its_way_back() -> None:
+    missing = Sentinel("MISSING", repr="<missing>")
+    data, encoding, _ = dump_value([missing] * 2)
+    there = (
+        "import copy, sys; from swarm.serialization.serialize import *; "
+        f"a, b = load_value(sys.stdin.buffer.read(), {encoding}); "
+        "sys.stdout.buffer.write(dump_value([a is b is copy.deepcopy(a), repr(a), a])[0])"
+    )
+    back = subprocess.check_output([sys.executable, "-c", there], input=data)
+    assert load_value(back, encoding) == [True, "<missing>", missing]
