@@ -1,4 +1,4 @@
-"""The quickstart works as printed: its machines are three homes on loopback, without multicast."""
+"""The quickstart works as printed: its machines are two homes on loopback, without multicast."""
 
 from __future__ import annotations
 
@@ -27,6 +27,11 @@ def run(host: Host, shell: str, machine: str, line: str) -> str:
     python = shlex.quote(host.python)
     script = re.sub(r"^python\b", f"exec {python}", re.sub(r"^swarm\b", "python -m swarm", line))
     environment = {"SWARM_HOME": str(host.folder / machine), "BROWSER": "true", "HISTFILE": "", **LOOPBACK}
+    if line.startswith("python3 -Ic"):  # install into the test's folder, and leave the real services alone
+        script = f"{python}{line.removeprefix('python3')} --no-service"
+        environment |= {"HOME": str(host.folder / "user"), "XDG_DATA_HOME": ""}
+    if line == "swarm invite --install":
+        script += " --offline 2>&1"
     process = host.spawn("setsid", *SHELLS[shell], environment=environment, takes_input=True)
     print(script, file=process.stdin, flush=True)
     url = visit(process) if line == "swarm dashboard" else ""
@@ -56,8 +61,8 @@ def assert_shown(expected: str, output: str) -> None:
 def test_the_quickstart(host: Host, shell: str) -> None:
     if shell not in SHELLS:
         pytest.skip(f"{shell} is not installed")
-    nodes = {name: host.node(name) for name in ("laptop", "attic", "phone")}  # killed in the end
-    invitation, job, commands = "", "", []
+    nodes = {name: host.node(name) for name in ("laptop", "attic")}  # killed in the end
+    pasted, server, job, commands = "", 0, "", []
     page = (ROOT / "docs/quickstart.md").read_text(encoding="utf-8")
     page = page.replace("10_000", "1_250").replace("63951", "9592").replace("sleep(1)", "sleep(0.05)")
     for language, text in BLOCK.findall(page):
@@ -66,9 +71,12 @@ def test_the_quickstart(host: Host, shell: str) -> None:
             continue
         assert COMMAND.match(text), f"a block that this test does not run:\n{text}"
         for machine, line, expected in COMMAND.findall(text):
-            typed = line.replace("swarm1:...", invitation).replace(JOB, job)
+            typed = line.replace("python3 -Ic ...", pasted).replace(JOB, job)
             output = run(host, shell, nodes[machine].name, typed)
-            invitation = invitation or "".join(re.findall(r"swarm1:\w+", output)[:1])
+            if line == "swarm invite --install":
+                pasted, server = output.splitlines()[0], int(re.search(r"kill (\d+)", output)[1])
+            elif line.startswith("python3 -Ic"):
+                os.kill(server, signal.SIGTERM)
             job = output[:8] if "--detach" in line else job
             assert_shown(expected.replace(JOB, job), output)
             commands.append(line)
