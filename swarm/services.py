@@ -24,7 +24,7 @@ from urllib.parse import quote
 
 from swarm.core.errors import ConnectFailed, ConnectionLost, TransportError
 from swarm.core.records import Record
-from swarm.home.api_client import CallRefused, LocalConnection
+from swarm.home.api_client import CallRefused, call_local
 from swarm.home.directory import Home, default_home
 from swarm.registry.records import (
     BadService,
@@ -314,15 +314,13 @@ def _nodes(rows: list[dict[str, Any]]) -> list[Node]:
 
 def _call_own(op: str, args: dict[str, object], home: Path | None) -> Any:
     """Return the answer of the node of this host."""
-    with LocalConnection(Home(home or default_home())) as connection:
-        return connection.call(op, args)
+    return call_local(Home(home or default_home()), op, args)
 
 
 def _call(op: str, args: dict[str, object], home: Path | None) -> Any:
     """Return the answer of the node of this host, or where there is none of any node of the mesh."""
     try:
-        with LocalConnection(Home(home or default_home()), _search_s(args) + _SPARE_S) as connection:
-            return connection.call(op, args)
+        return call_local(Home(home or default_home()), op, args, _search_s(args) + _SPARE_S)
     except ConnectFailed:
         return ask_mesh(op, args, home)
 

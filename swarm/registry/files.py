@@ -15,10 +15,9 @@ import stat
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Final, TypeAlias, final
+from typing import Final, NamedTuple, TypeAlias, final
 
 from swarm.core.errors import ConfigError, StorageError
-from swarm.core.records import Record
 from swarm.formats.documents import parse_json
 from swarm.formats.text import decode_text
 from swarm.net.fsync import full_fsync
@@ -52,8 +51,7 @@ Complain: TypeAlias = Callable[[str, str], None]
 """Told of a file or folder, and what is wrong with it; once for each state of it."""
 
 
-@final
-class User(Record):
+class User(NamedTuple):
     """Somebody with an account here.
 
     Attributes:
@@ -61,16 +59,10 @@ class User(Record):
         home: home directory.
     """
 
-    __slots__ = ("gid", "home", "name", "uid")
-
-    def __init__(self, name: str, uid: int, gid: int, home: Path) -> None:
-        self.name: Final = name
-        self.uid: Final = uid
-        self.gid: Final = gid
-        self.home: Final = home
-
-    def fields(self) -> tuple[object, ...]:
-        return (self.name, self.uid, self.gid, self.home)
+    name: str
+    uid: int
+    gid: int
+    home: Path
 
 
 def parse_service_untrusted(data: bytes, owner: str, path: str) -> Service:

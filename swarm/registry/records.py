@@ -9,10 +9,9 @@ from __future__ import annotations
 import ipaddress
 import math
 from collections.abc import Mapping, Sequence
-from typing import Final, TypeAlias, final
+from typing import Final, NamedTuple, TypeAlias
 
 from swarm.core.errors import ConfigError
-from swarm.core.records import Record
 
 Params: TypeAlias = dict[str, str | int | float | bool | None]
 
@@ -31,8 +30,7 @@ class BadService(ConfigError):
     """A service, or a wish about one, that cannot be; nothing changed."""
 
 
-@final
-class Service(Record):
+class Service(NamedTuple):
     """Something that a node offers.
 
     Attributes:
@@ -44,26 +42,12 @@ class Service(Record):
         path: the file it comes from, "" for one that ends with the daemon.
     """
 
-    __slots__ = ("groups", "is_disabled", "owner", "params", "path", "service_id")
-
-    def __init__(
-        self,
-        owner: str,
-        service_id: str,
-        params: Params,
-        groups: tuple[str, ...] = (),
-        is_disabled: bool = False,
-        path: str = "",
-    ) -> None:
-        self.owner: Final = owner
-        self.service_id: Final = service_id
-        self.params: Final = params
-        self.groups: Final = groups
-        self.is_disabled: Final = is_disabled
-        self.path: Final = path
-
-    def fields(self) -> tuple[object, ...]:
-        return (self.owner, self.service_id, self.params, self.groups, self.is_disabled, self.path)
+    owner: str
+    service_id: str
+    params: Params
+    groups: tuple[str, ...] = ()
+    is_disabled: bool = False
+    path: str = ""
 
     @property
     def name(self) -> str:

@@ -14,6 +14,7 @@ meanwhile, for that is replaced as a whole.
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Callable, Sequence
 from hashlib import blake2b
 from pathlib import Path
@@ -120,7 +121,7 @@ class Registry:
         if user_name in self._folders or now < self._unknown.get(user_name, now):
             return False
         user = self._find_user(user_name)
-        has_folder = user is not None and any(_is_folder(path) for path in self._folders_of(user))
+        has_folder = user is not None and any(map(os.path.isdir, self._folders_of(user)))
         if user is None or not has_folder or len(self._users) >= USER_COUNT_MAX:
             if len(self._unknown) >= UNKNOWN_COUNT_MAX:
                 self._unknown.clear()
@@ -214,8 +215,7 @@ class Registry:
             self._users[user.name] = user
             self._folders[user.name] = self._folders_for(user)
         self.look()
-        found = self._all.get(service.name)
-        return service if found is None else found
+        return self._all.get(service.name, service)
 
     def unpublish(self, name: str, groups: tuple[str, ...], delete_file: bool) -> None:
         """Stop publishing a service.
@@ -257,8 +257,7 @@ class Registry:
             del self._dynamic[name]
         elif service.path and not is_permanent:
             remove_service(service, user)
-            plain = Service(service.owner, service.service_id, service.params, service.groups)
-            self._dynamic[name] = plain
+            self._dynamic[name] = service._replace(is_disabled=False, path="")
         self.look()
 
     # Inside
@@ -305,11 +304,3 @@ class Registry:
             [service.to_json(), sorted(self._withdrawn.get(service.name, ()))] for service in self.services
         ]
         return blake2b(json.dumps(rows, sort_keys=True).encode(), digest_size=DIGEST_SIZE).digest()
-
-
-def _is_folder(path: Path) -> bool:
-    """Return whether a folder is there, and not behind a home that is closed to this process."""
-    try:
-        return path.is_dir()
-    except OSError:
-        return False

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Final, final
+from collections.abc import Mapping
+from typing import Final, NamedTuple
 
-from swarm.core.records import Record
 from swarm.registry.records import (
     BadService,
     Params,
@@ -23,8 +22,7 @@ RETRIES_MAX: Final = 20
 NODES_MAX: Final = 100_000
 
 
-@final
-class Wish(Record):
+class Wish(NamedTuple):
     """What is looked for.
 
     Attributes:
@@ -39,53 +37,15 @@ class Wish(Record):
         has_details: whether the parameters of the services found are wanted.
     """
 
-    __slots__ = (
-        "exclude",
-        "group",
-        "has_details",
-        "max_nodes",
-        "name",
-        "node",
-        "params",
-        "retries",
-        "timeout_s",
-    )
-
-    def __init__(
-        self,
-        name: str,
-        *,
-        params: Params | None = None,
-        group: str = "",
-        node: str = "",
-        max_nodes: int = 0,
-        exclude: Sequence[str] = (),
-        timeout_s: float = TIMEOUT_S,
-        retries: int = RETRIES,
-        has_details: bool = True,
-    ) -> None:
-        self.name: Final = name
-        self.params: Final[Params] = params or {}
-        self.group: Final = group
-        self.node: Final = node
-        self.max_nodes: Final = max_nodes
-        self.exclude: Final = tuple(exclude)
-        self.timeout_s: Final = timeout_s
-        self.retries: Final = retries
-        self.has_details: Final = has_details
-
-    def fields(self) -> tuple[object, ...]:
-        return (
-            self.name,
-            self.params,
-            self.group,
-            self.node,
-            self.max_nodes,
-            self.exclude,
-            self.timeout_s,
-            self.retries,
-            self.has_details,
-        )
+    name: str
+    params: Mapping[str, object] = {}
+    group: str = ""
+    node: str = ""
+    max_nodes: int = 0
+    exclude: tuple[str, ...] = ()
+    timeout_s: float = TIMEOUT_S
+    retries: int = RETRIES
+    has_details: bool = True
 
 
 def wish_of(args: dict[str, object]) -> Wish:
@@ -113,7 +73,7 @@ def wish_of(args: dict[str, object]) -> Wish:
         group=str(group),
         node=node,
         max_nodes=int(number_of(args, "max_nodes", 0, 1, NODES_MAX, is_whole=True)),
-        exclude=list(exclude),
+        exclude=tuple(exclude),
         timeout_s=timeout_ms / 1000,
         retries=int(number_of(args, "retries", RETRIES, 0, RETRIES_MAX, is_whole=True)),
         has_details=check_flag("details", args.get("details", True)),

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import os
 import ssl
 import tempfile
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import Final
 
 from cryptography import x509
@@ -27,22 +25,14 @@ def local_context() -> ssl.SSLContext:
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "localhost")])
     certificate = (
-        x509.CertificateBuilder()
-        .subject_name(name)
-        .issuer_name(name)
-        .public_key(key.public_key())
-        .serial_number(x509.random_serial_number())
+        x509.CertificateBuilder(name, name, key.public_key(), x509.random_serial_number())
         .not_valid_before(_NOT_BEFORE)
         .not_valid_after(_NOT_AFTER)
         .sign(key, hashes.SHA256())
     )
     private = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    descriptor, path = tempfile.mkstemp()  # only its owner may read it
-    try:
-        with os.fdopen(descriptor, "wb") as file:
-            file.write(private + certificate.public_bytes(Encoding.PEM))
-        context.load_cert_chain(path)
-    finally:
-        Path(path).unlink()
+    with tempfile.NamedTemporaryFile(buffering=0) as file:  # only its owner may read it
+        file.write(private + certificate.public_bytes(Encoding.PEM))
+        context.load_cert_chain(file.name)
     return context

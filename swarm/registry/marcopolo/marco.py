@@ -8,12 +8,11 @@ listed ones.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import Final, final
+from typing import Final, NamedTuple, final
 
 import trio
 
 from swarm.core.errors import DecodeError, TransportError
-from swarm.core.records import Record
 from swarm.registry.marcopolo.messages import (
     ANSWER_SIZE_MAX,
     MARCO,
@@ -35,8 +34,7 @@ TIMEOUT_S: Final = 1.0
 ANSWERS_MAX: Final = 10_000
 
 
-@final
-class Found(Record):
+class Found(NamedTuple):
     """A node that answered.
 
     Attributes:
@@ -45,15 +43,9 @@ class Found(Record):
         error: why it has left them out, "" when it has not.
     """
 
-    __slots__ = ("error", "host", "params")
-
-    def __init__(self, host: str, params: object, error: str = "") -> None:
-        self.host: Final = host
-        self.params: Final = params
-        self.error: Final = error
-
-    def fields(self) -> tuple[object, ...]:
-        return (self.host, self.params, self.error)
+    host: str
+    params: object
+    error: str = ""
 
 
 @final
@@ -123,8 +115,7 @@ class Marco:
         """
         listed: list[Answer] = []
 
-        def take(source: tuple[str, int], answer: Answer) -> bool:
-            del source
+        def take(_source: tuple[str, int], answer: Answer) -> bool:
             if answer.command == OK:
                 listed.append(answer)
             return bool(listed)
@@ -147,7 +138,7 @@ class Marco:
     ) -> None:
         place = await _resolve(host) if host else ""
         asking = AskingSocket()
-        try:
+        with asking.socket:
             datagram = pack_question(question)
             for _ in range(retries + 1):
                 with trio.move_on_after(timeout_s):
@@ -156,8 +147,6 @@ class Marco:
                         await self._gather(asking, take)
                         nursery.cancel_scope.cancel()
                         return
-        finally:
-            asking.close()
 
     async def _send_some(
         self, asking: AskingSocket, datagram: bytes, group: str, place: str, timeout_s: float

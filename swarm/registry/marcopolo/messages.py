@@ -22,10 +22,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
-from typing import Final, final
+from typing import Final, NamedTuple
 
 from swarm.core.errors import DecodeError
-from swarm.core.records import Record
 from swarm.registry.records import BadService, Params, split_name
 
 SIZE_MAX: Final = 4096
@@ -45,8 +44,7 @@ _SPELLINGS: Final = {
 }
 
 
-@final
-class Question(Record):
+class Question(NamedTuple):
     """Something that was asked.
 
     Attributes:
@@ -54,18 +52,11 @@ class Question(Record):
         service: the name asked for by REQUEST_FOR, else "".
     """
 
-    __slots__ = ("command", "service")
-
-    def __init__(self, command: str, service: str = "") -> None:
-        self.command: Final = command
-        self.service: Final = service
-
-    def fields(self) -> tuple[object, ...]:
-        return (self.command, self.service)
+    command: str
+    service: str = ""
 
 
-@final
-class Answer(Record):
+class Answer(NamedTuple):
     """Something that was answered.
 
     Attributes:
@@ -75,16 +66,10 @@ class Answer(Record):
         error: what the sender had to leave out, "" for nothing.
     """
 
-    __slots__ = ("command", "error", "params", "services")
-
-    def __init__(self, command: str, params: object, services: tuple[str, ...] = (), error: str = "") -> None:
-        self.command: Final = command
-        self.params: Final = params
-        self.services: Final = services
-        self.error: Final = error
-
-    def fields(self) -> tuple[object, ...]:
-        return (self.command, self.params, self.services, self.error)
+    command: str
+    params: object
+    services: tuple[str, ...] = ()
+    error: str = ""
 
 
 def object_untrusted(datagram: bytes, size_max: int = SIZE_MAX) -> dict[str, object]:

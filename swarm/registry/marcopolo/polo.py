@@ -74,7 +74,7 @@ class Polo:
                     self._refresh(nursery)
         finally:
             for each in self._sockets.values():
-                each.close()
+                each.socket.close()
             self._sockets.clear()
 
     def _refresh(self, nursery: trio.Nursery) -> None:

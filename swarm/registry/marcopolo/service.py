@@ -8,7 +8,6 @@ from typing import Final, final
 import trio
 
 from swarm.registry.files import User
-from swarm.registry.marcopolo import local_marco, local_polo
 from swarm.registry.marcopolo.local_marco import LocalMarco
 from swarm.registry.marcopolo.local_polo import Change, LocalPolo
 from swarm.registry.marcopolo.marco import Marco
@@ -86,17 +85,11 @@ class MarcoPolo:
             if POLO in roles:
                 await nursery.start(self.polo.run)
             if MARCO in roles and has_local_api:
-                nursery.start_soon(self._keep_up, "marco", self._run_local_marco)
+                nursery.start_soon(self._keep_up, "marco", self._local_marco.run)
             if POLO in roles and has_local_api:
-                nursery.start_soon(self._keep_up, "polo", self._run_local_polo)
+                nursery.start_soon(self._keep_up, "polo", self._local_polo.run)
             task_status.started()
             await trio.sleep_forever()
-
-    async def _run_local_marco(self) -> None:
-        await self._local_marco.run(address=(local_marco.HOST, local_marco.PORT))
-
-    async def _run_local_polo(self) -> None:
-        await self._local_polo.run(address=(local_polo.HOST, local_polo.PORT))
 
     async def _keep_up(self, name: str, run: Callable[[], Awaitable[None]]) -> None:
         while True:

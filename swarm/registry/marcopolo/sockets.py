@@ -65,10 +65,6 @@ class GroupSocket:
         self._joined.intersection_update(wanted)
         return failed
 
-    def close(self) -> None:
-        """Close it."""
-        self.socket.close()
-
 
 @final
 class AskingSocket:
@@ -103,7 +99,3 @@ class AskingSocket:
         except OSError:
             return False
         return True
-
-    def close(self) -> None:
-        """Close it."""
-        self.socket.close()

@@ -17,7 +17,6 @@ from hashlib import blake2b
 from pathlib import Path
 from typing import Final, final
 
-from swarm.core.errors import StorageError
 from swarm.registry.files import User, write_file
 from swarm.registry.records import BadService, shown
 
@@ -53,11 +52,7 @@ class Tokens:
             if len(secret) == _SECRET_SIZE:
                 return Tokens(secret)
         secret = secrets.token_bytes(_SECRET_SIZE)
-        try:
-            path.unlink(missing_ok=True)
-        except OSError as error:
-            raise StorageError(f"cannot replace {path}: {error.strerror}") from None
-        write_file(path.parent, path.name, secret, _MODE, None)
+        write_file(path.parent, path.name, secret, _MODE, None, is_replacing=True)
         return Tokens(secret)
 
     def make(self, uid: int) -> str:
@@ -99,16 +94,11 @@ class Tokens:
 
     def _replace(self, folder: Path, data: bytes, user: User) -> bool:
         """Replace a token of an earlier node; return whether that was needed."""
-        path = folder / TOKEN_FILE
-        descriptor = -1
-        try:
-            descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC)
+        flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
+        with contextlib.suppress(OSError), contextlib.ExitStack() as stack:
+            descriptor = os.open(folder / TOKEN_FILE, flags)
+            stack.callback(os.close, descriptor)
             if os.read(descriptor, TOKEN_SIZE_MAX + 1).strip() == data:
                 return False
-        except OSError:
-            pass
-        finally:
-            if descriptor >= 0:
-                os.close(descriptor)
         write_file(folder, TOKEN_FILE, data, _MODE, user, is_replacing=True)
         return True
