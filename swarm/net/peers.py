@@ -138,7 +138,6 @@ class PeerLinks:
         on_message: Callable[[NodeId, bytes], None],
         on_lost: Callable[[NodeId, bool], None],
         on_connected: Callable[[NodeId], None] | None = None,
-        on_batch_end: Callable[[], None] | None = None,
     ) -> None:
         """Prepare; nothing is sent before `run`.
 
@@ -148,7 +147,6 @@ class PeerLinks:
             on_lost: see the head of this module; the bool is whether its host refused the dial or closed
                 the link without a goodbye, which proves that the process is gone.
             on_connected: a first link to this peer is open.
-            on_batch_end: called after the last `on_message` of one read.
         """
         self._ring: Final = ring_of(credentials)
         self._ring.listen(self._close_links_under)
@@ -156,7 +154,6 @@ class PeerLinks:
         self._on_message: Final = on_message
         self._on_connected: Final = on_connected
         self._on_lost: Final = on_lost
-        self._on_batch_end: Final = on_batch_end
         self._peers: Final[dict[NodeId, _Peer]] = {}
         self._failed_at: Final[dict[NodeId, float]] = {}
         self._counts: Final[dict[str, int]] = dict.fromkeys(_COUNTERS, 0)
@@ -264,7 +261,6 @@ class PeerLinks:
         state.used_at = trio.current_time()
         if len(state.links) == 1 and self._on_connected is not None:
             self._on_connected(peer)
-            self._end_batch()
         self._close_unused()
         code = CLOSE_GOING_AWAY
         end: Exception | None = None
@@ -294,7 +290,6 @@ class PeerLinks:
                     for payload in payloads:
                         self._on_message(peer, payload)
                 state.used_at = trio.current_time()
-                self._end_batch()
         except (LinkLost, RemoteProtocolError) as error:
             return error
 
@@ -357,7 +352,6 @@ class PeerLinks:
         self._counts["dropped"] += len(state.queue)
         state.end()
         self._on_lost(peer, was_refused)
-        self._end_batch()
 
     async def _lose_soon(self, peer: NodeId, state: _Peer) -> None:
         self._lose(peer, state, was_refused=False)
@@ -394,10 +388,6 @@ class PeerLinks:
             state.links = [link for link in state.links if link not in old]
             for link in old:
                 self._running().start_soon(_say_goodbye, link)
-
-    def _end_batch(self) -> None:
-        if self._on_batch_end is not None:
-            self._on_batch_end()
 
 
 async def _say_goodbye(link: _Link) -> None:

@@ -57,7 +57,6 @@ class Sessions:
         on_open: Callable[[int, str, bytes], None],
         on_frame: Callable[[int, bytes], None],
         on_close: Callable[[int], None],
-        on_batch_end: Callable[[], None] | None = None,
     ) -> None:
         """Prepare.
 
@@ -65,12 +64,10 @@ class Sessions:
             on_open: gets a new session, the role of its holder ("node" or "client") and the holder's id.
             on_frame: gets a session and one frame, which is as untrusted as its sender.
             on_close: the session is over; called once for each that was opened.
-            on_batch_end: called after the last callback of one read.
         """
         self._on_open: Final = on_open
         self._on_frame: Final = on_frame
         self._on_close: Final = on_close
-        self._on_batch_end: Final = on_batch_end
         self._sessions: Final[dict[int, _Session]] = {}
         self._next = 1
         self._is_barred = False
@@ -109,7 +106,6 @@ class Sessions:
         code = CLOSE_GOING_AWAY
         try:
             self._on_open(session, role, identity)
-            self._end_batch()
             with state.scope:
                 async with trio.open_nursery() as nursery:
                     nursery.start_soon(self._send, websocket, state)
@@ -119,7 +115,6 @@ class Sessions:
             del self._sessions[session]
             self._counts["dropped"] += len(state.queue)
             self._on_close(session)
-            self._end_batch()
             await websocket.aclose(code)
 
     def statistics(self) -> dict[str, int]:
@@ -136,7 +131,6 @@ class Sessions:
                     counts["frames_in"] += 1
                     counts["bytes_in"] += len(payload)
                     self._on_frame(session, payload)
-                self._end_batch()
         except LinkLost:
             return CLOSE_NORMAL
         except RemoteProtocolError:
@@ -159,7 +153,3 @@ class Sessions:
                 return  # the receiver finds out why
             counts["frames_out"] += len(batch)
             counts["bytes_out"] += size
-
-    def _end_batch(self) -> None:
-        if self._on_batch_end is not None:
-            self._on_batch_end()

@@ -80,7 +80,6 @@ class UdpEndpoint:
         use_multicast: bool = True,
         discovery_port: int = DISCOVERY_PORT,
         on_addresses: Callable[[list[Address]], None] | None = None,
-        on_batch_end: Callable[[], None] | None = None,
         on_hello: OnHello | None = None,
     ) -> None:
         """Use the UDP sockets of `sockets`, which stay the caller's to close.
@@ -93,14 +92,12 @@ class UdpEndpoint:
             use_multicast: False sends and hears no hellos at all.
             discovery_port: where hellos go; equal on all nodes of a mesh.
             on_addresses: called when the own addresses changed.
-            on_batch_end: called after the last `on_packet` or `on_refused` of one wake-up.
             on_hello: gets, in place of `on_packet`, what comes to the discovery port, its source and its way.
         """
         self._port: Final = sockets.port
         self._on_packet: Final = on_packet
         self._on_refused: Final = on_refused
         self._on_addresses: Final = on_addresses
-        self._on_batch_end: Final = on_batch_end
         self._on_hello: Final = on_hello
         self._named: Final = tuple(interfaces)
         self._use_multicast: Final = use_multicast
@@ -254,12 +251,11 @@ class UdpEndpoint:
             await trio.lowlevel.wait_readable(sock)
             if is_discovery and sock.family == socket.AF_INET6:
                 await trio.sleep(IPV4_AHEAD_S)
-            if self._receive_batch(sock, on_hello) and self._on_batch_end is not None:
-                self._on_batch_end()
+            self._receive_batch(sock, on_hello)
             await trio.lowlevel.cancel_shielded_checkpoint()
 
-    def _receive_batch(self, sock: socket.socket, on_hello: OnHello | None) -> int:
-        """Handle what waits in the socket, at most `BATCH_COUNT_MAX`; return how many callbacks were made."""
+    def _receive_batch(self, sock: socket.socket, on_hello: OnHello | None) -> None:
+        """Handle what waits in the socket, at most `BATCH_COUNT_MAX`."""
         counts = self._counts
         extra: list[tuple[int, int, bytes]] = []
         for received in range(BATCH_COUNT_MAX):
@@ -269,23 +265,24 @@ class UdpEndpoint:
                 else:
                     datagram, extra, _, sockaddr = sock.recvmsg(_RECEIVE_SIZE, _ANCILLARY_SIZE)
             except BlockingIOError:
-                return received or self._drain_errors(sock)
+                if not received:
+                    self._drain_errors(sock)
+                return
             except OSError:
                 counts["receive_failed"] += 1
-                return received + self._drain_errors(sock)
+                self._drain_errors(sock)
+                return
             counts["packets_in"] += 1
             counts["bytes_in"] += len(datagram)
             if on_hello is None:
                 self._on_packet(datagram, source_address(sockaddr))
             else:
                 on_hello(datagram, source_address(sockaddr), way_of(sock.family, extra))
-        return BATCH_COUNT_MAX
 
-    def _drain_errors(self, sock: socket.socket) -> int:
-        """Read the socket's queue of ICMP errors; return how many were refusals."""
+    def _drain_errors(self, sock: socket.socket) -> None:
+        """Read the socket's queue of ICMP errors, and pass on the refusals."""
         if not _IS_LINUX:
-            return 0
-        refused = 0
+            return
         for _ in range(_ERROR_QUEUE_DRAIN_MAX):
             try:
                 _, extra, _, sockaddr = sock.recvmsg(0, 512, socket.MSG_ERRQUEUE)
@@ -293,10 +290,8 @@ class UdpEndpoint:
                 break
             self._counts["icmp_errors"] += 1
             if sockaddr and any(_is_refusal(data) for _, _, data in extra):
-                refused += 1
                 self._counts["refused"] += 1
                 self._on_refused(source_address(sockaddr))
-        return refused
 
     def _find_targets(self, address: Address) -> list[_Target]:
         targets: list[_Target] = []

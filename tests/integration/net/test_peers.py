@@ -13,10 +13,8 @@ import pytest
 import trio
 
 from swarm.core.errors import ConnectionLost
-from swarm.core.ids import NodeId
 from swarm.net import peers as peers_module
 from swarm.net.dial import dial, keep_alive
-from swarm.net.peers import PeerLinks
 from swarm.net.security.identity import NodeKey
 from swarm.net.security.invitation import new_secret
 from swarm.net.security.keys import ALPN_SWARM
@@ -413,33 +411,3 @@ async def _overflow(path: Path) -> None:
 def test_a_full_queue_is_a_loss(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(peers_module, "QUEUE_BYTES_MAX", 100)
     trio.run(_overflow, tmp_path)
-
-
-async def _batch_end(path: Path) -> None:
-    seen: list[str] = []
-    async with stations(path, 1) as (a,):
-        key = NodeKey.generate()
-
-        def on_message(_: NodeId, payload: bytes) -> None:
-            seen.append(payload.decode())
-
-        links = PeerLinks(
-            a.keys.node_credentials(key),
-            on_message,
-            lambda *_: None,
-            on_batch_end=lambda: seen.append("|"),
-        )
-        async with trio.open_nursery() as nursery:
-            await nursery.start(links.run)
-            links.send_nowait(a.node_id, [a.address], b"x")
-            await until(lambda: a.messages)
-            seen.clear()
-            for payload in (b"1", b"2", b"3"):
-                a.links.send_nowait(key.node_id, [], payload)
-            await until(lambda: seen)
-            assert seen == ["1", "2", "3", "|"]
-            nursery.cancel_scope.cancel()
-
-
-def test_the_end_of_a_batch_is_told_once(tmp_path: Path) -> None:
-    trio.run(_batch_end, tmp_path)

@@ -40,7 +40,6 @@ class End:
     def __init__(self, port: int, named: Sequence[str] = ("lo",), *, use_multicast: bool = True) -> None:
         self.packets: list[tuple[bytes, Address]] = []
         self.refused: list[Address] = []
-        self.batches = 0
         self.discovery_port = port
         self.sockets = open_sockets(0)
         self.udp = UdpEndpoint(
@@ -50,11 +49,7 @@ class End:
             interfaces=named,
             use_multicast=use_multicast,
             discovery_port=port,
-            on_batch_end=self._batch,
         )
-
-    def _batch(self) -> None:
-        self.batches += 1
 
 
 @asynccontextmanager
@@ -93,7 +88,6 @@ async def _unicast() -> None:
         b.udp.send_nowait(b.packets[-1][1], b"back")
         await until(lambda: a.packets)
         assert b.udp.statistics()["packets_out"] == 1
-        assert b.batches >= 1
 
 
 def test_a_datagram_comes_from_the_port_to_answer_to() -> None:
@@ -105,11 +99,10 @@ async def _burst() -> None:
         for number in range(300):
             a.udp.send_nowait(("127.0.0.1", b.sockets.port), b"%d" % number)
         await until(lambda: len(b.packets) == 300)
-        assert b.batches < 20
         assert b.udp.statistics()["packets_in"] == 300
 
 
-def test_many_datagrams_are_read_at_once() -> None:
+def test_a_burst_of_datagrams_arrives_whole() -> None:
     trio.run(_burst)
 
 
