@@ -131,7 +131,7 @@ class Decision:
     download_rate: int = 0
 
 
-@final
+@dataclass
 class Verdict:
     """What one rule says now.
 
@@ -143,12 +143,11 @@ class Verdict:
         past: the same once that is over and the rule still holds, where that takes minutes; else "".
     """
 
-    def __init__(self, rule: str, limit: str, reading: str, reason: str, past: str = "") -> None:
-        self.rule: Final = rule
-        self.limit: Final = limit
-        self.reading: Final = reading
-        self.reason = reason
-        self.past: Final = past
+    rule: str
+    limit: str
+    reading: str
+    reason: str
+    past: str = ""
 
 
 @final
@@ -163,6 +162,7 @@ class Policy:
     def __init__(self, rules: Rules, now: float) -> None:
         """Begin with these rules; `now` is when the node started, monotonic seconds."""
         self._started_at: Final = now
+        self._up_s = 0.0
         self._broken_at: dict[str, tuple[float, str]] = {}
         self._rules = rules
         self._hours = Hours(rules.hours)
@@ -196,6 +196,7 @@ class Policy:
             transfer_wish: the same about copying objects.
         """
         rules = self._rules
+        self._up_s = now - self._started_at
         self.verdicts = self._ask(ORDER, situation, now)
         self.transfer_verdicts = self._ask(TRANSFER_ORDER, situation, now)
         is_metered = transfer_wish.mode != ALWAYS and NO_WISH.reason(self.transfer_verdicts) == COSTS_MONEY
@@ -217,7 +218,7 @@ class Policy:
         """Return what these rules say, without those that set no limit."""
         verdicts: list[Verdict] = []
         for judge in judges:
-            verdict = judge(self, situation, now)
+            verdict = judge(self, situation)
             if verdict is not None:
                 self._settle(verdict, situation, now)
                 verdicts.append(verdict)
@@ -239,28 +240,25 @@ class Policy:
 
     # The rules, each None when it sets no limit
 
-    def judge_start(self, situation: Situation, now: float) -> Verdict | None:
+    def judge_start(self, situation: Situation) -> Verdict | None:
         """Nothing runs right after a start."""
         del situation
-        delay_s = self._rules.start_delay_s
+        delay_s, up_s = self._rules.start_delay_s, self._up_s
         if delay_s == 0:
             return None
-        up_s = now - self._started_at
         return Verdict(
             "start_delay_s", f"{delay_s} s", f"{up_s:.0f} s", "just started" if up_s < delay_s else ""
         )
 
-    def judge_battery(self, situation: Situation, now: float) -> Verdict | None:
+    def judge_battery(self, situation: Situation) -> Verdict | None:
         """Nothing runs while the battery is drained."""
-        del now
         if self._rules.battery:
             return None
         words = {True: "power from outside", False: "on battery", None: ""}[situation.charging]
         return Verdict("battery", "no", words, "on battery" if situation.charging is False else "")
 
-    def judge_use(self, situation: Situation, now: float) -> Verdict | None:
+    def judge_use(self, situation: Situation) -> Verdict | None:
         """Nothing runs while somebody uses the machine."""
-        del now
         wanted_s, passed_s = self._rules.untouched_s, situation.untouched_s
         if wanted_s == 0:
             return None
@@ -269,32 +267,28 @@ class Policy:
             "untouched_s", f"{wanted_s} s", _touched(passed_s), "its owner uses it" if is_used else ""
         )
 
-    def judge_hours(self, situation: Situation, now: float) -> Verdict | None:
+    def judge_hours(self, situation: Situation) -> Verdict | None:
         """Nothing runs outside of the hours."""
-        del now
         return _judge_hours("hours", self._hours, situation)
 
-    def judge_idleness(self, situation: Situation, now: float) -> Verdict | None:
+    def judge_idleness(self, situation: Situation) -> Verdict | None:
         """Nothing runs on a machine that nobody uses any more: it may go to sleep."""
-        del now
         most_s, passed_s = self._rules.unused_max_s, situation.untouched_s
         if most_s == 0:
             return None
         is_left = passed_s is not None and passed_s >= most_s
         return Verdict("unused_max_s", f"{most_s} s", _touched(passed_s), "nobody uses it" if is_left else "")
 
-    def judge_programs(self, situation: Situation, now: float) -> Verdict | None:
+    def judge_programs(self, situation: Situation) -> Verdict | None:
         """Nothing runs beside certain programs."""
-        del now
         if not self._rules.program_names():
             return None
         running = situation.programs
         words = "" if running is None else ", ".join(running) or "none runs"
         return Verdict("programs", self._rules.programs, words, f"{running[0][:32]} runs" if running else "")
 
-    def judge_others(self, situation: Situation, now: float) -> Verdict | None:
+    def judge_others(self, situation: Situation) -> Verdict | None:
         """Nothing runs while other programs need the cores."""
-        del now
         most, used = self._rules.others_max, situation.others
         if most == 0:
             return None
@@ -302,14 +296,12 @@ class Policy:
         reason = "other programs are busy" if used is not None and used > most else ""
         return Verdict("others_max", f"{most} %", words, reason)
 
-    def judge_heat(self, situation: Situation, now: float) -> Verdict | None:
+    def judge_heat(self, situation: Situation) -> Verdict | None:
         """Nothing runs on a hot processor."""
-        del now
         return self._judge_heat("temperature_max", self._rules.temperature_max, situation.temperature, "")
 
-    def judge_battery_heat(self, situation: Situation, now: float) -> Verdict | None:
+    def judge_battery_heat(self, situation: Situation) -> Verdict | None:
         """Nothing runs beside a hot battery."""
-        del now
         most = self._rules.battery_temperature_max
         return self._judge_heat("battery_temperature_max", most, situation.battery_temperature, "battery ")
 
@@ -321,9 +313,8 @@ class Policy:
         words = "" if heat is None else f"{heat:.0f} C"
         return Verdict(rule, f"{most} C", words, f"{whose}too hot" if is_hot else "", f"{whose}was too hot")
 
-    def judge_charge(self, situation: Situation, now: float) -> Verdict | None:
+    def judge_charge(self, situation: Situation) -> Verdict | None:
         """Nothing runs before the battery is charged."""
-        del now
         least, level = self._rules.charge_min, situation.battery
         if least == 0:
             return None
@@ -334,9 +325,8 @@ class Policy:
 
     # The rules about copying objects
 
-    def judge_network(self, situation: Situation, now: float) -> Verdict | None:
+    def judge_network(self, situation: Situation) -> Verdict | None:
         """Objects are copied over some networks only, or over none."""
-        del now
         allowed, network = self._rules.transfers, situation.network
         if allowed == "any":
             return None
@@ -347,14 +337,12 @@ class Policy:
             reason = "its owner's rules forbid it"
         return Verdict("transfers", allowed, network or ("unknown kind" if reason else ""), reason)
 
-    def judge_transfer_hours(self, situation: Situation, now: float) -> Verdict | None:
+    def judge_transfer_hours(self, situation: Situation) -> Verdict | None:
         """No objects are copied outside of the hours for that."""
-        del now
         return _judge_hours("transfer_hours", self._transfer_hours, situation)
 
-    def judge_transferred(self, situation: Situation, now: float) -> Verdict | None:
+    def judge_transferred(self, situation: Situation) -> Verdict | None:
         """Only so much is copied within some days."""
-        del now
         most, days, copied = self._rules.transfer_max_mb, self._rules.transfer_days, situation.transferred_mb
         if most == 0:
             return None
@@ -367,7 +355,7 @@ class Policy:
 PROTECTING: Final = ("temperature_max", "battery_temperature_max")
 """Rules that hold whatever the owner says: they protect the machine."""
 
-Judge: TypeAlias = Callable[[Policy, Situation, float], Verdict | None]
+Judge: TypeAlias = Callable[[Policy, Situation], Verdict | None]
 
 ORDER: Final[tuple[Judge, ...]] = (
     Policy.judge_start,
