@@ -268,15 +268,10 @@ class GossipConfig:
         Raises:
             ConfigError: there is none.
         """
-        if name == "lan":
-            return GossipConfig.lan()
-        if name == "local":
-            return GossipConfig.local()
-        if name == "wan":
-            return GossipConfig.wan()
-        if name == "phone":
-            return GossipConfig.phone()
-        raise ConfigError(f"no preset is called {name!r}; there are {', '.join(PRESETS)}")
+        if name not in PRESETS:
+            raise ConfigError(f"no preset is called {name!r}; there are {', '.join(PRESETS)}")
+        preset: GossipConfig = getattr(GossipConfig, name)()
+        return preset
 
     @staticmethod
     def lan() -> GossipConfig:

@@ -20,7 +20,7 @@ import threading
 import time
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, Final, NoReturn, final
+from typing import Any, Final, NamedTuple, NoReturn, final
 
 from swarm.core.errors import ConfigError, ConnectFailed, ProtocolError, SwarmError
 from swarm.exec.ipc.variables import HASH_SEED_VARIABLE
@@ -57,8 +57,7 @@ class StartFailed(SwarmError):
         self.mesh_is_near = mesh_is_near
 
 
-@final
-class Started:
+class Started(NamedTuple):
     """A node that is ready.
 
     Attributes:
@@ -69,12 +68,11 @@ class Started:
         damage: what was wrong with the journal and has been put right, "" for nothing.
     """
 
-    def __init__(self, home: Home, ready: dict[str, Any], mesh: str, is_founded: bool, damage: str) -> None:
-        self.home: Final = home
-        self.ready: Final = ready
-        self.mesh: Final = mesh
-        self.is_founded: Final = is_founded
-        self.damage: Final = damage
+    home: Home
+    ready: dict[str, Any]
+    mesh: str
+    is_founded: bool
+    damage: str
 
 
 @final

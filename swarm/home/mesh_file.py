@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import base64
-from typing import Final, final
+from typing import Final, NamedTuple
 
 from swarm.core.errors import ConfigError, StorageError
 from swarm.core.ids import Address, short
@@ -14,8 +14,7 @@ from swarm.net.security.invitation import Invitation, new_secret
 _NAME_BYTES: Final = 5
 
 
-@final
-class MeshChoice:
+class MeshChoice(NamedTuple):
     """The mesh of this start.
 
     Attributes:
@@ -25,13 +24,10 @@ class MeshChoice:
         is_first: whether the home belonged to no mesh before: a ledger in its journal is of another one.
     """
 
-    def __init__(
-        self, invitation: Invitation, is_founded: bool, is_new_here: bool, is_first: bool = False
-    ) -> None:
-        self.invitation: Final = invitation
-        self.is_founded: Final = is_founded
-        self.is_new_here: Final = is_new_here
-        self.is_first: Final = is_first
+    invitation: Invitation
+    is_founded: bool
+    is_new_here: bool
+    is_first: bool = False
 
 
 class NotAllowed(ConfigError):

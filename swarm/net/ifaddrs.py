@@ -9,17 +9,14 @@ from __future__ import annotations
 import ctypes
 import socket
 import sys
-from typing import Final, final
-
-from swarm.core.records import Record
+from typing import Final, NamedTuple
 
 _HAS_LENGTH: Final = sys.platform == "darwin" or "bsd" in sys.platform
 """Whether a sockaddr begins with one byte of length and one of family."""
 _ENTRIES_MAX: Final = 4096
 
 
-@final
-class FoundAddress(Record):
+class FoundAddress(NamedTuple):
     """One address of one interface.
 
     Attributes:
@@ -30,17 +27,11 @@ class FoundAddress(Record):
         prefix_bits: length of the network's prefix, 0 when it is not known.
     """
 
-    __slots__ = ("family", "flags", "host", "name", "prefix_bits")
-
-    def __init__(self, name: str, flags: int, family: int, host: str, prefix_bits: int) -> None:
-        self.name: Final = name
-        self.flags: Final = flags
-        self.family: Final = family
-        self.host: Final = host
-        self.prefix_bits: Final = prefix_bits
-
-    def fields(self) -> tuple[object, ...]:
-        return (self.name, self.flags, self.family, self.host, self.prefix_bits)
+    name: str
+    flags: int
+    family: int
+    host: str
+    prefix_bits: int
 
 
 class _Entry(ctypes.Structure):

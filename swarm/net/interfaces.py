@@ -15,14 +15,14 @@ import socket
 import struct
 import sys
 from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Final, final
+from typing import Final
 
 import trio
 
 from swarm.core.hosts import LINK_LOCAL, LOOPBACK, ROUTABLE_IPV6, host_rank, is_link_local
 from swarm.core.ids import Address
-from swarm.core.records import Record
 
 SKIPPED_PREFIXES: Final = (
     "docker",
@@ -64,8 +64,8 @@ _UNUSABLE_IPV6: Final = 0x40 | 0x08  # tentative, duplicate
 _PROBES: Final = ((socket.AF_INET, "192.0.2.1"), (socket.AF_INET6, "2001:db8::1"))
 
 
-@final
-class Interface(Record):
+@dataclass(frozen=True)
+class Interface:
     """One interface that is up.
 
     Attributes:
@@ -76,26 +76,12 @@ class Interface(Record):
         networks: those that its IPv4 addresses lie in, in the same order; empty when they are not known.
     """
 
-    __slots__ = ("index", "ipv4", "ipv6", "is_loopback", "name", "networks")
-
-    def __init__(
-        self,
-        name: str,
-        index: int,
-        is_loopback: bool,
-        ipv4: list[tuple[str, str]],
-        ipv6: list[str],
-        networks: tuple[ipaddress.IPv4Network, ...] = (),
-    ) -> None:
-        self.name: Final = name
-        self.index: Final = index
-        self.is_loopback: Final = is_loopback
-        self.ipv4: Final = ipv4
-        self.ipv6: Final = ipv6
-        self.networks: Final = networks
-
-    def fields(self) -> tuple[object, ...]:
-        return (self.name, self.index, self.is_loopback, self.ipv4, self.ipv6, self.networks)
+    name: str
+    index: int
+    is_loopback: bool
+    ipv4: list[tuple[str, str]]
+    ipv6: list[str]
+    networks: tuple[ipaddress.IPv4Network, ...] = ()
 
     def hosts(self) -> list[str]:
         """Return its own addresses, of both families."""

@@ -234,7 +234,7 @@ class TaskOptions(Record):
         tags = [*self.tags, f"{LEVEL_TAG}{self.level}"] if self.level > LEVEL_0_2 else list(self.tags)
         if self.validation is not None:
             tags.append(VALIDATION_TAG)
-            fields[12] = list(self.validation.fields())
+            fields[12] = list(self.validation)
         fields[4] = tags
         while len(fields) > 9 and not fields[-1]:  # what later releases added is left out unless it is used
             fields.pop()
@@ -428,7 +428,7 @@ def digest_of_task(spec: TaskSpec) -> bytes:
     if options.resources:
         wishes.append(resource_words(whole_units(options.resources)))
     if options.validation is not None:
-        wishes.append(list(options.validation.fields()))
+        wishes.append(list(options.validation))
     what: list[object] = [spec.kind, spec.name, spec.function, spec.payload, spec.inputs, spec.output_count]
     return digest_of(pack([*what, *wishes]))
 

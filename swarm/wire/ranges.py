@@ -11,7 +11,7 @@ has_retries, report]``; where the report is empty, the outputs of the range are 
 
 from __future__ import annotations
 
-from typing import Final, final
+from typing import Final, NamedTuple
 
 from swarm.core.errors import DecodeError
 from swarm.wire.codec import Body, pack, unpack_untrusted
@@ -39,8 +39,7 @@ STOP_AGAIN: Final = 5
 """It is not the first attempt. One of the calls may have killed the executor, so it made none."""
 
 
-@final
-class RangeReport:
+class RangeReport(NamedTuple):
     """What a range has done.
 
     Attributes:
@@ -52,25 +51,13 @@ class RangeReport:
         node: the name of the node that made the calls.
     """
 
-    __slots__ = ("elapsed_s", "encodings", "failure", "late_s", "node", "stop", "values")
-
-    def __init__(
-        self,
-        values: list[bytes],
-        encodings: bytes,
-        stop: int,
-        failure: Failure | None = None,
-        elapsed_s: float = 0.0,
-        late_s: float = 0.0,
-        node: str = "",
-    ) -> None:
-        self.values: Final = values
-        self.encodings: Final = encodings
-        self.stop: Final = stop
-        self.failure: Final = failure
-        self.elapsed_s: Final = elapsed_s
-        self.late_s: Final = late_s
-        self.node: Final = node
+    values: list[bytes]
+    encodings: bytes
+    stop: int
+    failure: Failure | None = None
+    elapsed_s: float = 0.0
+    late_s: float = 0.0
+    node: str = ""
 
     def to_wire(self) -> bytes:
         """Return the layout described at the top of this module."""

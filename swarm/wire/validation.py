@@ -11,11 +11,10 @@ stands for its bytes (:func:`key_of`). A result that is compared with itself is 
 
 from __future__ import annotations
 
-from typing import Final, final
+from typing import Final, NamedTuple
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE
-from swarm.core.records import Record
 from swarm.wire.codec import Body, pack, unpack_untrusted
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.messages import ENCODING_VERDICT
@@ -30,8 +29,7 @@ UNDECIDED: Final = 1
 EQUAL: Final = 2
 
 
-@final
-class Validation(Record):
+class Validation(NamedTuple):
     """The rules by which a task's results count; BOINC's names are in brackets.
 
     Attributes:
@@ -47,43 +45,15 @@ class Validation(Record):
         has_check: whether it also checks single results.
     """
 
-    __slots__ = (
-        "comparer",
-        "copies",
-        "deadline_s",
-        "errors_max",
-        "has_check",
-        "is_adaptive",
-        "is_same_platform",
-        "quorum",
-        "runs_max",
-    )
-
-    def __init__(
-        self,
-        quorum: int,
-        copies: int,
-        errors_max: int,
-        runs_max: int = 0,
-        deadline_s: float = 0.0,
-        is_adaptive: bool = False,
-        is_same_platform: bool = False,
-        comparer: bytes = b"",
-        has_check: bool = False,
-    ) -> None:
-        self.quorum: Final = quorum
-        self.copies: Final = copies
-        self.errors_max: Final = errors_max
-        self.runs_max: Final = runs_max
-        self.deadline_s: Final = deadline_s
-        self.is_adaptive: Final = is_adaptive
-        self.is_same_platform: Final = is_same_platform
-        self.comparer: Final = comparer
-        self.has_check: Final = has_check
-
-    def fields(self) -> tuple[object, ...]:
-        counts = (self.quorum, self.copies, self.errors_max, self.runs_max, self.deadline_s)
-        return (*counts, self.is_adaptive, self.is_same_platform, self.comparer, self.has_check)
+    quorum: int
+    copies: int
+    errors_max: int
+    runs_max: int = 0
+    deadline_s: float = 0.0
+    is_adaptive: bool = False
+    is_same_platform: bool = False
+    comparer: bytes = b""
+    has_check: bool = False
 
 
 def validation_untrusted(body: Body) -> Validation:

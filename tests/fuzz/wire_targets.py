@@ -423,7 +423,7 @@ WIRE_TARGETS = [
     Target(
         "validation",
         _listed(lambda fields: validation_untrusted(Body(fields))),
-        lambda _: [pack(list(Validation(2, 3, 1).fields()))],
+        lambda _: [pack(list(Validation(2, 3, 1)))],
         MSGPACK,
         (DecodeError,),
     ),

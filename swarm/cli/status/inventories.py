@@ -4,18 +4,16 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
-from typing import Any, Final, final
+from typing import Any, Final, NamedTuple
 
 from swarm.core.errors import ConnectFailed
-from swarm.core.records import Record
 
 LIVING: Final = ("alive", "suspect")
 _NOT_IN_GROUP_NAMES: Final = re.compile(r"[^a-zA-Z0-9_]")
 _IMPLICIT_TAGS: Final = ("node=", "id=", "power=mains")
 
 
-@final
-class ListedHost(Record):
+class ListedHost(NamedTuple):
     """One machine of the mesh.
 
     Attributes:
@@ -24,15 +22,9 @@ class ListedHost(Record):
         rows: the nodes there, as `swarm nodes --json` describes them.
     """
 
-    __slots__ = ("host", "rows", "slots")
-
-    def __init__(self, host: str, slots: int, rows: list[dict[str, Any]]) -> None:
-        self.host: Final = host
-        self.slots: Final = slots
-        self.rows: Final = rows
-
-    def fields(self) -> tuple[object, ...]:
-        return (self.host, self.slots, self.rows)
+    host: str
+    slots: int
+    rows: list[dict[str, Any]]
 
 
 def hosts_of(rows: Iterable[dict[str, Any]]) -> list[ListedHost]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from typing import Final, final
+from typing import Final, NamedTuple
 
 from swarm.daemon.policy.core import AUTO, MODES, Wish
 
@@ -11,8 +11,7 @@ FAR_S: Final = 20 * 3600
 """From so far away on, the end of a wish is told with its date."""
 
 
-@final
-class Spoken:
+class Spoken(NamedTuple):
     """A wish that may end by itself.
 
     Args:
@@ -22,13 +21,10 @@ class Spoken:
         is_remote: it came from another host, and may be ended from there.
     """
 
-    def __init__(
-        self, mode: str = AUTO, until: float = 0.0, finishes: bool = False, is_remote: bool = False
-    ) -> None:
-        self.mode: Final = mode
-        self.until: Final = until
-        self.finishes: Final = finishes
-        self.is_remote: Final = is_remote
+    mode: str = AUTO
+    until: float = 0.0
+    finishes: bool = False
+    is_remote: bool = False
 
     def at(self, now: float) -> Spoken:
         """Return what holds at a time: this, or nothing any more."""

@@ -27,7 +27,7 @@ import zlib
 from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
-from typing import Final, TypeAlias, final
+from typing import Final, NamedTuple, TypeAlias
 
 from swarm.core.effects import Erase, Persist
 from swarm.core.errors import StorageError
@@ -88,8 +88,7 @@ def _head_checksum(table: str, key_size: int) -> int:
     return zlib.crc32(f"{table}\0{key_size}\0".encode())
 
 
-@final
-class Loaded:
+class Loaded(NamedTuple):
     """What a journal held at start.
 
     Attributes:
@@ -98,10 +97,9 @@ class Loaded:
         lost_count: rows known to be lost; the real number is unknown when the file itself was torn.
     """
 
-    def __init__(self, rows: list[Row], damage: str, lost_count: int) -> None:
-        self.rows: Final = rows
-        self.damage: Final = damage
-        self.lost_count: Final = lost_count
+    rows: list[Row]
+    damage: str
+    lost_count: int
 
 
 class Journal:

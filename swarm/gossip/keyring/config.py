@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final, final
+from typing import Final, NamedTuple
 
 KEY_COUNT_MAX: Final = 3
 """Keys of a ring: the newest, the one before it, and one more for two rotations at once or in short order."""
@@ -14,8 +14,7 @@ NUMBER_JUMP_MAX: Final = 1_000_000
 """How far ahead of its own newest key a node believes another one's number."""
 
 
-@final
-class KeyringConfig:
+class KeyringConfig(NamedTuple):
     """Times of a rotation, in seconds.
 
     Attributes:
@@ -32,27 +31,13 @@ class KeyringConfig:
         keep_s: between two writes of what only grows slowly.
     """
 
-    def __init__(
-        self,
-        *,
-        round_s: float = 1.0,
-        fanout: int = 3,
-        patience_s: float = 120.0,
-        grace_s: float = 10.0,
-        overlap_max_s: float = 600.0,
-        return_s: float = 30 * 86400.0,
-        beacon_s: float = 30.0,
-        hint_gap_s: float = 5.0,
-        hint_gap_max_s: float = 300.0,
-        keep_s: float = 600.0,
-    ) -> None:
-        self.round_s: Final = round_s
-        self.fanout: Final = fanout
-        self.patience_s: Final = patience_s
-        self.grace_s: Final = grace_s
-        self.overlap_max_s: Final = overlap_max_s
-        self.return_s: Final = return_s
-        self.beacon_s: Final = beacon_s
-        self.hint_gap_s: Final = hint_gap_s
-        self.hint_gap_max_s: Final = hint_gap_max_s
-        self.keep_s: Final = keep_s
+    round_s: float = 1.0
+    fanout: int = 3
+    patience_s: float = 120.0
+    grace_s: float = 10.0
+    overlap_max_s: float = 600.0
+    return_s: float = 30 * 86400.0
+    beacon_s: float = 30.0
+    hint_gap_s: float = 5.0
+    hint_gap_max_s: float = 300.0
+    keep_s: float = 600.0

@@ -52,7 +52,7 @@ from swarm.gossip.keyring.config import (
 )
 from swarm.gossip.keyring.effects import ExchangeKeys, KeepRing, KeyEffect, SendBeacon
 from swarm.gossip.keyring.kept import FORMAT, KeptRing, unpack_ring_untrusted
-from swarm.gossip.keyring.keys import SECRET_SIZE, HeardKey, KeyOrder, MeshKey, number_of, take_key
+from swarm.gossip.keyring.keys import SECRET_SIZE, KeyOrder, MeshKey, take_key
 from swarm.gossip.keyring.ring import Ring
 from swarm.wire.codec import Body, pack, unpack_untrusted
 
@@ -116,9 +116,7 @@ class Keyring:
         self._kept_at = now
         self._is_changed = False
         self._effects: list[KeyEffect] = []
-        self._counts: dict[str, int] = {}
-        for name in _COUNTERS:
-            self._counts[name] = 0
+        self._counts = dict.fromkeys(_COUNTERS, 0)
         self.damage: str = ""
         if blob:
             self._restore(blob, first)
@@ -225,15 +223,15 @@ class Keyring:
             return False
         is_known = peer in self._met.ids or peer in self._ring.newest().roster
         try:
-            heard = _take_keys(payload)
+            heard = _take_keys(payload, self._fingerprint_of)
         except DecodeError:
             self._counts["garbage"] += 1
             return False
         self._counts["exchanges"] += 1
         if via == self._ring.newest().fingerprint:
             self._ring.newest().holders[peer] = True
-        for item in sorted(heard, key=number_of):
-            self._merge(item.to_key(self._fingerprint_of(item.secret)), is_known, now)
+        for key in sorted(heard, key=lambda key: key.number):
+            self._merge(key, is_known, now)
         self._met.on_met(peer)
         self._advance(now)
         return True
@@ -458,19 +456,14 @@ class Keyring:
         self._is_settled = kept.is_settled
 
 
-def _take_keys(payload: bytes) -> list[HeardKey]:
+def _take_keys(payload: bytes, fingerprint_of: Callable[[bytes], bytes]) -> list[MeshKey]:
     value = unpack_untrusted(payload)
     if not isinstance(value, list):
         raise DecodeError("not an array")
     body = Body(value)
     if body.take_int() != FORMAT:
         raise DecodeError("another format")
-    found: list[HeardKey] = []
-    for item in body.take_list()[:KEY_COUNT_MAX]:
-        if not isinstance(item, list):
-            raise DecodeError("a key is an array")
-        found.append(take_key(Body(item)))
-    return found
+    return [take_key(item, fingerprint_of) for item in body.take_list()[:KEY_COUNT_MAX]]
 
 
 def _exclude(key: MeshKey, rival: MeshKey) -> None:

@@ -3,19 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, final
+from typing import Final, NamedTuple
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import NODE_ID_SIZE, Address, NodeId
 from swarm.gossip.keyring.config import KEY_COUNT_MAX
-from swarm.gossip.keyring.keys import FINGERPRINT_SIZE, MeshKey, order_of, take_ids, take_key
+from swarm.gossip.keyring.keys import FINGERPRINT_SIZE, MeshKey, take_ids, take_key
 from swarm.wire.codec import Body, pack, unpack_untrusted
 
 FORMAT: Final = 1
 
 
-@final
-class KeptRing:
+class KeptRing(NamedTuple):
     """What a node knew of its keys when it wrote them down.
 
     Attributes:
@@ -27,21 +26,12 @@ class KeptRing:
         away: where members that are away were last.
     """
 
-    def __init__(
-        self,
-        keys: list[MeshKey],
-        primary: bytes,
-        is_settled: bool,
-        ages_s: dict[bytes, float],
-        known: dict[NodeId, bool],
-        away: dict[NodeId, list[Address]],
-    ) -> None:
-        self.keys: Final = keys
-        self.primary: Final = primary
-        self.is_settled: Final = is_settled
-        self.ages_s: Final = ages_s
-        self.known: Final = known
-        self.away: Final = away
+    keys: list[MeshKey]
+    primary: bytes
+    is_settled: bool
+    ages_s: dict[bytes, float]
+    known: dict[NodeId, bool]
+    away: dict[NodeId, list[Address]]
 
     def to_bytes(self) -> bytes:
         """Return it as bytes. A secret."""
@@ -68,12 +58,7 @@ def unpack_ring_untrusted(blob: bytes, fingerprint_of: Callable[[bytes], bytes])
     body = Body(value)
     if body.take_int() != FORMAT:
         raise DecodeError("another format")
-    keys: list[MeshKey] = []
-    for item in body.take_list():
-        if not isinstance(item, list):
-            raise DecodeError("a key is an array")
-        heard = take_key(Body(item))
-        keys.append(heard.to_key(fingerprint_of(heard.secret)))
+    keys = [take_key(item, fingerprint_of) for item in body.take_list()]
     primary = body.take_id(FINGERPRINT_SIZE)
     is_settled = body.take_bool()
     ages = body.take_body()
@@ -84,10 +69,8 @@ def unpack_ring_untrusted(blob: bytes, fingerprint_of: Callable[[bytes], bytes])
             ages_s[key.fingerprint] = age_s
     known = take_ids(body.take_list())
     away = _take_away(body.take_list()) if body.has_more() else {}  # earlier versions kept none
-    keys.sort(key=order_of)
-    names: dict[bytes, bool] = {}
-    for key in keys:
-        names[key.fingerprint] = True
+    keys.sort(key=MeshKey.order)
+    names = {key.fingerprint for key in keys}
     if not 0 < len(keys) <= KEY_COUNT_MAX or len(names) != len(keys) or primary not in names:
         raise DecodeError("the keys do not make a ring")
     if primary in ages_s or keys[-1].fingerprint in ages_s:

@@ -6,6 +6,7 @@ them know merges by union, in any order and any number of times.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final, TypeAlias, final
 
 from swarm.core.errors import DecodeError
@@ -76,36 +77,20 @@ class MeshKey:
                     mine[node_id] = True
 
 
-@final
-class HeardKey:
-    """What a peer says of one key; its fingerprint is not computed yet."""
-
-    __slots__ = ("number", "secret", "sets")
-
-    def __init__(self, number: int, secret: bytes, sets: list[dict[NodeId, bool]]) -> None:
-        self.number: Final = number
-        self.secret: Final = secret
-        self.sets: Final = sets
-
-    def to_key(self, fingerprint: bytes) -> MeshKey:
-        """Return it as a key."""
-        key = MeshKey(self.number, self.secret, fingerprint)
-        key.excluded, key.roster, key.holders, key.switched = self.sets
-        return key
-
-
-def take_key(body: Body) -> HeardKey:
+def take_key(item: object, fingerprint_of: Callable[[bytes], bytes]) -> MeshKey:
     """Return a key from its fields.
 
     Raises:
         DecodeError: they are no key.
     """
+    if not isinstance(item, list):
+        raise DecodeError("a key is an array")
+    body = Body(item)
     number = body.take_int()
     secret = body.take_id(SECRET_SIZE)
-    sets: list[dict[NodeId, bool]] = []
-    for _ in range(4):
-        sets.append(take_ids(body.take_list()))
-    return HeardKey(number, secret, sets)
+    key = MeshKey(number, secret, fingerprint_of(secret))
+    key.excluded, key.roster, key.holders, key.switched = [take_ids(body.take_list()) for _ in range(4)]
+    return key
 
 
 def take_ids(items: list[object]) -> dict[NodeId, bool]:
@@ -122,22 +107,3 @@ def take_ids(items: list[object]) -> dict[NodeId, bool]:
             raise DecodeError("an id of a node has 16 bytes")
         found[item] = True
     return found
-
-
-def order_of(key: MeshKey) -> KeyOrder:
-    """Return the order of a key, for sorting."""
-    return key.order()
-
-
-def number_of(heard: HeardKey) -> int:
-    """Return the number of a heard key, for sorting."""
-    return heard.number
-
-
-def count_ids(ids: dict[NodeId, bool], members: list[NodeId]) -> int:
-    """Return how many of some members are among the ids."""
-    count = 0
-    for node_id in members:
-        if node_id in ids:
-            count += 1
-    return count

@@ -7,7 +7,7 @@ from typing import final
 from swarm.core.ids import NodeId
 from swarm.gossip.keyring.config import KEY_COUNT_MAX
 from swarm.gossip.keyring.effects import UseKeys
-from swarm.gossip.keyring.keys import KeyOrder, MeshKey, count_ids
+from swarm.gossip.keyring.keys import KeyOrder, MeshKey
 
 
 @final
@@ -107,7 +107,7 @@ class Ring:
         found: list[dict[str, object]] = []
         for key in reversed(self.keys):
             state = "returning" if key.fingerprint in self.ages_s else "open"
-            holders, switched = count_ids(key.holders, everybody), count_ids(key.switched, everybody)
+            holders, switched = len(key.holders.keys() & everybody), len(key.switched.keys() & everybody)
             if key is self.newest() and is_settled:
                 # Without it nobody would be seen here, but who was thrown out a moment ago.
                 holders = switched = len([node_id for node_id in everybody if node_id not in key.excluded])

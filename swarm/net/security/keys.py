@@ -13,7 +13,7 @@ import ssl
 import tempfile
 from hashlib import blake2b
 from pathlib import Path
-from typing import Final, final
+from typing import Final, NamedTuple
 
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.hashes import SHA256
@@ -22,7 +22,6 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from swarm.core.errors import ConfigError, RemoteProtocolError
 from swarm.core.ids import short
-from swarm.core.records import Record
 from swarm.net.security import certificates
 from swarm.net.security.certificates import ROLE_CLIENT, ROLE_NODE
 from swarm.net.security.ciphers import order_ciphers
@@ -72,8 +71,7 @@ class KeyContext(ssl.SSLContext):
     is_open: bool
 
 
-@final
-class Credentials(Record):
+class Credentials(NamedTuple):
     """What a node or client shows to others, and the authority by which it knows them.
 
     Attributes:
@@ -83,19 +81,11 @@ class Credentials(Record):
         key_seed: the 32 private bytes of the certificate's key. A secret.
     """
 
-    __slots__ = ("authority", "certificate", "identity", "key_seed", "role")
-
-    def __init__(
-        self, role: str, identity: bytes, authority: bytes, certificate: bytes, key_seed: bytes
-    ) -> None:
-        self.role: Final = role
-        self.identity: Final = identity
-        self.authority: Final = authority
-        self.certificate: Final = certificate
-        self.key_seed: Final = key_seed
-
-    def fields(self) -> tuple[object, ...]:
-        return (self.role, self.identity, self.authority, self.certificate, self.key_seed)
+    role: str
+    identity: bytes
+    authority: bytes
+    certificate: bytes
+    key_seed: bytes
 
     def __repr__(self) -> str:
         return f"Credentials({self.role!r}, {self.identity!r})"

@@ -34,7 +34,7 @@ import os
 import secrets
 import unicodedata
 from hashlib import sha256
-from typing import Final, final
+from typing import Final, NamedTuple
 
 import trio
 from cryptography.exceptions import InvalidSignature, InvalidTag
@@ -45,7 +45,6 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 
 from swarm.core.errors import ConfigError, DecodeError, RemoteProtocolError
 from swarm.core.ids import NodeId
-from swarm.core.records import Record
 from swarm.net.security.identity import NodeKey, node_id_of, public_bytes
 from swarm.wire.codec import Body, pack, unpack_untrusted
 
@@ -77,8 +76,7 @@ class WrongCode(RemoteProtocolError):
     """The two sides do not have the same code, or somebody is between them; nothing was told."""
 
 
-@final
-class Code(Record):
+class Code(NamedTuple):
     """What the device shows and a person types.
 
     Attributes:
@@ -86,14 +84,8 @@ class Code(Record):
         password: six digits, a secret until the device is admitted.
     """
 
-    __slots__ = ("password", "plate")
-
-    def __init__(self, plate: int, password: str) -> None:
-        self.plate: Final = plate
-        self.password: Final = password
-
-    def fields(self) -> tuple[object, ...]:
-        return (self.plate, self.password)
+    plate: int
+    password: str
 
     def __repr__(self) -> str:
         return f"Code({self.plate:02d}-…)"
@@ -121,8 +113,7 @@ class Code(Record):
         return f"{self.plate:0{PLATE_DIGITS}d}-{self.password[:3]}-{self.password[3:]}"
 
 
-@final
-class Call(Record):
+class Call(NamedTuple):
     """What a device that wants in tells everybody.
 
     Attributes:
@@ -132,16 +123,10 @@ class Call(Record):
         nonce: 8 bytes, the same in all calls of one wait.
     """
 
-    __slots__ = ("name", "nonce", "plate", "port")
-
-    def __init__(self, plate: int, port: int, name: str, nonce: bytes) -> None:
-        self.plate: Final = plate
-        self.port: Final = port
-        self.name: Final = name
-        self.nonce: Final = nonce
-
-    def fields(self) -> tuple[object, ...]:
-        return (self.plate, self.port, self.name, self.nonce)
+    plate: int
+    port: int
+    name: str
+    nonce: bytes
 
     def to_datagram(self) -> bytes:
         """Return the call as it is sent."""
