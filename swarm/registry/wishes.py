@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from swarm.registry.records import (
@@ -38,7 +37,7 @@ class Wish(NamedTuple):
     """
 
     name: str
-    params: Mapping[str, object] = {}
+    params: Params = {}  # noqa: RUF012 - nobody changes it
     group: str = ""
     node: str = ""
     max_nodes: int = 0
