@@ -253,7 +253,7 @@ def test_the_local_port_asks_the_network(place: Place) -> None:
 
 
 def test_the_local_tls_port_publishes_for_who_proves_its_uid(place: Place) -> None:
-    lines = place.host(0).run(sys.executable, "-c", PUBLISHER).splitlines()
+    lines = finished_well(place.host(0).spawn(sys.executable, "-c", PUBLISHER)).splitlines()
     token, published, forged, wrong = [json.loads(line) for line in lines]
     assert token in ({"OK": 0}, {"OK": 1})
     assert published == {"OK": "published"}

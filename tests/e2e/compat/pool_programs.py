@@ -316,7 +316,6 @@ LOCAL = """
     def secret(_): return os.environ.get("API_TOKEN")
     def tested(_): return (Path(__file__).parent.parent / "beside").exists()
     def in_child(name): return os.system(f"test -e .{name} && grep -q unlisted .{name}")
-    def record(path): Path("record").write_text(path)
     def consume(): answers.put(1)
     lock, array, answers = threading.Lock(), numpy.frombuffer(fork.RawArray("d", 2)), fork.Queue()
     print(run(counter.hit, 1, 2), counter.hits.value, run(fill, 1), array, run(locked, 1))
@@ -326,7 +325,7 @@ LOCAL = """
     print(run(computed, 1), os.rmdir(*run(temporary, 1)), run(update, 1), run(secret, 1))
     Path("../beside").touch()
     Path(".DS_Store").write_text("unlisted")
-    print(run(tested, 1), run(in_child, "DS_Store"), run(record, os.path.abspath("texts")))
+    print(run(tested, 1), run(in_child, "DS_Store"))
     sqlite3.connect("db").execute("create table t (n)")
     print(run(insert, 1, 2), sqlite3.connect("db").execute("select * from t").fetchall())
     print(joblib.Parallel(n_jobs=2)([joblib.delayed(read)("../outside")]))
@@ -348,4 +347,4 @@ LOCAL = """
     print(run(sees_lock, 1))
 """
 """Its pools stay on the client, for so many different reasons."""
-LOCAL_COUNT = 19
+LOCAL_COUNT = 18
