@@ -1,5 +1,7 @@
 """`swarm map` from a laptop that is a node, beside other machines on one channel. All times are simulated."""
 
+import dataclasses
+
 import pytest
 
 from sims.client import Rest, SimulatedClient, simulated_task
@@ -165,6 +167,14 @@ def test_a_map_goes_on_when_the_laptop_closes_with_results_in_place_of_inputs():
     job.client.lender.home, job.client.lender.has_files = -1, False
     job.run()
     assert (job.client.state, len(job.client.results)) == ("done", 60)
+
+
+def test_home_does_not_wait_for_a_node_that_is_slow_to_start_an_executor():
+    job = Map("drawer", [4.0] * 3, are_told=False, cores=4, others_speed=2.0)
+    for host in job.cluster.hosts[1:]:
+        host.settings = dataclasses.replace(host.settings, spawn_s=12.0)
+    assert job.run() < 7.5 + COPIES_S
+    assert job.hosts() == [0] * 3
 
 
 def test_a_long_task_stays_among_equal_nodes():

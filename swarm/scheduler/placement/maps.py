@@ -18,7 +18,7 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.decisions import WHY_AWAITS_NODE, WHY_EARLIEST, WHY_TAKEN_OVER
 from swarm.scheduler.placement.left_out import program_of
-from swarm.scheduler.placement.map_times import MapTimes, size_of
+from swarm.scheduler.placement.map_times import SILENT_S, MapTimes, size_of
 from swarm.scheduler.placement.node_choice import ALIKE, is_within_reach, missing_bytes
 from swarm.scheduler.placement.planning.forecast import LARGE_BYTES, RETRACTIONS_MAX, can_be_planned, width_on
 from swarm.scheduler.placement.planning.links import Links
@@ -204,11 +204,9 @@ class Maps:
             return []
         times = self.times_of(job, now)
         idle = [worker for worker in without_paused(job, workers) if worker.cpus < worker.slots]
-        if (
-            not idle
-            or not (times.by_node or times.computes)
-            or all([one.host == idle[0].host for one in workers])
-        ):
+        is_measured = len(times.by_node) > 0 or times.computes
+        idle = idle if is_measured else [worker for worker in idle if worker.node in job.home]
+        if not idle or all([one.host == idle[0].host for one in workers]):
             return []
         if now < times.look_at:
             self.wake_at = min(self.wake_at, times.look_at)
@@ -220,15 +218,17 @@ class Maps:
             runs.extend([(end_s, key, position) for key, end_s in ends_s.items()])
         runs.sort(reverse=True)
         effects: list[Effect] = []
-        for left_s, key, position in runs[:RUNS_MAX]:
+        for end_s, key, position in runs[:RUNS_MAX]:
             slow, task = workers[position], job.tasks[key[1]]
-            given = slow.given[key]
+            given, left_s = slow.given[key], end_s
+            if not is_measured:  # then only a node that cannot even start a command is known to be slow
+                left_s = math.inf if now - given.since > SILENT_S + 2 * times.fetch_s(slow, task) else 0.0
             taker = self._taker(times, task, slow, given, left_s, idle, now)
             if taker is not None:
                 idle.remove(taker)
                 given.ask_at = now + max(now - given.since, 3 * LOOK_S)
                 times.takers[task.index] = (taker.node, now + min(left_s, CPU_SHARE_S))
-                effects.append(Message(slow.node, RETRACT, [[list(key)], True, True]))
+                effects.append(Message(slow.node, RETRACT, [[list(key)], is_measured, True]))
         longest_s = runs[0][0] if runs and not effects else 0.0
         times.look_at = now + LOOK_S
         self.wake_at = min(self.wake_at, now + min(max(LOOK_S, longest_s / 20), 5.0))
