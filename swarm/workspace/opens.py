@@ -434,7 +434,7 @@ class Request:
 
     @property
     def name(self) -> str:
-        """Of an `UNKNOWN` or `NETWORK` call."""
+        """Of an `UNKNOWN` or `NETWORK` call, or "link"."""
         return self._call.name
 
     @property

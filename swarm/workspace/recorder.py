@@ -26,7 +26,7 @@ from swarm.workspace.opens import LOOK, NETWORK, OPEN, RUN, UNKNOWN, Request
 from swarm.workspace.tracing import termux
 from swarm.workspace.tracing.builds import build_of, head_of, interpreter_of
 from swarm.workspace.tracing.fallbacks import MissingPrograms
-from swarm.workspace.tracing.trace import Child, Program, Trace
+from swarm.workspace.tracing.trace import HARD_LINKS, Child, Program, Trace
 
 IMPORT_MARKS: Final = ("/dev/null/importing", "/dev/null/imported")
 """A thread tests these paths before and after it imports a package."""
@@ -187,10 +187,11 @@ class Recorder:
             return
         elif action == UNKNOWN:
             self._add(self._unknown, request.name, thread)
+        elif termux.IS_TERMUX and request.name == "link":
+            self._add(self._denied, HARD_LINKS, thread)
         elif action == LOOK:
             self._note_look(request)
-            if termux.IS_TERMUX and request.tests_program:
-                self._note_test(request)
+            self._note_test(request)
         elif action == RUN:
             self._calls[thread] = (request, self._program_of(request))
             if self._misses.is_waiting:
@@ -301,7 +302,8 @@ class Recorder:
 
     def _note_test(self, request: Request) -> None:
         """Take a call with which Termux may begin to start a program."""
-        if (process := self._threads.get(request.pid, self._executor)) is self._executor:
+        process = self._threads.get(request.pid, self._executor)
+        if not (termux.IS_TERMUX and request.tests_program) or process is self._executor:
             return
         path = _path_of(request)
         name, process.found = os.path.basename(path), path * os.access(request.path, os.X_OK)
@@ -317,9 +319,8 @@ class Recorder:
             process.lacked.append(path)
 
     def _note_lacked(self, process: _Process) -> None:
-        paths, process.lacked = process.lacked, []
-        for path in paths:
-            if self._add_failed(process, path):
+        while process.lacked:
+            if self._add_failed(process, process.lacked.pop(0)):
                 process.arguments = []
 
     def _program_of(self, request: Request) -> str:

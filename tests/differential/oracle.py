@@ -9,7 +9,6 @@ from typing import NamedTuple
 
 from tests.differential.faults import CTRL_C
 from tests.differential.pipelines import CONFLICT, UNORDERED
-from tests.differential.programs import DENIED_LINK
 from tests.differential.runners import COMMANDS
 
 WITH_NODES, AT_HOME, REFUSED, WRONG, OUTSIDE, INVALID = OUTCOMES = (
@@ -97,9 +96,7 @@ def judge(program, before, local, ran, harms):
         harms += _losses(before, local, ran)
     if harms:
         return WRONG, harms + differences
-    # As with `encode`, a shell may go on after a failure, and unchecked work then keeps its outcome.
-    is_unnoticed = program.may_lack_links and differences and ran.code == 0 and DENIED_LINK in ran.errors
-    if program.is_outside_promise() or is_unnoticed:
+    if program.is_outside_promise():
         return OUTSIDE, differences
     if program.runner in UNORDERED:  # even the right files would be luck
         if ran.code != 0 and all(name in ran.errors for name in CONFLICT):

@@ -18,7 +18,6 @@ SCRIPTS_SHARE = 0.15
 """Of the seeds, give scripts with tasks of their own."""
 DOUBTFUL_SHARE = 0.4
 """Of the programs that the laptop checks, begin with a part of `DOUBTFUL`."""
-DENIED_LINK = "failed to create hard link"
 
 
 class Step(NamedTuple):
@@ -119,7 +118,7 @@ class Program(NamedTuple):
         if not self.is_checked:
             unlikes = [PARTS[step.part].unlike for step in self.steps]
             names += [unlike for unlike in unlikes if unlike not in UNTRACED]
-            names += ["no attribute 'link'", DENIED_LINK] * self.may_lack_links
+            names += ["no attribute 'link'", "failed to create hard link"] * self.may_lack_links
             names += ["No space left"] * ("full-disk" in self.faults)
         if not COMMANDS[self.command].is_pool:
             # A pipeline redirects both into one file, which then has the path and is not UTF-8.

@@ -180,9 +180,15 @@ with swarm.connect() as mesh:
 
 @pytest.mark.parametrize(
     "line",
-    ["find $1 -exec nl $1 ';'", "echo $1 | xargs nl", "env nl $1 | cat", "/usr/bin/nl $1 | cat"],
+    [
+        "find $1 -exec nl $1 ';'",
+        "echo $1 | xargs nl",
+        "env nl $1 | cat",
+        "/usr/bin/nl $1 | cat",
+        "ln $1 $1.b && sed s/^/1\\ / $1.b",
+    ],
 )
-def test_a_task_that_lacks_a_program_there_moves_to_the_board(both, line):
+def test_a_task_that_lacks_a_program_or_links_there_moves_to_the_board(both, line):
     both.write("task", f"sleep 0.3; echo x > $1; {line}; rm $1")
     output, errors = both.sh('swarm map --range 1-8 -- sh -c "$(cat task)" sh {}')
     assert output.split() == ["1", "x"] * 8, errors

@@ -21,7 +21,7 @@ from __future__ import annotations
 from collections.abc import Container
 from typing import Final, NamedTuple
 
-from swarm.workspace.tracing.trace import Child, Trace
+from swarm.workspace.tracing.trace import HARD_LINKS, Child, Trace
 
 _SIGINT, _SIGPIPE, _SIGTERM = 2, 13, 15  # of Linux, whatever system judges
 _GOOD_ENDS: Final = (0, -_SIGPIPE, 128 + _SIGPIPE)
@@ -60,8 +60,9 @@ class Doubt(NamedTuple):
 
     @property
     def is_crash(self) -> bool:
-        """Whether a program could not be loaded or was killed, rather than exited or asked to stop."""
-        return self.status in (126, 127) or (self.status < 0 and -self.status not in (_SIGINT, _SIGTERM))
+        """Whether a program could not be loaded or was killed, or has needed what its system lacks."""
+        is_killed = self.status < 0 and -self.status not in (_SIGINT, _SIGTERM)
+        return self.status in (126, 127) or is_killed or self == (DENIED, HARD_LINKS, "", 0)
 
     @property
     def text(self) -> str:

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+from typing import Final, NamedTuple
+
+HARD_LINKS: Final = "hard links"
+"""In `Trace.denied`, if the work has tried to make one on Android, which forbids them."""
 
 
 class Program(NamedTuple):

@@ -41,6 +41,13 @@ int bind(int socket, __CONST_SOCKADDR_ARG address, socklen_t size) {
     return syscall(SYS_bind, socket, address.__sockaddr__, size);
 }
 
+/* The same file forbids hard links. A tracer sees the call, as under SELinux; here unknown flags make it fail. */
+int linkat(int from, const char *source, int to, const char *target, int flags) {
+    syscall(SYS_linkat, from, source, to, target, 1);
+    return errno = EACCES, -1;
+}
+int link(const char *source, const char *target) { return linkat(AT_FDCWD, source, AT_FDCWD, target, 0); }
+
 #define PLACE(kind)      \
     char path[PATH_MAX]; \
     snprintf(path, sizeof path, PREFIX "/tmp/" kind ".%s", name + strspn(name, "/"))

@@ -24,11 +24,6 @@ static struct sock_filter rules[] = {
     TRAP(setgroups), TRAP(adjtimex), TRAP(clock_adjtime), TRAP(clock_settime), TRAP(settimeofday), TRAP(acct),
     TRAP(syslog), TRAP(chroot), TRAP(init_module), TRAP(delete_module), TRAP(mount), TRAP(umount2), TRAP(swapon),
     TRAP(swapoff), TRAP(setdomainname), TRAP(sethostname), TRAP(reboot),
-    /* sepolicy, private/app_neverallows.te. Unlike a refusal by SELinux, a tracer does not see this one. */
-    FAIL(SYS_linkat, EACCES),
-#ifdef SYS_link
-    FAIL(SYS_link, EACCES),
-#endif
     /* glibc tries these on its own, and does without: rseq, clone3, close_range, faccessat2 and fchmodat2. */
     FAIL(SYS_rseq, ENOSYS), FAIL(435, ENOSYS), FAIL(436, ENOSYS), FAIL(439, ENOSYS), FAIL(452, ENOSYS),
     /* bionic, libc/SECCOMP_ALLOWLIST_COMMON.TXT: an app may use only listed calls, and older Androids list none

@@ -194,6 +194,10 @@ def test_a_shell_that_androids_loader_starts_is_known_as_one(traced, system, tmp
     assert unstarted(trace) == ["absent"]
 
 
+def test_a_hard_link_on_a_phone_sends_a_task_elsewhere(traced, system):
+    assert [one.is_crash for one in judge(traced("ln in out; :"))] == [True] * (system == "termux")
+
+
 def test_only_work_that_stays_in_its_folders_is_repeatable(traced):
     assert traced("mkdir -p $PWD/a/b; cat <(cat in) > /dev/stdout", "bash").is_repeatable
     assert traced("import multiprocessing as m; m.get_context('fork').Lock()", sys.executable).is_repeatable
