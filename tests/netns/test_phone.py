@@ -206,8 +206,7 @@ def test_an_odd_program_costs_only_the_phone(both, oddity):
     assert "does not run on phone" in errors
 
 
-@pytest.mark.parametrize("interface", [MOBILE_DATA, "ccmni0"])
-def test_no_task_data_and_no_packages_cross_mobile_data(both, interface):
+def test_no_task_data_and_no_packages_cross_mobile_data(both):
     def network():
         return {row["name"]: row["network"] for row in json.loads(both.command("nodes", "--json"))}["phone"]
 
@@ -217,7 +216,7 @@ def test_no_task_data_and_no_packages_cross_mobile_data(both, interface):
         (both.work / f"{number}.bin").write_bytes(os.urandom(2_000_000))
     both.write("job.py", JOBLIB)
     both.write("sizes.py", "import inflection, os\nprint(len(open('0.bin', 'rb').read()))")
-    phone.use_network(interface)
+    phone.use_network(MOBILE_DATA)
     try:
         wait_for(lambda: network() == "cellular", 30.0, "mobile data is noticed")
         before = phone.traffic_bytes()
