@@ -20,6 +20,8 @@ from swarm.client.management.queries import asker, job_details, job_row, with_wo
 from swarm.client.management.results import Listing, list_results
 from swarm.client.views.scripts import Row, as_one, shown_total
 from swarm.client.views.usage import job_usage_line
+from swarm.core.errors import SwarmError
+from swarm.core.ids import short
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -33,7 +35,6 @@ NAMES_SHOWN_MAX: Final = 10
 def show_detached(opened: Mesh, job: ClientJob, delivery: Delivery) -> None:
     """Name an accepted job, and say whether it needs this computer and how to return to it."""
     from swarm.cli.jobs.detached.independence import why_needed, why_one_copy
-    from swarm.core.ids import short
 
     is_remembered = remember_destination(job.job, delivery)
     is_copied, why = opened.wait_copied(job), why_needed(opened, job)
@@ -74,7 +75,6 @@ def show_end(
     job: ClientJob,
     delivery: Delivery,
     more: dict[str, object] | None = None,
-    *,
     shows_output: bool = True,
     hint: str = "",
     stopwatch: Stopwatch | None = None,
@@ -93,9 +93,6 @@ def show_end(
         stopwatch: of this command, if it has submitted the job.
         is_reused: it has found the job submitted under its ``--id``.
     """
-    from swarm.core.errors import SwarmError
-    from swarm.core.ids import short
-
     name = short(job.job)
     total, done, failed, _ = job.counts
     row = with_work(asker(opened), job_row(asker(opened), name))
@@ -135,13 +132,9 @@ def show_end(
     where = _saved_where(job, delivery, tasks) or _how_to_fetch(name, tasks, shows_output)
     outcome = "ended without that data" if missed else "ended with that error" if is_faulty else "is done"
     complain(_joined(_summary(row, job.state, delivery, outcome), where))
-    if (
-        last := _next_step(job, delivery, "")
-        if missed
-        else ""
-        if is_faulty
-        else _usage(row, stopwatch, is_reused)
-    ):
+    if missed:
+        complain(_next_step(job, delivery, ""))
+    elif not is_faulty and (last := _usage(row, stopwatch, is_reused)):
         complain(last)
     return 1 if is_faulty else 0
 
@@ -211,8 +204,6 @@ def _show_review(usage: dict[str, Any]) -> None:
 
 def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, lacks_edge: bool) -> str:
     """Say each error once, with the tasks that it ended; but of the first, return that line instead."""
-    from swarm.core.ids import short
-
     details = job_details(asker(opened), short(job.job))
     rows = [row for row in details["tasks_detail"] if row["state"] == "failed"]
     from swarm.exec.ipc.step_orders import CHECK_NAME, MERGE_NAME
@@ -255,8 +246,6 @@ def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, lacks_edge:
 
 def _whole_cause(opened: Mesh, job: ClientJob, row: Row, delivery: Delivery, failure: str) -> str:
     """Return a colon and why a job has not succeeded, given the line of its first failure, if any."""
-    from swarm.core.errors import SwarmError
-
     if delivery.missing_edges:
         edge = delivery.missing_edges[0]
         return f": the steps {edge.writer.name!r} and {edge.user.name!r} conflict over {edge.file!r}"
@@ -304,7 +293,6 @@ def _next_step(job: ClientJob, delivery: Delivery, hint: str) -> str:
     own error, or where `--update` is not possible.
     """
     from swarm.core.errors import AttemptsExhausted
-    from swarm.core.ids import short
 
     name, errors = short(job.job), list(job.failures.copy().values())
     _, done, failed, _ = job.counts

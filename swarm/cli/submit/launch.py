@@ -91,12 +91,11 @@ def launch(work: Work, given: dict[str, Any]) -> int:
     from swarm.client.jobs.graphs import new_job
     from swarm.client.views.own_node import Stopwatch
 
-    as_json = given["as_json"]
     if given["dry_run"]:
         from swarm.cli.submit.dry_run import dry_run
 
-        return dry_run(work.fill, given["home"], given["mesh"], as_json, work.workspace)
-    stopwatch, started, submitted_at = Stopwatch(given["home"]), time.monotonic(), time.time()
+        return dry_run(work.fill, given["home"], given["mesh"], given["as_json"], work.workspace)
+    stopwatch, submitted_at = Stopwatch(given["home"]), time.time()
     with connect(given["home"], given["mesh"], "swarm submit") as opened:
         follow_settings(opened, work.words, given)
         submitter = follow_submitter(opened, given, work.is_map or work.has_steps)
@@ -142,19 +141,10 @@ def launch(work: Work, given: dict[str, Any]) -> int:
             except KeyboardInterrupt:
                 _interrupt(opened, job, delivery, given["home"], given["mesh"])
                 raise
-        more: dict[str, object] = {"wall_s": round(time.monotonic() - started, 3)}
+        more: dict[str, object] = {"wall_s": round(stopwatch.wall_s(), 3)}
         if work.is_script:
             more["results"] = {}
-        code = show_end(
-            opened,
-            job,
-            delivery,
-            more,
-            shows_output=shows_output,
-            hint=work.hint,
-            stopwatch=stopwatch,
-            is_reused=is_reused,
-        )
+        code = show_end(opened, job, delivery, more, shows_output, work.hint, stopwatch, is_reused)
         if not code:
             forget_destination(job.job)
         return code
