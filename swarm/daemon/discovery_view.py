@@ -10,7 +10,7 @@ from swarm.core.ids import Address, short
 from swarm.daemon.assembly import Assembly
 from swarm.daemon.discovery.peer_scan import Seeker
 from swarm.daemon.storage.identity_renewal import renewal_notice
-from swarm.gossip.table.members import MemberEntry
+from swarm.gossip.table.members import Member, MemberEntry
 from swarm.net.interfaces import Interface, list_interfaces
 from swarm.node.views import as_notices, hardware_notices
 
@@ -103,14 +103,14 @@ class DiscoveryView:
             "dead_ways": list(seeker.dead_ways),
             "other_meshes": parts.hearing.foreign_hosts(),
             "join_error": parts.udp.join_error(),
-            "members": [self._row(entry) for entry in parts.node.gossip.entries()],
+            "members": [self._row(member) for member in parts.node.gossip.members()],
         }
 
-    def _row(self, entry: MemberEntry) -> dict[str, object]:
+    def _row(self, member: Member) -> dict[str, object]:
         return {
-            "id": short(entry.node_id),
-            "name": entry.description.name,
-            "state": entry.view().state,
-            "is_self": entry.node_id == self._assembly.key.node_id,
-            "addresses": [list(address) for address in entry.addresses],
+            "id": short(member.node_id),
+            "name": member.name,
+            "state": member.state,
+            "is_self": member.node_id == self._assembly.key.node_id,
+            "addresses": [list(address) for address in member.addresses],
         }

@@ -7,6 +7,7 @@ from typing import Final
 
 from swarm.client.monitor import PRESENT, MeshView, Monitor, Row
 from swarm.core.errors import SwarmError
+from swarm.core.node_names import named_apart
 
 WITNESSES_TRIED_MAX: Final = 3
 CUT_OFF_S: Final = 60.0
@@ -45,14 +46,15 @@ def read_events(monitor: Monitor, view: MeshView) -> Row:
 
 def described(logged: list[Row], witness: Row, nodes: list[Row]) -> list[Row]:
     """Return ``time``, ``kind``, ``node`` and ``text`` for the lines of a node's log."""
-    names = {line["member"]: line.get("name") for line in logged if "member" in line}
-    names |= {node["id"]: node["name"] for node in nodes}
+    seen = {one["member"]: {"name": one.get("name"), "state": "left"} for one in logged if "member" in one}
+    seen |= {node["id"]: node for node in nodes}
+    names = {row["id"]: row["name"] for row in named_apart([{**seen[one], "id": one} for one in seen])}
     events: list[Row] = []
     # The log may begin after a node has joined, so those that it does not name are taken to be there.
     present = {node["id"] for node in nodes if node["state"] in PRESENT and node["id"] != witness["id"]}
     present -= {line.get("member") for line in logged}
     for line in logged:
-        event, node = line["event"], line.get("name", witness["name"])
+        event, node = line["event"], names.get(line.get("member"), witness["name"])
         if event == "member_alive":
             came = {"suspect": "answers again", "dead": "is back", "left": "is back"}
             kind, text = "join", came.get(line.get("before", ""), "joined")

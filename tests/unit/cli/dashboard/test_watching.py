@@ -148,6 +148,14 @@ def test_events_name_nodes_that_the_mesh_has_forgotten():
     ]
 
 
+def test_events_tell_namesakes_apart():
+    logged = [
+        {"event": "member_left", "member": one, "name": "pi", "time": "2026-01-31T18:05:00Z"} for one in "xy"
+    ]
+    own = {"id": "p", "name": "pi", "state": "alive"}
+    assert [one["node"] for one in described(logged, own, [own])] == ["pi-x", "pi-y"]
+
+
 def test_a_node_that_was_unplugged_does_not_report_the_others_as_lost():
     def log(*rows):
         return [
