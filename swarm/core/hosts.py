@@ -38,13 +38,8 @@ def address_for_others(addresses: list[Address]) -> Address:
     Of equal ones the first. A scope is an interface of this host and means nothing elsewhere: it is taken
     off. EVERYWHERE when there is no address.
     """
-    best = EVERYWHERE
-    best_rank = LOOPBACK + 1
-    for host, port in addresses:
-        rank = host_rank(host)
-        if rank < best_rank:
-            best, best_rank = (host.partition("%")[0], port), rank
-    return best
+    host, port = min(addresses, key=lambda address: host_rank(address[0]), default=EVERYWHERE)
+    return (host.partition("%")[0], port)
 
 
 def address_text(address: Address) -> str:

@@ -15,7 +15,6 @@ _UNITS: Final = {
     "GI": 1024**3,
     "TI": 1024**4,
 }
-_DIGITS: Final = "0123456789."
 
 
 def size_of(text: str) -> float:
@@ -31,12 +30,7 @@ def size_of(text: str) -> float:
     written = written.removesuffix("B")
     number = written.rstrip("KMGTI ")
     factor = _UNITS.get(written[len(number) :].strip())
-    has_digit = False
-    for letter in number:
-        if letter not in _DIGITS:
-            return -1.0
-        has_digit = has_digit or letter != "."
-    if factor is None or not has_digit or number.count(".") > 1:
+    if factor is None or not number.isascii() or not number.replace(".", "", 1).isdecimal():
         return -1.0
     return float(number) * factor
 

@@ -77,6 +77,7 @@ from swarm.node.capacity import IDLE
 from swarm.node.claims import claim_row
 from swarm.node.config import NodeConfig
 from swarm.node.facts import merged
+from swarm.node.restore import stored_row
 from swarm.node.views import own_facts
 from swarm.registry.registry import Registry
 from swarm.scheduler.config import SchedulerConfig
@@ -408,11 +409,9 @@ def _recorded(config: NodeConfig) -> dict[str, object]:
 
 
 def _stored_incarnation(rows: list[Row]) -> int:
-    for table, key, value in rows:
-        if (table, key) == (NODE_TABLE, INCARNATION_KEY):
-            with contextlib.suppress(DecodeError):
-                number = unpack_untrusted(value)
-                return number if isinstance(number, int) else 0
+    with contextlib.suppress(DecodeError):
+        number = unpack_untrusted(stored_row(rows, INCARNATION_KEY))
+        return number if isinstance(number, int) else 0
     return 0
 
 

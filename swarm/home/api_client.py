@@ -9,12 +9,12 @@ import base64
 import json
 import os
 import socket
-import types
 from typing import Any, Final, Self, final
 
 from swarm.core.errors import ConnectFailed, ConnectionLost, ProtocolError
 from swarm.home.directory import Home, read_json_file
 from swarm.home.gaps import warn_of_gaps
+from swarm.home.json_text import to_json_value
 
 TIMEOUT_S: Final = 30.0
 
@@ -52,7 +52,7 @@ class LocalConnection:
             ConnectionLost: the node went away, or did not answer in time; it may or may not have acted.
         """
         self._number += 1
-        request = {"id": self._number, "op": op, "args": _to_json(args or {})}
+        request = {"id": self._number, "op": op, "args": to_json_value(args or {})}
         try:
             self._socket.sendall(json.dumps(request).encode() + b"\n")
             while True:
@@ -80,12 +80,7 @@ class LocalConnection:
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        traceback: types.TracebackType | None,
-    ) -> None:
+    def __exit__(self, *_exception: object) -> None:
         self.close()
 
 
@@ -117,16 +112,6 @@ def _connect(home: Home, timeout_s: float) -> socket.socket:
     except (OSError, KeyError):
         raise ConnectFailed(failed) from None
     return connection
-
-
-def _to_json(value: Any) -> Any:
-    if isinstance(value, bytes):
-        return {"base64": base64.b64encode(value).decode("ascii")}
-    if isinstance(value, (list, tuple)):
-        return [_to_json(item) for item in value]
-    if isinstance(value, dict):
-        return {key: _to_json(item) for key, item in value.items()}
-    return value
 
 
 def _from_json(value: dict[str, Any]) -> Any:

@@ -5,6 +5,7 @@ ujson takes 1.4 MB, which an idle daemon is spared.
 
 from __future__ import annotations
 
+import base64
 import functools
 import importlib
 import json
@@ -28,6 +29,17 @@ def _is_large(value: object, depth: int = 2) -> bool:
     if isinstance(value, dict):
         return depth > 0 and any([_is_large(item, depth - 1) for item in value.values()])
     return isinstance(value, list) and len(value) >= LARGE_ITEMS
+
+
+def to_json_value(value: object) -> object:
+    """Return `value` as JSON can hold it: bytes become ``{"base64": ...}``, odd map keys text."""
+    if isinstance(value, bytes):
+        return {"base64": base64.b64encode(value).decode("ascii")}
+    if isinstance(value, (list, tuple)):
+        return [to_json_value(item) for item in value]
+    if isinstance(value, dict):
+        return {str(key): to_json_value(item) for key, item in value.items()}
+    return value
 
 
 def to_json(value: object) -> str:

@@ -54,7 +54,7 @@ class Handshakes:
         if len(self._by_source.get(source, ())) >= SOURCE_COUNT_MAX:
             self._drop_oldest(source)
         elif self._count >= COUNT_MAX:
-            self._drop_oldest(max(self._by_source, key=self._count_of))
+            self._drop_oldest(max(self._by_source, key=lambda one: len(self._by_source[one])))
         handshake = Handshake(source, HURRIED_TIMEOUT_S if self._count >= COUNT_MAX // 2 else TIMEOUT_S)
         self._by_source.setdefault(source, {})[handshake] = None
         self._count += 1
@@ -72,9 +72,6 @@ class Handshakes:
 
     def __len__(self) -> int:
         return self._count
-
-    def _count_of(self, source: str) -> int:
-        return len(self._by_source[source])
 
     def _drop_oldest(self, source: str) -> None:
         oldest = next(iter(self._by_source[source]))

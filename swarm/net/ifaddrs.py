@@ -24,14 +24,14 @@ class FoundAddress(NamedTuple):
         flags: IFF_… bits.
         family: AF_INET or AF_INET6.
         host: numeric, without scope.
-        prefix_bits: length of the network's prefix, 0 when it is not known.
+        netmask: numeric, empty when it is not known.
     """
 
     name: str
     flags: int
     family: int
     host: str
-    prefix_bits: int
+    netmask: str
 
 
 class _Entry(ctypes.Structure):
@@ -78,8 +78,8 @@ def find_addresses() -> list[FoundAddress]:
             family, host = _read_sockaddr(content.address)
             if host:
                 name = (content.name or b"").decode("utf-8", "replace")
-                bits = _prefix_bits(content.netmask, family)
-                found.append(FoundAddress(name, int(content.flags), family, host, bits))
+                _, mask = _read_sockaddr(content.netmask, family)
+                found.append(FoundAddress(name, int(content.flags), family, host, mask))
             entry = content.next
     finally:
         freeifaddrs(first)
@@ -105,8 +105,3 @@ def _read_sockaddr(place: int | None, family: int = 0) -> tuple[int, str]:
             raw[2:4] = bytes(2)  # these kernels keep the scope inside
         return (family, socket.inet_ntop(family, bytes(raw)))
     return (0, "")
-
-
-def _prefix_bits(place: int | None, family: int) -> int:
-    _, mask = _read_sockaddr(place, family)
-    return sum([byte.bit_count() for byte in socket.inet_pton(family, mask)]) if mask else 0

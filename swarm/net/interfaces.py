@@ -234,20 +234,20 @@ def _list_by_ioctl() -> list[Interface]:
 def _list_by_getifaddrs() -> list[Interface]:
     from swarm.net.ifaddrs import find_addresses
 
-    by_name: dict[str, list[tuple[int, str, int]]] = {}
+    by_name: dict[str, list[tuple[int, str, str]]] = {}
     flags: dict[str, int] = {}
     for item in find_addresses():
         if item.flags & _IFF_UP:
-            by_name.setdefault(item.name, []).append((item.family, item.host, item.prefix_bits))
+            by_name.setdefault(item.name, []).append((item.family, item.host, item.netmask))
             flags[item.name] = item.flags
     found: list[Interface] = []
     for name, items in sorted(by_name.items()):
         ipv4: list[tuple[str, str]] = []
         networks: list[ipaddress.IPv4Network] = []
-        for family, host, bits in items:
+        for family, host, netmask in items:
             if family == socket.AF_INET:
                 address = socket.inet_aton(host)
-                mask = ((0xFFFFFFFF << (32 - bits)) & 0xFFFFFFFF).to_bytes(4, "big")
+                mask = socket.inet_aton(netmask) if netmask else bytes(4)
                 ipv4.append((host, _broadcast(address, mask, flags[name])))
                 networks.append(_network(address, mask))
         ipv6 = sorted([host for family, host, _ in items if family == socket.AF_INET6], key=is_link_local)

@@ -150,7 +150,8 @@ class PeerLinks:
         """
         self._ring: Final = ring_of(credentials)
         self._ring.listen(self._close_links_under)
-        self._boot: Final = os.urandom(8).hex().encode()
+        self.boot: Final = os.urandom(8).hex().encode()
+        """Which life of this process it is, for the opening handshakes."""
         self._on_message: Final = on_message
         self._on_connected: Final = on_connected
         self._on_lost: Final = on_lost
@@ -203,11 +204,6 @@ class PeerLinks:
         self._counts["accepted"] += 1
         await self._use(websocket, peer, boot, was_dialled=False)
 
-    @property
-    def boot(self) -> bytes:
-        """Which life of this process it is, for the opening handshakes."""
-        return self._boot
-
     def statistics(self) -> dict[str, int]:
         """Return counts since the start, and how many links are open."""
         links = sum(len(state.links) for state in self._peers.values())
@@ -230,7 +226,7 @@ class PeerLinks:
             try:
                 stream, _ = await race_tls(state.addresses, self._ring.dial_contexts(ALPN_SWARM), peer)
                 with trio.fail_after(DIAL_TIMEOUT_S):
-                    websocket, boot = await upgrade_stream(stream, "/peer", self._boot)
+                    websocket, boot = await upgrade_stream(stream, "/peer", self.boot)
             except (DialError, trio.TooSlowError) as error:
                 self._dial_failed(peer, state, was_refused=isinstance(error, DialError) and error.was_refused)
                 return

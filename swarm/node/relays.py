@@ -145,14 +145,15 @@ class Relays:
         rest = [other for other in others if other != peer]
         for target, passing in self.detours.items():
             if passing.via == peer:
-                self._choose(target, passing, rest, now)
+                self._choose(target, passing, rest)
         return lost
 
-    def on_relay_lost(self, target: NodeId, relay: NodeId, others: list[NodeId], now: float) -> None:
+    def on_relay_lost(self, target: NodeId, relay: NodeId, others: list[NodeId]) -> None:
         """Take that a relay could not pass on what it was given for a peer."""
         detour = self.detours.get(target)
         if detour is not None and detour.via == relay:
-            self._leave(target, relay, others, now)
+            detour.failed.append(relay)
+            self._choose(target, detour, others)
 
     def on_instance(self, peer: NodeId, instance: object) -> None:
         """Take which run of its process a member is: the way to an earlier one says nothing of this one's.
@@ -233,14 +234,9 @@ class Relays:
         detour.tries = 0
         detour.in_doubt = False
         if not detour.via:
-            self._choose(peer, detour, others, now)
+            self._choose(peer, detour, others)
 
-    def _leave(self, target: NodeId, relay: NodeId, others: list[NodeId], now: float) -> None:
-        detour = self.detours[target]
-        detour.failed.append(relay)
-        self._choose(target, detour, others, now)
-
-    def _choose(self, peer: NodeId, detour: Detour, others: list[NodeId], now: float) -> None:
+    def _choose(self, peer: NodeId, detour: Detour, others: list[NodeId]) -> None:
         detour.via = b""
         detour.used_at = -math.inf
         if detour.tries >= TRIES_MAX:

@@ -195,7 +195,7 @@ class Router:
                 self._own.append(self._pass_on(peer, body, now))
             else:
                 target = body.take_id(NODE_ID_SIZE)
-                self.relays.on_relay_lost(target, peer, self._relays_for(target), now)
+                self.relays.on_relay_lost(target, peer, self._relays_for(target))
                 self._lose_link(target, is_reached=True, now=now)
         except DecodeError:
             self.counts["malformed"] += 1

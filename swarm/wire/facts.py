@@ -274,20 +274,17 @@ def data_bytes(completion: Completion) -> int:
     return total
 
 
+def with_outputs(one: Completion, outputs: list[Output]) -> Completion:
+    """Return the same success with other outputs."""
+    made = Completion(one.task, one.attempt, one.node, one.inputs_digest, one.duration_s, outputs, None)
+    return made.timed_like(one)
+
+
 def without_data(completion: Completion) -> Completion:
     """Return the same completion with none of its outputs' bytes."""
     if completion.outputs is None:
         return completion
-    bare = [output.bare() for output in completion.outputs]
-    return Completion(
-        completion.task,
-        completion.attempt,
-        completion.node,
-        completion.inputs_digest,
-        completion.duration_s,
-        bare,
-        None,
-    ).timed_like(completion)
+    return with_outputs(completion, [output.bare() for output in completion.outputs])
 
 
 def digest_of(data: bytes) -> bytes:

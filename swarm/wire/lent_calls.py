@@ -15,7 +15,7 @@ from swarm.core.ids import JobId
 from swarm.wire.batches import cut_rows
 from swarm.wire.checkpoint import Scope
 from swarm.wire.codec import Body
-from swarm.wire.facts import Completion, Output, completion_untrusted, data_bytes, digest_of
+from swarm.wire.facts import Completion, Output, completion_untrusted, data_bytes, digest_of, with_outputs
 from swarm.wire.job_part import JobPart, TaskSpec
 
 LENT_SIZES: Final = "lent_sizes"
@@ -53,12 +53,6 @@ def lent_sizes(part: JobPart) -> dict[int, int]:
 def lent_bytes(part: JobPart) -> int:
     """Return the size of all payloads that a part leaves out."""
     return sum(lent_sizes(part).values()) if LENT_SIZES in part.meta else 0
-
-
-def with_outputs(one: Completion, outputs: list[Output]) -> Completion:
-    """Return the same success with other outputs."""
-    made = Completion(one.task, one.attempt, one.node, one.inputs_digest, one.duration_s, outputs, None)
-    return made.timed_like(one)
 
 
 def stub_of(completion: Completion) -> Completion:

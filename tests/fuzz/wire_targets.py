@@ -19,12 +19,11 @@ from swarm.core.ids import NO_BALLOT
 from swarm.core.resources import resources_untrusted
 from swarm.core.rng import Rng
 from swarm.core.spans import spans_untrusted
-from swarm.daemon.api.server import to_json_value
 from swarm.daemon.assembly import _stored_incarnation
 from swarm.election.ballots import pack_ballot, unpack_ballot_untrusted
 from swarm.gossip.config import GossipConfig
 from swarm.gossip.table.rumours import unpack_rumour_untrusted
-from swarm.home.json_text import to_json
+from swarm.home.json_text import to_json, to_json_value
 from swarm.net.streams.compression import deflate, inflate_untrusted
 from swarm.net.streams.websocket import split_batch_untrusted
 from swarm.net.transfer.slices import SliceReceiver, entries_untrusted, request_untrusted

@@ -11,7 +11,7 @@ from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.detached.destinations import restore_destination
 from swarm.cli.jobs.ended_tasks import ENDED
 from swarm.cli.jobs.ending import show_end
-from swarm.cli.jobs.follow import follow_job
+from swarm.cli.jobs.follow import follow_jobs
 from swarm.cli.jobs.save_options import keep_newer_option, out_dir_option, save_options
 from swarm.cli.jobs.status import JobStatus
 from swarm.cli.jobs.task_names import TaskNames
@@ -83,7 +83,7 @@ def attach_command(
             delivery.keep_up(opened, job)
 
         try:
-            job = follow_job(opened, details["job"], take, step, stdout, "is_map" in details)
+            [job] = follow_jobs(opened, {details["job"]: take}, step, stdout, "is_map" in details)
         finally:
             terminal.finish()
         delivery.lost += stdout is not None and not stdout.finish(delivery.save)

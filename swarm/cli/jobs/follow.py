@@ -112,28 +112,6 @@ class Follower:
             raise
 
 
-def follow_job(
-    opened: Mesh,
-    identity: str,
-    on_output: OutputTaker,
-    on_step: Callable[[ClientJob], None] | None = None,
-    stdout: ScriptOutput | None = None,
-    is_map: bool = False,
-) -> ClientJob:
-    """Follow a job that another command submitted, from its first output, and return it as it ended.
-
-    Args:
-        opened: the mesh.
-        identity: the whole id of the job.
-        on_output, on_step, stdout: see :class:`Follower`.
-        is_map: show only once what several runs of a task have printed.
-
-    Raises:
-        SwarmError: nobody answers any more.
-    """
-    return follow_jobs(opened, {identity: on_output}, on_step, stdout, is_map)[0]
-
-
 def follow_jobs(
     opened: Mesh,
     takers: dict[str, OutputTaker],
@@ -141,7 +119,17 @@ def follow_jobs(
     stdout: ScriptOutput | None = None,
     is_map: bool = False,
 ) -> list[ClientJob]:
-    """Do as :func:`follow_job` does for several jobs at once, given by id with what takes their output."""
+    """Follow jobs that other commands submitted, from their first output, and return them as they ended.
+
+    Args:
+        opened: the mesh.
+        takers: the whole id of each job, with what takes its output.
+        on_step, stdout: see :class:`Follower`.
+        is_map: show only once what several runs of a task have printed.
+
+    Raises:
+        SwarmError: nobody answers any more.
+    """
     from swarm.client.jobs.job import ClientJob
     from swarm.core.ids import JOB_ID_SIZE, parse_short
 

@@ -30,7 +30,7 @@ from swarm.core.errors import ConfigError, DecodeError, SwarmError
 from swarm.core.ids import NO_BALLOT
 from swarm.home.directory import MODE_DIRECTORY, Home, write_private
 from swarm.home.guests import Doorkeeper
-from swarm.home.json_text import from_json, to_json
+from swarm.home.json_text import from_json, to_json, to_json_value
 from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
 from swarm.wire.messages import CLIENT_CALL, CLIENT_REPLY
 
@@ -51,17 +51,6 @@ CODE_FORBIDDEN: Final = 4
 LAST_ANSWERS_S: Final = 30.0
 _STAMP: Final = Stamp(b"", NO_BALLOT, 0)
 _READ_SIZE: Final = 65536
-
-
-def to_json_value(value: object) -> object:
-    """Return `value` as JSON can hold it: bytes become ``{"base64": ...}``, odd map keys text."""
-    if isinstance(value, bytes):
-        return {"base64": base64.b64encode(value).decode("ascii")}
-    if isinstance(value, (list, tuple)):
-        return [to_json_value(item) for item in value]
-    if isinstance(value, dict):
-        return {str(key): to_json_value(item) for key, item in value.items()}
-    return value
 
 
 def from_json_value(value: object) -> object:

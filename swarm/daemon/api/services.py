@@ -118,21 +118,17 @@ class ServiceKeeper:
     """
 
     def __init__(self, registry: Registry, tell: Callable[[dict[str, object]], None], log: Log) -> None:
-        self._registry: Final = registry
+        self.registry: Final = registry
+        """For looking at `services` only; changes go through :meth:`change`."""
         self._tell: Final = tell
         self._log: Final = log
         self._lock: Final = trio.Lock()
         self._holders: Final[dict[str, int]] = {}
         self._counts = {"looks": 0, "changes": 0, "asked": 0, "users_asked": 0}
 
-    @property
-    def registry(self) -> Registry:
-        """The registry, for looking at `services` only; changes go through :meth:`change`."""
-        return self._registry
-
     def statistics(self) -> dict[str, int]:
         """Return counters, and how many services are published."""
-        return {**self._counts, "published": len(self._registry.services)}
+        return {**self._counts, "published": len(self.registry.services)}
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Watch the folders until cancelled; what the registry holds by then is known to the mesh."""
@@ -156,7 +152,7 @@ class ServiceKeeper:
 
         def publish() -> None:
             self._look()  # the holder's previous run may just have died
-            self._registry.publish(name, params, (), False, None)
+            self.registry.publish(name, params, (), False, None)
             self._holders[name] = pid
 
         await self.change(publish)
@@ -165,8 +161,8 @@ class ServiceKeeper:
         for name in self._orphans():
             del self._holders[name]
             with contextlib.suppress(BadService):  # it was unpublished
-                self._registry.unpublish(name, (), False)
-        self._registry.look()
+                self.registry.unpublish(name, (), False)
+        self.registry.look()
 
     def _orphans(self) -> list[str]:
         """Return the services whose holders have ended."""
@@ -182,17 +178,17 @@ class ServiceKeeper:
         """Return when a folder has changed: to wake the event loop for each look costs more than the look."""
         while not ended.wait(LOOK_INTERVAL_S):
             self._counts["looks"] += 1
-            if self._registry.is_stale() or self._orphans():
+            if self.registry.is_stale() or self._orphans():
                 return
 
     async def change(self, action: Callable[[], T]) -> T:
         """Do something with the registry in a worker thread, and tell the mesh what came of it."""
         async with self._lock:
-            before = self._registry.digest()
+            before = self.registry.digest()
             try:
                 return await trio.to_thread.run_sync(action)
             finally:
-                if self._registry.digest() != before:
+                if self.registry.digest() != before:
                     self._counts["changes"] += 1
                     self._say()
 
@@ -200,24 +196,24 @@ class ServiceKeeper:
         """Return a published service; a user who was not looked at yet is looked at first."""
         self._counts["asked"] += 1
         now = trio.current_time()
-        if self._registry.is_asked_first(name, now):
+        if self.registry.is_asked_first(name, now):
             self._counts["users_asked"] += 1
-            await self.change(lambda: self._registry.load_user(name, now))
-        return self._registry.find(name, group)
+            await self.change(lambda: self.registry.load_user(name, now))
+        return self.registry.find(name, group)
 
     async def answer(self, name: str) -> list[object]:
         """Return the services of a name as JSON values, or all of them for ""."""
         if name:
             found = await self.find(name)
             return [] if found is None else [self._told(found)]
-        return [self._told(service) for service in self._registry.services[:ANSWER_COUNT_MAX]]
+        return [self._told(service) for service in self.registry.services[:ANSWER_COUNT_MAX]]
 
     def _told(self, service: Service) -> dict[str, object]:
         """Return a service as others are told; withdrawn from some groups it is in the others only."""
-        return {**service.to_json(), "not_in": list(self._registry.withdrawn_from(service.name))}
+        return {**service.to_json(), "not_in": list(self.registry.withdrawn_from(service.name))}
 
     def _say(self) -> None:
         try:
-            self._tell(service_facts(self._registry))
+            self._tell(service_facts(self.registry))
         except ConfigError as error:
             self._log.event("services_not_told", {"error": str(error)})

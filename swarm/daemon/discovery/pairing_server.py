@@ -113,7 +113,7 @@ class Admission:
         """Return the devices that call nearby, as far as they say who they are; each once."""
         self._forget(trio.current_time())
         found: dict[bytes, dict[str, object]] = {}
-        for (host, port), (_, call) in sorted(self._callers.items(), key=_where_of):
+        for (host, port), (_, call) in sorted(self._callers.items()):
             row = {"name": call.name, "plate": f"{call.plate:02d}", "host": host, "port": port}
             found.setdefault(call.nonce, row)
         return list(found.values())
@@ -172,7 +172,7 @@ class Admission:
             self._forget(trio.current_time())
             found = [
                 (where, call)
-                for where, (_, call) in sorted(self._callers.items(), key=_where_of)
+                for where, (_, call) in sorted(self._callers.items())
                 if call.plate == code.plate
             ]
             if len({call.nonce for _, call in found}) > 1:
@@ -235,7 +235,3 @@ class Admission:
         for where, (at, _) in list(self._callers.items()):
             if now - at > CALLER_TIME_S:
                 del self._callers[where]
-
-
-def _where_of(entry: tuple[Address, tuple[float, Call]]) -> Address:
-    return entry[0]

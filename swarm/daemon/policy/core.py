@@ -155,6 +155,7 @@ class Policy:
     """Applies the rules of an owner; see the module's text.
 
     Attributes:
+        rules: those that hold; :meth:`set_rules` changes them.
         verdicts: what each rule about computing said last, in order.
         transfer_verdicts: the same of those about copying objects.
     """
@@ -164,25 +165,20 @@ class Policy:
         self._started_at: Final = now
         self._up_s = 0.0
         self._broken_at: dict[str, tuple[float, str]] = {}
-        self._rules = rules
+        self.rules = rules
         self._hours = Hours(rules.hours)
         self._transfer_hours = Hours(rules.transfer_hours)
         self.verdicts: list[Verdict] = []
         self.transfer_verdicts: list[Verdict] = []
-
-    @property
-    def rules(self) -> Rules:
-        """The rules that hold."""
-        return self._rules
 
     def set_rules(self, rules: Rules) -> None:
         """Go by other rules from now on; what held because of one that changes is forgotten."""
         self._broken_at = {
             rule: held
             for rule, held in self._broken_at.items()
-            if getattr(rules, rule) == getattr(self._rules, rule)
+            if getattr(rules, rule) == getattr(self.rules, rule)
         }
-        self._rules = rules
+        self.rules = rules
         self._hours = Hours(rules.hours)
         self._transfer_hours = Hours(rules.transfer_hours)
 
@@ -195,7 +191,7 @@ class Policy:
             now: monotonic seconds, never less than before.
             transfer_wish: the same about copying objects.
         """
-        rules = self._rules
+        rules = self.rules
         self._up_s = now - self._started_at
         self.verdicts = self._ask(ORDER, situation, now)
         self.transfer_verdicts = self._ask(TRANSFER_ORDER, situation, now)
@@ -243,7 +239,7 @@ class Policy:
     def judge_start(self, situation: Situation) -> Verdict | None:
         """Nothing runs right after a start."""
         del situation
-        delay_s, up_s = self._rules.start_delay_s, self._up_s
+        delay_s, up_s = self.rules.start_delay_s, self._up_s
         if delay_s == 0:
             return None
         return Verdict(
@@ -252,14 +248,14 @@ class Policy:
 
     def judge_battery(self, situation: Situation) -> Verdict | None:
         """Nothing runs while the battery is drained."""
-        if self._rules.battery:
+        if self.rules.battery:
             return None
         words = {True: "power from outside", False: "on battery", None: ""}[situation.charging]
         return Verdict("battery", "no", words, "on battery" if situation.charging is False else "")
 
     def judge_use(self, situation: Situation) -> Verdict | None:
         """Nothing runs while somebody uses the machine."""
-        wanted_s, passed_s = self._rules.untouched_s, situation.untouched_s
+        wanted_s, passed_s = self.rules.untouched_s, situation.untouched_s
         if wanted_s == 0:
             return None
         is_used = passed_s is not None and passed_s < wanted_s
@@ -273,7 +269,7 @@ class Policy:
 
     def judge_idleness(self, situation: Situation) -> Verdict | None:
         """Nothing runs on a machine that nobody uses any more: it may go to sleep."""
-        most_s, passed_s = self._rules.unused_max_s, situation.untouched_s
+        most_s, passed_s = self.rules.unused_max_s, situation.untouched_s
         if most_s == 0:
             return None
         is_left = passed_s is not None and passed_s >= most_s
@@ -281,15 +277,15 @@ class Policy:
 
     def judge_programs(self, situation: Situation) -> Verdict | None:
         """Nothing runs beside certain programs."""
-        if not self._rules.program_names():
+        if not self.rules.program_names():
             return None
         running = situation.programs
         words = "" if running is None else ", ".join(running) or "none runs"
-        return Verdict("programs", self._rules.programs, words, f"{running[0][:32]} runs" if running else "")
+        return Verdict("programs", self.rules.programs, words, f"{running[0][:32]} runs" if running else "")
 
     def judge_others(self, situation: Situation) -> Verdict | None:
         """Nothing runs while other programs need the cores."""
-        most, used = self._rules.others_max, situation.others
+        most, used = self.rules.others_max, situation.others
         if most == 0:
             return None
         words = "" if used is None else f"{used:.0f} %"
@@ -298,11 +294,11 @@ class Policy:
 
     def judge_heat(self, situation: Situation) -> Verdict | None:
         """Nothing runs on a hot processor."""
-        return self._judge_heat("temperature_max", self._rules.temperature_max, situation.temperature, "")
+        return self._judge_heat("temperature_max", self.rules.temperature_max, situation.temperature, "")
 
     def judge_battery_heat(self, situation: Situation) -> Verdict | None:
         """Nothing runs beside a hot battery."""
-        most = self._rules.battery_temperature_max
+        most = self.rules.battery_temperature_max
         return self._judge_heat("battery_temperature_max", most, situation.battery_temperature, "battery ")
 
     def _judge_heat(self, rule: str, most: int, heat: float | None, whose: str) -> Verdict | None:
@@ -315,7 +311,7 @@ class Policy:
 
     def judge_charge(self, situation: Situation) -> Verdict | None:
         """Nothing runs before the battery is charged."""
-        least, level = self._rules.charge_min, situation.battery
+        least, level = self.rules.charge_min, situation.battery
         if least == 0:
             return None
         is_low = level is not None and 0 < level < least
@@ -327,12 +323,12 @@ class Policy:
 
     def judge_network(self, situation: Situation) -> Verdict | None:
         """Objects are copied over some networks only, or over none."""
-        allowed, network = self._rules.transfers, situation.network
+        allowed, network = self.rules.transfers, situation.network
         if allowed == "any":
             return None
         reason = "" if network in ("wired", "wifi") else COSTS_MONEY
         if network is None:
-            reason = "" if self._rules.unknown_network else "the network is of unknown kind"
+            reason = "" if self.rules.unknown_network else "the network is of unknown kind"
         if allowed == "none":
             reason = "its owner's rules forbid it"
         return Verdict("transfers", allowed, network or ("unknown kind" if reason else ""), reason)
@@ -343,7 +339,7 @@ class Policy:
 
     def judge_transferred(self, situation: Situation) -> Verdict | None:
         """Only so much is copied within some days."""
-        most, days, copied = self._rules.transfer_max_mb, self._rules.transfer_days, situation.transferred_mb
+        most, days, copied = self.rules.transfer_max_mb, self.rules.transfer_days, situation.transferred_mb
         if most == 0:
             return None
         words = "" if copied is None else f"{copied} MB in {days} days"

@@ -86,12 +86,12 @@ class Owner:
         self._speed: Final = speed
         self._log: Final = log
         self._clock: Final = clock
-        self._throttle: Callable[[float], None] = _ignore
-        self._bound_memory: Callable[[int], None] = _ignore
-        self._server_pid: Callable[[], int] = _none
-        self._bytes_copied: Callable[[], int] = _none
-        self._limit_rates: Callable[[int, int], None] = _ignore_rates
-        self._meter: Callable[[bool], None] = _ignore
+        self._throttle: Callable[[float], None] = lambda _value: None
+        self._bound_memory: Callable[[int], None] = lambda _value: None
+        self._server_pid: Callable[[], int] = lambda: 0
+        self._bytes_copied: Callable[[], int] = lambda: 0
+        self._limit_rates: Callable[[int, int], None] = lambda _up, _down: None
+        self._meter: Callable[[bool], None] = lambda _value: None
         self._traffic: Final = Traffic(home.root / "traffic.json", clock)
         kept = read_json_file(self._file) or {}
         self._set: dict[str, object] = _usable(given, kept.get("rules"))
@@ -367,15 +367,3 @@ def _usable(given: Rules, kept: object) -> dict[str, object]:
             continue
         usable[str(name)] = value
     return usable
-
-
-def _ignore(bound: float) -> None:
-    del bound
-
-
-def _ignore_rates(up_bytes_s: int, down_bytes_s: int) -> None:
-    del up_bytes_s, down_bytes_s
-
-
-def _none() -> int:
-    return 0

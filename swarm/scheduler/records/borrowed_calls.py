@@ -12,8 +12,8 @@ from typing import Final, final
 from swarm.core.ids import NodeId
 from swarm.wire.checkpoint import Scope
 from swarm.wire.codec import Body
-from swarm.wire.facts import Completion, completion_untrusted, data_bytes
-from swarm.wire.lent_calls import stub_of, with_outputs
+from swarm.wire.facts import Completion, completion_untrusted, data_bytes, with_outputs
+from swarm.wire.lent_calls import stub_of
 
 
 @final

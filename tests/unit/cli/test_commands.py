@@ -16,7 +16,7 @@ import pytest
 from swarm.cli import run as running
 from swarm.cli.doctor.evidence import Evidence
 from swarm.cli.jobs import cancel, listing, logs, results
-from swarm.cli.jobs.follow import OUTPUT_KEYS, Follower, follow_job
+from swarm.cli.jobs.follow import OUTPUT_KEYS, Follower, follow_jobs
 from swarm.cli.jobs.result_text import shown
 from swarm.cli.main import run
 from swarm.cli.node import join
@@ -532,5 +532,5 @@ def test_output_from_before_a_power_cut_is_shown_first():
             job.on_output_rows(rows[1:])
             job.state = "done"
 
-    follow_job(NewLeader(), "a" * 16, lambda *event: shown.append(event[-1]))
+    follow_jobs(NewLeader(), {"a" * 16: lambda *event: shown.append(event[-1])})
     assert shown == [b"before", b"after"]

@@ -80,9 +80,9 @@ def test_who_cannot_be_reached_is_no_relay() -> None:
 def test_a_relay_that_cannot_pass_on_is_left_for_the_next_one() -> None:
     relays = Relays(ME)
     lost(relays)
-    relays.on_relay_lost(ONE, TWO, OTHERS, 0.2)
+    relays.on_relay_lost(ONE, TWO, OTHERS)
     assert relays.way(ONE, 0.3) == THREE
-    relays.on_relay_lost(ONE, TWO, OTHERS, 0.4)
+    relays.on_relay_lost(ONE, TWO, OTHERS)
     assert relays.way(ONE, 0.5) == THREE, "an answer of the one before says nothing of this one"
 
 
@@ -121,7 +121,7 @@ def test_a_relay_whose_stream_broke_is_asked_again_once_it_is_heard() -> None:
     relays.on_lost(TWO, is_gone=True, others=[TWO, THREE], now=1.0)
     assert relays.way(ONE, 1.1) == THREE, "not the one that is gone"
     relays.on_heard(TWO, 2.0)
-    relays.on_relay_lost(ONE, THREE, [TWO, THREE], 3.0)
+    relays.on_relay_lost(ONE, THREE, [TWO, THREE])
     assert relays.way(ONE, 3.1) == TWO
 
 
@@ -155,7 +155,7 @@ def test_after_some_relays_the_direct_way_is_tried() -> None:
     relays.on_lost(ONE, is_gone=False, others=others, now=0.0)
     for number in range(TRIES_MAX):
         assert relays.way(ONE, 0.1) == others[number]
-        relays.on_relay_lost(ONE, others[number], others, 0.1)
+        relays.on_relay_lost(ONE, others[number], others)
     assert relays.way(ONE, 0.2) == ONE
     relays.on_lost(ONE, is_gone=False, others=others, now=5.0)
     assert relays.way(ONE, 5.1) == others[TRIES_MAX], (
@@ -294,7 +294,7 @@ def test_whatever_happens_nobody_is_a_relay_to_itself(steps: list[tuple[int, int
             if what == 0:
                 relays.on_lost(peer, is_gone=False, others=others, now=now)
             elif what == 1:
-                relays.on_relay_lost(peer, other, others, now)
+                relays.on_relay_lost(peer, other, others)
             elif what == 2 and other not in (peer, nodes[0]):
                 relays.on_relayed(peer, other, now)
             elif what == 3:

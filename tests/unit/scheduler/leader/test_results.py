@@ -8,9 +8,8 @@ from swarm.scheduler.leader.resubmit import with_data
 from swarm.scheduler.leader.results import captured_stdout, results_of
 from swarm.scheduler.leader.subscriptions import details_of
 from swarm.wire.codec import pack
-from swarm.wire.facts import Output, completion_untrusted, without_data
+from swarm.wire.facts import Output, completion_untrusted, with_outputs, without_data
 from swarm.wire.job_part import TaskSpec
-from swarm.wire.lent_calls import with_outputs
 from swarm.wire.messages import KIND_PROGRAM
 from tests.unit.scheduler.scheduler_builder import OPTIONS, JobBuilder, data, part, task
 
