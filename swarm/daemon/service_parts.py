@@ -11,7 +11,6 @@ from swarm.daemon.api.service_finder import ServiceFinder
 from swarm.daemon.api.service_operations import ServiceOperations
 from swarm.daemon.api.services import ServiceKeeper, find_user_of
 from swarm.daemon.assembly import Assembly
-from swarm.gossip.table.members import Member
 from swarm.net.transfer.object_client import ObjectClient
 
 if TYPE_CHECKING:
@@ -35,9 +34,9 @@ class ServiceParts:
         self._assembly: Final = assembly
         settings = assembly.settings
         wanted = settings.marcopolo
-        registry = assembly.registry
+        registry, members = assembly.registry, assembly.node.gossip.members
         self.keeper: Final = ServiceKeeper(registry, assembly.driver.update_facts, assembly.log)
-        self.finder: Final = ServiceFinder(assembly.key.node_id, self._members, self.keeper.answer, objects)
+        self.finder: Final = ServiceFinder(assembly.key.node_id, members, self.keeper.answer, objects)
         groups = () if wanted is None else wanted.groups
         self.operations: Final = ServiceOperations(self.keeper, self.finder, groups, settings.services)
         self.marcopolo: Final = None if wanted is None else self._make_marcopolo(registry)
@@ -77,6 +76,3 @@ class ServiceParts:
         """Return counters by part."""
         spoken = {} if self.marcopolo is None else {"marcopolo": self.marcopolo.statistics()}
         return {"own": self.keeper.statistics(), "found": self.finder.statistics(), **spoken}
-
-    def _members(self) -> list[Member]:
-        return self._assembly.node.gossip.members()

@@ -108,7 +108,8 @@ class Keyring:
         self._met: Final = Acquaintances(me, config)
         self._there: dict[NodeId, list[Address]] = {}
         self._away: dict[NodeId, list[Address]] = {}
-        self._is_settled = True
+        self.is_settled = True
+        """Whether no rotation is under way here."""
         self._got_at = now
         self._switched_at = now
         self._ticked_at = now
@@ -136,7 +137,7 @@ class Keyring:
         Raises:
             LocalProtocolError: a rotation is under way, or this node would exclude itself; nothing changed.
         """
-        if not self._is_settled:
+        if not self.is_settled:
             raise LocalProtocolError("a rotation is under way; `swarm key list` shows how far it is")
         if self._me in excluded:
             raise LocalProtocolError("a node cannot exclude itself; rotate on another one")
@@ -248,7 +249,7 @@ class Keyring:
         self._grow_old(min(max(now - self._ticked_at, 0.0), 2 * self._config.beacon_s))
         self._ticked_at = now
         self._advance(now)
-        if self._is_settled:
+        if self.is_settled:
             self._send_beacons()
             self._tick_at = now + self._config.beacon_s
         else:
@@ -270,18 +271,13 @@ class Keyring:
     # Views
 
     @property
-    def is_settled(self) -> bool:
-        """Whether no rotation is under way here."""
-        return self._is_settled
-
-    @property
     def has_switched(self) -> bool:
         """Whether the newest key seals here."""
         return self._ring.has_switched()
 
     def rows(self) -> list[dict[str, object]]:
         """Return one row for each key, the newest first, for `swarm key list`."""
-        return self._ring.rows([self._me, *self._there], self._is_settled)
+        return self._ring.rows([self._me, *self._there], self.is_settled)
 
     def statistics(self) -> dict[str, int]:
         """Return counts since the start."""
@@ -289,7 +285,7 @@ class Keyring:
         counts["keys"] = len(self._ring.keys)
         counts["returning"] = len(self._ring.ages_s)
         counts["known"] = len(self._met.ids)
-        counts["is_rotating"] = int(not self._is_settled)
+        counts["is_rotating"] = int(not self.is_settled)
         return counts
 
     def orders(self) -> list[KeyOrder]:
@@ -298,7 +294,7 @@ class Keyring:
 
     def check_invariants(self) -> None:
         """Assert the invariants at the head of this module; for tests and the simulator."""
-        self._ring.check_invariants(self._is_settled)
+        self._ring.check_invariants(self.is_settled)
 
     # Steps
 
@@ -325,7 +321,7 @@ class Keyring:
         if key.number == self._ring.newest().number:
             _exclude(key, self._ring.newest())
         self._counts["dropped"] += self._ring.add(key)
-        self._is_settled = False
+        self.is_settled = False
         self._got_at = now
         self._tick_at = now
         self._mark_self()
@@ -335,7 +331,7 @@ class Keyring:
 
     def _advance(self, now: float) -> None:
         """Take every step that can be taken now."""
-        if self._is_settled:
+        if self.is_settled:
             return
         newest = self._ring.newest()
         if not self._ring.has_switched():
@@ -353,7 +349,7 @@ class Keyring:
         if since_s < self._config.grace_s:
             return
         if self._have_all(newest.switched, newest) or since_s >= self._config.overlap_max_s:
-            self._is_settled = True
+            self.is_settled = True
             self._counts["settled"] += 1
             self._tick_at = now
             self._ring.retire()
@@ -432,7 +428,7 @@ class Keyring:
         kept = KeptRing(
             self._ring.keys,
             self._ring.primary,
-            self._is_settled,
+            self.is_settled,
             self._ring.ages_s,
             self._met.ids,
             self._away,
@@ -453,7 +449,7 @@ class Keyring:
         self._ring.ages_s = kept.ages_s
         self._met.ids = kept.known
         self._away = kept.away
-        self._is_settled = kept.is_settled
+        self.is_settled = kept.is_settled
 
 
 def _take_keys(payload: bytes, fingerprint_of: Callable[[bytes], bytes]) -> list[MeshKey]:
