@@ -80,8 +80,8 @@ def test_help_in_sections_lists_everything_once(name, capsys):
 
 @pytest.mark.parametrize("name", ["join", "map", "submit"])
 def test_short_help_has_valid_examples_and_few_options(name, capsys):
-    assert run([name, "-h"]) == 0
-    short = capsys.readouterr().out
+    # In this process, click may have kept a help option without -h; see above.
+    short = subprocess.check_output([sys.executable, "-m", "swarm", name, "-h"], text=True)
     assert run([name, "--help"]) == 0
     whole = capsys.readouterr().out
     common, every = (set(re.findall(r"^  (--[-a-z]+)", text, re.MULTILINE)) for text in (short, whole))
