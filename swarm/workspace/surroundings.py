@@ -104,7 +104,7 @@ class Surroundings:
             return True
         if only_tests(request) and self._node.is_container(path):
             return True
-        if termux.is_tested_by_loader(path) and request.action != LIST:
+        if termux.IS_TERMUX and termux.LOADER_FOLDERS.fullmatch(path) and request.action != LIST:
             return True
         folder, name = os.path.split(path)
         if folder in self._programs and not os.path.exists(path):
@@ -134,7 +134,7 @@ class Surroundings:
     def findings(self) -> Iterator[Finding]:
         """Yield what the task has found, for each path of the client that it may have meant."""
         for name in sorted(self._lacked):
-            if not self._which(name):
+            if not shutil.which(name, path=os.pathsep.join(self._programs)):
                 yield Finding("program", name, ABSENT)
         for path, state in self._found.items():
             anchor = os.path.dirname(path)
@@ -153,6 +153,3 @@ class Surroundings:
         """Return whether a path is hidden in the home folder, and is not merely near the tree."""
         near = scratch_of(self._root).parent.parent
         return path.startswith(f"{self._home}/.") and not f"{path}/".startswith(f"{near}/")
-
-    def _which(self, name: str) -> str | None:
-        return shutil.which(name, path=os.pathsep.join(self._programs))

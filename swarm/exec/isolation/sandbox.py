@@ -65,9 +65,7 @@ TEMPORARY: Final = ".tmp"
 """Where tasks have their temporary files, in the scratch folder of their executor."""
 
 _TEMPORARY_LENGTH_MAX: Final = 63 if is_android() else 70
-"""Bytes of that folder's path. Programs make sockets in it, whose paths have 107 bytes at most.
-
-On Android, `multiprocessing` takes that to be 91."""
+"""Bytes of that folder's path. Those of sockets in it have 107 at most, or 91 for Python on Android."""
 
 _SHARED_MEMORY: Final = Path("/dev/shm")  # noqa: S108 - nothing is put there
 _PUBLIC: Final = (_SHARED_MEMORY, Path("/tmp"), Path("/var/tmp"))  # noqa: S108 - they are replaced

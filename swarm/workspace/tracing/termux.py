@@ -19,12 +19,8 @@ TEMPORARY: Final = (f"{_PREFIX}/tmp", f"{_PREFIX}/var/tmp") if IS_TERMUX else ()
 """What its programs use in place of /tmp and /var/tmp, whatever TMPDIR says."""
 SEMAPHORES, SHARED_MEMORY = f"{_PREFIX}/tmp/sem.", f"{_PREFIX}/tmp/shm."  # noqa: S108
 """How the files begin that other systems have in /dev/shm."""
-_OF_THE_LOADER: Final = re.compile(
+LOADER_FOLDERS: Final = re.compile(
     r"/postinstall|/data/fuzz|/data/(?:native|benchmark)test(?:64)?(?:/\w+)?"
     r"|/data/local(?:/tmp(?:/isolated)?|/tests(?:/\w+)?)?"
 )
-
-
-def is_tested_by_loader(path: str) -> bool:
-    """Return whether a path is one of the folders that Android tests whenever a program starts."""
-    return IS_TERMUX and bool(_OF_THE_LOADER.fullmatch(path))
+"""Android tests these whenever a program starts."""
