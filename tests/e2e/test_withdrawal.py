@@ -11,6 +11,7 @@ from swarm.exec.ipc.withdrawal import CLAIM, WAITS, end_withdrawal, withdraw
 from tests.mesh_processes import Host, finished, wait_for
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs the tracer")
+SCRATCH = "$(dirname $TMPDIR)"
 both_kinds = pytest.mark.parametrize("flags", [(), ("--workspace",)])
 
 
@@ -53,9 +54,9 @@ def test_what_counts_as_an_effect(node, flags, tmp_path):
             "sleep 9 & kill $!": False,
             f"kill -CONT {os.getpid()}": True,
             f"echo > /dev/tcp/127.0.0.1/{server.getsockname()[1]}": True,
-            f"echo text >&2; until [ -L ../{CLAIM} ]; do sleep 0.1; done": True,
+            f"echo text >&2; until [ -L {SCRATCH}/{CLAIM} ]; do sleep 0.1; done": True,
         }
-        scripts = [f"{one}; [ -L ../{CLAIM} ] && echo True || echo False" for one in effects]
+        scripts = [f"{one}; [ -L {SCRATCH}/{CLAIM} ] && echo True || echo False" for one in effects]
         code, out, err = finished(start_map(node, flags, *scripts))
     assert (code, out.split()) == (0, list(map(str, effects.values()))), err
     assert not list((node.host.folder / "project").rglob(f"*{CLAIM}"))
@@ -63,8 +64,8 @@ def test_what_counts_as_an_effect(node, flags, tmp_path):
 
 @both_kinds
 def test_a_withdrawn_command_stops_before_its_first_effect(node, flags, tmp_path):
-    wait = "mkfifo ../go; read < ../go; rm ../go"
-    client = start_map(node, flags, f"[ -L ../{CLAIM} ] || {{ {wait}; }}; echo > {tmp_path}/a")
+    wait = f"mkfifo {SCRATCH}/go; read < {SCRATCH}/go; rm {SCRATCH}/go"
+    client = start_map(node, flags, f"[ -L {SCRATCH}/{CLAIM} ] || {{ {wait}; }}; echo > {tmp_path}/a")
 
     def homes():
         return [Path(at) for at, names, _ in os.walk(node.home.root) if WAITS in names]
