@@ -29,7 +29,7 @@ plain_commands.this_task = lambda: types.SimpleNamespace(job="job")
 plain_commands.progress_reporting.note = len
 traced = plain_commands.PlainCommands(Path("node"))
 traced.tracer.call("begin_command", os.getcwd(), os.getcwd(), os.get_exec_path(), [])
-traced.start(lambda: subprocess.Popen(sys.argv[1], shell=True)).wait()
+traced.traced(lambda: subprocess.Popen(sys.argv[1], shell=True)).wait()
 traced.check()
 """
 
