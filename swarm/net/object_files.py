@@ -42,9 +42,17 @@ class IncomingObject:
         """Begin a file that will become `path`; `number` tells it from other beginnings."""
         self._path: Final = path
         self._may_replace: Final = may_replace
-        self._draft: Final = path.with_name(f".put-{os.getpid()}-{number}-{path.name}")
+        self._draft = path.with_name(f".put-{os.getpid()}-{number}-{path.name}")
         self._file: BinaryIO | None = None
         self._hash: Final = blake2b(digest_size=DIGEST_SIZE)
+        self._told_digest = b""
+
+    def adopt(self, pid: int, size: int, digest: bytes) -> None:
+        """Take the whole file that a process of this host has put at `placed_path`; raises OSError."""
+        self._draft, self._told_digest = placed_path(self._path, pid), digest
+        self._file = open_in_store(self._draft)
+        if os.fstat(self._file.fileno()).st_size != size:
+            raise OSError(errno.EINVAL, f"the file does not have {size} bytes")
 
     def write(self, data: bytes | memoryview) -> BinaryIO:
         """Append to the file and return it; OSError when the disk is full."""
@@ -57,7 +65,7 @@ class IncomingObject:
 
     def digest(self) -> bytes:
         """Return the digest of what was written so far."""
-        return self._hash.digest()
+        return self._told_digest or self._hash.digest()
 
     def sync(self) -> None:
         """Bring the bytes onto the disk: its client will be told that the job is safe."""
@@ -85,6 +93,11 @@ class IncomingObject:
                 self._file.close()
             finally:
                 self._draft.unlink(missing_ok=True)
+
+
+def placed_path(path: Path, pid: int) -> Path:
+    """Return where a process writes an object; the node deletes what one leaves there when it dies."""
+    return path.with_name(f".{path.name}.{pid}")
 
 
 def open_in_store(path: Path, mode: str = "rb") -> BinaryIO:

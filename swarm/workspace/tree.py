@@ -10,7 +10,7 @@ import contextlib
 import os
 import shutil
 import stat
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeAlias, final
 
@@ -100,8 +100,8 @@ class Tree:
         """Put back what has changed, and what was adopted."""
         self._rebuild({*changes, *self._adopted})
 
-    def adopt(self, changes: Changes, with_digests: bool = True) -> None:
-        """Let some changes count as what the next task is given, such as its inputs."""
+    def adopt(self, changes: Changes, with_digests: bool = True, known: Mapping[str, bytes] = {}) -> None:
+        """Let some changes count as given to the next task, such as inputs; `known` has digests by path."""
         for name, status in changes.items():
             path = f"{self.root}/{name}"
             if status is None:
@@ -113,6 +113,8 @@ class Tree:
             if stat.S_ISDIR(status.st_mode):
                 self._events.watch(path, name)
                 self._folder_modes[name] = status.st_mode
+            elif known.get(path) and stat.S_ISREG(status.st_mode):
+                self._adopted[name] = Original(known[path], status.st_size, mtime_ns=status.st_mtime_ns)
             elif with_digests and stat.S_ISREG(status.st_mode) and not self.placeholder_at(path, status):
                 with contextlib.suppress(PermissionError), open(path, "rb") as file:
                     self._adopted[name] = Original(

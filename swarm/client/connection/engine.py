@@ -28,6 +28,7 @@ from swarm.client.connection.doorbell import Doorbell
 from swarm.client.connection.large_results import LargeResults
 from swarm.client.connection.loans import SPREAD_BYTES, Loans, is_own_address
 from swarm.client.connection.old_nodes import OldNodes
+from swarm.client.connection.own_store import OwnStore
 from swarm.client.connection.session import Outgoing, Peer, Session, is_welcome
 from swarm.client.connection.transport import NetTransport
 from swarm.client.connection.uploads import put_upload, send_with_uploads
@@ -162,7 +163,9 @@ class Engine:
                         raise
                     self._error = ConnectionLost(f"the connection to the mesh was lost: {error}")
                     return
-                self._loans.is_near = self.results.is_near = is_own_address(opened.address)
+                self._loans.is_near = is_own_address(opened.address)
+                store = OwnStore(self.objects, opened.address) if self._loans.is_near else None
+                self._loans.own_store = self.results.own_store = store
                 self._forget_why()
                 self.session.on_connected()
                 self.notify()
@@ -557,7 +560,8 @@ class Engine:
             is_spread = Durability.LENT in kinds or not self._loans.is_near
             lent_bytes_max = SPREAD_BYTES if is_spread else BATCH_BYTES_MAX
             lend = functools.partial(self._loans.put, self._address)
-            await send_with_uploads(link, outgoing, put_batch, self._upload, lend, lent_bytes_max)
+            place = self._loans.own_store.put if self._loans.own_store else None
+            await send_with_uploads(link, outgoing, put_batch, self._upload, lend, lent_bytes_max, place)
         finally:
             self._is_uploading = False
 

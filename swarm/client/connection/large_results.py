@@ -16,6 +16,7 @@ from typing import Any, Final, NamedTuple, TypeAlias, final
 
 import trio
 
+from swarm.client.connection.own_store import OwnStore
 from swarm.client.connection.session import Session
 from swarm.client.connection.transport import NetTransport, Sources
 from swarm.client.errors import CODE_NO_MESH, Refused
@@ -62,7 +63,7 @@ class LargeResults:
         is_coming: returns whether a job that this client follows goes on, so that its results may still come.
 
     Attributes:
-        is_near: whether the attached node runs on this host.
+        own_store: that of the attached node, if that runs on this host.
     """
 
     def __init__(
@@ -73,7 +74,7 @@ class LargeResults:
         attached: Callable[[], Address],
         is_coming: Callable[[JobId], bool],
     ) -> None:
-        self.is_near = False
+        self.own_store: OwnStore | None = None
         self._session = session
         self._transport = transport
         self._ask = ask
@@ -116,7 +117,7 @@ class LargeResults:
         found = await self._ask_for("locate", name)
         if found.data is not None:
             return found.data, found.encoding
-        if self.is_near and found.lacks_copy and self._session.node not in found.holders:
+        if self.own_store is not None and found.lacks_copy and self._session.node not in found.holders:
             with contextlib.suppress(Refused):  # its store may be full
                 return await self._fetch_attached(name)
         places = {peer.node: peer.address for peer in self._session.peers}
@@ -139,6 +140,9 @@ class LargeResults:
         self, sources: Sources, name: ObjectName, found: _Found, nearby: Sequence[Future[Any]]
     ) -> bytes:
         """Return a result from its holders; TransportError when none gives it."""
+        if self.own_store is not None and sources[0][0] == self._session.node and name[2] < GATHERED:
+            if (data := await self.own_store.get(name, found.digest, found.size)) is not None:
+                return data
         if found.size <= MEDIUM_BYTES_MAX and name[2] < GATHERED:
             others = self._chosen(name, nearby)
             wanted = {name: found.digest} | {other: output.digest for other, _, output in others}

@@ -13,6 +13,7 @@ from typing import Any, Final, final
 
 import trio
 
+from swarm.client.connection.own_store import OwnStore
 from swarm.client.connection.session import Peer, Session
 from swarm.client.connection.uploads import Batch, object_of, put_upload
 from swarm.client.console.stderr import say
@@ -48,12 +49,14 @@ class Loans:
 
     Attributes:
         is_near: whether the connection to the attached node stays on this host.
+        own_store: that node's, if so.
     """
 
     def __init__(
         self, session: Session, objects: ObjectClient, ask: Callable[[str, dict[str, object]], Awaitable[Any]]
     ) -> None:
         self.is_near = False
+        self.own_store: OwnStore | None = None
         self._session = session
         self._objects = objects
         self._ask = ask
@@ -144,6 +147,8 @@ class Loans:
 
     async def _put(self, address: Address, batch: Batch) -> None:
         is_draft = batch[0][1].durability is Durability.SESSION
+        if self.own_store and self.own_store.address == address and await self.own_store.put(batch, is_draft):
+            return
         if len(batch) == 1:
             await put_upload(self._objects, address, *batch[0], is_draft)
         elif not await self._objects.put_batch(address, [object_of(*item) for item in batch], is_draft):

@@ -16,6 +16,7 @@ import trio
 from swarm.client.connection.session import Outgoing
 from swarm.client.specs.parts import Upload
 from swarm.client.specs.source_files import SourceFile
+from swarm.core.durability import Durability
 from swarm.core.errors import ConfigError, ConnectionLost
 from swarm.core.ids import Address, JobId
 from swarm.net.streams.bulk import Span
@@ -27,6 +28,7 @@ LANES: Final = 3
 """Batches under way at once: the next ones travel while the node waits for its disk."""
 
 Batch: TypeAlias = list[tuple[JobId, Upload]]
+Send: TypeAlias = Callable[[Batch], Awaitable[bool]]
 
 
 def object_of(job: JobId, upload: Upload) -> batches.Outgoing:
@@ -67,8 +69,9 @@ async def send_with_uploads(
     outgoing: Sequence[Outgoing],
     put_batch: Callable[[list[batches.Outgoing]], Awaitable[bool]],
     put: Callable[[JobId, Upload], Awaitable[None]],
-    lend: Callable[[Batch], Awaitable[bool]] | None = None,
+    lend: Send | None = None,
     lent_bytes_max: int = batches.BATCH_BYTES_MAX,
+    place: Send | None = None,
 ) -> None:
     """Send frames and uploads.
 
@@ -79,6 +82,7 @@ async def send_with_uploads(
         put: uploads one.
         lend: uploads lent ones of one job to any node; returns False when it has not.
         lent_bytes_max: of a batch of those.
+        place: copies others into the node's store; returns False when it has not.
 
     Raises:
         ExceptionGroup: of ConnectionLost, when the node does not take them any more.
@@ -87,16 +91,15 @@ async def send_with_uploads(
     arrived = {id(item): trio.Event() for item in uploads}
     waiting, alone = _batches_of(uploads, lent_bytes_max), trio.Lock()
 
+    async def is_sent_together(batch: Batch) -> bool:
+        if lend is not None and batch[0][1].is_lent:
+            async with alone if _is_large(batch[0][1]) else contextlib.nullcontext():
+                return await lend(batch)
+        return await _put_together(batch, put_batch, place)
+
     async def lane() -> None:
         for batch in waiting:
-            is_sent = False
-            if lend is not None and batch[0][1].is_lent:
-                async with alone if batch[0][1].size > batches.MEDIUM_BYTES_MAX else contextlib.nullcontext():
-                    is_sent = await lend(batch)
-            with contextlib.suppress(ConfigError):  # `put` reports it to the job that it concerns
-                if len(batch) > 1 and not batch[0][1].is_lent:
-                    is_sent = await put_batch([object_of(*item) for item in batch])
-            if not is_sent:
+            if not await is_sent_together(batch):
                 async with alone:  # else large ones share the network, and the room in the store
                     for job, upload in batch:
                         await put(job, upload)
@@ -116,17 +119,32 @@ async def send_with_uploads(
                     await arrived[id(item)].wait()
 
 
+async def _put_together(
+    batch: Batch, put_batch: Callable[[list[batches.Outgoing]], Awaitable[bool]], place: Send | None
+) -> bool:
+    if place is not None and await place(batch):
+        return True
+    with contextlib.suppress(ConfigError):  # `put` reports it to the job that it concerns
+        return len(batch) > 1 and await put_batch([object_of(*item) for item in batch])
+    return False
+
+
+def _is_large(upload: Upload) -> bool:
+    is_near = upload.durability is Durability.DEFERRED  # its time goes into the sync, which a batch shares
+    return upload.size > (batches.BATCH_BYTES_MAX if is_near else batches.MEDIUM_BYTES_MAX)
+
+
 def _loan_of(item: tuple[JobId, Upload]) -> JobId | None:
     return item[0] if item[1].is_lent else None
 
 
 def _batches_of(uploads: Batch, lent_bytes_max: int) -> Iterator[Batch]:
-    """Yield the uploads in batches, in order; one that is more than medium makes a batch of its own."""
+    """Yield the uploads in batches, in order; a large one makes a batch of its own."""
     batch: Batch = []
     room = 0
     for item in uploads:
         size = item[1].size
-        is_large = size > batches.MEDIUM_BYTES_MAX
+        is_large = _is_large(item[1])
         is_full = size > room or len(batch) == batches.BATCH_COUNT_MAX
         if batch and (is_large or is_full or _loan_of(item) != _loan_of(batch[0])):
             yield batch

@@ -23,12 +23,14 @@ class SourceFile:
         path: absolute and without links.
         size, mtime_ns: when it was hashed.
         digest: as `swarm.wire.facts.digest_of` gives it.
+        ctime_ns: while it stays, the file has not been written, whatever its other time says.
     """
 
     path: str
     size: int
     mtime_ns: int
     digest: bytes
+    ctime_ns: int = 0
 
     @classmethod
     def at(cls, path: Path) -> Self:
@@ -36,7 +38,7 @@ class SourceFile:
         with reading(path) as file:
             status = os.fstat(file.fileno())
             digest = hashlib.file_digest(file, lambda: hashlib.blake2b(digest_size=DIGEST_SIZE)).digest()
-            return cls(os.path.realpath(path), file.tell(), status.st_mtime_ns, digest)
+            return cls(os.path.realpath(path), file.tell(), status.st_mtime_ns, digest, status.st_ctime_ns)
 
     def paths(self) -> list[str]:
         """Return its path, as :class:`PackedFiles` does."""
@@ -47,7 +49,8 @@ class SourceFile:
         try:
             status = Path(self.path).stat()
             is_same = (status.st_size, status.st_mtime_ns) == (self.size, self.mtime_ns)
-            is_same = is_same and (not by_digest or self.at(Path(self.path)).digest == self.digest)
+            is_untouched = status.st_ctime_ns == self.ctime_ns and not by_digest
+            is_same = is_same and (is_untouched or self.at(Path(self.path)).digest == self.digest)
         except OSError as error:
             raise self._unreadable(error) from None
         if not is_same:
@@ -79,7 +82,9 @@ class PackedFiles:
 
     def __init__(self, files: list[SourceFile]) -> None:
         self.size: Final = sum([file.size for file in files])
-        self._rows: Final = Shrunk([(file.path, file.size, file.mtime_ns, file.digest) for file in files])
+        self._rows: Final = Shrunk(
+            [(one.path, one.size, one.mtime_ns, one.digest, one.ctime_ns) for one in files]
+        )
 
     def files(self) -> list[SourceFile]:
         """Return the files."""

@@ -167,13 +167,8 @@ def run_program(
     label = f"program {order.label!r}"
     # Copying the variables costs a third of what it takes to start a short program.
     environment = {**os.environ, **order.environment} if order.environment else None
-    created = _track_files(
-        scratch,
-        writer.store,
-        None if order.created is None and not step else with_scripts(folder, argv),
-        files.as_sent,
-        order.is_compared,
-    )
+    words = None if order.created is None and not step else with_scripts(folder, argv)
+    created = _track_files(scratch, writer.store, words, files.as_sent, order.is_compared, files.digests)
     with ExitStack() as ending:
         ending.callback(files.close)
         if stdout is not None:
@@ -369,11 +364,16 @@ def _place_for(scratch: Path, own: Iterable[str]) -> Path:
 
 
 def _track_files(
-    scratch: Path, store: Path, words: list[str] | None, as_sent: AsSent, is_compared: bool = False
+    scratch: Path,
+    store: Path,
+    words: list[str] | None,
+    as_sent: AsSent,
+    is_compared: bool = False,
+    digests: dict[str, bytes] | None = None,
 ) -> TaskFiles | None:
     """Begin to note what a task writes, once its inputs are in place; `words` is None if nothing returns."""
     if _tree:
-        _tree[0].adopt()
+        _tree[0].adopt(digests)
     if words is None:
         return None
     from swarm.exec.runtime.workspace.scratch_tree import ScratchTree  # executors of functions need none

@@ -4,6 +4,9 @@
 for one that does not come, and its body their bytes one after the other. ``PUT /batch`` lists
 ``name:size:encoding`` in ``X-Swarm-Objects``, has such a body, and is answered with the digests. All lists
 are separated by commas. Whoever is refused, as by a node of 0.1.0, moves the objects one by one.
+
+On the node's own host, ``GET /store`` gives the store's path. A client that has copied objects of any size
+there lists them as ``name:size:encoding:digest`` in ``PUT /store/<its process id>``, without a body.
 """
 
 from __future__ import annotations
@@ -18,13 +21,14 @@ from typing import Final, NamedTuple
 
 import trio
 
-from swarm.core.ids import ObjectName, object_path, parse_object_path
+from swarm.core.ids import DIGEST_SIZE, ObjectName, object_path, parse_object_path
 from swarm.net.fsync import sync_folder
 from swarm.net.object_files import IncomingObject
 from swarm.net.streams.bulk import Sink, Span
 from swarm.wire.messages import ENCODINGS
 
 BATCH_PATH: Final = "/batch"
+STORE_PATH: Final = "/store"
 HEADER_OBJECTS: Final = b"x-swarm-objects"
 HEADER_SIZES: Final = b"x-swarm-sizes"
 HEADER_DRAFT: Final = b"x-swarm-draft"
@@ -48,11 +52,12 @@ class Outgoing(NamedTuple):
 
 
 class Announced(NamedTuple):
-    """An object in the body of a PUT."""
+    """An object in the body of a PUT; or, with a digest, in a file of the store."""
 
     name: ObjectName
     size: int
     encoding: int
+    digest: bytes = b""
 
 
 def names_untrusted(header: bytes) -> list[ObjectName]:
@@ -60,15 +65,19 @@ def names_untrusted(header: bytes) -> list[ObjectName]:
     return [parse_object_path(word) for word in _words(header)]
 
 
-def announced_untrusted(header: bytes) -> list[Announced]:
-    """Return the objects that a PUT brings; ValueError for anything else."""
+def announced_untrusted(header: bytes, is_placed: bool = False) -> list[Announced]:
+    """Return the objects that a PUT brings, or that are in the store; ValueError for anything else."""
     found = []
     for word in _words(header):
-        name, size, encoding = word.split(":")
-        if not size.isdecimal() or int(encoding) not in ENCODINGS:
-            raise ValueError(f"{word!r} is not name:size:encoding")
-        found.append(Announced(parse_object_path(name), int(size), int(encoding)))
-    if sum([item.size for item in found]) > BATCH_BYTES_MAX:
+        name, size, encoding, digest = word.split(":") if is_placed else (*word.split(":"), "")
+        if (
+            not size.isdecimal()
+            or int(encoding) not in ENCODINGS
+            or len(digest) != 2 * DIGEST_SIZE * is_placed
+        ):
+            raise ValueError(f"{word!r} is not name:size:encoding{':digest' * is_placed}")
+        found.append(Announced(parse_object_path(name), int(size), int(encoding), bytes.fromhex(digest)))
+    if sum([item.size for item in found]) > BATCH_BYTES_MAX and not is_placed:
         raise ValueError(f"a batch has at most {BATCH_BYTES_MAX} bytes")
     return found
 

@@ -362,6 +362,13 @@ class ObjectClient:
             _check_receipt(address, body, "digests", digests)
         return status == 201
 
+    async def put_placed(self, address: Address, objects: list[batches.Announced], is_draft: bool) -> bool:
+        """Do as :meth:`put_batch` with objects that this process has copied into the node's store."""
+        listed = [f"{object_path(one.name)}:{one.size}:{one.encoding}:{one.digest.hex()}" for one in objects]
+        headers = [(batches.HEADER_OBJECTS, ",".join(listed).encode()), *_DRAFT * is_draft]
+        status, _ = await self._put((b"", [address]), f"{batches.STORE_PATH}/{os.getpid()}", headers, [])
+        return status == 201
+
     async def push_object(self, push: PushObject, store: Path) -> bool:
         """Copy an object of `store` into that of another node; return False if it has another digest.
 

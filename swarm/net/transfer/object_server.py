@@ -212,6 +212,8 @@ class ObjectServer:
         elif path == batches.BATCH_PATH and method == b"PUT":
             digests = await self._put(http, _parsed(batches.announced_untrusted, listed))
             await http.answer_json(201, {"digests": digests})
+        elif f"/{first}" == batches.STORE_PATH and http.is_near:
+            await self._answer_near(http, method, rest, listed)
         elif first in ("packs", "chunks") and method == b"GET":
             await self._get_cached(http, first, rest)
         elif not path.startswith(_PREFIX):
@@ -224,6 +226,13 @@ class ObjectServer:
         else:
             allow = (b"allow", b"GET, HEAD, PUT")
             raise _Refused(405, "objects are read with GET and written with PUT", "bad_requests", allow)
+
+    async def _answer_near(self, http: Exchange, method: bytes, pid: str, listed: bytes) -> None:
+        if method == b"PUT":
+            objects = _parsed(partial(batches.announced_untrusted, is_placed=True), listed)
+            await http.answer_json(201, {"digests": await self._put(http, objects, None, _parsed(int, pid))})
+        else:
+            await http.answer_json(200, str(self._store.absolute()))
 
     def _begin_get(self, http: Exchange) -> None:
         self._counts["gets"] += 1
@@ -330,15 +339,19 @@ class ObjectServer:
         await http.answer_json(201, {"digest": digest, "size": size})
 
     async def _put(
-        self, http: Exchange, objects: list[batches.Announced], delta: pack_deltas.Delta | None = None
+        self,
+        http: Exchange,
+        objects: list[batches.Announced],
+        delta: pack_deltas.Delta | None = None,
+        pid: int = 0,
     ) -> list[str]:
-        """Bring the objects in the body of a PUT onto the disk; return their digests, hexadecimal."""
+        """Bring objects from the body, or from process `pid`, onto the disk; return hex digests."""
         self._counts["puts"] += 1
         if http.rates.down.is_closed:
             raise _Refused(503, f"this node takes no objects now: {self._why_closed()}", "closed")
         sizes = [item.size for item in objects]
         size = sum(sizes)
-        if http.size != (length := delta.new_bytes() if delta else size):
+        if not pid and http.size != (length := delta.new_bytes() if delta else size):
             raise _Refused(400, f"the Content-Length of this batch has to be {length}", "bad_requests")
         await self._check_quota(size)
         self._put_count += 1
@@ -354,6 +367,9 @@ class ObjectServer:
             if delta:
                 await http.receive_body((new := bytearray()).extend, length)
                 await trio.to_thread.run_sync(delta.apply, self._store, new, files[0].write)
+            elif pid:
+                for item, file in zip(objects, files, strict=True):
+                    file.adopt(pid, item.size, item.digest)
             else:
                 await http.receive_body(batches.cutter(sizes, lambda at, piece: files[at].write(piece)), size)
             digests = [file.digest().hex() for file in files]

@@ -72,9 +72,13 @@ class InputFiles:
     Args:
         inputs: of the task.
         folder: its scratch folder.
+
+    Attributes:
+        digests: of the files that were put, by absolute path, as far as they are known.
     """
 
     def __init__(self, inputs: list[TaskInput], folder: Path) -> None:
+        self.digests: dict[str, bytes] = {}
         self._inputs = inputs
         self._folder = folder
         self._places: dict[int, Path] = {}
@@ -100,6 +104,10 @@ class InputFiles:
         self._put(index, place, is_writable)
         self._places[index] = place
         self._indexes[PurePosixPath(path).as_posix()] = index
+        if self._inputs[index].encoding == ENCODING_RAW:
+            self.digests[str(place)] = self._inputs[index].digest
+        else:  # it may have replaced some
+            self.digests.clear()
         return place
 
     def as_sent(self, names: Collection[str]) -> Iterator[tuple[str, IO[bytes]]]:

@@ -379,9 +379,9 @@ class TaskTree:
         """Restore the tree, and return the visible files that the task had written."""
         return list(self._call("reset", False))
 
-    def adopt(self) -> None:
-        """Let what was put into the tree count as given to the task."""
-        self._call("adopt")
+    def adopt(self, digests: dict[str, bytes] | None = None) -> None:
+        """Let what was put into the tree count as given to the task, with the known digests by path."""
+        self._call("adopt", digests or {})
 
     def gather(
         self, target: Path, warn: Callable[[str], object], goes_on: bool = False

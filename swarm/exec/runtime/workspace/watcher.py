@@ -364,18 +364,20 @@ class Watcher(TraceServer):
         cure = f"to send {PLACEHOLDER}, {header.cure}" if header.is_whole else header.cure
         return self._notes.note(self._job, patterns, cure.replace("{!r}", "'{}'").replace("{}", PLACEHOLDER))
 
-    def adopt(self) -> None:
+    def adopt(self, digests: Mapping[str, bytes]) -> None:
         """Let what the executor has put into the tree, and has looked for, not count as a program's doing."""
         self._scratch = scratch_of(self._tree.root)
-        self.reset(True)
+        self.reset(True, True, digests)
         self.forget_observations()
 
-    def reset(self, keeps_changes: bool, may_return: bool = True) -> list[str]:
+    def reset(
+        self, keeps_changes: bool, may_return: bool = True, known: Mapping[str, bytes] = {}
+    ) -> list[str]:
         """Undo or adopt all changes; return the visible files among them."""
         changes, root = self._tree.take_changes(), self._tree.root
         files = [name for name in changes if "/." not in f"/{name}" and Path(root, name).is_file()]
         if keeps_changes:
-            self._tree.adopt(changes, may_return)
+            self._tree.adopt(changes, may_return, known)
         else:
             self._tree.restore(changes)
         self._take_untraced_appends()
