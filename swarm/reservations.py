@@ -189,16 +189,16 @@ def plan(bundles: list[Amounts], strategy: str, free: Mapping[str, Amounts]) -> 
     if strategy in ("PACK", "STRICT_PACK"):
         whole = _sum(bundles)
         for node in free:
-            if _fits(whole, free[node]):
+            if fits(whole, free[node]):
                 return [node] * len(bundles)
         if strategy == "STRICT_PACK":
             return None
     left, chosen = {node: dict(amounts) for node, amounts in free.items()}, [""] * len(bundles)
     choice = [
-        (sum([_fits(one, amounts) for amounts in left.values()]), -one.get("cpus", 0)) for one in bundles
+        (sum([fits(one, amounts) for amounts in left.values()]), -one.get("cpus", 0)) for one in bundles
     ]
     for index in sorted(range(len(bundles)), key=choice.__getitem__):
-        nodes = [node for node in left if _fits(bundles[index], left[node])]
+        nodes = [node for node in left if fits(bundles[index], left[node])]
         nodes = [node for node in nodes if strategy != "STRICT_SPREAD" or node not in chosen]
         if not nodes:
             return None
@@ -293,7 +293,8 @@ def _sum(bundles: list[Amounts]) -> Amounts:
     return {name: sum([bundle.get(name, 0) for bundle in bundles]) for name in set().union(*bundles)}
 
 
-def _fits(demand: Amounts, amounts: Amounts) -> bool:
+def fits(demand: Amounts, amounts: Amounts) -> bool:
+    """Return whether there is enough of everything."""
     return all([amount <= amounts.get(name, 0) + 1e-9 for name, amount in demand.items() if amount])
 
 
@@ -357,7 +358,7 @@ def _look(mesh: Mesh, placed: _Placed, holders: list[Process]) -> tuple[bool, bo
         # The leader may list a process that has just arrived before it has tried to place it.
         if str(holder.pid) in waiting and holder.look()["state"] == "waiting":
             wanted.setdefault(row["id"], []).append({key: bundle.get(key, 0) for key in ("cpus", "memory")})
-    return bool(wanted), any([key not in free or not _fits(_sum(wanted[key]), free[key]) for key in wanted])
+    return bool(wanted), any([key not in free or not fits(_sum(wanted[key]), free[key]) for key in wanted])
 
 
 def _raise_failure(placed: _Placed, holders: list[Process]) -> None:

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
 from swarm.compat.ray import session
 from swarm.errors import SwarmError
+from swarm.reservations import fits
 
 if TYPE_CHECKING:
     from swarm import Future, processes
@@ -229,8 +230,3 @@ def _has_ended(grant: _Grant, now: float) -> bool:
             return job["state"] in _ENDED or rows[-1]["state"] in _ENDED
     grant.unknown_since = min(grant.unknown_since, now)
     return now - grant.unknown_since > UNKNOWN_S
-
-
-def fits(demand: Bundle, amounts: Bundle) -> bool:
-    """Return whether there is enough of everything."""
-    return all([amount <= amounts.get(name, 0) + 1e-9 for name, amount in demand.items()])

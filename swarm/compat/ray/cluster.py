@@ -10,6 +10,7 @@ from typing import Any
 import swarm
 from swarm.compat.ray import session
 from swarm.compat.ray.options import NODE_PREFIX
+from swarm.reservations import host_of
 
 NODE_ID_LABEL = "ray.io/node-id"
 
@@ -64,11 +65,6 @@ def own_node() -> dict[str, Any]:
     """Return the row of that node."""
     own = own_node_id()
     return next(row for row in session.mesh().nodes() if row["id"] == own)
-
-
-def host_of(row: Mapping[str, Any]) -> str:
-    """Return the IP address of a node."""
-    return str(row["address"]).rpartition(":")[0].strip("[]")
 
 
 def labels_of(row: Mapping[str, Any]) -> dict[str, str]:

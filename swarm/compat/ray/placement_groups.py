@@ -13,17 +13,17 @@ import uuid
 from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.compat.ray import cluster, session
-from swarm.compat.ray.bundles import Bundle, Claim, Ledger, Place, fits
+from swarm.compat.ray.bundles import Bundle, Claim, Ledger, Place
 from swarm.compat.ray.exceptions import unsupported
 from swarm.compat.ray.object_ref import ObjectRef
 from swarm.compat.ray.objects import wait
 from swarm.compat.ray.options import NODE_PREFIX, reservation_of
 from swarm.errors import NameTaken, NoCapacity, UnknownActor
+from swarm.reservations import STRATEGIES, fits
 
 if TYPE_CHECKING:
     from swarm import processes
 
-STRATEGIES: Final = ("PACK", "SPREAD", "STRICT_PACK", "STRICT_SPREAD")
 LOOK_S: Final = 0.5
 WAITING_MAX: Final = 10_000
 """Actors, and submitters of tasks, that may wait for room in one group."""

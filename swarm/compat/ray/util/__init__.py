@@ -20,6 +20,7 @@ from swarm.compat.ray.util.placement_group import (
     placement_group_table,
     remove_placement_group,
 )
+from swarm.reservations import host_of
 
 __all__ = [
     "ActorPool",
@@ -62,7 +63,7 @@ def deregister_serializer(cls: type) -> None:
 
 def get_node_ip_address() -> str:
     """Return the IP address of this node; in the driver, of the node that it is connected to."""
-    return cluster.host_of(cluster.own_node())
+    return host_of(cluster.own_node())
 
 
 def __getattr__(name: str) -> Any:
