@@ -63,8 +63,12 @@ def is_number(kind: Type) -> bool:
     return isinstance(kind, str) and (kind in (*_BITS, "float", "double") or kind.startswith("decimal"))
 
 
-def wider_number(one: str, other: str) -> str:
-    """Return the type that holds the numbers of two inferred types, which differ."""
+def wider(one: Type, other: Type) -> Type:
+    """Return the type that holds the values of two inferred types: one of them, a number or a string."""
+    if one == other or NULL in (one, other):
+        return other if one == NULL else one
+    if not (is_number(one) and is_number(other)):
+        return "string"
     if "double" in (one, other):
         return "double"
     if {one, other} == {"integer", "long"}:

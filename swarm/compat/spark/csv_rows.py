@@ -200,10 +200,6 @@ def _type_of(cell: str, before: Type) -> Type:
 
 
 def _wider(one: Type, other: Type) -> Type:
-    if one == other or NULL in (one, other):
-        return other if one == NULL else one
-    if {one, other} <= {"date", "timestamp", "unusual"}:
+    if one != other and {one, other} <= {"date", "timestamp", "unusual"}:
         return "unusual" if "unusual" in (one, other) else "timestamp"
-    return (
-        columns.wider_number(one, other) if columns.is_number(one) and columns.is_number(other) else "string"
-    )
+    return columns.wider(one, other)

@@ -203,15 +203,13 @@ def _type_of(value: Any) -> Type:
 
 
 def _wider(one: Type, other: Type) -> Type:
-    if one == other or NULL in (one, other):
-        return other if one == NULL else one
+    if one == other:
+        return one
     if isinstance(one, dict) and isinstance(other, dict):
         return one | {name: _wider(one.get(name, NULL), kind) for name, kind in other.items()}
     if isinstance(one, list) and isinstance(other, list):
         return [_wider(one[0], other[0])]
-    return (
-        columns.wider_number(one, other) if columns.is_number(one) and columns.is_number(other) else "string"
-    )
+    return columns.wider(one, other)
 
 
 def _settled(kind: Type) -> Type:

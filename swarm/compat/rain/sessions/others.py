@@ -6,7 +6,7 @@ import contextlib
 import json
 import pickletools
 from collections.abc import Collection, Iterator
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 from swarm.compat.rain.model.attributes import TaskSpec
 from swarm.compat.rain.sessions.own import session_of_job
@@ -16,16 +16,11 @@ if TYPE_CHECKING:
     from swarm import Mesh
 
 
-class Placed(NamedTuple):
-    """A task that runs on a node, or has left outputs there that are still needed."""
+def placed_tasks(mesh: Mesh, own_sessions: Collection[int]) -> Iterator[tuple[str, TaskSpec, bool]]:
+    """Yield (node, task, whether it runs) for all open sessions but these.
 
-    node: str
-    spec: TaskSpec
-    is_running: bool
-
-
-def placed_tasks(mesh: Mesh, own_sessions: Collection[int]) -> Iterator[Placed]:
-    """Yield the tasks of all open sessions but these."""
+    A task that does not run has left outputs on the node that are still needed.
+    """
     for job in mesh.jobs():
         if session_of_job(job["name"]) in (None, *own_sessions) or job["state"] in ("cancelled", "failed"):
             continue
@@ -36,7 +31,7 @@ def placed_tasks(mesh: Mesh, own_sessions: Collection[int]) -> Iterator[Placed]:
         for node, is_running, call in rows:
             spec = _spec_in(call)
             if spec is not None:
-                yield Placed(node, spec, is_running)
+                yield node, spec, is_running
 
 
 def _spec_in(call: bytes) -> TaskSpec | None:

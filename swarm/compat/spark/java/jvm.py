@@ -130,16 +130,13 @@ _CALLS: Final[dict[str, Any]] = {
 }
 
 
-class Gateway(ClientServer):
-    """Connects to nothing. With this base class, `InheritableThread` passes on local properties."""
+class Gateway(JavaObject, ClientServer):
+    """Connects to nothing. With its second base class, `InheritableThread` passes on local properties."""
+
+    JAVA_NAME = "sc._gateway"
 
     def __init__(self, _conf: object = None) -> None:
         self.jvm = _Classes()
-
-    def __getattr__(self, name: str) -> Any:
-        if name.startswith("__"):
-            raise AttributeError(name)
-        refuse_call(f"sc._gateway.{name}")
 
     def shutdown(self, raise_exception: bool = False) -> None:
         """Do nothing."""

@@ -80,7 +80,7 @@ class JavaRDD(JavaObject):
             yield self.dataset()
 
     def _marked(self) -> list[JavaRDD]:
-        if all(rdd._has_checkpoint() for rdd in self.application.checkpoints.values()):
+        if all(rdd.isCheckpointed() for rdd in self.application.checkpoints.values()):
             return []
         pending, lineage = [self], {self._id: self}
         while pending:
@@ -88,9 +88,6 @@ class JavaRDD(JavaObject):
             lineage |= {parent._id: parent for parent in parents}
             pending += parents
         return [rdd for _, rdd in sorted(lineage.items()) if rdd._checkpoint]
-
-    def _has_checkpoint(self) -> bool:
-        return isinstance(self._dataset, Dataset) and self._dataset.is_checkpointed
 
     # What pyspark calls
 
@@ -167,7 +164,7 @@ class JavaRDD(JavaObject):
 
     def isCheckpointed(self) -> bool:
         """Return whether its checkpoint has been made."""
-        return self._has_checkpoint()
+        return isinstance(self._dataset, Dataset) and self._dataset.is_checkpointed
 
     def isLocallyCheckpointed(self) -> bool:
         """Return whether it is marked for a local checkpoint."""
@@ -175,7 +172,7 @@ class JavaRDD(JavaObject):
 
     def getCheckpointFile(self) -> Option:
         """Return the name of its checkpoint."""
-        return Option(self._checkpoint if self._has_checkpoint() and not self._is_local_checkpoint else None)
+        return Option(self._checkpoint if self.isCheckpointed() and not self._is_local_checkpoint else None)
 
     def cleanShuffleDependencies(self, _blocking: bool) -> None:
         """Do nothing: the files of a shuffle are deleted with the last RDD that can read them."""
