@@ -6,9 +6,9 @@ import codecs
 import json
 import os
 import zlib
-from io import BufferedIOBase
+from io import BufferedIOBase, TextIOWrapper
 from pathlib import Path
-from typing import IO, Final
+from typing import IO, Any, Final
 
 from swarm.core.errors import ConfigError
 
@@ -20,6 +20,22 @@ SETTINGS_SIZE_MAX: Final = 16 * MIB
 
 GZIP_MAGIC: Final = b"\x1f\x8b"
 _WIDE_MARKS: Final = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE, codecs.BOM_UTF32_BE)
+
+
+class TextWriter(TextIOWrapper):
+    """Text over a file that appears only when it is closed, and has a method `discard`."""
+
+    buffer: Any
+
+    def discard(self) -> None:
+        """Close it and leave the file as it was."""
+        self.buffer.discard()
+
+    def __exit__(self, kind: object, *_: object) -> None:
+        (self.close if kind is None else self.discard)()
+
+    def __del__(self) -> None:
+        """Leave it to the buffer, which does not take an unclosed file for whole."""
 
 
 def read_text(path: str | Path, size_max: int = SETTINGS_SIZE_MAX, errors: str = "strict") -> str:

@@ -12,13 +12,14 @@ from pathlib import Path
 from typing import IO, TYPE_CHECKING, Any, Final, cast
 
 from swarm.client.specs.pickling.reads import note_read
+from swarm.formats.text import TextWriter
 from swarm.fs import copying
 from swarm.fs.appending import Appender
 from swarm.fs.checking import Check, blocks_of, check
 from swarm.fs.checksums import CHUNK_BYTES
 from swarm.fs.paths import AnyPath, error_about, normalize
 from swarm.fs.remote import Located, Remote
-from swarm.fs.streams import COPIES, Reader, TextWriter, Writer
+from swarm.fs.streams import COPIES, Reader, Writer
 from swarm.patterns import has_magic, matches
 from swarm.wire.files import BLOCK_BYTES, Row
 

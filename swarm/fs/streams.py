@@ -299,19 +299,3 @@ class Writer(Output):
         super()._end()
         self._buffer = bytearray()
         self._pool.shutdown(wait=False, cancel_futures=True)
-
-
-class TextWriter(io.TextIOWrapper):
-    """An `Output` of text."""
-
-    buffer: Output
-
-    def discard(self) -> None:
-        """Close it and leave the mesh as it was."""
-        self.buffer.discard()
-
-    def __exit__(self, kind: object, *_: object) -> None:
-        (self.close if kind is None else self.discard)()
-
-    def __del__(self) -> None:
-        """Leave it to the `Output`, which does not take an unclosed file for whole."""

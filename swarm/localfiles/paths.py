@@ -13,10 +13,11 @@ from typing import IO, TYPE_CHECKING, Any, Final, NamedTuple, Self, TypeAlias, c
 
 from swarm.core.errors import ConfigError, LocalProtocolError
 from swarm.formats.file_names import LocalNames
+from swarm.formats.text import TextWriter
 from swarm.localfiles.access import PIECE_BYTES, os_error
 from swarm.localfiles.requests import Ticket
 from swarm.localfiles.server import Server, server_for, servers
-from swarm.localfiles.streams import BUFFER_BYTES, Reader, TextWriter, Writer
+from swarm.localfiles.streams import BUFFER_BYTES, Reader, Writer
 from swarm.trees.descriptors import reading
 from swarm.wire.levels import LEVEL_0_3
 

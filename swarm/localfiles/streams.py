@@ -50,10 +50,6 @@ class Reader(io.RawIOBase):
         """Return True."""
         return True
 
-    def tell(self) -> int:
-        """Return the position."""
-        return self._position
-
     def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
         """Move, and return the position."""
         position: int = offset + (0, self._position, self.size)[whence]
@@ -194,21 +190,3 @@ class Writer(io.BufferedIOBase):
         except BaseException:
             self.discard()
             raise
-
-
-@final
-class TextWriter(io.TextIOWrapper):
-    """Text over a `Writer`, with the same rule for what appears."""
-
-    def discard(self) -> None:
-        """Close without a change to the file."""
-        self.buffer.discard()  # type: ignore[attr-defined]
-
-    def __exit__(self, kind: object, *_error: object) -> None:
-        if kind is None:
-            self.close()
-        else:
-            self.discard()
-
-    def __del__(self) -> None:
-        """Leave an open file to its `Writer`, instead of closing it."""
