@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from swarm.serialization.hidden_globals import global_names
 from swarm.serialization.modules.local_modules import LOCAL_MODULES
+from swarm.serialization.pickle_errors import names_used
 
 _PLACEHOLDER: Final = getattr(types, "LazyImportType", None)
 
@@ -34,7 +35,7 @@ def resolve_for(function: types.FunctionType) -> list[str]:
     """Do the same for the variables that a function uses, and for their submodules that it names."""
     if _PLACEHOLDER is None:
         return []
-    names, attributes = global_names(function.__code__), _names_in(function.__code__)
+    names, attributes = global_names(function.__code__), names_used(function.__code__)
     failed = resolve_variables(function.__globals__, names)
     modules = [one for one in map(function.__globals__.get, names) if type(one) is types.ModuleType]
     for path in sorted(getattr(sys, "lazy_modules", ())):
@@ -47,8 +48,3 @@ def resolve_for(function: types.FunctionType) -> list[str]:
                     found = getattr(found, step)
     LOCAL_MODULES.names()
     return failed
-
-
-def _names_in(code: types.CodeType) -> set[str]:
-    inner = [_names_in(one) for one in code.co_consts if isinstance(one, types.CodeType)]
-    return set(code.co_names).union(*inner)

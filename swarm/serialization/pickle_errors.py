@@ -116,7 +116,7 @@ def _function_parts(function: FunctionType) -> Iterator[tuple[str, object]]:
             yield f" variable {name!r}", cell.cell_contents
         except ValueError:
             continue  # an empty cell: the variable was never set
-    for name in _names_used(function.__code__):
+    for name in names_used(function.__code__):
         if name in function.__globals__:
             yield f" global variable {name!r}", function.__globals__[name]
     yield from [(" default value", part) for part in function.__defaults__ or ()]
@@ -124,11 +124,12 @@ def _function_parts(function: FunctionType) -> Iterator[tuple[str, object]]:
         yield f" default value of {name!r}", part
 
 
-def _names_used(code: CodeType) -> list[str]:
+def names_used(code: CodeType) -> list[str]:
+    """Return the names of globals and attributes in a code and in those inside it."""
     names = list(code.co_names)
     for constant in code.co_consts:
         if isinstance(constant, CodeType):
-            names += _names_used(constant)
+            names += names_used(constant)
     return names
 
 

@@ -335,11 +335,9 @@ def _strip(node: FunctionNode) -> None:
         None if default is None else ast.copy_location(ast.Constant(None), node)
         for default in arguments.kw_defaults
     ]
-    for argument in (*arguments.posonlyargs, *arguments.args, *arguments.kwonlyargs):
-        argument.annotation = None
-    for rest in (arguments.vararg, arguments.kwarg):
-        if rest is not None:
-            rest.annotation = None
+    for argument in ast.iter_child_nodes(arguments):
+        if isinstance(argument, ast.arg):
+            argument.annotation = None
     if not isinstance(node, ast.Lambda):
         node.name = _FUNCTION  # its own name could hide a global variable
         node.returns = None
