@@ -8,7 +8,7 @@ import gc
 import importlib
 import json
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -26,6 +26,13 @@ STATUS_TIMEOUT_S = 4.0
 """A node that has not told its status by then stands still; a busy one on a small board needs a second."""
 LAST_TIMEOUT_S = 15.0
 """What it is given once more where no other node can be reached."""
+
+
+def with_options(options: Sequence[Callable[[C], C]], command: C) -> C:
+    """Add several options, which the help lists in this order."""
+    for option in reversed(options):
+        command = option(command)
+    return command
 
 
 def home_option(command: C) -> C:

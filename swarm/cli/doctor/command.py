@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
@@ -61,11 +62,7 @@ def doctor_command(
     findings = judge(trio.run(examine, home, mesh, seconds))
     problems = [finding for finding in findings if finding.level in PROBLEMS]
     if as_json:
-        rows = [
-            {"code": item.code, "level": item.level, "text": item.text, "cure": item.cure}
-            for item in findings
-        ]
-        print_json({"problems": len(problems), "findings": rows})
+        print_json({"problems": len(problems), "findings": list(map(asdict, findings))})
         return 1 if problems else 0
     for item in problems if quiet else findings:
         click.echo(f"{_SIGNS[item.level]:8} {printable(item.text)}")

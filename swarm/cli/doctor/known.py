@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import sqlite3
 from collections.abc import Sequence
 from typing import Any
@@ -75,11 +76,9 @@ def make_peer(
 def remembered(home: Home) -> list[Address]:
     """Return the addresses in the journal of a home, which is not touched; none when it cannot be read."""
     try:
-        connection = sqlite3.connect(f"{home.journal.as_uri()}?mode=ro", uri=True, timeout=1.0)
-        try:
+        uri = f"{home.journal.as_uri()}?mode=ro"
+        with contextlib.closing(sqlite3.connect(uri, uri=True, timeout=1.0)) as connection:
             found = connection.execute("SELECT tab, key, value FROM rows WHERE tab = 'members'").fetchall()
-        finally:
-            connection.close()
     except (sqlite3.Error, ValueError):
         return []
     return remembered_addresses([row for row in found if isinstance(row[2], bytes)])

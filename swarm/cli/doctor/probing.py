@@ -186,7 +186,7 @@ class Prober:
         ids = [peer.node_id for peer in peers]
         own = own_hosts(self._usable)
         # IPv4 first: one node answers by several ways, and people know it by that.
-        for place in sorted(self._callers, key=_rank_of):
+        for place in sorted(self._callers, key=lambda caller: host_rank(caller[0])):
             node_id = self._callers[place]
             if node_id not in ids and place[0] not in own:
                 ids.append(node_id)
@@ -340,10 +340,6 @@ class Prober:
                     return
                 except (OSError, trio.TooSlowError):
                     continue
-
-
-def _rank_of(place: Address) -> int:
-    return host_rank(place[0])
 
 
 def _outcome_of(error: DialError) -> str:

@@ -24,6 +24,7 @@ from swarm.cli.shared import (
     mesh_options,
     print_json,
     size_option,
+    with_options,
 )
 from swarm.cli.submit.options import follow_settings, variables_in
 from swarm.cli.tables import print_table, wide_option
@@ -68,9 +69,7 @@ def command_options(command: C) -> C:
         json_option,
         click.argument("command", metavar="-- COMMAND...", nargs=-1, type=click.UNPROCESSED),
     ]
-    for option in reversed(options):
-        command = option(command)
-    return command
+    return with_options(options, command)
 
 
 def _read_command(name: str, given: dict[str, Any]) -> tuple[Command, dict[str, Any]]:

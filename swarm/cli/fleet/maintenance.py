@@ -16,7 +16,7 @@ import click
 
 from swarm.cli.node.provisioning import explained, python_option, python_source
 from swarm.cli.selection import check_selection, choose_nodes, node_options
-from swarm.cli.shared import C, Duration, complain, json_option, mesh_options, print_json
+from swarm.cli.shared import C, Duration, complain, json_option, mesh_options, print_json, with_options
 from swarm.cli.text import printable
 
 if TYPE_CHECKING:
@@ -50,13 +50,7 @@ def order_options(timeout_help: str) -> Callable[[C], C]:
         mesh_options,
         json_option,
     ]
-
-    def decorate(command: C) -> C:
-        for option in reversed(options):
-            command = option(command)
-        return command
-
-    return decorate
+    return lambda command: with_options(options, command)
 
 
 at_option = click.option(

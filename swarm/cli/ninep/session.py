@@ -135,12 +135,9 @@ class Session:
                 raise refusal(errno.EBADF)
             held.file.write(offset, data)
         else:
-            file = held.path[-1].open(True, not offset)
-            try:
+            with contextlib.closing(held.path[-1].open(True, not offset)) as file:
                 file.write(offset, data)
                 file.commit()
-            finally:
-                file.close()
         return struct.pack("<I", len(data))
 
     def clunk(self, fid: int) -> bytes:

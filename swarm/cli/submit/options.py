@@ -15,7 +15,7 @@ import click
 from swarm.cli.help_sections import SectionedCommand
 from swarm.cli.jobs.retrying.submissions import WORDS
 from swarm.cli.jobs.save_options import save_options
-from swarm.cli.shared import C, Duration, json_option, mesh_options, size_option, wait_option
+from swarm.cli.shared import C, Duration, json_option, mesh_options, size_option, wait_option, with_options
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
@@ -112,9 +112,7 @@ def job_options(command: C) -> C:
         mesh_options,
         json_option,
     ]
-    for option in reversed(options):
-        command = option(command)
-    return command
+    return with_options(options, command)
 
 
 def environment_options(command: C) -> C:
@@ -134,9 +132,7 @@ def environment_options(command: C) -> C:
             "--env", multiple=True, metavar="KEY[=VALUE]", help="Set a variable, or send yours. Repeatable."
         ),
     ]
-    for option in reversed(options):
-        command = option(command)
-    return command
+    return with_options(options, command)
 
 
 def _quorum_options(command: C) -> C:
@@ -163,9 +159,7 @@ def _quorum_options(command: C) -> C:
             help="A script that exits with 0 if a result is valid.",
         ),
     ]
-    for option in reversed(options):
-        command = option(command)
-    return command
+    return with_options(options, command)
 
 
 def _redundancy(given: dict[str, Any]) -> dict[str, Any]:
