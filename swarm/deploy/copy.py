@@ -22,7 +22,7 @@ from swarm.client.specs.tasks import as_file
 from swarm.core.errors import ConfigError
 from swarm.deploy import receiving
 from swarm.deploy.receiving import Entry
-from swarm.deploy.sources import PIECE_BYTES, PIECES_AHEAD, list_sources, pieces_of
+from swarm.deploy.sources import PIECE_BYTES, PIECES_AHEAD, list_sources, read_piece, spans_of
 from swarm.wire.levels import LEVEL_0_2
 
 
@@ -124,7 +124,7 @@ class _Copy:
             self._fail(key, reason)
         self._wait()
         pieces = []
-        for data in pieces_of(listed) if self._arrivals else ():
+        for data in map(read_piece, spans_of(listed)) if self._arrivals else ():
             pieces.append(as_file(self._job.put_piece(data)))
             # One after the other, so that a node needs one executor for all.
             for key, arrivals in self._arrivals.items():

@@ -87,9 +87,7 @@ def fetch_listed(
         try:
             paths, is_changed = fetch.run(listing, root, force)
             return dataclasses.replace(state, state="done", fraction=1.0, is_changed=is_changed), paths
-        except Refusal as refusal:
-            error = str(refusal)
-        except OSError as failure:
+        except (Refusal, OSError) as failure:
             error = receiving.error_text(failure)
         finally:
             job.close(cancel=fetch.is_waiting())

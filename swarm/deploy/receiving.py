@@ -54,8 +54,10 @@ def digest_of_file(path: Path, size: int) -> str:
     return digest.hexdigest()
 
 
-def error_text(error: OSError) -> str:
-    """Return an error of the file system as one line."""
+def error_text(error: OSError | Refusal) -> str:
+    """Return a refusal, or an error of the file system, as one line."""
+    if isinstance(error, Refusal):
+        return str(error)
     path = error.filename2 or error.filename
     return f"{error.strerror or error}" + (f": {os.fsdecode(path)!r}" if path else "")
 
@@ -65,9 +67,7 @@ def check(entries: list[Entry], directory: str, force: bool) -> tuple[tuple[str,
     try:
         root = _root_of(directory)
         return (str(root), bool(missing_paths(entries, root, force))), ""
-    except Refusal as refusal:
-        return None, str(refusal)
-    except OSError as error:
+    except (Refusal, OSError) as error:
         return None, error_text(error)
 
 
@@ -84,9 +84,7 @@ def install(
         write_files(
             entries, missing_paths(entries, root, force), root, (Path(one).read_bytes() for one in pieces)
         )
-    except Refusal as refusal:
-        return None, str(refusal)
-    except OSError as error:
+    except (Refusal, OSError) as error:
         return None, error_text(error)
     return None, ""
 

@@ -78,17 +78,8 @@ def entry_of(path: Path, name: str, about: os.stat_result) -> Entry:
     )
 
 
-def pieces_of(listed: list[tuple[Path, Entry]]) -> Iterator[bytes]:
-    """Yield the contents of all files, one after the other, in compressed pieces of `PIECE_BYTES`.
-
-    Raises:
-        ConfigError: a file cannot be read, or has shrunk since it was listed.
-    """
-    return map(read_piece, spans_of(listed))
-
-
 def spans_of(listed: Sequence[tuple[Path | str, Entry]]) -> Iterator[list[Span]]:
-    """Yield which bytes of which files each piece has."""
+    """Yield which bytes of which files, one after the other, each piece of `PIECE_BYTES` has."""
     spans: list[Span] = []
     room = PIECE_BYTES
     for path, entry in listed:
@@ -104,7 +95,11 @@ def spans_of(listed: Sequence[tuple[Path | str, Entry]]) -> Iterator[list[Span]]
 
 
 def read_piece(spans: list[Span]) -> bytes:
-    """Return one compressed piece; raises as :func:`pieces_of`."""
+    """Return one compressed piece.
+
+    Raises:
+        ConfigError: a file cannot be read, or has shrunk since it was listed.
+    """
     piece = bytearray()
     for path, start, size in spans:
         try:

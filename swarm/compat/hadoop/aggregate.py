@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import collections
 import decimal
+import functools
 import itertools
 import math
 import operator
@@ -52,10 +53,7 @@ def _histogram(tallies: list[bytes]) -> bytes:
 
 
 def _added(numbers: Iterable[float]) -> float:
-    total = 0.0
-    for number in numbers:  # `sum` rounds differently since Python 3.12
-        total += number
-    return total
+    return functools.reduce(operator.add, numbers, 0.0)  # `sum` rounds differently since Python 3.12
 
 
 _FIRST: Final = operator.itemgetter(0)

@@ -10,7 +10,7 @@ import pytest
 from swarm.core.errors import ConfigError
 from swarm.deploy.copy import copy_to_nodes
 from swarm.deploy.receiving import ISOLATED, check, install
-from swarm.deploy.sources import list_sources, pieces_of
+from swarm.deploy.sources import list_sources, read_piece, spans_of
 from swarm.exec.isolation.sandbox import SANDBOX_VARIABLE
 
 
@@ -25,7 +25,7 @@ def tree(tmp_path):
 
 def deliver(listed, directory, force=False):
     pieces = []
-    for number, data in enumerate(pieces_of(listed)):
+    for number, data in enumerate(map(read_piece, spans_of(listed))):
         pieces.append(directory.parent / f"piece{number}")
         pieces[-1].write_bytes(data)
     return install([entry for _, entry in listed], str(directory), force, pieces, None)[1]
@@ -86,7 +86,7 @@ def test_an_isolated_node_refuses(monkeypatch):
 def test_text_is_compressed_and_noise_does_not_grow(tmp_path):
     for data, most in ((b"words " * 100_000, 10_000), (random.Random(1).randbytes(600_000), 600_200)):
         (tmp_path / "f").write_bytes(data)
-        assert sum(map(len, pieces_of(list_sources([tmp_path / "f"], False)))) < most
+        assert sum(map(len, map(read_piece, spans_of(list_sources([tmp_path / "f"], False))))) < most
 
 
 def test_faulty_sources_are_named(tree, tmp_path):
