@@ -32,11 +32,11 @@ from swarm.registry.records import (
     check_flag,
     check_groups,
     check_id,
+    check_name,
     check_params,
     shown,
-    split_name,
 )
-from swarm.registry.wishes import RETRIES, TIMEOUT_S, wish_of
+from swarm.registry.wishes import RETRIES, TIMEOUT_S, check_node, wish_of
 
 __all__ = [
     "BadService",
@@ -170,7 +170,7 @@ def services(
         ConnectFailed: no node can be reached.
         TransportError: the node does not answer.
     """
-    _check_node(node)
+    check_node(node)
     rows = _call("services.of", _wish("any", None, (), None, timeout, retries, None, node), home)
     return sorted([str(row["name"]) for row in rows])
 
@@ -226,7 +226,7 @@ def unpublish_service(
         CallRefused: the node says why not, for example that there is no such service.
     """
     args = {
-        "service": _checked_name(service),
+        "service": check_name(service),
         "groups": list(check_groups(_listed(multicast_groups))),
         "delete_file": check_flag("delete_file", delete_file),
     }
@@ -241,17 +241,17 @@ def service_info(service: str, *, home: Path | None = None) -> dict[str, Any]:
         ConnectFailed: no node runs here.
         CallRefused: there is no such service.
     """
-    return dict(_call_own("services.info", {"service": _checked_name(service)}, home))
+    return dict(_call_own("services.info", {"service": check_name(service)}, home))
 
 
 def has_service(service: str, *, home: Path | None = None) -> bool:
     """Return whether the own node publishes a service; errors as for :func:`service_info`."""
-    return bool(_call_own("services.has", {"service": _checked_name(service)}, home))
+    return bool(_call_own("services.has", {"service": check_name(service)}, home))
 
 
 def set_permanent(service: str, permanent: bool = True, *, home: Path | None = None) -> None:
     """Give a service of the own node a file, or take it away; errors as for :func:`service_info`."""
-    args = {"service": _checked_name(service), "permanent": check_flag("permanent", permanent)}
+    args = {"service": check_name(service), "permanent": check_flag("permanent", permanent)}
     _call_own("services.set_permanent", args, home)
 
 
@@ -275,7 +275,7 @@ def _wish(
     args: dict[str, object] = {name: value for name, value in given.items() if value is not None}
     if isinstance(exclude, str):
         raise BadService(f"exclude is a list of nodes, not the text {shown(exclude)}")
-    args["exclude"] = list(exclude) if isinstance(exclude, (list, tuple, set, frozenset)) else exclude
+    args["exclude"] = _listed(exclude)
     args.update(service=service, params=_mapping(params))
     wish_of(args)
     return args
@@ -285,18 +285,8 @@ def _mapping(params: object) -> object:
     return {} if params is None else dict(params) if isinstance(params, Mapping) else params
 
 
-def _listed(groups: object) -> object:
-    return list(groups) if isinstance(groups, (list, tuple, set, frozenset)) else groups
-
-
-def _checked_name(service: str) -> str:
-    split_name(service)
-    return service
-
-
-def _check_node(node: object) -> None:
-    if not isinstance(node, str) or not node:
-        raise BadService(f"node is the name, id or address of a node, not {shown(node)}")
+def _listed(items: object) -> object:
+    return list(items) if isinstance(items, (list, tuple, set, frozenset)) else items
 
 
 def _nodes(rows: list[dict[str, Any]]) -> list[Node]:
@@ -325,12 +315,10 @@ def _call(op: str, args: dict[str, object], home: Path | None) -> Any:
         return ask_mesh(op, args, home)
 
 
-def _search_s(args: dict[str, object]) -> float:
+def _search_s(args: dict[str, Any]) -> float:
     """Return how long a node may wait for others in a search."""
     timeout, retries = args.get("timeout", TIMEOUT_S * 1000), args.get("retries", RETRIES)
-    assert isinstance(timeout, (int, float)), "it was checked"
-    assert isinstance(retries, int), "it was checked"
-    return timeout / 1000 * (retries + 1)
+    return float(timeout / 1000 * (retries + 1))
 
 
 def ask_mesh(op: str, args: dict[str, object], home: Path | None, mesh: str = "") -> Any:

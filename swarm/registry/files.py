@@ -117,8 +117,8 @@ class ServiceFolder:
         self.skipped: dict[str, str] = {}
         """Why files were skipped since this object was made, by path."""
 
-    def look(self) -> bool:
-        """Read what is new or changed; return whether :attr:`services` changed."""
+    def look(self) -> None:
+        """Read what is new or changed."""
         names = self._names()
         is_full = len(names) > FILE_COUNT_MAX
         if is_full and not self._is_full:
@@ -127,8 +127,7 @@ class ServiceFolder:
         known: dict[str, tuple[tuple[int, ...], Service | None]] = {}
         for name, state in self._states(names).items():
             before = self._known.get(name)
-            same = before is not None and before[0] == state
-            known[name] = before if same and before is not None else (state, self._read(self.path / name))
+            known[name] = before if before and before[0] == state else (state, self._read(self.path / name))
         self._known = known
         services: dict[str, Service] = {}
         for name, (_, service) in known.items():
@@ -140,8 +139,7 @@ class ServiceFolder:
                     self.path / name,
                     f"the id {service.service_id!r} is that of {other.path}, which counts",
                 )
-        before_all, self.services = self.services, tuple(services.values())
-        return self.services != before_all
+        self.services = tuple(services.values())
 
     def is_stale(self) -> bool:
         """Return whether :meth:`look` would find anything new; changes nothing, so from any thread."""
@@ -202,8 +200,8 @@ class ServiceFolder:
         return self._uid in (-1, uid) or (uid == 0 and self._uid == os.geteuid())
 
 
-def write_service(folder: Path, service: Service, user: User | None) -> Path:
-    """Write a service into a new file, whole or not at all, and return its path.
+def write_service(folder: Path, service: Service, user: User | None) -> None:
+    """Write a service into a new file, whole or not at all.
 
     Args:
         folder: where; made when it is missing.
@@ -219,7 +217,6 @@ def write_service(folder: Path, service: Service, user: User | None) -> Path:
     if len(data) > FILE_SIZE_MAX:
         raise BadService(f"the service {service.name} takes {len(data)} bytes of {FILE_SIZE_MAX} at most")
     write_file(folder, name, data, MODE_FILE, user)
-    return folder / name
 
 
 def write_file(

@@ -112,6 +112,12 @@ def split_name(value: object) -> tuple[str, str]:
     return user, check_id(rest)
 
 
+def check_name(value: object) -> str:
+    """Return the name of a service; raises as :func:`split_name`."""
+    split_name(value)
+    return str(value)
+
+
 def check_params(value: object) -> Params:
     """Return the parameters of a service.
 
@@ -131,9 +137,8 @@ def check_params(value: object) -> Params:
 
 
 def _check_param(name: str, item: object) -> str | int | float | bool | None:
-    is_scalar = item is None or isinstance(item, (str, int, float))
     is_wild = isinstance(item, float) and not math.isfinite(item)
-    if not is_scalar or is_wild:
+    if is_wild or not (item is None or isinstance(item, (str, int, float))):
         raise BadService(f"the parameter {name} is a text, number or truth value, not {shown(item)}")
     if isinstance(item, str) and len(item.encode("utf-8", "surrogatepass")) > PARAM_SIZE_MAX:
         raise BadService(f"the parameter {name} has more than {PARAM_SIZE_MAX} bytes: {shown(item)}")
@@ -141,7 +146,6 @@ def _check_param(name: str, item: object) -> str | int | float | bool | None:
         raise BadService(f"the parameter {name} is no text: {shown(item)}")
     if isinstance(item, int) and abs(item) > INTEGER_MAX:
         raise BadService(f"the parameter {name} is too large a number: {shown(item)}")
-    assert item is None or isinstance(item, (str, int, float))
     return item
 
 

@@ -90,10 +90,9 @@ class Registry:
     def reload(self) -> bool:
         """Read everything again, and publish again what was withdrawn; return as :meth:`look` does."""
         self._withdrawn.clear()
-        for name in [name for name in self._folders if name not in ("", self._own.name)]:
-            self._folders[name] = self._folders_for(self._users[name])
+        for name, user in self._users.items():
+            self._folders[name] = self._folders_for(user)
         self._folders[""] = [ServiceFolder(path, "", -1, self._complain) for path in self._system]
-        self._folders[self._own.name] = self._folders_for(self._own)
         self._unknown.clear()
         return self.look()
 

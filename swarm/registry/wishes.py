@@ -9,9 +9,9 @@ from swarm.registry.records import (
     Params,
     check_flag,
     check_group,
+    check_name,
     check_params,
     shown,
-    split_name,
 )
 
 TIMEOUT_S: Final = 3.0
@@ -53,21 +53,18 @@ def wish_of(args: dict[str, object]) -> Wish:
     Raises:
         BadService: one is of the wrong type or out of range.
     """
-    name = args.get("service")
-    split_name(name)
+    name = check_name(args.get("service"))
     group = args.get("group") or ""
     if group:
         check_group(group)
-    node = args.get("node") or ""
-    if not isinstance(node, str):
-        raise BadService(f"node is the name, id or address of a node, not {shown(node)}")
+    node = check_node(args["node"]) if args.get("node") else ""
     exclude = args.get("exclude") or []
     if not isinstance(exclude, (list, tuple)) or not all(isinstance(item, str) for item in exclude):
         raise BadService(f"exclude is a list of names, ids or addresses of nodes, not {shown(exclude)}")
     timeout_ms = number_of(args, "timeout", TIMEOUT_S * 1000, 1, TIMEOUT_MAX_S * 1000)
     params: Params = check_params(args.get("params") or {})
     return Wish(
-        str(name),
+        name,
         params=params,
         group=str(group),
         node=node,
@@ -77,6 +74,13 @@ def wish_of(args: dict[str, object]) -> Wish:
         retries=int(number_of(args, "retries", RETRIES, 0, RETRIES_MAX, is_whole=True)),
         has_details=check_flag("details", args.get("details", True)),
     )
+
+
+def check_node(node: object) -> str:
+    """Return what names a node; raises BadService for anything else."""
+    if not isinstance(node, str) or not node:
+        raise BadService(f"node is the name, id or address of a node, not {shown(node)}")
+    return node
 
 
 def number_of(
@@ -90,10 +94,8 @@ def number_of(
     value = args.get(name)
     if value is None:
         return default
-    is_number = isinstance(value, int) if is_whole else isinstance(value, (int, float))
-    if isinstance(value, bool) or not is_number:
+    if isinstance(value, bool) or not isinstance(value, int if is_whole else (int, float)):
         raise BadService(f"{name} is a {'whole number' if is_whole else 'number'}, not {shown(value)}")
-    assert isinstance(value, (int, float))
     if not least <= value <= most:
         raise BadService(f"{name} is from {least:g} to {most:g}, not {shown(value)}")
     return value

@@ -21,11 +21,11 @@ from swarm.registry.records import (
     check_group,
     check_groups,
     check_id,
+    check_name,
     check_params,
     shown,
-    split_name,
 )
-from swarm.registry.wishes import wish_of
+from swarm.registry.wishes import check_node, wish_of
 
 
 @final
@@ -92,9 +92,7 @@ class ServiceOperations:
         return await self._finder.find(wish_of(args))
 
     async def _of(self, args: dict[str, object]) -> object:
-        node = args.get("node")
-        if not isinstance(node, str) or not node:
-            raise BadService(f"node is the name, id or address of a node, not {shown(node)}")
+        node = check_node(args.get("node"))
         wish = wish_of({**args, "service": "any"})
         return await self._finder.services_of(node, wish.timeout_s, wish.retries)
 
@@ -106,10 +104,10 @@ class ServiceOperations:
         return [registry.info(service.name) for service in registry.in_group(str(group))]
 
     async def _has(self, args: dict[str, object]) -> object:
-        return await self._keeper.find(_name(args)) is not None
+        return await self._keeper.find(check_name(args.get("service"))) is not None
 
     async def _info(self, args: dict[str, object]) -> object:
-        name = _name(args)
+        name = check_name(args.get("service"))
         await self._keeper.find(name)
         return self._keeper.registry.info(name)
 
@@ -139,14 +137,14 @@ class ServiceOperations:
         return {"name": name}
 
     async def _unpublish(self, args: dict[str, object]) -> object:
-        registry, name = self._keeper.registry, _name(args)
+        registry, name = self._keeper.registry, check_name(args.get("service"))
         groups = check_groups(args.get("groups") or [], self._joined)
         delete_file = check_flag("delete_file", args.get("delete_file", False))
         await self._keeper.change(lambda: registry.unpublish(name, groups, delete_file))
         return {"name": name}
 
     async def _set_permanent(self, args: dict[str, object]) -> object:
-        registry, name = self._keeper.registry, _name(args)
+        registry, name = self._keeper.registry, check_name(args.get("service"))
         is_permanent = check_flag("permanent", args.get("permanent", True))
         await self._keeper.change(lambda: registry.set_permanent(name, is_permanent))
         return {"name": name, "permanent": is_permanent}
@@ -156,9 +154,3 @@ class ServiceOperations:
         await self._keeper.change(self._keeper.registry.reload)
         registry = self._keeper.registry
         return {"published": len(registry.services), "skipped": registry.skipped()}
-
-
-def _name(args: dict[str, object]) -> str:
-    name = args.get("service")
-    split_name(name)
-    return str(name)

@@ -18,7 +18,7 @@ from swarm.core.errors import DecodeError, SwarmError
 from swarm.core.ids import Address
 from swarm.registry.marcopolo.marco import TIMEOUT_S, Marco
 from swarm.registry.marcopolo.messages import SIZE_MAX, object_untrusted
-from swarm.registry.records import BadService, check_group, shown, split_name
+from swarm.registry.records import BadService, check_group, check_name, shown
 from swarm.registry.wishes import NODES_MAX, RETRIES_MAX, TIMEOUT_MAX_S, number_of
 
 HOST: Final = "127.0.1.1"
@@ -119,8 +119,7 @@ class LocalMarco:
             if command in ("Marco", "Discover"):
                 return await self._ask("", wanted)
             if command in ("Request-For", "Request-for"):
-                split_name(request.get("Params"))
-                return await self._ask(str(request["Params"]), wanted)
+                return await self._ask(check_name(request.get("Params")), wanted)
             if command == "Services":
                 if not wanted.host:
                     raise BadService("Services needs the node that is asked")

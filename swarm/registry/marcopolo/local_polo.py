@@ -88,13 +88,12 @@ class LocalPolo:
         """
         context = await trio.to_thread.run_sync(local_context)
         listeners = await trio.open_tcp_listeners(address[1], host=address[0])
-        async with trio.open_nursery() as nursery:
-            task_status.started(listeners[0].socket.getsockname()[:2])
+        task_status.started(listeners[0].socket.getsockname()[:2])
 
-            async def serve(stream: trio.SocketStream) -> None:
-                await self._serve(trio.SSLStream(stream, context, server_side=True, https_compatible=True))
+        async def serve(stream: trio.SocketStream) -> None:
+            await self._serve(trio.SSLStream(stream, context, server_side=True, https_compatible=True))
 
-            await trio.serve_listeners(serve, listeners, handler_nursery=nursery)
+        await trio.serve_listeners(serve, listeners)
 
     async def _serve(self, stream: trio.SSLStream[trio.SocketStream]) -> None:
         self._counts["connections"] += 1

@@ -25,7 +25,7 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from swarm.core.errors import DecodeError
-from swarm.registry.records import BadService, Params, split_name
+from swarm.registry.records import BadService, Params, check_name
 
 SIZE_MAX: Final = 4096
 """Bytes of a question, and of an answer of ours."""
@@ -103,10 +103,9 @@ def question_untrusted(datagram: bytes) -> Question | None:
     if command != REQUEST_FOR:
         return Question(command)
     try:
-        split_name(value.get("Params"))
+        return Question(command, check_name(value.get("Params")))
     except BadService as error:
         raise DecodeError(str(error)) from None
-    return Question(command, str(value["Params"]))
 
 
 def answer_untrusted(datagram: bytes) -> Answer | None:
