@@ -118,7 +118,7 @@ class Program(NamedTuple):
         if not self.is_checked:
             unlikes = [PARTS[step.part].unlike for step in self.steps]
             names += [unlike for unlike in unlikes if unlike not in UNTRACED]
-            names += ["no attribute 'link'", "failed to create hard link"] * self.may_lack_links
+            names += ["no attribute 'link'", "start ln"] * self.may_lack_links
             names += ["No space left"] * ("full-disk" in self.faults)
         if not COMMANDS[self.command].is_pool:
             # A pipeline redirects both into one file, which then has the path and is not UTF-8.

@@ -151,6 +151,12 @@ def test_its_temporary_folder_is_not_taken_for_part_of_its_python(alone):
     assert alone.sh("swarm python --remote job.py")[0] == "21\n"
 
 
+def test_a_failed_hard_link_is_an_error_if_no_other_node_can_make_it(alone):
+    alone.write("task", "echo x > a; ln a b; rm a")
+    report = json.loads(alone.sh('swarm map --json --range 1-2 -- sh -c "$(cat task)"', code=1)[0])
+    assert report["missed"] == ["ln"]
+
+
 def test_runit_restarts_a_killed_node_and_termux_a_killed_runit(alone):
     phone = alone[0]
     before = phone.node.ready

@@ -60,9 +60,8 @@ class Doubt(NamedTuple):
 
     @property
     def is_crash(self) -> bool:
-        """Whether a program could not be loaded or was killed, or has needed what its system lacks."""
-        is_killed = self.status < 0 and -self.status not in (_SIGINT, _SIGTERM)
-        return self.status in (126, 127) or is_killed or self == (DENIED, HARD_LINKS, "", 0)
+        """Whether a program could not be loaded or was killed, rather than exited or asked to stop."""
+        return self.status in (126, 127) or (self.status < 0 and -self.status not in (_SIGINT, _SIGTERM))
 
     @property
     def text(self) -> str:
@@ -100,7 +99,10 @@ def judge(
 
 def unstarted(trace: Trace) -> list[str]:
     """Return the programs that the work could not start, and for which no fallback ran."""
-    return [one.name for one in trace.missing if one.was_tried and not one.has_fallback]
+    names = [one.name for one in trace.missing if one.was_tried and not one.has_fallback]
+    if HARD_LINKS in trace.denied and not all(map(_has_ended_well, trace.children)):
+        names.append("ln")  # a phone has that program, but it cannot work there
+    return names
 
 
 def _has_ended_well(child: Child) -> bool:
