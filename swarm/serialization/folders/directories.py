@@ -82,7 +82,6 @@ def _damage_as_value_error() -> Iterator[None]:
         raise ValueError(f"this is no packed directory: {error}") from None
 
 
-@_damage_as_value_error()
 def check_packable(entry: Entry) -> None:
     """Raise ValueError unless something in a folder can travel."""
     if not (entry.is_link or entry.is_file or entry.is_folder):
@@ -91,6 +90,7 @@ def check_packable(entry: Entry) -> None:
         raise ValueError(f"{entry.name!r} may not be read")
 
 
+@_damage_as_value_error()
 def unpack_directory(
     source: IO[bytes], folder: Path, names: LocalNames | None = None, *, any_links: bool = False
 ) -> None:

@@ -120,6 +120,8 @@ def test_an_archive_of_the_user_keeps_hard_links_and_times(tmp_path: Path) -> No
 def test_what_is_no_directory(tmp_path: Path) -> None:
     with pytest.raises(ValueError, match="no packed directory"):
         read_directory(io.BytesIO(b"x" * 2000))
+    with pytest.raises(ValueError, match="no packed directory"):
+        unpack_directory(io.BytesIO(b"x" * 2000), tmp_path / "unpacked")
     (tmp_path / "a").mkdir()
     os.mkfifo(tmp_path / "a" / "pipe")
     with pytest.raises(ValueError, match="'pipe' is no file"):
