@@ -9,6 +9,7 @@ import click
 
 from swarm.cli.shared import C, complain
 from swarm.cli.text import printable, state_text
+from swarm.core.errors import ConnectFailed
 from swarm.core.machines import CPU_TAG, machine_tags, usual_tag
 from swarm.core.node_names import long_name
 from swarm.core.tags import tag_of
@@ -60,8 +61,6 @@ def choose_nodes(rows: list[dict[str, Any]], selected: tuple[str, ...]) -> list[
         ConnectFailed: one that is meant is not alive, or nobody is.
         UsageError: a word matches no node, or is the name of several.
     """
-    from swarm.core.errors import ConnectFailed
-
     living = [row for row in rows if row.get("state") in ("alive", "suspect")]
     if not selected:
         if not living:

@@ -17,6 +17,8 @@ from swarm.cli.node.autostart import install_command, remove_command
 from swarm.cli.shared import complain, home_option, json_option, print_json
 from swarm.cli.tables import print_table, wide_option
 from swarm.cli.text import printable
+from swarm.core.errors import ConnectFailed
+from swarm.home.directory import Home, default_home
 
 group_option = click.option(
     "--group", multiple=True, metavar="GROUP", help="Apply to this multicast group only. Repeatable."
@@ -174,7 +176,6 @@ def permanent_command(name: str, off: bool, home: Path | None, as_json: bool) ->
 def reload_command(home: Path | None, as_json: bool) -> None:
     """Reload all service files, including those of unpublished services."""
     from swarm.home.api_client import call_local
-    from swarm.home.directory import Home, default_home
 
     answer = call_local(Home(home or default_home()), "services.reload")
     for path, reason in answer.get("skipped", {}).items():
@@ -219,9 +220,7 @@ def with_service(
         SwarmError: nobody answers.
     """
     from swarm import services
-    from swarm.core.errors import ConnectFailed
     from swarm.home.api_client import call_local
-    from swarm.home.directory import Home, default_home
     from swarm.registry.wishes import wish_of
 
     params = parse_params(param)

@@ -17,7 +17,8 @@ from swarm.core.errors import ConnectFailed, RemoteProtocolError, SwarmError, Tr
 from swarm.core.hosts import is_link_local
 from swarm.core.ids import Address, NodeId, short
 from swarm.net import interfaces
-from swarm.net.security.keys import ROLE_NODE, KeyContext, peer_identity
+from swarm.net.security.certificates import ROLE_NODE
+from swarm.net.security.keys import KeyContext, peer_identity
 from swarm.net.streams.tls import TlsStream
 from swarm.net.streams.websocket import UpgradeRefused, WebSocket, request_upgrade
 

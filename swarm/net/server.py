@@ -23,7 +23,8 @@ from swarm.core.ids import NodeId
 from swarm.net.dial import keep_alive
 from swarm.net.handshakes import Handshake, Handshakes
 from swarm.net.peers import PeerLinks
-from swarm.net.security.keys import ALPN_CHANNEL, ALPN_SWARM, ROLE_NODE, Credentials, key_of, peer_identity
+from swarm.net.security.certificates import ROLE_NODE
+from swarm.net.security.keys import ALPN_CHANNEL, ALPN_SWARM, Credentials, key_of, peer_identity
 from swarm.net.security.tls_ring import TlsRing, ring_of
 from swarm.net.session import Sessions
 from swarm.net.sockets import NodeSockets

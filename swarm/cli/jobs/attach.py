@@ -19,6 +19,7 @@ from swarm.cli.jobs.terminal import Terminal
 from swarm.cli.jobs.unfinished.stdout import ScriptOutput, keeps_stdout
 from swarm.cli.shared import connect, json_option, mesh_options
 from swarm.client.management.queries import asker, job_details
+from swarm.core.ids import JOB_ID_SIZE, parse_short
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -50,8 +51,6 @@ def attach_command(
     In the folder where the job was submitted, files go where that command would have saved them, unless
     options name another place.
     """
-    from swarm.core.ids import JOB_ID_SIZE, parse_short
-
     delivery = Delivery(save, output, as_json, is_quiet=output is not None, is_tree=is_tree, folders=out_dir)
     delivery.submitted_at = submitted_at
     with connect(home, mesh, "swarm attach") as opened:

@@ -20,6 +20,10 @@ from swarm.cli.shared import complain
 from swarm.client.management.queries import ASK_TIMEOUT_S
 from swarm.client.management.result_files import ResultFolder, save_flat, writing_into
 from swarm.client.management.results import CREATED, FILE, STDOUT, VALUE, Result, list_results, report_fetched
+from swarm.core.errors import StorageError, SwarmError
+from swarm.core.ids import short
+from swarm.trees.originals import UNRELOCATED
+from swarm.trees.walk import listed
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -102,8 +106,6 @@ class Delivery:
 
         What fails here is tried again, and reported, by :meth:`deliver`.
         """
-        from swarm.core.errors import SwarmError
-
         begun, (total, done, _, _) = time.monotonic(), job.counts
         has_news, has_paused = done != self._done_count, begun >= self._look_at
         is_awaited = done == total and bool(job.reason)  # its end waits for copies of its results
@@ -175,8 +177,6 @@ class Delivery:
     def report_unrelocated(self) -> list[str]:
         """Name the files that work only on a node, and return them."""
         from swarm.cli.jobs.detached.missed_data import allows_missing
-        from swarm.trees.originals import UNRELOCATED
-        from swarm.trees.walk import listed
 
         found = {name for one in (self._tree, self._named, self._folder) if one for name in one.unrelocated}
         if names := [] if allows_missing() else sorted(found.union(self._unrelocated)):
@@ -192,12 +192,12 @@ class Delivery:
         """
         from swarm.client.errors import Refused
 
-        for listed in self._fetched_ahead(opened, tasks):
+        for results in self._fetched_ahead(opened, tasks):
             try:
-                self._deliver_task(opened, listed)
+                self._deliver_task(opened, results)
             except Refused as error:
                 self.lost += 1
-                complain(f"cannot fetch the results of task {listed[0].name!r}: {error}")
+                complain(f"cannot fetch the results of task {results[0].name!r}: {error}")
 
     def _deliver_task(self, opened: Mesh, listed: list[Result]) -> None:
         is_saved = self.save is not None or self.output is not None
@@ -331,8 +331,6 @@ class Delivery:
         self._saved.add(results[0].order)
 
     def _use_default(self) -> None:
-        from swarm.core.errors import StorageError
-
         if self.save is None and self.default is not None:
             self.save, self.default = self.default, None
             try:
@@ -370,8 +368,6 @@ class Delivery:
 
 def default_folder(job: bytes) -> Path:
     """Return where the files of a job go without ``--save``."""
-    from swarm.core.ids import short
-
     return Path(f"swarm-{short(job)}")
 
 

@@ -17,11 +17,13 @@ from swarm.cli.jobs.unfinished.partial import drop_partial_files
 from swarm.cli.shared import complain, print_json, to_json
 from swarm.cli.text import counted, printable
 from swarm.client.management.queries import asker, job_details, job_row, with_work
+from swarm.client.management.result_files import file_name
 from swarm.client.management.results import Listing, list_results
 from swarm.client.views.scripts import Row, as_one, shown_total
 from swarm.client.views.usage import job_usage_line
-from swarm.core.errors import SwarmError
+from swarm.core.errors import AttemptsExhausted, SwarmError
 from swarm.core.ids import short
+from swarm.trees.walk import listed
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -175,8 +177,6 @@ def _report_of_steps(delivery: Delivery) -> dict[str, object]:
 
 def _counts(row: Row, state: str, delivery: Delivery) -> str:
     """Return how much has succeeded: tasks, as `swarm jobs` counts them, or the steps of a workflow."""
-    from swarm.trees.walk import listed
-
     runs, ran = delivery.runs, [run.name for run in delivery.runs if not run.is_reused]
     if not runs:
         tasks = as_one(row)["tasks"]
@@ -265,8 +265,6 @@ def _summary(row: Row, state: str, delivery: Delivery, outcome: str) -> str:
 
 def _saved_where(job: ClientJob, delivery: Delivery, tasks: Listing) -> str:
     """Return where the results have been saved, "" if there is nothing to say."""
-    from swarm.client.management.result_files import file_name
-
     if delivery.missing_edges and delivery.is_tree:
         return "no files were saved, since they may be stale"
     first = next((result for task in tasks for result in task if result.size), None)
@@ -292,8 +290,6 @@ def _next_step(job: ClientJob, delivery: Delivery, hint: str) -> str:
     `swarm retry` runs the same code on the same files. So it is advised only where no task has failed by its
     own error, or where `--update` is not possible.
     """
-    from swarm.core.errors import AttemptsExhausted
-
     name, errors = short(job.job), list(job.failures.copy().values())
     _, done, failed, _ = job.counts
     is_from_outside = not failed or any(

@@ -11,6 +11,8 @@ from typing import TYPE_CHECKING, Final, final
 from swarm.cli.jobs.map_output import MapOutput
 from swarm.cli.shared import complain
 from swarm.client.management.queries import ASK_TIMEOUT_S
+from swarm.core.errors import TransportError
+from swarm.core.ids import JOB_ID_SIZE, parse_short, short
 from swarm.wire.job_part import STEPS
 
 if TYPE_CHECKING:
@@ -98,9 +100,6 @@ class Follower:
     @contextlib.contextmanager
     def following(self) -> Iterator[None]:
         """Return a block in which the job is waited for; it raises as :meth:`wait`."""
-        from swarm.core.errors import TransportError
-        from swarm.core.ids import short
-
         try:
             yield
         except BrokenPipeError:
@@ -131,7 +130,6 @@ def follow_jobs(
         SwarmError: nobody answers any more.
     """
     from swarm.client.jobs.job import ClientJob
-    from swarm.core.ids import JOB_ID_SIZE, parse_short
 
     jobs = [
         ClientJob(parse_short(identity, JOB_ID_SIZE), {"in_order": is_map}, opened) for identity in takers

@@ -22,8 +22,10 @@ from swarm.cli.text import counted, printable
 from swarm.client.errors import Refused
 from swarm.client.management.control import retry_job
 from swarm.client.management.queries import asker, job_row
+from swarm.client.management.results import list_results
 from swarm.core.errors import SwarmError
 from swarm.core.ids import JOB_ID_SIZE, parse_short, short
+from swarm.wire.levels import LEVEL_0_7
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -90,7 +92,6 @@ def retry_command(identity: str, update: bool, **given: Any) -> int:
 
 def _stored_retry(opened: Mesh, row: dict[str, Any]) -> tuple[ClientJob, int, bytes] | None:
     """Return what `retry_job` does, or None if lost results need this computer's files."""
-    from swarm.client.management.results import list_results
     from swarm.client.management.task_records import finished_tasks
 
     try:
@@ -108,8 +109,6 @@ def _stored_retry(opened: Mesh, row: dict[str, Any]) -> tuple[ClientJob, int, by
 
 
 def _check_update(opened: Mesh, row: dict[str, Any]) -> None:
-    from swarm.wire.levels import LEVEL_0_7
-
     if row["state"] not in ("done", "failed", "cancelled"):
         raise SwarmError(f"job {row['job']} has not ended; wait for it, or `swarm cancel {row['job']}`")
     if opened.engine.session.mesh_level < LEVEL_0_7:

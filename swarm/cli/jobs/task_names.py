@@ -7,6 +7,7 @@ from typing import Any, final
 
 from swarm.cli.text import printable
 from swarm.client.management.queries import Ask, numbered
+from swarm.core.errors import SwarmError
 
 
 @final
@@ -26,8 +27,6 @@ class TaskNames:
 
     def row(self, task: int) -> dict[str, Any]:
         """Return ``name`` and ``number`` of a task."""
-        from swarm.core.errors import SwarmError
-
         if task not in self._rows:
             try:
                 found = self._ask("job", {"job": self._job, "task": task})["tasks_detail"][0]

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swarm.cli.shared import Duration, home_option, json_option, print_json
+from swarm.cli.shared import Duration, complain, home_option, json_option, print_json
 
 if TYPE_CHECKING:
     from swarm.home.directory import Home
@@ -99,7 +99,6 @@ def _remove(home: Home, is_marked: bool, timeout_s: float) -> tuple[list[Path], 
 def _leave(home: Home, timeout_s: float) -> None:
     """Stop the node if it runs, and say if it takes data along."""
     from swarm.cli.node.join import only_there
-    from swarm.cli.shared import complain
     from swarm.core.errors import SwarmError
     from swarm.home.api_client import call_local
     from swarm.home.directory import running_pid

@@ -17,6 +17,7 @@ import click
 
 from swarm.cli.shared import complain, connect
 from swarm.cli.status.inventories import LIVING
+from swarm.core.errors import TransportError
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
@@ -57,8 +58,6 @@ class Watch:
 
     def run(self, home: Path | None, mesh: str) -> NoReturn:
         """Watch until interrupted or terminated. Only at the start is an unreachable mesh an error."""
-        from swarm.core.errors import TransportError
-
         if self.command and shutil.which(self.command[0]) is None:
             cure = "give its path, or a shell line as: -- sh -c 'LINE'"
             raise click.UsageError(f"there is no program {self.command[0]!r}; {cure}")

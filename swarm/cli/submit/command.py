@@ -24,6 +24,8 @@ from swarm.cli.submit.options import JobCommand, job_options, task_options
 from swarm.cli.windows_words import local_path, with_slashes
 from swarm.exec.ipc.variables import IN_PLACE_VARIABLE
 from swarm.exec.runtime.workspace.windows_defaults import ENCODING_VARIABLE, windows_encoding
+from swarm.wire.levels import LEVEL_0_7
+from swarm.wire.messages import ENCODING_RAW
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -159,7 +161,6 @@ def _command(
 
 def _use_snapshots(job: ClientJob) -> bool:
     """Let the result of a job be a snapshot, unless a member that may lead it would drop the segments."""
-    from swarm.wire.levels import LEVEL_0_7
     from swarm.wire.snapshots import PAYLOAD_KEY
 
     if not 0 < job.builder.mesh_level() < LEVEL_0_7:
@@ -170,7 +171,6 @@ def _use_snapshots(job: ClientJob) -> bool:
 def with_snapshots(job: ClientJob, payload: dict[str, object], options: TaskOptions) -> TaskOptions:
     """Have the payload of a script ask for snapshots where that is possible; return its options then."""
     from swarm.client.specs.options import at_level
-    from swarm.wire.levels import LEVEL_0_7
     from swarm.wire.snapshots import PAYLOAD_KEY
 
     if _use_snapshots(job):
@@ -261,7 +261,6 @@ def _inherited_input(words: tuple[str, ...], payload: dict[str, Any], is_module:
 
 def _as_input(piped: bytes | None) -> Data | None:
     from swarm.client.specs.parts import Data
-    from swarm.wire.messages import ENCODING_RAW
 
     return Data(piped, ENCODING_RAW, "stdin") if piped else None
 

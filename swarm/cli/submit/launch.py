@@ -31,6 +31,10 @@ from swarm.cli.shared import ask, complain, connect, load_client
 from swarm.cli.submit.options import follow_settings, follow_submitter
 from swarm.cli.text import counted, printable
 from swarm.client.management.results import STDOUT, Result
+from swarm.core.errors import ConfigError, StorageError, SwarmError
+from swarm.core.ids import short
+from swarm.wire.levels import LEVEL_0_7
+from swarm.wire.messages import INLINE_SIZE_MAX
 
 if TYPE_CHECKING:
     from swarm.client.jobs.futures import Future
@@ -152,9 +156,6 @@ def launch(work: Work, given: dict[str, Any]) -> int:
 
 def _fill(opened: Mesh, job: ClientJob, work: Work, given: dict[str, Any]) -> tuple[Kept, Submission | None]:
     """Add the tasks to a job; under `swarm retry --update`, without those that are reused."""
-    from swarm.core.errors import SwarmError
-    from swarm.wire.levels import LEVEL_0_7
-
     if work.has_steps and opened.engine.session.mesh_level < LEVEL_0_7:
         raise SwarmError("a workflow with --workspace needs swarm 0.7 on all nodes; run `swarm upgrade`")
     if update := running_update():  # else the same code would get other packages
@@ -236,7 +237,6 @@ def _origins(work: Work, given: dict[str, Any]) -> tuple[str, ...]:
 
 def _run(opened: Mesh, job: ClientJob, work: Work, delivery: Delivery, shows_output: bool) -> None:
     """Start a job and wait for its end."""
-    from swarm.core.ids import short
     from swarm.wire.snapshots import PAYLOAD_KEY
 
     def step(_job: ClientJob) -> None:
@@ -275,9 +275,6 @@ def _run(opened: Mesh, job: ClientJob, work: Work, delivery: Delivery, shows_out
 
 def _interrupt(opened: Mesh, job: ClientJob, delivery: Delivery, home: Path | None, mesh: str) -> None:
     """Cancel a job, and save what has ended and what the stopped tasks have written."""
-    from swarm.core.errors import SwarmError
-    from swarm.core.ids import short
-
     name, is_cancelled = short(job.job), False
     if is_sending := job.counts[0] < job.builder.run_count:  # in this session it would wait for the uploads
         with contextlib.suppress(SwarmError, TimeoutError):
@@ -298,8 +295,6 @@ def _interrupt(opened: Mesh, job: ClientJob, delivery: Delivery, home: Path | No
 
 
 def _cancel(opened: Mesh, job: ClientJob) -> bool:
-    from swarm.core.errors import SwarmError
-
     try:
         opened.call("cancel", {"job": job.job}, CANCEL_TIMEOUT_S)
     except (SwarmError, TimeoutError):
@@ -310,8 +305,6 @@ def _cancel(opened: Mesh, job: ClientJob) -> bool:
 @contextlib.contextmanager
 def _cancelled_if_incomplete(opened: Mesh, job: ClientJob) -> Iterator[None]:
     """Cancel a job of which an input could not be sent: it would wait for the rest for ever."""
-    from swarm.core.errors import ConfigError, StorageError
-
     try:
         yield
     except (ConfigError, StorageError) as error:
@@ -345,8 +338,6 @@ class _InOrder:
 
     def note_saved(self, results: list[Result]) -> None:
         """Keep the standard output that goes with a task's saved files, since the task may run again."""
-        from swarm.wire.messages import INLINE_SIZE_MAX
-
         task = results[0].order
         if self._next is not None and task >= self._next[1] and task not in self._saved:
             # Large files were fetched after they were listed, and so are of the latest run.

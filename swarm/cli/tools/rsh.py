@@ -18,6 +18,7 @@ import click
 
 from swarm.cli.selection import choose_nodes
 from swarm.cli.shared import complain, connect, mesh_options
+from swarm.core.errors import SwarmError
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
@@ -90,8 +91,6 @@ def rsh_command(
     NODE is a name, an ID or an address. The words of COMMAND are joined with spaces and given to the node's
     shell. Exits with the command's code, or with 255 if the node cannot be reached or is lost.
     """
-    from swarm.core.errors import SwarmError
-
     line = " ".join(command[1:] if command[:1] == ("--",) else command)
     named, _, node = node.rpartition("@")
     is_terminal = not line and not is_deaf and os.isatty(0) if has_terminal is None else has_terminal

@@ -15,7 +15,7 @@ from swarm.core.errors import ConfigError, StorageError
 from swarm.core.ids import NODE_ID_SIZE, parse_short
 from swarm.exec.ipc.node_requests import ERROR, ONLY_STDOUT, PACKING, WITH_FILES
 from swarm.exec.ipc.wheels import wheel_name
-from swarm.serialization.folders.snapshots import SnapshotReader
+from swarm.serialization.folders.snapshots import SnapshotReader, files_of_zip
 from swarm.wire.snapshots import MAGIC, Head
 
 _NOTICE_S: Final = 3.0
@@ -77,9 +77,6 @@ class NodeCaches:
 
     def replaced_by_checkpoint(self, job: str) -> list[str]:
         """Return the files that resuming from :meth:`last_checkpoint` replaces or deletes, as in results."""
-        from swarm.serialization.folders.snapshots import files_of_zip
-        from swarm.wire.snapshots import MAGIC
-
         for left in self._latest(f"resumable.{job}.0").values():
             if (data := self.read(left)).startswith(MAGIC):
                 files = self.open_snapshot(data, left.node).files

@@ -14,9 +14,11 @@ from typing import Final, final
 
 from swarm.client.management.queries import Say, warn
 from swarm.client.management.results import CREATED, FILE, STDOUT, Result
+from swarm.core.errors import SerializationError, StorageError
 from swarm.formats.file_names import allowed_name
 from swarm.trees.staging import Staged, naming
 from swarm.trees.writer import TreeWriter
+from swarm.wire.messages import ENCODING_BUFFERS, ENCODING_DIRECTORY, ENCODING_RAW
 
 NAME_BYTES_MAX: Final = 200
 _NOT_IN_NAMES: Final = re.compile(r"[\x00-\x1f\x7f/]")
@@ -25,8 +27,6 @@ _NOT_IN_NAMES: Final = re.compile(r"[\x00-\x1f\x7f/]")
 @contextlib.contextmanager
 def writing_into(folder: Path, option: str) -> Iterator[None]:
     """Make a directory, and raise StorageError if that fails or the block cannot write into it."""
-    from swarm.core.errors import StorageError
-
     try:
         folder.mkdir(parents=True, exist_ok=True)
         yield
@@ -78,8 +78,6 @@ class ResultFolder:
             StorageError: the directory cannot be written.
             SerializationError: a value with arrays cannot be loaded here.
         """
-        from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_RAW
-
         writer = TreeWriter(self.folder_of(results[0].order, results[0].name), say=self._say)
         with writing_into(self.root, self._option):
             paths = {result.path for result in results}
@@ -127,7 +125,6 @@ def stage_result(
     """Stage a fetched file or directory under a name; see `stage_directory`."""
     from swarm.serialization.folders.directories import stage_directory
     from swarm.serialization.folders.snapshots import PiecesFile
-    from swarm.wire.messages import ENCODING_DIRECTORY
 
     if result.encoding == ENCODING_DIRECTORY:
         stage_directory(io.BufferedReader(PiecesFile(result.content())), staged, name, is_wanted, rename)
@@ -163,8 +160,6 @@ def save_flat(result: Result, name: str, folder: Path) -> None:
         StorageError: the directory cannot be written.
         SerializationError: a value with arrays cannot be loaded here.
     """
-    from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_RAW
-
     plain = file_name("".join([sign if sign.isalnum() or sign in "._-" else "_" for sign in name]))
     number = f".{result.output}" if result.output else ""
     ending = {ENCODING_RAW: "", ENCODING_DIRECTORY: ".tar"}.get(result.encoding, ".pickle")
@@ -183,9 +178,7 @@ def as_plain_pickle(data: bytes, encoding: int) -> bytes:
     Raises:
         SerializationError: it cannot be loaded here.
     """
-    from swarm.core.errors import SerializationError
     from swarm.serialization.serialize import PROTOCOL, load_value
-    from swarm.wire.messages import ENCODING_BUFFERS
 
     if encoding != ENCODING_BUFFERS:
         return data

@@ -27,20 +27,6 @@ from swarm.net.security.certificates import ROLE_CLIENT, ROLE_NODE
 from swarm.net.security.ciphers import order_ciphers
 from swarm.net.security.identity import NodeKey, public_bytes
 
-__all__ = [
-    "ALPN_CHANNEL",
-    "ALPN_HTTP",
-    "ALPN_SWARM",
-    "ROLE_CLIENT",
-    "ROLE_NODE",
-    "Credentials",
-    "KeyContext",
-    "MeshKeys",
-    "fingerprint_of",
-    "key_of",
-    "peer_identity",
-]
-
 SECRET_SIZE: Final = 32
 FINGERPRINT_SIZE: Final = 8
 ALPN_SWARM: Final = "swarm/1"

@@ -24,7 +24,8 @@ from swarm.core.errors import ConnectionLost
 from swarm.core.ids import ObjectName, object_path, original_name, parse_object_path
 from swarm.exec.ipc.store_quota import bound_of, store_size
 from swarm.net.object_files import IncomingObject, ObjectConflict, is_disk_full, open_in_store, parse_range
-from swarm.net.security.keys import ROLE_NODE, peer_identity
+from swarm.net.security.certificates import ROLE_NODE
+from swarm.net.security.keys import peer_identity
 from swarm.net.streams.bulk import Span
 from swarm.net.streams.compression import Compression
 from swarm.net.streams.http_stream import Exchange, HttpStream

@@ -7,6 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from swarm.core.errors import ConfigError
+from swarm.net.security.certificates import ROLE_CLIENT
 from swarm.net.security.identity import NodeKey
 from swarm.net.security.invitation import (
     ADDRESS_COUNT_MAX,
@@ -15,7 +16,7 @@ from swarm.net.security.invitation import (
     Invitation,
     new_secret,
 )
-from swarm.net.security.keys import ROLE_CLIENT, MeshKeys
+from swarm.net.security.keys import MeshKeys
 from swarm.wire.codec import pack
 
 SECRET = bytes(range(32))

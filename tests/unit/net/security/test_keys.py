@@ -17,8 +17,9 @@ from hypothesis import strategies as st
 
 from swarm.core.errors import ConfigError, RemoteProtocolError, StorageError
 from swarm.net.security import certificates
+from swarm.net.security.certificates import ROLE_CLIENT, ROLE_NODE
 from swarm.net.security.identity import KEY_FILE, NodeKey, node_id_of
-from swarm.net.security.keys import ALPN_SWARM, LABELS, ROLE_CLIENT, ROLE_NODE, MeshKeys, derive
+from swarm.net.security.keys import ALPN_SWARM, LABELS, MeshKeys, derive
 
 SECRET = bytes(range(32))
 KEY = NodeKey(bytes(32))
