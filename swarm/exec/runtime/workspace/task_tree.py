@@ -61,7 +61,7 @@ from swarm.workspace.writes import Notes
 T = TypeVar("T")
 
 _DENIED: Final = os.strerror(errno.EACCES).lower()
-_NOT_AWAITED: Final = "the task has ended elsewhere"
+_NOT_AWAITED: Final = "the task has ended elsewhere"  # the words of 0.5.0's client, which sends no code
 """How a client of 0.5.0 refuses the files of a task that runs again because its result was lost."""
 _SETUID: Final = "setuid"
 
