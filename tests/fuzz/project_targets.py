@@ -30,7 +30,7 @@ from swarm.wire.codec import pack, unpack_untrusted
 from swarm.wire.facts import Completion, Output, digest_of
 from swarm.wire.lent_calls import LentCalls
 from swarm.workspace import packs
-from swarm.workspace.manifest import Entry, Header, Manifest, manifest_untrusted
+from swarm.workspace.manifest import Entry, Header, Manifest, folder_name_untrusted, manifest_untrusted
 from swarm.workspace.steps.layers import layer_untrusted
 from swarm.workspace.steps.records import StepRecord, step_records_untrusted
 from tests.fuzz.mutation import MSGPACK
@@ -150,6 +150,12 @@ def _layer(data):
     assert all(len(one.read()) == one.size for one in changes)
 
 
+def _folder_name(data):
+    name = folder_name_untrusted(zlib.compress(data))
+    assert name not in ("", ".", "..")
+    assert not {"/", "\0"} & set(name)
+
+
 def _manifest(data):
     entries = manifest_untrusted(zlib.compress(data)).entries
     for path in map(Path, entries):
@@ -229,6 +235,7 @@ PROJECT_TARGETS = [
     reader(
         "layer", _layer, [pack([[[0, 0], "a", 0, 0o644, 0, 7, b"digest", [], 0]])], (DecodeError,), MSGPACK
     ),
+    reader("folder-name", _folder_name, [MANIFEST], (), MSGPACK),
     reader("manifest", _manifest, [MANIFEST], (DecodeError,), MSGPACK),
     reader("layout", _layout, [LAYOUT], (DecodeError, TypeError, ValueError), MSGPACK),
     reader("pack-delta", _delta, [DELTA], (ValueError,)),

@@ -156,7 +156,9 @@ def test_what_a_shell_hides_is_judged(traced, line, expected):
         ("import ctypes; ctypes.CDLL(None).unshare(0)", ["unknown_call unshare"]),
     ],
 )
-def test_what_python_handles_is_judged_unless_a_package_probes(traced, code, expected):
+def test_what_python_handles_is_judged_unless_a_package_probes(traced, system, code, expected):
+    if system == "termux" and "multiprocessing" in code:
+        expected = ["denied hard links"]  # glibc links its semaphores; the household's phone has Termux's own
     trace = traced(code, sys.executable)
     assert doubts(trace) == expected
     assert ({"unheard", "absent", "false"} <= {*trace.probes}) == ("prober" in code or "keeper" in code)
@@ -195,7 +197,8 @@ def test_a_shell_that_androids_loader_starts_is_known_as_one(traced, system, tmp
 
 
 def test_a_hard_link_on_a_phone_sends_a_task_elsewhere(traced, system):
-    assert [one.is_crash for one in judge(traced("ln in out; :"))] == [True] * (system == "termux")
+    assert doubts(traced("ln in out")) == ["denied hard links"] * (system == "termux")
+    assert unstarted(traced("ln absent out 2>/dev/null; :")) == ["ln"] * (system == "termux")
 
 
 def test_only_work_that_stays_in_its_folders_is_repeatable(traced):
