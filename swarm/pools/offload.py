@@ -333,7 +333,7 @@ class Offload:
         files: dict[Hashable, int] = {(name, one): one[1] for name, one in versions if len(one) > 1}
         parts = attempt.payload.parts if attempt.payload else []
         pickles: dict[Hashable, int] = {hash(one): len(one) for one in parts}
-        size_bytes: int = max(reply.record.size_bytes - sum(files.values()), 0)
+        size_bytes: int = max(reply.record.footprint.size_bytes - sum(files.values()), 0)
         size_bytes += sum([len(one) for result in reply.results for one in result])
         if attempt.check is None or attempt.check.first.record is None:  # a repetition shares all with itself
             recorder.on_batch(batch.count, files, pickles, size_bytes)

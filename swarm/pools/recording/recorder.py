@@ -342,14 +342,12 @@ class Recorder:
             if name in self._nodes and _speed(costs) and (waits := new["wait_share"]) < _WAIT_SHARE_MAX:
                 speed = (1 - waits) / max(1 / _speed(costs) - waits, 0.01)
                 self._nodes[name]["speed"] = speed * self._core_share()
-        if len(self._rounds) < ROUNDS_MAX:
-            self._rounds.append((work_s, new))
-        else:
-            self._fold(work_s, new)
-
-    def _fold(self, work_s: float, new: dict[str, Any]) -> None:
-        """Add a round, and count one of the two most similar rounds as a repetition of the other."""
         self._rounds.append((work_s, new))
+        if len(self._rounds) > ROUNDS_MAX:
+            self._fold()
+
+    def _fold(self) -> None:
+        """Count one of the two most similar rounds as a repetition of the other."""
         rounds = self._rounds
         order = sorted(range(len(rounds)), key=lambda at: (rounds[at][1]["function"], rounds[at][0]))
 

@@ -409,7 +409,7 @@ def run_order(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: byt
             ):
                 reply = worker.run(order, pieces, parts[order.layer_count :])
         record = transaction.record(b"".join([one[0] for one in reply.results]))
-        if record.holds_files:
+        if record.footprint.holds_files:
             leftovers.check_files(record.footprint.seen.written, record.footprint.seen.versions)
     except BaseException as error:
         workers.discard_writes()
@@ -421,7 +421,9 @@ def run_order(fields: tuple[Any, ...], pieces: list[tuple[Any, ...]], state: byt
         return Reply(cause=cause_of(reason), reason=str(reason), outside=reason.outside)
     # What an initializer has written or printed belongs to its worker's first batch that counts.
     is_changed = (
-        worker.is_changed or record.holds_files or (worker.has_initialized and (output or record.has_writes))
+        worker.is_changed
+        or record.footprint.holds_files
+        or (worker.has_initialized and (output or record.has_writes))
     )
     # A library may remember what a failed program has told it.
     is_changed = is_changed or any([one.kind != MISSING for one in judge(record.footprint.trace)])

@@ -59,19 +59,9 @@ class Record(NamedTuple):
     dated: Sequence[tuple[str, int]] = ()
 
     @property
-    def size_bytes(self) -> int:
-        """Of the files in the workspace that it has read and written."""
-        return self.footprint.size_bytes
-
-    @property
     def has_writes(self) -> bool:
         """Whether it may have changed the workspace."""
         return self.footprint.has_writes or bool(self.bytecode)
-
-    @property
-    def holds_files(self) -> bool:
-        """Whether its worker keeps a file of the workspace open for writing."""
-        return self.footprint.holds_files
 
 
 @final

@@ -311,7 +311,7 @@ def test_a_record_tells_sizes_and_open_files_and_writes_can_be_discarded(batches
         "Path('large').read_text(); sys.log = open('log', 'ab', 0); sys.log.write(b'abc')"
     )
     ((path, is_append),) = writes.files().values()
-    assert (record.size_bytes, record.holds_files, path.read_text(), is_append) == (
+    assert (record.footprint.size_bytes, record.footprint.holds_files, path.read_text(), is_append) == (
         300_003,
         True,
         "abc",

@@ -231,7 +231,9 @@ class Graph:
         self._packages = set(map(package_of, modules))
         # By its id, an object's number or its label. What belongs to the interpreter is a leaf.
         shared = [*map(variables_of, sys.modules.copy().values()), *vars(sys).values()]
-        self._known: dict[int, int | str] = {id(one): _reader(one).name for one in shared if _is_mutable(one)}
+        self._known: dict[int, int | str] = {
+            id(one): _reader(one).name for one in shared if type(one) in (dict, list)
+        }
         roots = {name: sys.modules[name] for name in modules if name in sys.modules}
         self.objects: list[Any] = [None, *roots.values()]
         self.nodes: list[Node] = [("", {}, dict(zip(roots, itertools.count(1))))]
@@ -275,10 +277,6 @@ class Graph:
             classmethod,
             staticmethod,
         )
-
-
-def _is_mutable(value: object) -> bool:
-    return type(value) in (dict, list)
 
 
 def import_all(modules: Iterable[str]) -> None:
