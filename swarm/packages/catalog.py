@@ -82,3 +82,11 @@ def metadata_folders(search_path: Iterable[str]) -> list[str]:
 def fingerprint(folders: Iterable[str]) -> int:
     """Return 32 bits that are equal for metadata folders with the same names and versions."""
     return zlib.crc32(ascii(sorted({folder.rpartition("/")[2] for folder in folders})).encode())
+
+
+def modified_ns(path: str | Path) -> int:
+    """Return when a file was changed, 0 if there is none."""
+    try:
+        return os.stat(path).st_mtime_ns  # noqa: PTH116 - called for thousands of files
+    except (OSError, ValueError):
+        return 0

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple, final
 
 from swarm.core.ids import DIGEST_SIZE
+from swarm.packages.catalog import modified_ns
 from swarm.packages.locks import Wheel
 from swarm.packages.platforms import normalized
 from swarm.wire.facts import digest_of
@@ -112,14 +113,6 @@ def _release_in(folder: Path) -> Release:
     return Release(
         normalized(name), version, metadata, Wheel(path.name, bytes.fromhex(digest), int(size)), path
     )
-
-
-def modified_ns(path: str | Path) -> int:
-    """Return when a file was changed, 0 if there is none."""
-    try:
-        return os.stat(path).st_mtime_ns  # noqa: PTH116 - called for thousands of files
-    except OSError:
-        return 0
 
 
 def metadata_of(wheel: Path) -> str:

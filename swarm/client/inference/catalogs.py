@@ -13,7 +13,7 @@ from typing import Final, final
 from swarm.core.errors import ConfigError
 from swarm.home.directory import default_home
 from swarm.packages.active import active
-from swarm.packages.catalog import fingerprint, metadata_folders
+from swarm.packages.catalog import fingerprint, metadata_folders, modified_ns
 from swarm.version import __version__
 from swarm.wire.facts import digest_of
 
@@ -35,7 +35,7 @@ class Installation:
 
     def stamp(self) -> str:
         """Return a text that changes whenever a distribution is installed or removed."""
-        keys = [(entry, _modified_ns(entry or ".")) for entry in dict.fromkeys(active().path)]
+        keys = [(entry, modified_ns(entry or ".")) for entry in dict.fromkeys(active().path)]
         if keys != list(known := self._listed):
             listed = {key: known[key] if key in known else _stamps_in(key[0]) for key in keys}
             found = [one for stamps in listed.values() for one in stamps]
@@ -51,54 +51,51 @@ class Catalog:
     Attributes:
         data: its bytes.
         digest: of those.
+        folder: of the cached catalog; other files in it are removed with it.
     """
 
     def __init__(self, stamp: str) -> None:
-        self._folder = Path(os.devnull, "catalogs", stamp)
+        self.folder = Path(os.devnull, "catalogs", stamp)
         with contextlib.suppress(ConfigError):  # the user has no home
-            self._folder = default_home() / "catalogs" / stamp
+            self.folder = default_home() / "catalogs" / stamp
         self.data: Final = self._cached() or self._made()
         self.digest: Final = digest_of(self.data)
 
     def note_sent(self, places: Iterable[Path]) -> None:
         """Take the files and folders of packages that nodes keep for this catalog: an edit outdates it."""
-        with contextlib.suppress(OSError), (self._folder / "sent").open("ab") as file:
+        with contextlib.suppress(OSError), (self.folder / "sent").open("ab") as file:
             file.write(b"".join([os.fsencode(place) + b"\0" for place in places]))
-
-    def mark(self, name: str) -> Path:
-        """Return the path of a file that is removed with the cached catalog."""
-        return self._folder / name
 
     def _cached(self) -> bytes:
         with contextlib.suppress(OSError):
-            data, made_ns = (self._folder / "catalog").read_bytes(), _modified_ns(f"{self._folder}/catalog")
-            sent = filter(None, set(os.fsdecode((self._folder / "sent").read_bytes()).split("\0")))
+            data, made_ns = (self.folder / "catalog").read_bytes(), modified_ns(f"{self.folder}/catalog")
+            sent = filter(None, set(os.fsdecode((self.folder / "sent").read_bytes()).split("\0")))
             if data[:16] == digest_of(data[16:])[:16] and not any([_is_edited(one, made_ns) for one in sent]):
-                os.utime(self._folder)
+                os.utime(self.folder)
                 return data[16:]
         return b""
 
     def _made(self) -> bytes:
         """Of commands that make one at once, all take the first: another counts as a change of packages."""
-        shutil.rmtree(self._folder, ignore_errors=True)
+        shutil.rmtree(self.folder, ignore_errors=True)
         from swarm.client.inference.entries import catalog_of  # it reads every list of files
         from swarm.packages.installed import installed_here
 
-        data, draft = catalog_of(installed_here()), self._folder.with_name(os.urandom(8).hex())
+        data, draft = catalog_of(installed_here()), self.folder.with_name(os.urandom(8).hex())
         with contextlib.suppress(OSError):
-            for folder in sorted(map(str, self._folder.parent.glob("*")), key=_modified_ns)[:-_CACHED_MAX]:
+            for folder in sorted(map(str, self.folder.parent.glob("*")), key=modified_ns)[:-_CACHED_MAX]:
                 shutil.rmtree(folder, ignore_errors=True)
-            self._folder.parents[1].mkdir(0o700, parents=True, exist_ok=True)
+            self.folder.parents[1].mkdir(0o700, parents=True, exist_ok=True)
             draft.mkdir(parents=True)
             (draft / "sent").touch()
             (draft / "catalog").write_bytes(digest_of(data)[:16] + data)
-            draft.rename(self._folder)
+            draft.rename(self.folder)
         shutil.rmtree(draft, ignore_errors=True)
         return self._cached() or data
 
 
 def _stamps_in(entry: str) -> list[tuple[str, int]]:
-    found = [(folder, _modified_ns(folder)) for folder in metadata_folders([entry])]
+    found = [(folder, modified_ns(folder)) for folder in metadata_folders([entry])]
     with contextlib.suppress(OSError):  # a module may be copied there without any metadata
         names = {one.name for one in os.scandir(entry)} if str(entry).endswith("-packages") else set()
         found += [(name, 0) for name in sorted(names - {"__pycache__"}) if not name.endswith("-info")]
@@ -112,11 +109,4 @@ def _is_edited(place: str, since_ns: int) -> bool:
         for name in names
         if not folder.endswith("__pycache__")
     ]
-    return since_ns < max(map(_modified_ns, files or [place])) <= time.time_ns()
-
-
-def _modified_ns(path: str) -> int:
-    try:
-        return os.stat(path).st_mtime_ns  # noqa: PTH116 - called for thousands of files
-    except (OSError, ValueError):
-        return 0
+    return since_ns < max(map(modified_ns, files or [place])) <= time.time_ns()

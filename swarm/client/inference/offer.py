@@ -56,7 +56,7 @@ class Offer:
 
     def _publish(self, catalog: Catalog) -> None:
         """Leave it in the mesh, so that tasks can start while this computer sleeps."""
-        mark = catalog.mark(short(min([self._session.node, *[one.node for one in self._session.peers]])))
+        mark = catalog.folder / short(min([self._session.node, *[one.node for one in self._session.peers]]))
         with contextlib.suppress(OSError):
             if abs(time.time() - mark.stat().st_mtime) < _PUBLISHED_S:
                 return
