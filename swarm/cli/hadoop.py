@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swarm.cli.shared import connect, mesh_options
+from swarm.cli.shared import connect, mesh_options, own_home
 from swarm.cli.text import printable, printable_lines
 from swarm.cli.windows_words import local_paths
 
@@ -74,9 +74,8 @@ def hadoop_command(home: Path | None, mesh: str, words: tuple[str, ...]) -> int:
 
 def _local_output(home: Path | None) -> LocalOutput:
     from swarm.compat.hadoop.local_output import LocalOutput
-    from swarm.home.directory import default_home
 
-    return LocalOutput((home or default_home()) / "hadoop-outputs")
+    return LocalOutput(own_home(home).root / "hadoop-outputs")
 
 
 def _stream(words: list[str], home: Path | None, invitation: str) -> None:

@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from swarm.cli.shared import Duration, home_option, json_option, print_json
+from swarm.cli.shared import Duration, ask_own, home_option, json_option, print_json
 from swarm.cli.tables import print_table
 
 _COMPUTING = ("mode", "until", "reason")
@@ -51,7 +51,7 @@ def pause_command(time: float, finish: bool, network: bool, home: Path | None, a
     """
     if finish and network:
         raise click.UsageError("--finish and --network cannot be combined; give one of them")
-    _say(_call("pause", {"seconds": time, "finish": finish, "network": network}, home), as_json, network)
+    _say(ask_own("pause", {"seconds": time, "finish": finish, "network": network}, home), as_json, network)
 
 
 @click.command("resume")
@@ -68,7 +68,7 @@ def resume_command(time: float, always: bool, network: bool, home: Path | None, 
     """Resume computing, or transfers with --network, subject to `swarm policy`."""
     if time and not always:
         raise click.UsageError("TIME is how long the policy is overridden; add --always")
-    _say(_call("resume", {"seconds": time, "always": always, "network": network}, home), as_json, network)
+    _say(ask_own("resume", {"seconds": time, "always": always, "network": network}, home), as_json, network)
 
 
 @click.group("policy", invoke_without_command=True)
@@ -83,7 +83,7 @@ def policy_command(ctx: click.Context, home: Path | None, as_json: bool) -> None
     control messages (a few hundred bytes per second) use any network.
     """
     if ctx.invoked_subcommand is None:
-        _show(_call("policy", {}, home), as_json)
+        _show(ask_own("policy", {}, home), as_json)
 
 
 def _ask_policy(op: str, args: dict[str, Any], home: Path | None, as_json: bool) -> None:
@@ -92,7 +92,7 @@ def _ask_policy(op: str, args: dict[str, Any], home: Path | None, as_json: bool)
     assert ctx.parent is not None, "it is called by the group"
     if ctx.get_parameter_source("home") is not click.core.ParameterSource.COMMANDLINE:
         home = ctx.parent.params["home"]
-    _show(_call(op, args, home), as_json or ctx.parent.params["as_json"])
+    _show(ask_own(op, args, home), as_json or ctx.parent.params["as_json"])
 
 
 @policy_command.command("set")
@@ -119,13 +119,6 @@ def set_command(rules: tuple[str, ...], home: Path | None, as_json: bool) -> Non
 def reload_command(home: Path | None, as_json: bool) -> None:
     """Reload the policy from swarm.toml."""
     _ask_policy("policy_reload", {}, home, as_json)
-
-
-def _call(op: str, args: dict[str, Any], home: Path | None) -> dict[str, Any]:
-    from swarm.home.api_client import call_local
-    from swarm.home.directory import Home, default_home
-
-    return dict(call_local(Home(home or default_home()), op, args))
 
 
 def _say(view: dict[str, Any], as_json: bool, is_about_network: bool = False) -> None:

@@ -129,7 +129,7 @@ def in_directory(command: str, directory: str) -> str:
     return f"{'' if place.startswith('/') else 'cd && '}cd -- {shlex.quote(place)} || exit\n{command}"
 
 
-class PrefixPrinter:
+class PrefixPrinter(LineCutter):
     """Prints output of several nodes line by line, each with its node's name.
 
     Args:
@@ -141,15 +141,7 @@ class PrefixPrinter:
         self._names = names
         self._width = max([len(name) for name in names.values()], default=0)
         self._to_stderr = to_stderr
-        self._cutter = LineCutter(self._print)
-
-    def take(self, task: int, attempt: int, stream: int, data: bytes) -> None:
-        """Print the whole lines of new output."""
-        self._cutter.take(task, attempt, stream, data)
-
-    def finish(self) -> None:
-        """Print what did not end with a newline."""
-        self._cutter.finish()
+        super().__init__(self._print)
 
     def _print(self, task: int, stream: int, line: bytes) -> None:
         name = printable(self._names.get(task, "?")).ljust(self._width)

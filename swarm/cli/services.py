@@ -14,11 +14,10 @@ import click
 from swarm.cli.fleet.lasting import ps_command, refresh_command, run_command, stop_command
 from swarm.cli.help_sections import SectionedGroup
 from swarm.cli.node.autostart import install_command, remove_command
-from swarm.cli.shared import complain, home_option, json_option, print_json
+from swarm.cli.shared import ask_own, complain, home_option, json_option, print_json
 from swarm.cli.tables import print_table, wide_option
 from swarm.cli.text import printable
 from swarm.core.errors import ConnectFailed
-from swarm.home.directory import Home, default_home
 
 group_option = click.option(
     "--group", multiple=True, metavar="GROUP", help="Apply to this multicast group only. Repeatable."
@@ -109,10 +108,7 @@ def unpublish_command(
 def list_command(node: str | None, wide: bool, home: Path | None, as_json: bool) -> None:
     """List the services of this node, or of NODE (a name, ID or address)."""
     if node is None:
-        from swarm.home.api_client import call_local
-        from swarm.home.directory import Home, default_home
-
-        rows = call_local(Home(home or default_home()), "services.list")
+        rows = ask_own("services.list", {}, home)
         if as_json:
             print_json(rows)
             return
@@ -175,9 +171,7 @@ def permanent_command(name: str, off: bool, home: Path | None, as_json: bool) ->
 @json_option
 def reload_command(home: Path | None, as_json: bool) -> None:
     """Reload all service files, including those of unpublished services."""
-    from swarm.home.api_client import call_local
-
-    answer = call_local(Home(home or default_home()), "services.reload")
+    answer = ask_own("services.reload", {}, home)
     for path, reason in answer.get("skipped", {}).items():
         complain(f"skipped {path}: {reason}")
     if as_json:
@@ -220,7 +214,6 @@ def with_service(
         SwarmError: nobody answers.
     """
     from swarm import services
-    from swarm.home.api_client import call_local
     from swarm.registry.wishes import wish_of
 
     params = parse_params(param)
@@ -229,7 +222,7 @@ def with_service(
     try:
         if mesh:
             raise ConnectFailed("another mesh is meant")
-        found = call_local(Home(home or default_home()), "services.find", args)
+        found = ask_own("services.find", args, home)
     except ConnectFailed:
         found = services.ask_mesh("services.find", args, home, mesh)
     params_of = {row["id"]: row["params"] for row in found}

@@ -18,6 +18,7 @@ from swarm.cli.text import printable_lines
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
+    from swarm.home.directory import Home
 
 C = TypeVar("C", bound=Callable[..., Any])
 
@@ -143,6 +144,20 @@ def load_client() -> None:
         gc.enable()
 
 
+def own_home(home: Path | None) -> Home:
+    """Return the home directory that ``--home`` names, else the usual one."""
+    from swarm.home.directory import Home, default_home
+
+    return Home(home or default_home())
+
+
+def ask_own(op: str, args: dict[str, Any], home: Path | None, timeout_s: float = 30.0) -> Any:
+    """Return the answer of the node of the home directory."""
+    from swarm.home.api_client import call_local
+
+    return call_local(own_home(home), op, args, timeout_s)
+
+
 def ask(op: str, args: dict[str, Any], home: Path | None, mesh: str, timeout_s: float = 30.0) -> Any:
     """Return the mesh's answer: from the node of the home directory, else over a session with any node.
 
@@ -158,10 +173,9 @@ def ask(op: str, args: dict[str, Any], home: Path | None, mesh: str, timeout_s: 
     from swarm.client.specs.sendable import packed
     from swarm.core.errors import ConnectFailed, ConnectionLost
     from swarm.home.api_client import call_local
-    from swarm.home.directory import Home, default_home
 
     packed(args, f"the request {op!r}")
-    place = Home(home or default_home())
+    place = own_home(home)
     trouble = ""
     if not mesh:
         try:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swarm.cli.shared import home_option, json_option, print_json
+from swarm.cli.shared import home_option, json_option, own_home, print_json
 
 if TYPE_CHECKING:
     from swarm.home.directory import Home
@@ -41,14 +41,13 @@ def install_command(
     lock on a phone. The node uses the options of the last `swarm join`. If it is running, it is restarted.
     """
     from swarm.core.errors import ConfigError
-    from swarm.home.directory import Home, default_home
     from swarm.home.launch import check_can_run_nodes
     from swarm.home.supervisors import account_for, find_supervisor
 
     check_can_run_nodes()
     if user and not is_system:
         raise click.UsageError(f"--user {user} needs --system")
-    place = Home(home or default_home())
+    place = own_home(home)
     supervisor = find_supervisor(name, place, os.environ, account_for(place, user) if is_system else "")
     files = {str(path): text for path, text in supervisor.files().items()}
     if is_print:
@@ -75,10 +74,9 @@ def install_command(
 def remove_command(name: str, is_system: bool, home: Path | None, as_json: bool) -> None:
     """Stop this node and no longer start it at boot. Its home directory is kept."""
     from swarm.core.errors import ConfigError
-    from swarm.home.directory import Home, default_home
     from swarm.home.supervisors import find_supervisor
 
-    supervisor = find_supervisor(name, Home(home or default_home()), os.environ, "root" if is_system else "")
+    supervisor = find_supervisor(name, own_home(home), os.environ, "root" if is_system else "")
     files = [str(path) for path in supervisor.files()]
     if not supervisor.is_installed():
         cure = "" if is_system else "; for a system unit, add --system"

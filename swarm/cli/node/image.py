@@ -22,7 +22,7 @@ from swarm.cli.node.provisioning import (
     wheel_options,
     wheels_for,
 )
-from swarm.cli.shared import complain, home_option, json_option, print_json, size_text
+from swarm.cli.shared import ask_own, complain, home_option, json_option, own_home, print_json, size_text
 
 if TYPE_CHECKING:
     from swarm.provision.wheel_choice import Platform
@@ -86,15 +86,13 @@ def image_command(path: Path, minimal: bool, config: Path | None, home: Path | N
     With --minimal, PATH is a folder for a kernel and an initramfs that boot straight into a node, without
     a disk. The initramfs always holds the secret.
     """
-    from swarm.home.directory import default_home
-
     for name in _FOR_CARDS if minimal else _FOR_MINIMAL:
         if options[name]:
             option = next(each.opts[0] for each in image_command.params if each.name == name)
             raise click.UsageError(f"{option} {'excludes' if minimal else 'needs'} --minimal")
     with explained(), tempfile.TemporaryDirectory(prefix="swarm-image-") as scratch:
         options.update(
-            home=home or default_home(),
+            home=own_home(home).root,
             scratch=Path(scratch),
             config=_checked_config(config, options["name"], Path(scratch)),
         )
@@ -112,13 +110,6 @@ def _checked_config(config: Path | None, name: str, scratch: Path) -> str:
 
     load_settings(DaemonOptions(name=name or None), {}, config or scratch / "swarm.toml", scratch)
     return config.read_text(encoding="utf-8-sig") if config else ""
-
-
-def _invitation(home: Path) -> str:
-    from swarm.home.api_client import call_local
-    from swarm.home.directory import Home
-
-    return str(call_local(Home(home), "invite", {"client": False})["invitation"])
 
 
 def _platform(text: str) -> Platform:
@@ -162,7 +153,7 @@ def _prepare_card(path: Path, options: dict[str, Any]) -> _Report:
     platforms = platforms or debian_platforms(*card.machines)
     packages = _packages(options["packages"])
     code = {"code": Code.generate().to_text()} if options["pair"] else {}
-    way_in = code or {"invitation": _invitation(options["home"])}
+    way_in = code or {"invitation": ask_own("invite", {"client": False}, options["home"])["invitation"]}
     found = wheels_for(platforms, options["wheels"], options["offline"], options["home"], options["scratch"])
     chosen = {wheel for platform in platforms for wheel in choose(found, platform)}
     wheels = {wheel: file for wheel, file in found.items() if wheel in chosen or wheel.is_pure}
@@ -202,7 +193,7 @@ def _build_minimal(out: Path, options: dict[str, Any]) -> _Report:
     nearest = next(folder for folder in (out, *out.parents) if folder.exists())
     if not (nearest.is_dir() and os.access(nearest, os.W_OK)):  # say so before minutes of work
         raise ConfigError(f"cannot write to {nearest}; choose another folder")
-    invitation = _invitation(options["home"])
+    invitation = ask_own("invite", {"client": False}, options["home"])["invitation"]
     if Invitation.from_text(invitation).quorum == STRICT:
         raise ConfigError("this mesh is strict, and a node without a disk would forget its votes; use a card")
     arch = "amd64" if (options["arch"] or this_platform().machine) in ("x86_64", "amd64") else "arm64"

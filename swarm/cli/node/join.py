@@ -6,7 +6,6 @@ import signal
 import sys
 import threading
 import time
-import types
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, ClassVar
 
@@ -22,9 +21,11 @@ from swarm.cli.node.provisioning import (
 )
 from swarm.cli.shared import (
     Duration,
+    ask_own,
     complain,
     home_option,
     json_option,
+    own_home,
     print_json,
     size_option,
     size_text,
@@ -194,7 +195,9 @@ def _report(started: Started, invitation: str, as_json: bool) -> None:
         click.echo(f"swarm: {started.damage}", err=True)
     for warning in host_warnings(started.home):
         click.echo(f"swarm: {warning}", err=True)
-    printed = _invitation(started.home.root, False) if started.is_founded else ""
+    printed = (
+        ask_own("invite", {"client": False}, started.home.root)["invitation"] if started.is_founded else ""
+    )
     if as_json:
         founded = {"invitation": printed} if printed else {}
         print_json({**started.ready, "mesh": started.mesh, "founded": started.is_founded, **founded})
@@ -236,11 +239,10 @@ def _paired(options: DaemonOptions, pair: bool, code: str, wait_s: float, as_jso
     from dataclasses import replace
 
     from swarm.cli.node.pairing import is_mesh_near, wait_for_admission
-    from swarm.home.directory import Home, default_home
 
     if code and not pair:
         raise click.UsageError("--code needs --pair")
-    if pair and (options.invitation or options.new or Home(options.home or default_home()).mesh.exists()):
+    if pair and (options.invitation or options.new or own_home(options.home).mesh.exists()):
         raise click.UsageError("--pair is for a device without a mesh: leave out the invitation and --new")
     if pair or (options.foreground and wait_s > 0 and is_mesh_near(options)):
         return replace(options, invitation=wait_for_admission(options, wait_s, as_json, code))
@@ -277,10 +279,7 @@ def up_command(nodes: int, cores: float | None, tag: tuple[str, ...], as_json: b
 
     ended = threading.Event()
 
-    def on_signal(_number: int, _frame: types.FrameType | None) -> None:
-        ended.set()
-
-    before = {number: signal.signal(number, on_signal) for number in (signal.SIGINT, signal.SIGTERM)}
+    before = {one: signal.signal(one, lambda *_: ended.set()) for one in (signal.SIGINT, signal.SIGTERM)}
     local = LocalNodes(nodes, cores, tag)
     try:
         local.start()
@@ -346,10 +345,9 @@ def stop_command(home: Path | None, as_json: bool) -> None:
 
 
 def _stop(home: Path | None, as_json: bool, drain: bool, timeout_s: float) -> None:
-    from swarm.home.directory import Home, default_home
     from swarm.home.launch import stop_daemon
 
-    place = Home(home or default_home())
+    place = own_home(home)
     pid = stop_daemon(place, drain, timeout_s)
     kept = only_there(place, pid) if drain else {}
     if as_json:
@@ -429,8 +427,6 @@ def invite_command(
     Give invitations, including client invitations, only to people you trust. Unless every node joined with
     --sandbox isolated, tasks can read whatever the node's user can, including the mesh secret.
     """
-    from swarm.home.directory import default_home
-
     if install and (client or qr):
         raise click.UsageError(f"--install excludes {'--client' if client else '--qr'}")
     for name in () if install else serving:
@@ -440,11 +436,11 @@ def invite_command(
         raise click.UsageError("--prefetch downloads; leave out --offline")
     if serving["lend"] and serving["sandbox"] not in (None, "isolated"):
         raise click.UsageError(f"--lend isolates tasks; leave out --sandbox {serving['sandbox']}")
-    text = _invitation(home or default_home(), client)
+    text = ask_own("invite", {"client": client}, home)["invitation"]
     if install:
-        print_install_line(text, home or default_home(), as_json, **serving)
+        print_install_line(text, own_home(home).root, as_json, **serving)
         return
-    exposed = _unisolated_nodes(home or default_home()) if client else []
+    exposed = _unisolated_nodes(home) if client else []
     if as_json:
         print_json({"invitation": text, "client": client, **({"not_isolated": exposed} if client else {})})
         return
@@ -463,18 +459,9 @@ def invite_command(
         segno.make(text.upper()).terminal(compact=True)
 
 
-def _unisolated_nodes(root: Path) -> list[str]:
+def _unisolated_nodes(home: Path | None) -> list[str]:
     """Return the nodes that run tasks without isolation, also those that are away and may return."""
     from swarm.core.machines import ISOLATES
-    from swarm.home.api_client import call_local
-    from swarm.home.directory import Home
 
-    nodes = call_local(Home(root), "nodes")
+    nodes = ask_own("nodes", {}, home)
     return sorted([node["name"] for node in nodes if node["slots"] != 0 and not node.get(ISOLATES)])
-
-
-def _invitation(root: Path, client: bool) -> str:
-    from swarm.home.api_client import call_local
-    from swarm.home.directory import Home
-
-    return str(call_local(Home(root), "invite", {"client": client})["invitation"])

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import time
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import click
 
 from swarm.cli.deploy.install_key import install_command
 from swarm.cli.node.sign_with import sign_with_command
-from swarm.cli.shared import home_option, json_option, print_json
+from swarm.cli.shared import ask_own, home_option, json_option, print_json
 from swarm.cli.tables import print_table
 
 WAIT_S: Final = 900.0
@@ -38,7 +38,7 @@ key_command.add_command(sign_with_command)
 @json_option
 def list_command(home: Path | None, as_json: bool) -> None:
     """List this node's keys, with the number of nodes that hold and use each."""
-    said = _call(home, "key_list", {})
+    said = ask_own("key_list", {}, home)
     if as_json:
         print_json(said)
         return
@@ -77,12 +77,12 @@ def rotate_command(without: tuple[str, ...], detach: bool, home: Path | None, as
     Jobs, services and schedules of former clients keep running, so all that still run are listed.
     """
     running = _running(home, None)  # in case the leader is expelled, and there is none to ask afterwards
-    started = _call(home, "key_rotate", {"without": list(without)})
-    said = _call(home, "key_list", {})
+    started = ask_own("key_rotate", {"without": list(without)}, home)
+    said = ask_own("key_list", {}, home)
     give_up = time.monotonic() + WAIT_S
     while not detach and said["rotating"] and time.monotonic() < give_up:
         time.sleep(_POLL_S)  # a daemon answers questions and tells nothing by itself
-        said = _call(home, "key_list", {})
+        said = ask_own("key_list", {}, home)
     newest = said["keys"][0]
     running = running if detach else _running(home, running)
     if as_json:
@@ -111,7 +111,7 @@ def _running(home: Path | None, default: list[dict[str, str]] | None) -> list[di
     from swarm.wire.processes import LIST, LIVING, LOST
 
     try:
-        jobs, processes = [_call(home, op, {}, _LEADER_WAIT_S) for op in ("jobs", LIST)]
+        jobs, processes = [ask_own(op, {}, home, _LEADER_WAIT_S) for op in ("jobs", LIST)]
     except SwarmError:
         return default
     submitters = {row["job"]: row["submitter"] for row in jobs}
@@ -123,10 +123,3 @@ def _running(home: Path | None, default: list[dict[str, str]] | None) -> list[di
         {"job": job, "kind": kind, "name": name, "submitter": submitters.get(job, "")}
         for job, (kind, name) in found.items()
     ]
-
-
-def _call(home: Path | None, op: str, args: dict[str, Any], timeout_s: float = 30.0) -> Any:
-    from swarm.home.api_client import call_local
-    from swarm.home.directory import Home, default_home
-
-    return call_local(Home(home or default_home()), op, args, timeout_s)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from swarm.cli.shared import home_option, json_option, print_json, words_argument
+from swarm.cli.shared import ask_own, home_option, json_option, own_home, print_json, words_argument
 from swarm.cli.tables import print_table
 
 if TYPE_CHECKING:
@@ -29,12 +29,8 @@ def admit_command(code: str, peer: str | None, home: Path | None, as_json: bool)
     A device shows a code when it runs `swarm join` without an invitation. Without CODE, list the devices
     waiting nearby.
     """
-    from swarm.home.api_client import call_local
-    from swarm.home.directory import Home, default_home
-
-    place = Home(home or default_home())
     if not code:
-        waiting = call_local(place, "waiting")
+        waiting = ask_own("waiting", {}, home)
         if as_json:
             print_json(waiting)
         elif waiting:
@@ -46,7 +42,7 @@ def admit_command(code: str, peer: str | None, home: Path | None, as_json: bool)
     args: dict[str, Any] = {"code": code}
     if peer:
         args["host"], args["port"] = _place(peer)
-    admitted = call_local(place, "admit", args, timeout_s=ADMIT_TIMEOUT_S)
+    admitted = ask_own("admit", args, home, ADMIT_TIMEOUT_S)
     if as_json:
         print_json(admitted)
     else:
@@ -66,11 +62,10 @@ def wait_for_admission(options: DaemonOptions, timeout_s: float, as_json: bool, 
     from swarm.core.ids import short
     from swarm.daemon.config.config_file import load_settings
     from swarm.daemon.discovery.pairing_client import Waiting
-    from swarm.home.directory import Home, default_home
     from swarm.net.security.identity import NodeKey
     from swarm.net.security.pairing import Code
 
-    home = Home(options.home or default_home())
+    home = own_home(options.home)
     home.create()
     settings = load_settings(options, os.environ, home.config, home.store, home.options)
 
@@ -109,9 +104,8 @@ def is_mesh_near(options: DaemonOptions) -> bool:
     import trio
 
     from swarm.daemon.discovery.pairing_client import hosts_nearby
-    from swarm.home.directory import Home, default_home
 
-    home = Home(options.home or default_home())
+    home = own_home(options.home)
     if options.invitation or options.new or options.no_multicast or home.mesh.exists():
         return False
     return bool(trio.run(hosts_nearby, options.interface))

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swarm.cli.shared import C, complain, print_json
+from swarm.cli.shared import C, ask_own, complain, own_home, print_json
 
 if TYPE_CHECKING:
     from swarm.provision.python_source import PythonSource
@@ -45,10 +45,9 @@ python_option = click.option(
 
 def python_source(request: str | None, home: Path | None, offline: bool = False) -> PythonSource | None:
     """Return what ``--python`` names, if it is given; raises InstallError."""
-    from swarm.home.directory import default_home
     from swarm.provision.python_source import PythonSource
 
-    cache = (home or default_home()) / "downloads/pythons"
+    cache = own_home(home).root / "downloads/pythons"
     return None if request is None else PythonSource(request, cache, offline)
 
 
@@ -79,16 +78,11 @@ def explained() -> Iterator[None]:
 
 
 def wheels_for(
-    platforms: Sequence[Platform],
-    given: Sequence[Path],
-    offline: bool,
-    home: Path,
-    scratch: Path,
-    has_system_packages: bool = True,
+    platforms: Sequence[Platform], given: Sequence[Path], offline: bool, home: Path, scratch: Path
 ) -> Wheelhouse:
     """Return all wheels at hand, after trying to download those that some platforms lack.
 
-    It names those that are still missing, except cryptography if the boards' Python `has_system_packages`.
+    It names those that are still missing, except cryptography, which boards can get from apt.
     """
     from swarm.provision.wheelhouse import CACHE, complete, download_command, gather, is_indexed, missing
 
@@ -97,7 +91,7 @@ def wheels_for(
         complain("some wheels could not be downloaded from the package index; --offline skips the attempt")
     for platform in platforms:
         names = missing(wheels, platform)
-        if has_system_packages and "cryptography" in names:
+        if "cryptography" in names:
             names.remove("cryptography")
         if names:
             complain(
@@ -147,13 +141,11 @@ def _invitations_by_host(invitation: str, home: Path, listen: str) -> dict[str, 
 
     Only a board can tell which address it reaches, so these are all that the owner has not ruled out.
     """
-    from swarm.home.api_client import call_local
-    from swarm.home.directory import Home
     from swarm.net.interfaces import list_interfaces, own_hosts
     from swarm.net.security.invitation import Invitation
 
     wildcards = ("", "0.0.0.0", "::")  # noqa: S104 - no board can connect to these
-    node, whole = call_local(Home(home), "discovery"), Invitation.from_text(invitation)
+    node, whole = ask_own("discovery", {}, home), Invitation.from_text(invitation)
     if listen not in wildcards:
         hosts = [listen]
     elif node.get("listen") in wildcards and not node["named_interfaces"]:

@@ -12,6 +12,7 @@ from typing import Any, Final, NoReturn
 
 import click
 
+from swarm.cli.shared import ask_own
 from swarm.core.errors import ConfigError, ConnectFailed, SwarmError
 from swarm.version import __version__
 
@@ -174,10 +175,7 @@ def _stop(port: int | None) -> None:
 )
 def _invite(port: int) -> None:
     """Print the cluster's secret, for `swarm login` or SWARM_MESH on other machines."""
-    from swarm.home.api_client import call_local
-    from swarm.home.directory import Home
-
-    click.echo(call_local(Home(Path(_running(port)[0]["home"])), "invite")["invitation"])
+    click.echo(ask_own("invite", {}, Path(_running(port)[0]["home"]))["invitation"])
 
 
 def _running(port: int | None) -> list[dict[str, Any]]:

@@ -9,7 +9,7 @@ from typing import Any
 
 import click
 
-from swarm.cli.shared import home_option, json_option, print_json
+from swarm.cli.shared import home_option, json_option, own_home, print_json
 
 _MOMENT = re.compile(r"\d{4}-\d\d-\d\d(T\d\d:\d\d(:\d\d(\.\d{3})?)?)?")
 
@@ -44,10 +44,9 @@ def events_command(count: int, after: str, home: Path | None, as_json: bool) -> 
     To poll for new events, pass the time of the last one to --after. With --json, each event is one line.
     """
     from swarm.core.errors import ConnectFailed
-    from swarm.home.directory import Home, default_home
     from swarm.home.log_reading import last_events
 
-    place = Home(home or default_home())
+    place = own_home(home)
     if not place.log.exists():
         raise ConnectFailed(f"no node has run in {place.root}; start one with `swarm join`")
     for event in last_events(place.log, count, after):

@@ -1,4 +1,4 @@
-"""The living nodes as other programs want them: words for a shell, an MPI hostfile, an Ansible inventory."""
+"""The living nodes as other programs want them: by machine, and as an Ansible inventory."""
 
 from __future__ import annotations
 
@@ -44,16 +44,6 @@ def hosts_of(rows: Iterable[dict[str, Any]]) -> list[ListedHost]:
         ListedHost(host, max(1, int(sum([float(row.get("slots") or 0) for row in there]))), there)
         for host, there in found.items()
     ]
-
-
-def shell_words(hosts: Sequence[ListedHost]) -> str:
-    """Return the addresses in one line, with spaces between."""
-    return " ".join([host.host for host in hosts])
-
-
-def mpi_hostfile(hosts: Sequence[ListedHost]) -> str:
-    """Return lines ``address slots=N``, as Open MPI and its relatives read them."""
-    return "\n".join([f"{host.host} slots={host.slots}" for host in hosts])
 
 
 def ansible(hosts: Sequence[ListedHost]) -> dict[str, Any]:

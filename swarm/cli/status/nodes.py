@@ -118,9 +118,9 @@ def _exported(form: str, rows: list[dict[str, Any]], may_be_empty: bool = False)
     hosts = [] if may_be_empty and not rows else inventories.hosts_of(rows)
     if form == "ansible":
         return json.dumps(to_json(inventories.ansible(hosts)), ensure_ascii=False)
-    if form == "lines":
-        return "\n".join([host.host for host in hosts])
-    return inventories.shell_words(hosts) if form == "sh" else inventories.mpi_hostfile(hosts)
+    if form in ("lines", "sh"):
+        return (" " if form == "sh" else "\n").join([host.host for host in hosts])
+    return "\n".join([f"{host.host} slots={host.slots}" for host in hosts])  # a hostfile, as MPI reads it
 
 
 def _services_text(row: dict[str, Any]) -> str:

@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 
 from swarm.cli.selection import choose_nodes
-from swarm.cli.shared import complain, mesh_options
+from swarm.cli.shared import complain, mesh_options, own_home
 from swarm.cli.tools.rsh import PASSING, session
 
 
@@ -30,7 +30,6 @@ def cc_command(
     """
     from swarm.client.mesh import Mesh
     from swarm.core.errors import ConnectFailed
-    from swarm.home.directory import default_home
 
     opened: Mesh | None
     with contextlib.ExitStack() as stack:
@@ -45,6 +44,6 @@ def cc_command(
         from swarm.tools.builds import Gateway, run_build
 
         gateway = Gateway(opened, nodes, complain)
-        code, summary = run_build(gateway, command, (home or default_home()).absolute() / "compilers", pump)
+        code, summary = run_build(gateway, command, own_home(home).root.absolute() / "compilers", pump)
         complain(summary)
         return code

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable
-from typing import Final, final
+from typing import Final
 
 OUTPUT_VARIABLE: Final = "SWARM_OUTPUT"
 LINE_SIZE_MAX: Final = 65_536
@@ -21,7 +21,6 @@ def is_shown(output: bool | None) -> bool:
     return os.environ.get(OUTPUT_VARIABLE) == "1" if output is None else output
 
 
-@final
 class LineCutter:
     """Cuts printed output into lines, for each stream of each run by itself.
 

@@ -18,7 +18,7 @@ def test_options_may_stand_before_the_word_behind_policy(
     def call(_op: str, _args: dict[str, Any], home: Path | None) -> dict[str, Any]:
         return {"home": str(home)}
 
-    monkeypatch.setattr(policy, "_call", call)
+    monkeypatch.setattr(policy, "ask_own", call)
     runner = CliRunner(env={"SWARM_HOME": "usual"})
     for line, home in (
         (["--home", "named", "--json", *words], "named"),
