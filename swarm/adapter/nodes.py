@@ -45,7 +45,7 @@ def transport_clock(mesh: Mesh) -> Callable[[], float]:
         seconds[0] = time.thread_time()
 
     def read() -> float:
-        if loop.has_thread():
+        if loop.has_thread:
             loop.call_soon(read_thread)
         if sys.platform == "linux" and isinstance(pid, int):
             with contextlib.suppress(OSError, OverflowError):  # the node has ended

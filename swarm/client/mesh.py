@@ -420,7 +420,7 @@ class Mesh:
     @property
     def spawner(self) -> Spawner:
         """Starts processes and actors."""
-        if not self._loop.has_thread() and self._site not in open_sites and not self._jobs.is_closing:
+        if not self._loop.has_thread and self._site not in open_sites and not self._jobs.is_closing:
             open_sites.append(self._site)  # under `swarm.aio`, channels use this mesh from now on
         return self._spawner
 
@@ -891,7 +891,7 @@ class Mesh:
         self.allow_groups(job)
         if self.shows_output and not with_output:
             show_output(job)
-        may_ask = self._loop.has_thread()  # the event loop of `swarm.aio` cannot wait here
+        may_ask = self._loop.has_thread  # the event loop of `swarm.aio` cannot wait here
         if job.is_named and job.builder.describes_client() and may_ask and is_submitted(self, job):
             while job.builder.take_part() is not None:  # the mesh would refuse a later manifest
                 pass

@@ -241,7 +241,7 @@ def _places(mesh: Mesh, nodes: list[NodeId]) -> list[tuple[NodeId, Address]]:
     """Return nodes with their addresses: that of this task first, those that have just failed last."""
     session, now = mesh.engine.session, time.monotonic()
     known = {peer.node: peer.address for peer in session.peers}
-    known[session.node] = mesh.engine.address()
+    known[session.node] = mesh.engine.address
     own = session.node if is_in_task() else b""
     ranked = sorted(nodes, key=lambda node: (_failed.get(node, 0.0) > now, node != own))
     return [(node, known[node]) for node in ranked if node in known]

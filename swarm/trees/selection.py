@@ -272,8 +272,7 @@ class Selection:
         for match in matches:
             name, path = Path(match).as_posix(), self._root / match
             if name != ".":
-                steps = [*reversed(_parents(name)), name]
-                if any(self._is_left_out(step, name) for step in steps):
+                if not self.may_send(name):
                     continue
                 yield Entry(name, path, path.stat())
             if path.is_dir():

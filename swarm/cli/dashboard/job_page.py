@@ -107,7 +107,7 @@ class JobPage:
             if is_wanted and (not search or search in self._label(task).casefold()):
                 by_state[state if state in _FIRST_STATES else ""].append(task)
         first = itertools.islice(itertools.chain(*by_state.values()), TASKS_LISTED_MAX)
-        rows = model.task_rows(limit=TASKS_LISTED_MAX, among={task: states[task] for task in first})
+        rows = model.task_rows({task: states[task] for task in first})
         return {"tasks": self._described(rows), "found": sum(map(len, by_state.values()))}
 
     def _label(self, task: int) -> str:

@@ -100,6 +100,9 @@ class Engine:
         addresses: nodes to try first.
         mesh: what the mesh is called in messages.
         give_up_s: how long to look for a node after a connection was lost.
+
+    Attributes:
+        address: where the node is that it is attached to.
     """
 
     def __init__(
@@ -118,7 +121,7 @@ class Engine:
         self._give_up_s = give_up_s
         self._jobs: dict[JobId, ClientJob] = {}
         self.results: Final = LargeResults(
-            session, transport, self.call, lambda: self._address, self._is_going_on
+            session, transport, self.call, lambda: self.address, self._is_going_on
         )
         self._loans: Final = Loans(session, self.objects, self.call)
         self._old_nodes: Final = OldNodes(session)
@@ -133,7 +136,7 @@ class Engine:
         self._is_urgent = self._was_urgent = False
         self._bunching: list[int] = []
         self._work: Final = Doorbell()
-        self._address: Address = ("", 0)
+        self.address: Address = ("", 0)
         self._changed = trio.Event()
         self._heard_at = 0.0
         self._release_at = -math.inf
@@ -234,13 +237,9 @@ class Engine:
         if is_attached and "parent" not in job.meta and (nodes := self._loans.local_nodes()):
             job.meta[HOME] = nodes
 
-    def address(self) -> Address:
-        """Return where the node is that it is attached to."""
-        return self._address
-
     def addresses(self) -> list[Address]:
         """Return where nodes are, the one that it is attached to first."""
-        return [self._address, *self._candidates(self._address)]
+        return [self.address, *self._candidates(self.address)]
 
     def follow_job(self, job: ClientJob) -> None:
         """Follow a job that somebody else submitted, with its output (trio thread)."""
@@ -326,7 +325,7 @@ class Engine:
 
     async def get_json(self, peer: Peer, target: str, size_max: int, method: str = "GET") -> object:
         """Return the JSON that any node answers a request with; TransportError when it does not."""
-        address = self._address if peer.node == self.session.node else peer.address
+        address = self.address if peer.node == self.session.node else peer.address
         return await self._transport.objects.get_json(peer.node, [address], target, size_max, method=method)
 
     def _is_going_on(self, job: JobId) -> bool:
@@ -345,8 +344,7 @@ class Engine:
 
     async def wait_lent_calls(self, job: ClientJob) -> None:
         """Wait until the outcomes of the calls that a session has lent are here, or it has ended."""
-        while not job.is_finished() and self.session.awaits_lent_calls(job.job):
-            await self._changed.wait()
+        await self.wait_until(lambda: job.is_finished() or not self.session.awaits_lent_calls(job.job))
 
     def unaccepted_jobs(self) -> list[ClientJob]:
         """Return the jobs of which something is not on the disks of its keepers yet (trio thread)."""
@@ -357,8 +355,7 @@ class Engine:
 
     async def wait_accepted(self, job: ClientJob) -> None:
         """Wait until every part of a complete job is on the disks of its keepers, or the job has ended."""
-        while not job.is_finished() and not self._is_accepted(job):
-            await self._changed.wait()
+        await self.wait_until(lambda: job.is_finished() or self._is_accepted(job))
 
     async def wait_copied(self, job: ClientJob) -> bool:
         """Wait until a second node has the uploads of an accepted job; return False if none takes them.
@@ -390,7 +387,7 @@ class Engine:
         """
         give_up_at = trio.current_time() + give_up_s
         wait_s = 0.05
-        dead = self._address
+        dead = self.address
         while True:
             failures: list[str] = []
             opened = await self._race(self._candidates(dead), failures)
@@ -412,7 +409,7 @@ class Engine:
 
     async def _attach(self, opened: _Opened) -> None:
         """Take a node's welcome; raise KeyRetired before anything is sent to one that was expelled."""
-        self._successor, self._address = opened, opened.address  # `run` closes it if this fails
+        self._successor, self.address = opened, opened.address  # `run` closes it if this fails
         for frame in opened.frames:
             self.session.receive_frame_untrusted(frame)
         await self._transport.check_key(opened.address, [peer.address for peer in self.session.peers])
@@ -510,7 +507,7 @@ class Engine:
                 nursery.start_soon(self._make_checkpoints)
                 nursery.start_soon(self._loans.keep_asking, self._work.ring)
                 if (known := self._transport.reach.known_nodes) is not None:
-                    seen = [self._address, *[peer.address for peer in self.session.peers]]
+                    seen = [self.address, *[peer.address for peer in self.session.peers]]
                     with trio.CancelScope(shield=True):  # also for a command that ends at once
                         await trio.to_thread.run_sync(known.add, seen)
         finally:
@@ -555,11 +552,11 @@ class Engine:
         self._is_uploading = True
         self.objects.compression = self._compression if self.session.mesh_level >= LEVEL_0_4 else None
         try:
-            put_batch = functools.partial(self._transport.objects.put_batch, self._address)
+            put_batch = functools.partial(self._transport.objects.put_batch, self.address)
             kinds = {item[1].durability for item in outgoing if not isinstance(item, bytes)}
             is_spread = Durability.LENT in kinds or not self._loans.is_near
             lent_bytes_max = SPREAD_BYTES if is_spread else BATCH_BYTES_MAX
-            lend = functools.partial(self._loans.put, self._address)
+            lend = functools.partial(self._loans.put, self.address)
             place = self._loans.own_store.put if self._loans.own_store else None
             await send_with_uploads(link, outgoing, put_batch, self._upload, lend, lent_bytes_max, place)
         finally:
@@ -581,7 +578,7 @@ class Engine:
             self.notify()
 
     async def _put(self, job: JobId, upload: Upload) -> None:
-        await put_upload(self._transport.objects, self._address, job, upload)
+        await put_upload(self._transport.objects, self.address, job, upload)
         upload.node = self.session.node if upload.is_lent else b""
 
     async def _wait_for_news(self) -> None:
@@ -634,7 +631,7 @@ class Engine:
                 link.ping()
             if silent_s < patience_s:
                 continue
-            opened = await self._race(self._candidates(self._address), [])
+            opened = await self._race(self._candidates(self.address), [])
             if opened is not None and link.take_activity() is Activity.SILENT:
                 self._successor = opened
                 self._left.append((node, trio.current_time()))
@@ -654,7 +651,7 @@ class Engine:
             return now - self._asked_at >= MUTE_S
         if now - self._heard_at >= ASK_AFTER_S and self.session.is_waiting():
             self._asked_at = now
-            self.session.call("status", {}, _ignore)
+            self.session.call("status", {}, lambda _answer: None)
             self._ask_for_job()
         return False
 
@@ -735,7 +732,3 @@ def single_error(error: BaseException) -> BaseException:
     while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
         error = error.exceptions[0]
     return error
-
-
-def _ignore(_answer: object) -> None:
-    """Take an answer that is good for nothing but having come."""

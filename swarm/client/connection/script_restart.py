@@ -10,7 +10,7 @@ from typing import Any, Final, Protocol
 from swarm.client.console.stderr import say
 from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.jobs.job import ClientJob
-from swarm.client.jobs.reruns import found_untrusted, next_graph_number, script_attempt
+from swarm.client.jobs.reruns import found_untrusted, graph_numbers, script_attempt
 from swarm.core.ids import short
 
 PATIENCE_S: Final = 60.0
@@ -55,7 +55,7 @@ def pick_up_graph(mesh: Caller, job: ClientJob, parent: str, kept: list[int]) ->
         Refused: the mesh has no leader.
     """
     assert job.builder.keys is not None, "the jobs of scripts have keys"
-    number, content = next_graph_number(), job.builder.keys.of_graph(kept, job.meta["on_error"])
+    number, content = next(graph_numbers), job.builder.keys.of_graph(kept, job.meta["on_error"])
     question = {"parent": parent, "session": number, "graph": content, **script_attempt()}
     answer = ask_patiently(mesh, "submitted", question)
     rows = [row for row in answer if "graph" in row]  # a leader of release 0.7.0 tells only of sessions

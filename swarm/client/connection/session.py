@@ -17,7 +17,7 @@ States of a part: queued -> sent -> acknowledged (or refused, which ends its job
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final, Protocol, TypeAlias, final
+from typing import Final, NamedTuple, Protocol, TypeAlias, final
 
 from swarm.client.errors import Refused
 from swarm.client.specs.parts import UNBOUNDED, Part, Upload
@@ -105,14 +105,10 @@ class Peer:
         self.address: Final = address
 
 
-@final
-class _Submission:
-    __slots__ = ("job", "part", "request")
-
-    def __init__(self, request: int, job: JobId, part: Part) -> None:
-        self.request: Final = request
-        self.job: Final = job
-        self.part: Final = part
+class _Submission(NamedTuple):
+    request: int
+    job: JobId
+    part: Part
 
 
 @final
@@ -126,14 +122,10 @@ class _Watch:
         self.follower: Final = follower
 
 
-@final
-class _Call:
-    __slots__ = ("args", "on_reply", "op")
-
-    def __init__(self, op: str, args: dict[str, object], on_reply: Callable[[object], object]) -> None:
-        self.op: Final = op
-        self.args: Final = args
-        self.on_reply: Final = on_reply
+class _Call(NamedTuple):
+    op: str
+    args: dict[str, object]
+    on_reply: Callable[[object], object]
 
 
 @final
@@ -487,14 +479,8 @@ class Session:
     def _end_job(self, job: JobId, error: SwarmError) -> None:
         for key in [key for key in self._submissions if key[0] == job]:
             del self._submissions[key]
-        self.lent_calls.pop(job, None)
-        self._lent.pop(job, None)
-        self._uploads.pop(job, None)
-        self._lone.pop(job, None)
-        self._keepers.pop(job, None)
-        self._released.pop(job, None)
-        self._closed.pop(job, None)
         watch = self._watches.pop(job, None)
+        self.unwatch(job)
         if watch is not None:
             watch.follower.fail(error)
 

@@ -22,14 +22,14 @@ _CLOSED: Final = "this session is closed; open another with swarm.connect()"
 
 @final
 class SessionLoop:
-    """Runs an engine, and lets other threads call into its loop."""
+    """Runs an engine, and lets other threads call into its loop; :meth:`start` sets `has_thread`."""
 
     def __init__(self, engine: Engine) -> None:
         self._engine = engine
         self._token: trio.lowlevel.TrioToken | None = None
         self._scope = trio.CancelScope()
         self._thread: threading.Thread | None = None
-        self._has_thread = self._has_ended = False
+        self.has_thread = self._has_ended = False
 
     def start(self) -> None:
         """Connect in a new thread; ConnectFailed if no node can be reached."""
@@ -49,7 +49,7 @@ class SessionLoop:
             finally:
                 ready.set()
 
-        self._has_thread = True
+        self.has_thread = True
         self._thread = threading.Thread(target=main, name="swarm session", daemon=True)
         self._thread.start()
         ready.wait()
@@ -72,26 +72,22 @@ class SessionLoop:
 
     def join(self) -> None:
         """Wait for the end of the thread of :meth:`start`."""
-        if self._has_thread and self._thread is not None and self._thread.is_alive():
+        if self.has_thread and self._thread is not None and self._thread.is_alive():
             self._thread.join()
 
     def is_running(self) -> bool:
         """Return whether the session goes on; in a forked child it does not."""
         return self._thread is not None and self._thread.is_alive() and not self._has_ended
 
-    def has_thread(self) -> bool:
-        """Return whether it was begun by :meth:`start`."""
-        return self._has_thread
-
     def is_own_thread(self) -> bool:
         """Return whether the caller runs in the thread of :meth:`start`."""
-        return self._has_thread and threading.current_thread() is self._thread
+        return self.has_thread and threading.current_thread() is self._thread
 
     def call_soon(self, function: Callable[[], object]) -> bool:
         """Have a function called in the loop, at once under `swarm.aio`; return False if the loop is gone."""
         if self._token is None or self._thread is None or not self._thread.is_alive():
             return False
-        if not self._has_thread and threading.current_thread() is self._thread and not self._has_ended:
+        if not self.has_thread and threading.current_thread() is self._thread and not self._has_ended:
             function()
             return True
         try:

@@ -26,7 +26,7 @@ class FutureTable:
         dropped: tasks whose future is gone.
         cancelled: tasks that were cancelled by their submitter, whatever became of them.
         unsent: those of them of which the mesh has not been told.
-        remembers: whether all outcomes are kept, see :meth:`remember`.
+        remembers: whether all outcomes are kept, since futures may be made after their tasks have ended.
         arrays: the maps that have items without a task, or may get more.
         surplus_done: how many more calls have ended in ranges than ranges have.
         spare_numbers: counts the items that were asked for their task when the job had ended.
@@ -49,10 +49,6 @@ class FutureTable:
         self.surplus_done = 0
         self.spare_numbers: Final = itertools.count()
         self.bare: Final = Outcomes()
-
-    def remember(self) -> None:
-        """Keep all outcomes from now on: futures may be made after their tasks have ended."""
-        self.remembers = True
 
     def register(self, future: Future[Any]) -> None:
         """Take up the future of a task's first output."""

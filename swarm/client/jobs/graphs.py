@@ -24,7 +24,7 @@ import traceback
 from collections.abc import Hashable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Final, Protocol, cast
 
 from swarm import builtins
 from swarm.client.jobs.building.nested_tasks import arguments_of
@@ -135,10 +135,8 @@ def read_graph(
             raise GraphError(f"{path}: {error}") from None
     if isinstance(source, Mapping):
         graph = graph_of_document(source, has_workspace)
-    elif isinstance(source, networkx.DiGraph):
-        graph = source
     elif isinstance(source, networkx.Graph):
-        raise GraphError(f"a {type(source).__name__} is no task graph: use a networkx.DiGraph")
+        graph = cast("networkx.DiGraph[Any]", source)  # `order_graph` refuses the other kinds
     else:
         raise GraphError(f"a graph is a networkx.DiGraph, a mapping or a file, not {source!r}")
     return order_graph(graph, is_stable=has_workspace), folder, graph
@@ -279,7 +277,7 @@ def _build(
     defaults: Mapping[str, Any],
     works: Mapping[Call | Program, Hashable],
 ) -> Call | Program:
-    attributes = graph_task.attributes
+    attributes: Mapping[str, Any] = graph_task.attributes
     if "task" in attributes:
         return _of_object(graph_task, needs, graph, defaults, works)
     options = {**defaults, **{name: attributes[name] for name in WISHES if name in attributes}}
@@ -291,14 +289,14 @@ def _build(
     if "command" in attributes:
         return _of_command(attributes, folder, options, str(graph_task.key))
     if "call" in attributes:
-        args: tuple[Any, ...] = tuple(_placed(value) for value in _list(attributes.get("args", ())))
+        args: tuple[Any, ...] = tuple(_placed(value) for value in attributes.get("args", ()))
         if "executor" in attributes:
             if attributes.get("kwargs"):
                 raise GraphError("an external executor takes 'args' and no 'kwargs'")
             which: Any = _placed(attributes["executor"])
             return executor(which).call(str(attributes["call"]), *args, **options)
         function = import_function(str(attributes["call"]), folder)
-        kwargs = {str(key): _placed(value) for key, value in _map(attributes.get("kwargs", {})).items()}
+        kwargs = {str(key): _placed(value) for key, value in dict(attributes.get("kwargs", {})).items()}
         return call_of(function, args, kwargs, options)
     if "duration_s" in attributes:
         return _of_replay(attributes, options)
@@ -518,14 +516,6 @@ def _comparer(compare: Any, folder: Path) -> Any:
 
         return script(compare.get("script"), compare.get("init"), folder=folder)
     return compare
-
-
-def _list(value: Any) -> list[Any]:
-    return list(value)
-
-
-def _map(value: Any) -> dict[Any, Any]:
-    return dict(value)
 
 
 def own_submitter() -> str:

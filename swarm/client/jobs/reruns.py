@@ -14,7 +14,7 @@ import itertools
 import os
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE, JobId
@@ -32,11 +32,11 @@ JOURNAL_NAME: Final = "finished calls"
 """Of the jobs of `swarm.client.management.journal`."""
 
 _sessions = itertools.count()
-_graphs = itertools.count()
+graph_numbers = itertools.count()
+"""Which graph of this process comes next."""
 
 
-@final
-class Found:
+class Found(NamedTuple):
     """A job that an earlier life of the script left.
 
     Attributes:
@@ -45,10 +45,9 @@ class Found:
         digests: the keys of its tasks, in order. Release 0.7.0 has digests of their bytes instead.
     """
 
-    def __init__(self, job: JobId, parts: int, digests: list[bytes]) -> None:
-        self.job: Final = job
-        self.parts: Final = parts
-        self.digests: Final = digests
+    job: JobId
+    parts: int
+    digests: list[bytes]
 
 
 @final
@@ -128,11 +127,6 @@ def script_attempt() -> dict[str, object]:
     """Return what a job says of the attempt of the script that submits it, {} outside of scripts."""
     number = os.environ.get(ATTEMPT_VARIABLE, "")
     return {"attempt": [int(number), os.environ.get(NODE_ID_VARIABLE, "")]} if number.isdecimal() else {}
-
-
-def next_graph_number() -> int:
-    """Return which graph of this process comes next."""
-    return next(_graphs)
 
 
 def found_untrusted(row: Any) -> Found:

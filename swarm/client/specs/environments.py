@@ -33,7 +33,7 @@ from weakref import WeakSet
 
 from swarm.client.console.stderr import say
 from swarm.client.specs.parts import Data, PendingTask
-from swarm.client.specs.sendable import checked_text
+from swarm.client.specs.sendable import checked_text, checked_variables
 from swarm.client.specs.source.source_needs import needs_of_source
 from swarm.client.specs.source_files import SourceFile
 from swarm.client.specs.workspaces import SessionFiles, for_many_tasks
@@ -352,10 +352,7 @@ def _pack(environment: Mapping[str, Any]) -> bytes:
             raise ConfigError(
                 f"env_vars has {key!r}: {value!r}; names have letters and no '=', values no zero byte"
             )
-    checked = {
-        checked_text(str(key), "the variable"): checked_text(str(value), f"the variable {key!r} is")
-        for key, value in variables.items()
-    } | ({NEEDS_VARIABLE: needs} if needs else {})
+    checked = checked_variables(variables) | ({NEEDS_VARIABLE: needs} if needs else {})
     packed = Description(
         checked, working_dir, modules, _requirements(environment, wheels), identity, bool(identity)
     ).packed()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
 from swarm.core.errors import ConfigError
@@ -77,3 +78,11 @@ def shown(value: object) -> str:
     """Return a value as a message shows it: on one line, short, and printable everywhere."""
     text = hex(value) if isinstance(value, int) and value.bit_length() > 64 else ascii(value)
     return text if len(text) <= _SHOWN_MAX else f"{text[:_SHOWN_MAX]}…"
+
+
+def checked_variables(variables: Mapping[str, str]) -> dict[str, str]:
+    """Return environment variables whose names and values have passed :func:`checked_text`."""
+    return {
+        checked_text(str(key), "the variable"): checked_text(str(value), f"the variable {key!r} is")
+        for key, value in variables.items()
+    }

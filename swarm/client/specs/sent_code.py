@@ -53,21 +53,14 @@ def modules_of(environment: bytes) -> SentModules | None:
 
 def sources_of(environment: bytes) -> dict[str, bytes]:
     """Return the Python files of an environment that this process has packed, by their paths."""
-    from swarm.client.specs.environments import archives_of  # likewise
+    from swarm.client.specs.environments import archives_of, workspace_of  # likewise
 
     if not environment:
         return {}
     count = bool(described(environment).working_dir) + len(described(environment).modules)
-    return _sources([archive.data for archive in archives_of(environment)[:count]]) | _of_workspace(
-        environment
-    )
-
-
-def _of_workspace(environment: bytes) -> dict[str, bytes]:
-    from swarm.client.specs.environments import workspace_of  # likewise
-
+    found = _sources([archive.data for archive in archives_of(environment)[:count]])
     workspace = workspace_of(environment)
-    return {} if workspace is None else workspace.python_sources()
+    return found if workspace is None else found | workspace.python_sources()
 
 
 def _digests(archives: list[bytes]) -> dict[str, bytes]:

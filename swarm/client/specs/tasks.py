@@ -26,7 +26,7 @@ from swarm.client.specs.options import (
     tags_of,
 )
 from swarm.client.specs.parts import Data
-from swarm.client.specs.sendable import checked_text
+from swarm.client.specs.sendable import checked_text, checked_variables
 from swarm.client.specs.signatures import open_parameters
 from swarm.client.specs.variants import Variant, changes_by_condition
 from swarm.core.errors import ConfigError
@@ -331,13 +331,6 @@ def numbered(count: int) -> tuple[str, ...]:
     return tuple([str(number) for number in range(count)])
 
 
-def _checked_variables(env: Mapping[str, str]) -> dict[str, str]:
-    return {
-        checked_text(str(key), "the variable"): checked_text(str(value), f"the variable {key!r} is")
-        for key, value in env.items()
-    }
-
-
 def program(
     argv: Sequence[str | Reference] | str,
     *,
@@ -398,7 +391,7 @@ def program(
         content,
         named,
         None if stdin is None else _content(stdin, "stdin"),
-        _checked_variables(env or {}),
+        checked_variables(env or {}),
         shell,
         stream,
         checked,

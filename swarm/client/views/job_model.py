@@ -277,26 +277,21 @@ class JobModel:
         pairs = zip(self._indexes, self._states, strict=True)
         return {index: STATE_NAMES[state] for index, state in pairs if index in self.tasks}
 
-    def task_rows(
-        self, state: str = "", limit: int = 200, among: Mapping[int, str] | None = None
-    ) -> list[dict[str, Any]]:
-        """Return the first tasks, of one state if given, with the main fields of ``swarm job --json``.
+    def task_rows(self, among: Mapping[int, str]) -> list[dict[str, Any]]:
+        """Return some tasks with the main fields of ``swarm job --json``.
 
         `among` is a part of :meth:`states`, in the order wanted.
         """
         running = {run.task: (run, node) for node in self.nodes.values() for run in node.running}
         rows: list[dict[str, Any]] = []
-        for index, found in (self.states() if among is None else among).items():
-            if state in ("", found) and len(rows) < limit:
-                task, last = self.tasks[index], running.get(index) or self._last_runs.get(index)
-                row = {"task": index, "number": task.number, "name": task.name, "state": found}
-                if last is None:
-                    rows.append({**row, "node": "", "attempts": 0, "duration_s": 0.0})
-                else:
-                    run, node = last
-                    rows.append(
-                        {**row, "node": node.name, "attempts": run.attempt, "duration_s": run.duration_s}
-                    )
+        for index, state in among.items():
+            task, last = self.tasks[index], running.get(index) or self._last_runs.get(index)
+            row = {"task": index, "number": task.number, "name": task.name, "state": state}
+            if last is None:
+                rows.append({**row, "node": "", "attempts": 0, "duration_s": 0.0})
+            else:
+                run, node = last
+                rows.append({**row, "node": node.name, "attempts": run.attempt, "duration_s": run.duration_s})
         return rows
 
     def to_json(self) -> dict[str, Any]:

@@ -232,7 +232,7 @@ class JobBuilder:
         """
         self._found = digests
         self.parts_taken = parts
-        self._table.remember()
+        self._table.remembers = True
 
     def take_over(self, keys: list[bytes], parts: int) -> None:
         """Drop the tasks of a graph that has not been sent, and use those of an equal one with these keys."""

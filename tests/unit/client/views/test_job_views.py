@@ -102,7 +102,8 @@ def test_progress_and_time_left_follow_the_job_whatever_the_clocks_of_nodes_say(
         ("md5", 1, 0, None),
     ]
     assert (model.span(), model.fraction, model.left_s) == ((0.0, 1.0), 2 / 9, 3.5)
-    assert sorted([(row["node"], row["duration_s"]) for row in model.task_rows("done")]) == [
+    done = {task: state for task, state in model.states().items() if state == "done"}
+    assert sorted([(row["node"], row["duration_s"]) for row in model.task_rows(done)]) == [
         ("n0", 1.0),
         ("n1", 1.0),
     ]
