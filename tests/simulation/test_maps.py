@@ -22,6 +22,7 @@ COPIES_S = 2.0
 """How long the end of a job may wait for second copies of its results."""
 SPEEDS = {"drawer": [1, 0.1, 0.1], "hobby": [1, 0.2, 0.2, 0.2], "family": [0.4, 1], "rack": [0.25] * 6}
 SPEEDS["busy"] = [1] + [0.1] * 5
+SPEEDS["uneven"] = [1, 0.05, 0.15, 0.2]
 SIZE = 1_000_000
 PLAIN = TaskOptions()
 
@@ -225,3 +226,7 @@ def test_a_command_does_not_use_up_its_moves_among_nodes_that_have_become_slow()
             worker.cpu_share_until = 1e18
     assert job.run() < 14 + COPIES_S
     assert job.hosts() == [0, 0]
+
+
+def test_the_last_move_of_a_command_is_kept_for_a_fast_node_that_is_still_busy():
+    assert Map("uneven", [4.0] * 26, are_told=False, cores=2).run() < 46

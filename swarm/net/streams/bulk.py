@@ -31,7 +31,7 @@ from swarm.trees.descriptors import reading
 
 PIECE_SIZE: Final = 2 * BUFFER_SIZE
 GATHER_SIZE: Final = 1024 * 1024
-GATHER_S: Final = 0.01
+GATHER_S: Final = 0.1
 """A taker with nothing to do sleeps until `GATHER_SIZE` bytes are there, but no longer than this."""
 THREAD_COUNT_MAX: Final = 32
 PATIENCE_S: Final = 1.0

@@ -13,6 +13,7 @@ from typing import Final, final
 
 from swarm.core.effects import Effect, Message
 from swarm.core.ids import AttemptKey, JobId, NodeId
+from swarm.core.resources import whole_cores
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
@@ -206,6 +207,7 @@ class Maps:
         idle = [worker for worker in without_paused(job, workers) if worker.cpus < worker.slots]
         is_measured = len(times.by_node) > 0 or times.computes
         idle = idle if is_measured else [worker for worker in idle if worker.node in job.home]
+        free = {worker.node: worker.slots - worker.cpus for worker in idle}
         if not idle or all([one.host == idle[0].host for one in workers]):
             return []
         if now < times.look_at:
@@ -224,8 +226,9 @@ class Maps:
             if not is_measured:  # then only a node that cannot even start a command is known to be slow
                 left_s = math.inf if now - given.since > SILENT_S + 2 * times.fetch_s(slow, task) else 0.0
             taker = self._taker(times, task, slow, given, left_s, idle, now)
-            if taker is not None:
-                idle.remove(taker)
+            if taker is not None and not _wastes_last_move(times, task, slow, taker, workers, now):
+                free[taker.node] -= whole_cores(task.spec.options.cpus)
+                idle = [worker for worker in idle if free[worker.node] > 0]
                 given.ask_at = now + max(now - given.since, 3 * LOOK_S)
                 times.takers[task.index] = (taker.node, now + min(left_s, CPU_SHARE_S))
                 effects.append(Message(slow.node, RETRACT, [[list(key)], is_measured, True]))
@@ -270,6 +273,18 @@ class Maps:
                 if is_within_reach(job, task, worker, now) and worker.may_build(program_of(job, task), now):
                     best, best_s = worker, end_s
         return best
+
+
+def _wastes_last_move(
+    times: MapTimes, task: Task, slow: Worker, taker: Worker, workers: list[Worker], now: float
+) -> bool:
+    """Return whether a task would have to stay with its taker, although a busy node would end it sooner."""
+    if task.retractions + 1 < RETRACTIONS_MAX or taker.node in times.job.home:
+        return False
+    size = times.units_of(task)
+    others = [one for one in workers if one is not slow and width_on(task.spec.options, one, now)]
+    ends_s = [times.free_in_s(one, now)[0] + times.run_s(one, size, now) for one in others]
+    return MARGIN * min(ends_s, default=math.inf) < times.run_s(taker, size, now)
 
 
 def _is_plain(job: Job, task: Task, now: float) -> bool:

@@ -54,6 +54,8 @@ LOOKED_AT_ONCE: Final = 500
 """For each so many results of a job, `SOON_S` lie between two looks: each look sees them all."""
 PACED_BYTES: Final = 128 * 1024
 """Beside an attached job, a copy counts as one more transfer for each so many bytes: tasks need the link."""
+HEAD_START_S: Final = 0.75
+"""At the end of an attached job, so long its client has the link for the last results, before the copies."""
 MOVES_MAX: Final = 3
 FAILURES_TOLD: Final = 4
 """After so many failed transfers of an input, its job says that it waits, although routes are left."""
@@ -345,6 +347,9 @@ class Results(Owner):
             if not entries:
                 return True
             barrier = self._barriers[job.job] = _Barrier(entries, now + self._config.result_wait_s, now)
+            for entry in entries if job.is_attached else ():
+                if not job.home.keys().isdisjoint(entry.replicas):
+                    entry.not_before = now + min(HEAD_START_S, self._config.result_wait_s / 2)
             self.replicator.handle_deadline(now)
         if now < barrier.looks_from:
             self._timers.set(_TIMER_LOOK, job.job, barrier.looks_from)
