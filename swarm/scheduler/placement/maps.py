@@ -279,7 +279,8 @@ def _wastes_last_move(
     times: MapTimes, task: Task, slow: Worker, taker: Worker, workers: list[Worker], now: float
 ) -> bool:
     """Return whether a task would have to stay with its taker, although a busy node would end it sooner."""
-    if task.retractions + 1 < RETRACTIONS_MAX or taker.node in times.job.home:
+    has_result = times.finished.get(task.index) == taker.node
+    if task.retractions + 1 < RETRACTIONS_MAX or has_result or taker.node in times.job.home:
         return False
     size = times.units_of(task)
     others = [one for one in workers if one is not slow and width_on(task.spec.options, one, now)]
