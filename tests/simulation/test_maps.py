@@ -13,6 +13,7 @@ from sims.network import Network, NetworkConfig
 from swarm.core.durability import Durability
 from swarm.core.rng import Rng
 from swarm.exec.runtime.cpu_share import TELL_S
+from swarm.scheduler.leader.usage import usage_of
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec, data_payload
 from swarm.wire.messages import ENCODING_RAW, KIND_DATA
@@ -40,6 +41,7 @@ class Map:
         file_count=0,
         cores=1,
         others_speed=1,
+        stages=None,
     ):
         speeds, count, self.computes = SPEEDS[house], len(seconds), computes
         specs = [
@@ -57,11 +59,12 @@ class Map:
         files = {at: (0, digest_of(b"%d" % at), SIZE) for at in range(file_count or count)}
         payloads = [data_payload(Output(digest, SIZE, ENCODING_RAW, None)) for _, digest, _ in files.values()]
         tasks = [TaskSpec(KIND_DATA, "data", -1, payload, [], 1, PLAIN, False) for payload in payloads]
+        names = [f"{stages[at]}[{at}]" if stages else f"{at}.log" for at in range(count)]
         tasks += [
-            simulated_task(f"{at}.log", seconds[at], [SIZE // 4], [at % len(files), 0], True, options)
+            simulated_task(names[at], seconds[at], [SIZE // 4], [at % len(files), 0], True, options)
             for at in range(count)
         ]
-        meta = {"in_order": True, "lent": True, "home": [cluster.hosts[0].node_id]}
+        meta = {"steps" if stages else "in_order": True, "lent": True, "home": [cluster.hosts[0].node_id]}
         rest = Rest([], lender=Lender(Durability.DEFERRED, files, 0))
         self.client = SimulatedClient(cluster, "map", JobPart(0, meta, tasks), 0, rest)
 
@@ -230,3 +233,15 @@ def test_a_command_does_not_use_up_its_moves_among_nodes_that_have_become_slow()
 
 def test_the_last_move_of_a_command_is_kept_for_a_fast_node_that_is_still_busy():
     assert Map("uneven", [4.0] * 26, are_told=False, cores=2).run() < 46
+
+
+def test_the_gain_of_a_workflow_does_not_depend_on_the_last_share_of_a_core():
+    seconds = [0.5] * 40 + [2.0] * 40
+    job = Map("hobby", seconds, are_told=False, stages=["pack"] * 40 + ["recode"] * 40)
+    job.run()
+    [leader] = [node.scheduler for node in job.cluster.running() if node.scheduler.dispatcher.maps.times]
+    for worker in leader.dispatcher.workers.values():
+        worker.cpu_share = 1.0  # as when a last command has run alone
+    times = leader.dispatcher.maps.times[job.client.job]
+    name, alone_s = usage_of(times.job, False, {}, leader.dispatcher)["alone"]
+    assert (name, alone_s) == ("n0", pytest.approx(sum(seconds), rel=0.05))

@@ -120,6 +120,8 @@ def _moved_bytes(job: Job) -> int:
 def _work_by_node(job: Job, dispatcher: Dispatcher) -> dict[NodeId, float]:
     """Return the run times at speed 1. Where tasks are alike, their number corrects the nodes' speeds."""
     history, times = job.history, dispatcher.maps.times.get(job.job)
+    if times is not None and (work := times.stage_work()):
+        return {node: amount for node, amount in work.items() if node in history.run_s}
     work = {node: history.run_s[node] for node in history.run_counts}
     for worker in [dispatcher.workers[node] for node in work if node in dispatcher.workers]:
         work[worker.node] *= worker.speed if times is None else times.speed(worker, dispatcher.now)

@@ -99,6 +99,14 @@ class MapTimes:
         self.racers: Final[dict[AttemptKey, NodeId]] = {}
         self.finished: Final[dict[int, NodeId]] = {}
         self._stages: Final[dict[str, Mean]] = {}  # seconds at speed 1
+        self._stage_runs: Final[dict[tuple[NodeId, str], int]] = {}
+
+    def stage_work(self) -> dict[NodeId, float]:
+        """Return by node the seconds at speed 1 of its steps, each counted as the mean of its stage."""
+        work: dict[NodeId, float] = {}
+        for (node, stage), count in self._stage_runs.items() if len(self._stages) < STAGES_MAX else ():
+            work[node] = work.get(node, 0.0) + count * self._stages[stage].value
+        return work
 
     def units_of(self, task: Task) -> float:
         """Return what a task's run time is taken to be proportional to."""
@@ -122,6 +130,7 @@ class MapTimes:
         ):  # else it had no items
             if self.job.has_steps and (stage in self._stages or len(self._stages) < STAGES_MAX):
                 self._stages.setdefault(stage, Mean(FAMILY_WEIGHT)).add(took_s * self.speed(worker, now))
+                self._stage_runs[node, stage] = self._stage_runs.get((node, stage), 0) + 1
             units = self.units_of(task)
             self.by_node.setdefault(node, Rate(WEIGHT)).add(took_s, units, is_cold)
             self.runs.add(took_s, units, is_cold)
