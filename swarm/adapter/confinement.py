@@ -78,12 +78,16 @@ def stop_signal() -> int:
 
 
 def begin(allows_network: bool) -> None:
-    """Confine this executor and its children; `allows_network` lets them reach other computers."""
+    """Confine this executor and its children, whose ``~`` is then the client's if they are traced.
+
+    `allows_network` lets them reach other computers.
+    """
     libraries = [*map(str, sys.path), sys.prefix, os.path.dirname(os.path.dirname(__file__))]  # noqa: PTH120
     places = (libraries, os.get_exec_path(), tempfile.gettempdir())
     if can_trace():
         import_probes.install()
-    call_watcher[0]("confine", allows_network, stop_signal() if can_trace() else 0, places)
+    if home := call_watcher[0]("confine", allows_network, stop_signal() if can_trace() else 0, places):
+        os.environ["HOME"] = home
 
 
 def end_setup() -> Observations:

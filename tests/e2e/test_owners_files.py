@@ -165,6 +165,28 @@ def test_the_calls_of_a_pool_use_the_hidden_files_of_the_client(laptop, options)
     assert tree("../.cache") == {"mine/b": "mine"}
 
 
+OWN_HOME = """
+import multiprocessing, os
+from pathlib import Path
+
+def use(name):
+    (cache := Path.home() / ".cache/torch/new").mkdir(parents=True, exist_ok=True)
+    (cache / "draft").write_text(name)
+    (cache / "draft").rename(cache / name)
+    return Path.home() / name, (cache.parent / "model").read_text(), "SWARM_NODE" in os.environ
+
+with multiprocessing.get_context("fork").Pool() as pool:
+    print(*pool.map(use, ["a"])[0])
+"""
+
+
+@BOTH
+def test_a_call_has_the_path_of_the_clients_home_and_the_caches_of_the_node(laptop):
+    write({"job.py": OWN_HOME})
+    out, err = laptop.run(*ON_NODES, "job.py")
+    assert out.split() == [str(Path.home() / "a"), "owner", "True"], err
+
+
 @SAME_PATH
 def test_one_option_lets_a_pool_fill_the_cache_of_its_program(laptop):
     write({"job.py": POOL.format(source=".", target="~/.cache/own/deep"), "a.jpg": "a"})

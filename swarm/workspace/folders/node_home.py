@@ -12,7 +12,7 @@ import glob
 import os
 import pwd
 import shutil
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Final, final
 
@@ -56,11 +56,12 @@ class NodeHome:
     Attributes:
         path: without a final slash.
         spellings: the beginnings of paths in it, and in that of the account.
+        alias: the client's home, if tasks have that as theirs. The caches in it are those of this folder.
     """
 
     def __init__(self, overlay: Path, own: Iterable[str]) -> None:
         self.path: Final = os.path.expanduser("~").rstrip("/")
-        homes = [self.path]
+        self.alias, homes = "", [self.path]
         with contextlib.suppress(KeyError, OSError):  # Java and ssh do not read HOME
             account = pwd.getpwuid(os.getuid()).pw_dir
             homes += [account] * (os.stat(account).st_uid == os.getuid())
@@ -104,10 +105,16 @@ class NodeHome:
 
     def answer(self, request: Request) -> int | None:
         """Do :meth:`divert` for a task that uses the node's paths. A relative one stays as it is."""
-        other = request.other_path()
-        return self.divert(
-            request, os.path.normpath(request.given), os.path.normpath(other[0]) if other else ""
-        )
+        path, other = self._own_path(request.given, request.redirect), request.other_path()
+        return self.divert(request, path, self._own_path(other[0], request.redirect_other) if other else "")
+
+    def _own_path(self, given: str, redirect: Callable[[str], None]) -> str:
+        path = os.path.normpath(given)
+        if self.alias and is_within(path, self.alias):
+            own = self.path + path[len(self.alias) :]
+            if own != path and (self.is_cache(own) or self.is_container(own)):
+                redirect(path := own)
+        return path
 
     def divert(self, request: Request, path: str, other: str) -> int | None:
         """Send a call on a cache to the overlay, given its absolute paths; see `Tracer`. Raises OSError."""

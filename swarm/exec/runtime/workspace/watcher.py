@@ -281,13 +281,19 @@ class Watcher(TraceServer):
 
     def confine(
         self, allows_network: bool, stop_signal: int, places: tuple[list[str], list[str], str]
-    ) -> None:
-        """Do `swarm.adapter.confinement.begin`, given the arguments of `Surroundings.begin`."""
+    ) -> str:
+        """Do `swarm.adapter.confinement.begin`, given the arguments of `Surroundings.begin`.
+
+        Returns the folder that is the executor's home from now on, "" if that stays.
+        """
         from swarm.workspace.confinement import Confinement  # only pools need these
         from swarm.workspace.surroundings import Surroundings
 
+        header, node, home = self._manifest.header, self._spared_home(), ""
+        if self._view and not (self._surroundings or header.layout.top or header.is_of_windows):
+            node.alias = home = header.home
         around = self._surroundings = self._surroundings or Surroundings(
-            self._tree.root, self._own, self._spared_home(), self._manifest.header.roots.splitlines()
+            self._tree.root, self._own, node, header.roots.splitlines()
         )
         libraries, search_path, temporary = places[0], self._on_node(places[1]), places[2]
         around.begin(self._on_node(libraries), search_path, temporary)
@@ -296,8 +302,9 @@ class Watcher(TraceServer):
         self._refusal, self._stop_signal = None, stop_signal
         root = Path(self._tree.root)
         self._tracer.recorder.begin(
-            str(scratch_of(root)), str(root / self._manifest.header.layout.project), search_path, False
+            str(scratch_of(root)), str(root / header.layout.project), search_path, False
         )
+        return home
 
     def end_setup(self) -> Observations:
         """Do `swarm.adapter.confinement.end_setup`."""
