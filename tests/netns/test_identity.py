@@ -78,7 +78,7 @@ def test_of_two_clones_one_becomes_a_node_of_its_own(
     assert notices(clone) == ["identity_renewed"]
     assert len(events(clone, "identity_renewed")) == 1
     assert (clone.home.root / "kept").read_text() == "work"
-    assert clone.ask("status")["name"] == nodes[1].name
+    assert clone.ask("status")["name"].startswith(f"{nodes[1].name}-"), "namesakes are told apart"
     incarnation = nodes[1].count("node", "gossip", "incarnation")
     time.sleep(2.0)  # the time in which nothing may happen
     assert nodes[1].count("node", "gossip", "incarnation") <= incarnation + 1, "no duel goes on"
