@@ -58,7 +58,9 @@ def job_usage_line(job: Mapping[str, Any], cpu_s: float = 0.0) -> str:
         if cpu_s and usage.get("commands"):
             alone_s = Commands(*usage["commands"][: len(Commands._fields)]).alone_s(cpu_s)
         line += f"; {name} alone would take about {seconds_text(alone_s)} ({alone_s / elapsed_s:.1f}x)"
-        if alone_s < _GAIN_MIN * elapsed_s:
+        if alone_s < _GAIN_MIN * elapsed_s and job.get("restarts"):
+            line += "; the script had to restart"
+        elif alone_s < _GAIN_MIN * elapsed_s:
             line += f"; {_why_no_gain(dict(usage['shares']).get(name, 0.0), alone_s, elapsed_s)}"
     if programs := usage.get("builds"):
         more = f" and {len(programs) - NODES_SHOWN_MAX} more" * (len(programs) > NODES_SHOWN_MAX)

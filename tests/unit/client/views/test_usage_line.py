@@ -154,3 +154,5 @@ def test_several_nodes_without_a_gain_are_explained(share, alone_s, wall_s, reas
     said = job_usage_line({"usage": usage, "wall_s": wall_s, "state": "done"}).partition("x)")[2]
     assert reason in said
     assert bool(said) == bool(reason)
+    restarted = job_usage_line({"usage": usage, "wall_s": wall_s, "state": "done", "restarts": [{}]})
+    assert ("restart" in restarted, "without swarm" in restarted) == (bool(reason), False)
