@@ -8,10 +8,12 @@ import re
 import signal
 from pathlib import Path
 
+import psutil
 import pytest
 
 import swarm
 from swarm.client.views.scripts import folded
+from swarm.exec.isolation.freezing import signal_thread
 from tests.e2e.test_files import job_in
 from tests.e2e.test_laptop_apart import tree, write
 from tests.e2e.test_workspace import apart, laptop  # noqa: F401 - fixtures
@@ -85,6 +87,17 @@ def test_ctrl_c_keeps_the_files_of_a_command(steps, trap, more):
     process.send_signal(signal.SIGINT)
     err = process.communicate(timeout=120)[1]
     assert tree(f"swarm-{job_in(err)}-failed/sh") == {"a": "a\n", **more}, err
+
+
+def test_a_stop_counts_whichever_thread_of_the_executor_gets_its_signal(steps):
+    line = 'echo $PPID > "$STEPS/executor"; touch "$STEPS/ready"; sleep 600'
+    process = steps.start(*steps.submit, "--command", "--", "sh", "-c", line)
+    steps.reach("ready")
+    executor = psutil.Process(int((steps.folder / "executor").read_text()))
+    assert signal_thread(executor.pid, executor.threads()[-1].id, signal.SIGTERM)
+    wait_for(lambda: not executor.is_running())
+    process.send_signal(signal.SIGINT)
+    process.communicate(timeout=120)
 
 
 def test_a_time_limit_keeps_the_files(steps):

@@ -16,7 +16,7 @@ import socket
 import sys
 import threading
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from importlib.machinery import PathFinder
 from pathlib import Path
 from typing import Any, Final, NoReturn, TypeVar, final
@@ -61,9 +61,10 @@ from swarm.workspace.writes import Notes
 T = TypeVar("T")
 
 _DENIED: Final = os.strerror(errno.EACCES).lower()
-_NOT_AWAITED: Final = "the task has ended elsewhere"  # the words of 0.5.0's client, which sends no code
+_NOT_AWAITED: Final = "the task has ended elsewhere"
 """How a client of 0.5.0 refuses the files of a task that runs again because its result was lost."""
 _SETUID: Final = "setuid"
+_SIGNALS_S: Final = 0.25
 
 
 @final
@@ -340,7 +341,10 @@ class TaskTree:
                 self._filtered = ThreadPoolExecutor(1)
                 self._filtered.submit(int)  # it has to start from this thread
             if self._unfiltered and (is_command or self._why_unwatched):
-                return self._unfiltered.submit(run).result()
+                running = self._unfiltered.submit(run)
+                while not wait([running], _SIGNALS_S).done:
+                    pass  # a signal that another thread has taken is handled only when this one wakes
+                return running.result()
             return run()
         except NeedsPrivileges as obstacle:
             say(2, os.fsencode(f"swarm: starting again with the files sent ahead, as {obstacle}\n"))
