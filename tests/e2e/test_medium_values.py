@@ -42,9 +42,8 @@ def test_gather_fetches_results_while_it_waits_for_others(tmp_path):
             time.sleep(0.01)
 
     with swarm.local(nodes=1, cores=2) as mesh:
-        transport = mesh.engine._transport.objects
-        fetch_batch = transport.fetch_batch
-        transport.fetch_batch = lambda *args: (tmp_path / "go").touch() or fetch_batch(*args)
+        fetch = mesh.engine.results.fetch
+        mesh.engine.results.fetch = lambda *args: (tmp_path / "go").touch() or fetch(*args)
         last = mesh.options(timeout_s=120).submit(wait_for, tmp_path / "go")
         made = mesh.map(lambda number: bytes([number]) * 900_000, range(6))
         assert mesh.gather([last, *made]) == [None, *[bytes([number]) * 900_000 for number in range(6)]]

@@ -529,6 +529,7 @@ def test_content_comes_from_a_peer_unless_its_copy_is_damaged(host, tmp_path, mo
         Path(name).write_bytes(os.urandom(600_000))
     with swarm.connect(home=nodes[0].home.root, workspace=True) as mesh:
         wait_for(lambda: len(mesh.engine.session.peers) == 2)
+        mesh.files._local_nodes = list  # a node on the client's host always gets its chunks from the client
         answers, answer = [], mesh.files._chunks
         mesh.desk.handlers[CHUNKS] = lambda request: answers.append(answer(request)) or answers[-1]
 
