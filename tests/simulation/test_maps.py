@@ -1,12 +1,11 @@
 """`swarm map` from a laptop that is a node, beside other machines on one channel. All times are simulated."""
 
-import dataclasses
-
 import pytest
 
 from sims.client import Rest, SimulatedClient, simulated_task
 from sims.cluster import Cluster
 from sims.lending import Lender
+from sims.mesh.host import Host
 from sims.mesh.settings import HostSpec, NodeSettings
 from sims.mesh.trace import Trace
 from sims.network import Network, NetworkConfig
@@ -41,6 +40,7 @@ class Map:
         file_count=0,
         cores=1,
         others_speed=1,
+        others_spawn_s=0.0,
         stages=None,
     ):
         speeds, count, self.computes = SPEEDS[house], len(seconds), computes
@@ -50,6 +50,9 @@ class Map:
         ]
         network = Network(NetworkConfig(topology="wifi"), len(specs), Rng(house))
         self.cluster = cluster = Cluster(specs, house, network, Trace(), NodeSettings())
+        for old in cluster.hosts[1:] if others_spawn_s else ():
+            settings = NodeSettings(spawn_s=others_spawn_s)
+            cluster.hosts[old.index] = Host(old.index, old.address, old.spec, settings, house, None)
         for host, speed in zip(cluster.hosts, speeds, strict=True):
             host.wall_offset_s = 1e9
             cluster.start(host.index)
@@ -174,9 +177,7 @@ def test_a_map_goes_on_when_the_laptop_closes_with_results_in_place_of_inputs():
 
 
 def test_home_does_not_wait_for_a_node_that_is_slow_to_start_an_executor():
-    job = Map("drawer", [4.0] * 3, are_told=False, cores=4, others_speed=2.0)
-    for host in job.cluster.hosts[1:]:
-        host.settings = dataclasses.replace(host.settings, spawn_s=12.0)
+    job = Map("drawer", [4.0] * 3, are_told=False, cores=4, others_speed=2.0, others_spawn_s=12.0)
     assert job.run() < 7.5 + COPIES_S
     assert job.hosts() == [0] * 3
 
