@@ -31,7 +31,7 @@ $(PURE)/.docs: $(PURE)/.runtime
 $(LOWEST)/.dev: $(LOWEST)/.made pyproject.toml tools/constraints.txt tools/requirements.py
 	@echo "installing the lowest allowed versions into $(LOWEST)"
 	@$(LOWEST)/bin/python tools/requirements.py --lowest runtime sensors qr joblib dask > $(LOWEST)/requirements.txt
-	@$(LOWEST)/bin/python $(PIP) install --no-compile -r $(LOWEST)/requirements.txt \
+	@$(LOWEST)/bin/python $(PIP) install --no-compile --use-pep517 -r $(LOWEST)/requirements.txt \
 		$$(grep -E '^(pytest|pytest-timeout|hypothesis|pandas)==' tools/constraints.txt)
 	@touch $@
 
