@@ -226,10 +226,11 @@ def test_a_child_is_stopped_before_it_uses_a_file_outside(batches, tmp_path, lin
     assert state(tmp_path) == {"old": b"1"}
 
 
-@pytest.mark.parametrize("line", ["cat ~/own.conf", "test -e ~/own.conf", "echo >> ~/own.conf"])
+@pytest.mark.parametrize("line", ["cat {}", "test -e {}", "echo >> {}"])
 def test_a_file_that_only_the_node_has_stops_no_other_node(batches, laptop, line):
     (own := laptop.host.folder / "user/own.conf").write_text("1")
-    verdict = batches.refusal(f"sh({line!r})")
+    batches.run("assert not Path('~/own.conf').expanduser().exists()")
+    verdict = batches.refusal(f"sh({line.format(own)!r})")
     assert (type(verdict), "--with" in str(verdict), own.read_text()) == (UnfitNode, False, "1")
 
 
