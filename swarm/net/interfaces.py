@@ -127,7 +127,7 @@ def list_interfaces() -> list[Interface]:
 
 
 def choose_routed(interfaces: Sequence[Interface]) -> list[Interface]:
-    """Return those of the interfaces by which packets would leave for the internet. Sends nothing."""
+    """Return the interfaces that have a route to the internet, without sending a packet."""
     hosts = {host for probed in _list_by_probe() for host in probed.hosts()}
     return [interface for interface in interfaces if hosts.intersection(interface.hosts())]
 

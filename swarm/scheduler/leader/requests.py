@@ -174,7 +174,7 @@ class Requests:
         return (True, None)
 
     def answer_saved(self, asked: Request, now: float) -> Answer:
-        """Take that a client has saved the results of so many tasks of a job; it counts if those are all."""
+        """Handle a client's report of saved results, which counts only if it covers all tasks of the job."""
         job = find_job(self._jobs, asked.args.get("job"))
         if isinstance(job, Job) and asked.args.get("tasks") == job.work_count and not job.failed:
             self._results.note_saved(job, now)

@@ -145,7 +145,7 @@ class MapTimes:
                 worker.given[key].began_at = now
 
     def note_given_back(self, key: AttemptKey, node: NodeId) -> None:
-        """Take that a node has given back an attempt; see `RETRACTED`."""
+        """Record that a node has given back an attempt; see `RETRACTED`."""
         if self.racers.get(key) == node:
             self.finished[key[1]] = node
         elif key[1] in self.takers:

@@ -387,7 +387,7 @@ class Results(Owner):
             self.term.touched[entry.key[0]] = True
 
     def note_saved(self, job: Job, now: float) -> None:
-        """Take that a client has saved all results of a job: it waits for no second copy any more."""
+        """Let a job end without second copies of its results, because a client has saved them all."""
         barrier = self._barriers.get(job.job)
         if barrier is not None:
             barrier.copies_until = now

@@ -402,7 +402,7 @@ class TaskTree:
         return dict(originals)
 
     def doubts(self) -> dict[str, str]:
-        """Return those of `pack_originals` about files that a tracing node would not have had to edit."""
+        """Return a doubt for `pack_originals` if this node cannot trace and has replaced a path in a file."""
         node, edited = os.environ.get(NODE_VARIABLE, "a node"), self.notes.edited
         return {"": f"{node} had to replace a path in {edited[0]!r}"} if edited and self.is_locked() else {}
 
