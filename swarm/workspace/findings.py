@@ -16,14 +16,18 @@ from swarm.trees.originals import digest_and_size
 from swarm.wire.facts import digest_of
 from swarm.workspace.folders.identity import is_same
 from swarm.workspace.folders.library_caches import FONT_FOLDERS, fonts_in, is_of_library
+from swarm.workspace.folders.logins import is_unused
 
 SMALL_BYTES_MAX: Final = 1024 * 1024
 """A larger file is hashed only if it is a library's, or the client has one of its size."""
 ABSENT, FOLDER = b"", b"folder"
+CHANGING: Final = b"changing"
+"""The state of a path that work is about to change. It equals no other."""
 FONTS: Final = FONT_FOLDERS[0]
 """The name of the one finding about all fonts that a user has installed."""
-CONFIRMED, DIFFERENT, SAME_SIZE = range(3)
-"""The client's verdicts. The last says that only a digest can tell."""
+FONTS_CURE: Final = "install the same fonts for the user of each node"
+CONFIRMED, DIFFERENT, SAME_SIZE, TOLERATED = range(4)
+"""The client's verdicts. After `SAME_SIZE` only a digest can tell. `TOLERATED` is an accepted difference."""
 
 _SIZE, _NAMES = b"size ", b"names "
 
@@ -35,6 +39,7 @@ class Finding(NamedTuple):
         base: what `name` is relative to: "root", "home", "temporary", or "program" for the search path.
         state: as :func:`state_at` returns it; after the work, if it `is_change`.
         disk: the `identity_of` the folder that has it, by which the client knows its own; "" if unknown.
+        purpose: see `swarm.workspace.folders.logins`.
     """
 
     base: str
@@ -42,10 +47,11 @@ class Finding(NamedTuple):
     state: bytes
     is_change: bool = False
     disk: str = ""
+    purpose: str = ""
 
     def __reduce__(self) -> tuple[type[Finding], tuple[object, ...]]:
         """Clients of 0.8.0 know the first three fields."""
-        return Finding, tuple(self) if self.is_change or self.disk else (self.base, self.name, self.state)
+        return Finding, tuple(self if self.is_change else self[:3])
 
     @property
     def is_hidden(self) -> bool:
@@ -99,18 +105,23 @@ class Finding(NamedTuple):
         from swarm.workspace.folders.advice import is_users  # nodes do not need it
 
         path = self.path_here(str(project))
-        folder = os.path.dirname(path)
-        if not (self.is_hidden or is_users(Path(path), project)) or is_same(folder, self.disk or "none"):
+        if not (self.is_hidden or is_users(Path(path), project)) or self.is_on_own_disk(path):
             return CONFIRMED
-        is_possible = self.is_hidden or os.access(folder, os.W_OK)
+        is_possible = self.is_hidden or os.access(os.path.dirname(path), os.W_OK)
         own = self._state_here(path)
         if not (is_possible if self.is_change else own):
             return CONFIRMED
         return DIFFERENT if own != self.state else SAME_SIZE if self.has_only_size else CONFIRMED
 
+    def is_on_own_disk(self, path: str) -> bool:
+        """On the client: return whether the node has used the very folder that has a path here."""
+        return is_same(os.path.dirname(path), self.disk or "none")
+
     def _state_here(self, path: str) -> bytes:
         if self.is_fonts:
             return fonts_in(os.path.expanduser("~"))
+        if self.purpose and os.path.isfile(path) and is_unused(path, self.purpose):
+            return ABSENT
         is_hashed = self.state not in (ABSENT, FOLDER) and not self.has_only_size
         return state_at(path, self.state.startswith(_NAMES), is_hashed)
 

@@ -9,16 +9,17 @@ from __future__ import annotations
 import contextlib
 import os
 import shutil
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import Final, NamedTuple, final
 
-from swarm.workspace.findings import ABSENT, FOLDER, FONTS, SMALL_BYTES_MAX, Finding, state_at
+from swarm.workspace.findings import ABSENT, CHANGING, FOLDER, FONTS, SMALL_BYTES_MAX, Finding, state_at
 from swarm.workspace.folders.identity import identity_of
 from swarm.workspace.folders.library_caches import FONT_CACHES, FONT_FOLDERS, is_disposable, is_of_library
+from swarm.workspace.folders.logins import GIT_SETTINGS, NETRC, git_command
 from swarm.workspace.folders.node_home import NodeHome, only_tests, prefixes
 from swarm.workspace.observer import absolute, installation
 from swarm.workspace.opens import LIST, LOCK, NETWORK, OPEN, REMOVE, RUN, SIGNAL, UNKNOWN, Request
-from swarm.workspace.paths import scratch_of
 from swarm.workspace.tracing import termux
 
 _SYSTEM: Final = (
@@ -42,6 +43,7 @@ _HARMLESS_DEVICES: Final = (
 _SHARED_MEMORY: Final = ("/dev/shm/", termux.SEMAPHORES, termux.SHARED_MEMORY)  # noqa: S108 - only compared
 _NOT_INSTALLED: Final = (*_SHARED_MEMORY, *[f"{one}/" for one in termux.TEMPORARY])
 """Temporary files in the system's own folders."""
+_DNS_PORT: Final = 53
 
 
 class _Use(NamedTuple):
@@ -76,7 +78,8 @@ class Surroundings:
     """The node around the tree at `root`, for all tasks of an executor.
 
     Args:
-        root: without links.
+        root: without links. A command that has no workspace has one of its own, so it may change.
+        scratch: the executor's folder, which holds it.
         own: the folders that swarm keeps for the executor, each with a final slash.
         node: its home folder.
         seen_roots: the paths at which tasks see the tree.
@@ -85,24 +88,35 @@ class Surroundings:
     Attributes:
         temporary: the temporary files and folders that the tasks have made.
         has_news: whether :meth:`take_findings` has any.
+        has_connected: whether the tasks have connected to a computer.
+        guard: is called before the first change of a path, also with where that is on the node, and whether
+            the change destroys what is there.
     """
 
     def __init__(
-        self, root: str, own: tuple[str, ...], node: NodeHome, seen_roots: list[str], node_home: str
+        self,
+        root: str,
+        scratch: Path,
+        own: tuple[str, ...],
+        node: NodeHome,
+        seen_roots: list[str],
+        node_home: str,
     ) -> None:
         self.has_news = False
+        self.has_connected = False
+        self.guard: Callable[[Finding, str, bool], None] | None = None
         self._has_links = False
         self.temporary: set[str] = set()
-        self._root, self._node, self._home = root, node, node.path
+        self.root, self._node, self._home = root, node, node.path
         self._writable = (*own, *_HARMLESS_DEVICES)
         # A shell tests these folders, and those above them.
         self._of_shell = prefixes([*seen_roots, *[os.environ.get(name, "") for name in ("PWD", "OLDPWD")]])
-        scratch = str(scratch_of(root))
+        self._executors = scratch.parent
         self._is_isolated = self._home.startswith(prefixes([node_home]))  # its home is its scratch folder
         swarms = os.path.dirname(root) if self._is_isolated else node_home
         self._unrecorded = prefixes([swarms, f"{scratch}/.tmp", *seen_roots]) + self._writable
         self._near = prefixes([self._home, *map(os.path.dirname, seen_roots)])
-        self._found: dict[str, _Use] = {}
+        self._found: dict[str, _Use] = {}  # by the path that was meant; any purpose follows behind a NUL
         self._taken: set[tuple[str, bool]] = set()
         self._lacked: set[str] = set()
         self._given: object = None
@@ -113,12 +127,14 @@ class Surroundings:
         self._found.clear()
         self._taken.clear()
         self._lacked.clear()
+        self._node.forget_fonts()
+        self._netrc = ""  # its path, once it was missed
         self.temporary = set(filter(os.path.lexists, self.temporary))
         if self._given != (libraries, programs, temporary):
             self._given, self._programs, self._scratch = (libraries, programs, temporary), programs, temporary
             self._scratches = prefixes([temporary, "/tmp", "/var/tmp", *termux.TEMPORARY])  # noqa: S108
             places = self._node.installation(libraries, programs)
-            apart = [one for one in places if not self._root.startswith(one)]
+            apart = [one for one in places if not self.root.startswith(one)]
             self._installed_apart = tuple(apart)
             self._installed = (*installation(), *_SYSTEM, *apart)
 
@@ -178,52 +194,74 @@ class Surroundings:
         return True
 
     def note(self, request: Request, is_of_executor: bool, only_libraries: bool) -> bool:
-        """Record a call of work that is not confined; return whether it is a change that was recorded."""
-        if request.action in (LOCK, NETWORK, SIGNAL, UNKNOWN):
+        """Record a call of work that is not confined; return whether it changes only what is disposable.
+
+        Raises:
+            FileUnavailable: from :attr:`guard`.
+        """
+        if request.action in (LOCK, SIGNAL, UNKNOWN):
             return False
         self._has_links |= request.name == "symlink"
-        is_recorded = False
+        are_harmless = []
         with contextlib.suppress(OSError):  # the caller has died, or has passed a bad descriptor
+            if request.action == NETWORK:
+                self._note_peer(*request.peer())
             request = request.new_link() or request
             for given in _paths_of(request):
-                is_in_tree = given.startswith(self._root)
-                if is_in_tree and not self._has_links:  # those of the workspace stay inside it
-                    continue
-                path = os.path.realpath(given) if is_in_tree else given
-                if self._is_of_library(path):
-                    is_recorded = self._note_library(path, request)
-                elif not (only_libraries or self._is_left_out(path, request, is_of_executor)):
-                    is_recorded = self._note_other(path, request)
-        return is_recorded and request.is_change
+                path = os.path.realpath(given) if self._has_links and given.startswith(self.root) else given
+                are_harmless.append(self._note_path(path, request, is_of_executor, only_libraries))
+        return request.is_change and bool(are_harmless) and all(are_harmless)
+
+    def _note_path(self, path: str, request: Request, is_of_executor: bool, only_libraries: bool) -> bool:
+        if path.startswith(self.root):  # the links of a workspace stay inside it
+            return False
+        if self._is_of_library(path):
+            return self._note_library(path, request)
+        is_hidden = path.startswith(f"{self._home}/.")
+        if only_libraries or self._is_left_out(path, request, is_of_executor):
+            return is_hidden and request.makes_folder
+        if request.makes_folder and (is_hidden or self._is_above_own(path)):
+            self._found.pop(path, None)  # libraries make their folders when they miss them
+            return is_hidden
+        self._note_other(path, request)
+        return False
+
+    def _note_peer(self, address: str, port: int | None) -> None:
+        if port and port != _DNS_PORT:
+            self.has_connected = True
+            if self._netrc:
+                self._add(f"{self._netrc}\0{address}", _Use(self._netrc, ABSENT))
 
     def _is_left_out(self, path: str, request: Request, is_of_executor: bool) -> bool:
         """Return whether a path is installed, temporary, in the workspace, or swarm's own."""
         start = f"{path}/"
         if start.startswith(self._unrecorded) or start.startswith(self._installed):  # noqa: PIE810 - tuples
             return True
-        if is_of_executor and self._is_isolated and start.startswith(f"{self._home}/"):
-            return request.is_change or os.path.lexists(path)  # it keeps its own files there
+        is_in_scratch = self._is_isolated and start.startswith(f"{self._home}/")
+        if is_in_scratch and (is_of_executor or request.given.startswith("../")):
+            return request.is_change or os.path.lexists(path)  # the executor keeps or returns such files
         is_temporary = start.startswith(self._scratches) and not start.startswith(self._near)
         return is_temporary or self._node.is_container(path) or "/__pycache__" in path
 
-    def _note_other(self, path: str, request: Request) -> bool:
-        is_hidden = path.startswith(f"{self._home}/.")
-        if request.makes_folder and (is_hidden or self._is_above_own(path)):
-            self._found.pop(path, None)  # libraries make their folders when they miss them
-            return False
-        # `TaskObserver.lacking` has the other misses. Python searches many places for a traceback's source.
-        counts_miss = path.startswith(f"{self._home}/") and not path.endswith(".py")
-        is_found = not os.path.isdir(path) if counts_miss else os.path.isfile(path)
-        if request.is_change or request.action == LIST or is_found:
-            self._record(path, path, request)
-        return True
+    def _note_other(self, path: str, request: Request) -> None:
+        name = self._node.name_of(path)
+        if name == NETRC and not (request.is_change or os.path.lexists(path)):
+            self._netrc = path
+        elif name in GIT_SETTINGS and not request.is_change:
+            self._record(f"{path}\0{git_command(request.pid)}", path, request)
+        else:
+            # `TaskObserver.lacking` has the other misses. A traceback's source is sought in many places.
+            counts_miss = name and not path.endswith(".py")
+            is_found = not os.path.isdir(path) if counts_miss else os.path.isfile(path)
+            if request.is_change or request.action == LIST or is_found:
+                self._record(path, path, request)
 
     def _is_of_library(self, path: str) -> bool:
         name = self._node.name_of(path) or ""
         return bool(self._node.name_in_cache(path)) or name.startswith(FONT_FOLDERS)
 
     def _note_library(self, path: str, request: Request) -> bool:
-        """Return whether the use of such a path is recorded, under the name that it has in any home."""
+        """Record such a path by the name that it has in any home; return whether it is disposable."""
         name = self._node.name_in_cache(path) or self._node.name_of(path) or ""
         meant = f"{self._home}/{name}"
         if name.startswith((*FONT_CACHES, *FONT_FOLDERS)):
@@ -233,17 +271,26 @@ class Surroundings:
         elif is_of_library(name) and not (is_disposable(name) or path.startswith(self._installed_apart)):
             if request.action == LIST or not os.path.isdir(path):
                 self._record(meant, path, request)
-                return True
-        return False
+        return request.makes_folder or is_disposable(name)
 
     def _record(self, meant: str, path: str, request: Request) -> None:
         """Note the first state of what is read, and the place of what is changed."""
         known = self._found.get(meant)
         if request.is_change:
-            if known is None or not known.is_change:
-                self._add(meant, _Use(path, state_at(path), is_change=True, was_read=known is not None))
+            if (known is None or not known.is_change) and (meant, True) not in self._taken:
+                self._guard_change(meant, path, request)
+                was_read = known is not None or (request.action == REMOVE and not request.source)
+                self._add(meant, _Use(path, state_at(path), is_change=True, was_read=was_read))
         elif known is None or (request.action == LIST and known.state == FOLDER):
             self._add(meant, _Use(path, state_at(path, is_listed=request.action == LIST)))
+
+    def _guard_change(self, meant: str, path: str, request: Request) -> None:
+        is_there = os.path.lexists(path)
+        if self.guard and not (is_there and request.makes_folder):
+            (base, name), *_ = self._meanings(meant, is_change=True)
+            finding = Finding(base, name, CHANGING, True, identity_of(os.path.dirname(path)))
+            is_destructive = request.action == REMOVE or bool(request.flags & (os.O_TRUNC | os.O_APPEND))
+            self.guard(finding, path, is_there and is_destructive and not finding.is_download)
 
     def _add(self, meant: str, use: _Use) -> None:
         if (meant, use.is_change) not in self._taken:
@@ -251,13 +298,13 @@ class Surroundings:
             self.has_news = True
 
     def _is_above_own(self, path: str) -> bool:
-        above = (self._root, *self._of_shell, *self._scratches, *self._installed, *self._writable)
+        above = (self.root, *self._of_shell, *self._scratches, *self._installed, *self._writable)
         return any([own.startswith(f"{path.rstrip('/')}/") for own in above])
 
     def shown(self, path: str) -> str:
         """Return a path as the user knows it."""
-        if f"{path}/".startswith(f"{scratch_of(self._root).parent}/"):
-            return os.path.relpath(path, self._root)
+        if f"{path}/".startswith(f"{self._executors}/"):
+            return os.path.relpath(path, self.root)
         return f"~{path[len(self._home) :]}" if self._home and path.startswith(f"{self._home}/") else path
 
     def findings(self) -> Iterator[Finding]:
@@ -270,8 +317,8 @@ class Surroundings:
             anchor = os.path.dirname(path)
             while not os.path.lexists(anchor):
                 anchor = os.path.dirname(anchor)
-            if self._root.startswith(f"{anchor}/"):
-                yield Finding("root", os.path.relpath(path, self._root), ABSENT)
+            if self.root.startswith(f"{anchor}/"):
+                yield Finding("root", os.path.relpath(path, self.root), ABSENT)
             if path.startswith(f"{self._scratch}/"):
                 yield Finding("temporary", os.path.relpath(path, self._scratch), ABSENT)
         for finding, path in self._findings():
@@ -290,13 +337,14 @@ class Surroundings:
         return found
 
     def _findings(self) -> Iterator[tuple[Finding, str]]:
-        for meant, use in self._found.items():
+        for key, use in self._found.items():
+            meant, _, purpose = key.partition("\0")
             state = state_at(use.path) if use.is_change else use.state
-            if not (use.is_change and state == use.state == ABSENT):  # else it was a draft, or was never made
-                for base, name in self._meanings(meant, use.is_change):
-                    yield Finding(base, name, state, use.is_change), use.path
-                    if use.was_read:  # as by a program that misses its settings, and saves the defaults
-                        yield Finding(base, name, state), use.path
+            for base, name in self._meanings(meant, use.is_change):
+                if use.is_change and not state == use.state == ABSENT:  # else it was a draft, or never made
+                    yield Finding(base, name, state, is_change=True), use.path
+                if use.was_read or not use.is_change:  # a program may miss settings, and save the defaults
+                    yield Finding(base, name, state, purpose=purpose), use.path
 
     def _meanings(self, path: str, is_change: bool) -> Iterator[tuple[str, str]]:
         is_in_home = f"{path}/".startswith(f"{self._home}/")
@@ -307,5 +355,4 @@ class Surroundings:
 
     def _is_setting(self, path: str) -> bool:
         """Return whether a path is hidden in the home folder, and is not merely near the tree."""
-        near = scratch_of(self._root).parent.parent
-        return path.startswith(f"{self._home}/.") and not f"{path}/".startswith(f"{near}/")
+        return path.startswith(f"{self._home}/.") and not f"{path}/".startswith(f"{self._executors.parent}/")

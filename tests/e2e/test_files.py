@@ -306,8 +306,7 @@ def test_two_hundred_files_are_there_in_the_morning(host):
     good = [(number, name) for number, name in enumerate(texts, 1) if number not in (8, 100, 200)]
     out, err = laptop.run("logs", job)
     assert out == "".join(f"{name} | {number}\n" for number, name in good)
-    notes = [line for line in err.splitlines() if f"| swarm: '{ran}' was written on " not in line]
-    assert notes == [f"{name} | note {number}" for number, name in enumerate(texts, 1)]
+    assert err.splitlines() == [f"{name} | note {number}" for number, name in enumerate(texts, 1)]
     ran.unlink()
     mended.touch()
     out, err = laptop.run("retry", job, "--save", "out")

@@ -175,12 +175,12 @@ def test_files_are_changed_in_place_and_nothing_is_overwritten_by_another_task(l
     assert tree("again/d") == tree("d")
 
 
-def test_what_is_written_outside_arrives_or_its_node_is_named(laptop):
+def test_what_is_written_outside_arrives(laptop):
     far = laptop.host.folder / "far.txt"
     words = ("touch", "../up", f"{laptop.project}/{{}}.here", str(far))
     err = laptop.run("map", "--range", "1", "--tag", "node=online", "--save", "r", "--", *words)[1]
     assert sorted(tree("r")) == ["1/1.here", "1/_parent/up"]
-    assert f"'{far}' was written on online" in err
+    assert (far.exists(), far.name in err) == (True, False), "it is on the client's own disk"
 
 
 def test_the_output_of_a_failed_task_is_whole_or_said_to_be_cut(laptop):
@@ -326,11 +326,10 @@ def test_an_input_does_not_hide_its_neighbours(laptop):
     assert laptop.run("map", *words)[0] == "a10"
 
 
-def test_a_script_is_told_of_a_file_that_stays_on_the_node(laptop, tmp_path):
+def test_a_script_writes_into_its_folder_and_to_a_shared_disk_by_their_paths(laptop, tmp_path):
     write({"job.py": f"open('{tmp_path}/made.txt', 'w').close(); open('{laptop.project}/back', 'w').close()"})
-    assert (
-        f"'{tmp_path}/made.txt' was written on o" in laptop.run("submit", "job.py", "--save=.", "--tree")[1]
-    )
+    assert "made.txt" not in laptop.run("submit", "job.py", "--save=.", "--tree")[1]
+    assert (tmp_path / "made.txt").exists()
     assert Path("back").exists()
 
 
@@ -344,7 +343,7 @@ with swarm.connect() as mesh:
 
 
 def test_variables_the_time_zone_and_piped_input_follow(laptop, monkeypatch):
-    write({"job.py": SETTINGS, "run.sh": "echo $((LIMIT * $1)) $API_KEY; env | grep -c OTHE[R]; date +%z"})
+    write({"job.py": SETTINGS, "run.sh": "echo $((LIMIT * $1)) $API_KEY; env | grep -c ^OTHE[R]; date +%z"})
     for name, value in {"LIMIT": "7", "API_KEY": "made-up", "OTHER": "1", "TZ": "JST-9"}.items():
         monkeypatch.setenv(name, value)
     out, err = laptop.run("submit", "job.py", stdin="x" * 100_000)

@@ -203,8 +203,8 @@ def test_a_file_that_stays_on_a_node_is_reported_and_one_that_arrives_is_not(run
 
     said = []
     assert run(write, tmp_path / "arrives", hidden / "it stays") is open
-    wait_for(lambda: said.append(capfd.readouterr().err) or "stay on" in "".join(said))
-    assert re.search(rf"`swarm cp 'pi.:{hidden}/it stays' \.`, or write to a \S+\n", "".join(said))
+    wait_for(lambda: said.append(capfd.readouterr().err) or "swarm cp" in "".join(said))
+    assert re.search(rf"`swarm cp -r pi.:'{hidden}/it stays' \.`, or write to a \S+\n", "".join(said))
     assert "arrives" not in "".join(said)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import socket
 from pathlib import Path
 
 import pytest
@@ -21,6 +22,28 @@ graph = networkx.DiGraph()
 graph.add_node("rate", task=lambda: pathlib.Path("~/common/rates").expanduser().read_text())
 with swarm.connect() as mesh:
     print(mesh.run_graph(graph).results()["rate"])
+"""
+LOGS_IN = """
+import os, socket, subprocess, sys
+subprocess.run(["git", "rev-parse", "HEAD"], capture_output=True)
+for name in ("~/.netrc", "~/.cache/huggingface/token"):
+    os.path.exists(os.path.expanduser(name))
+socket.create_connection(("127.0.0.1", int(sys.argv[1]))).close()
+"""
+COUNTS_QUESTIONS = """
+import os, time, swarm
+from swarm.workspace.findings import Finding
+
+asked, verdict = [], Finding.verdict
+Finding.verdict = lambda finding, project: asked.append(finding.shown) or verdict(finding, project)
+
+def use(_):
+    time.sleep(0.3)
+    open(os.path.expanduser("~/common/rates")).close()
+    return os.getpid()
+
+with swarm.connect(workspace=True) as mesh:
+    print(len(set(mesh.get([mesh.submit(use, n) for n in range(12)]))), asked.count("~/common/rates"))
 """
 POOL = """
 import multiprocessing, os
@@ -109,7 +132,77 @@ def test_a_write_is_lost_unless_only_the_nodes_have_its_folder(both):
     write({owner / "logs/old": "", owner / "results/old": "", "../results/old": ""})
     command(laptop, "echo 1 > ~/logs/new; mkdir -p ~/.config/tool; echo > ~/draft; rm ~/draft")
     assert (owner / "logs/new").read_text() == "1\n"
-    assert "results/new" in command(laptop, "echo 1 > ~/results/new", code=1)[1]
+    errors = command(laptop, "echo 1 > ~/results/new", "--retries=0", code=1)[1]
+    assert "results/new" in errors
+    assert "swarm cp" in errors
+    assert ".cache/torch/a" in command(laptop, "mkdir -p ~/.cache/torch; echo > ~/.cache/torch/a", code=1)[1]
+
+
+@OTHER_PATH
+def test_a_file_that_others_write_outside_is_not_blamed_on_the_task(both):
+    laptop, owner = both
+    write({owner / "logs/old": ""})
+    line = "echo begun >&2; until [ -e ~/logs/other ]; do sleep 0.1; done; : {}"
+    process = laptop.start("map", "--range=1", "--", "sh", "-c", line)
+    assert any("begun" in text for text in process.stderr)
+    (owner / "logs/other").touch()
+    assert ("swarm cp" in process.communicate(timeout=240)[1], process.returncode) == (False, 0)
+    assert "swarm cp" in laptop.run("map", "--range=1", "--", "sh", "-c", "echo {} > ~/logs/own")[1]
+
+
+@OTHER_PATH
+def test_a_file_of_the_owner_is_not_replaced_in_silence(both):
+    laptop, owner = both
+    write({owner / "results/old": "theirs", "../results/old": "mine"})
+    for line in ("echo > ~/results/old", "echo >> ~/results/old", "rm -r ~/results", "cd; mv results gone"):
+        assert "~/results" in command(laptop, line, code=1)[1]
+        assert tree(owner) == {"results/old": "theirs"}
+    # The client of a plain map is not asked. It learns of the loss even if it has the new content.
+    line = "printf mine > ~/results/old # {}"
+    assert "results/old" in laptop.run("map", "--range=1", "--", "sh", "-c", line, code=1)[1]
+    command(laptop, "printf accepted > ~/results/old", "--allow-missing")
+    assert tree(owner) == {"results/old": "accepted"}
+
+
+@OTHER_PATH
+def test_a_plain_map_follows_the_same_rule(both):
+    laptop, owner = both
+    write({owner / "common/rates": "old", owner / "common/only": "1", "../common/rates": "new"})
+    assert laptop.run("map", "--range=1", "--", "sh", "-c", "cat ~/common/only # {}")[0] == "1"
+    line = "cat ~/common/rates # {}"
+    assert "common/rates" in laptop.run("map", "--range=1", "--", "sh", "-c", line, code=1)[1]
+
+
+@OTHER_PATH
+def test_fonts_that_a_node_lacks_are_an_error(both):
+    laptop, owner = both
+    line = "test -e ~/.cache/fontconfig/list || true"
+    write({"../.fonts/own.ttf": "font"})
+    assert "fonts" in command(laptop, line, code=1)[1]
+    write({owner / ".fonts/own.ttf": "font"})
+    command(laptop, line)
+
+
+@OTHER_PATH
+def test_logins_count_only_where_they_would_be_used(both):
+    laptop, _ = both
+    write({"../.gitconfig": "[user]\nname = Ada\n[core]\neditor = vi\n", "../.cache/huggingface/token": "a"})
+    write({"../.netrc": "machine 127.0.0.2 login ada password made-up\n", "job.py": LOGS_IN})
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        port = str(server.getsockname()[1])
+        assert "warning" not in laptop.run("submit", "job.py", port)[1]
+        assert ".gitconfig" in command(laptop, "git config user.name || true", code=1)[1]
+        write({"../.netrc": "machine localhost login ada password made-up\n"})
+        assert ".netrc" in laptop.run("submit", "job.py", port, code=1)[1]
+    write({"../.gitconfig": "[core]\nabbrev = 12\n"})
+    assert ".gitconfig" in command(laptop, "git rev-parse HEAD || true", code=1)[1]
+
+
+@OTHER_PATH
+def test_the_executors_of_a_node_ask_about_a_file_once(both):
+    laptop, owner = both
+    write({owner / "common/rates": "old", "job.py": COUNTS_QUESTIONS})
+    assert laptop.run("python", "job.py")[0] == "2 1\n"
 
 
 @OTHER_PATH
@@ -122,6 +215,21 @@ def test_a_function_of_a_submitted_graph_fails_by_name(both):
     (owner / "common/rates").unlink()
     write({"dag.py": GRAPH.replace("read_text", "exists")})
     assert "~/common/rates" in laptop.run("submit", "dag.py", code=1)[1]
+
+
+@pytest.mark.parametrize(
+    "use", ['"~/.toolrc").expanduser().exists()', '"~/common/rates").expanduser().write_text("")']
+)
+@OTHER_PATH
+def test_the_settings_and_writes_of_a_function_are_confirmed(both, use):
+    laptop, owner = both
+    script = GRAPH.replace('"~/common/rates").expanduser().read_text()', use)
+    write({owner / "common/a": "", "../common/a": "", "../.toolrc": "fast", "dag.py": script})
+    name = use.split('"')[1].removeprefix("~/")
+    assert name in laptop.run("submit", "dag.py", code=1)[1]
+    (owner / name).unlink(missing_ok=True)
+    assert name in laptop.run("attach", laptop.run("submit", "--detach", "dag.py")[0].strip(), code=1)[1]
+    laptop.run("submit", "--allow-missing", "dag.py")
 
 
 @OTHER_PATH

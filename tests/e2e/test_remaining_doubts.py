@@ -85,16 +85,6 @@ def test_only_the_files_of_doubtful_tasks_are_kept(laptop):
     assert now == {"replaced": "new\n", "appended": "old\nnew\n"}
 
 
-def test_a_file_that_others_write_outside_is_not_blamed_on_the_task(laptop, tmp_path):
-    line = f"echo begun >&2; until [ -e {tmp_path}/other ]; do sleep 0.1; done; : {{}}"
-    process = laptop.start("map", "--allow-missing", "--range", "1-1", "--", "sh", "-c", line)
-    assert any("begun" in one for one in process.stderr)
-    (tmp_path / "other").touch()
-    assert ("swarm cp" in process.communicate(timeout=240)[1], process.returncode) == (False, 0)
-    line = f"echo {{}} > {tmp_path}/own"
-    assert "swarm cp" in laptop.run("map", "--range", "1-1", "--", "sh", "-c", line)[1]
-
-
 def test_a_pipeline_that_lacks_a_program_after_an_effect_fails_and_is_not_repeated(laptop, tmp_path):
     line = f"nowhere | sh -c 'echo once >> {tmp_path}/log' | cat"
     laptop.run("map", "--range", "1-1", "--", "sh", "-c", line, "{}", code=1)

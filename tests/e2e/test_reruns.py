@@ -6,7 +6,6 @@ Half of it is in `make endure`: each test starts a mesh of its own.
 from __future__ import annotations
 
 import json
-import re
 import sqlite3
 from collections import Counter
 from contextlib import closing
@@ -139,7 +138,6 @@ def run_and_kill(host: Host, nodes: list[Node], shared: Path, script: str) -> tu
     wait_for(
         lambda: all(row["state"] != "running" for row in left[0].ask("jobs")), ENDED_S, f"the end of {rows}"
     )
-    # The log also has the warning that the tasks wrote to an absolute path.
     printed = [line for line in said.splitlines() if not line.startswith("swarm: ")]
     return Counter(lines(shared / "ran")), "\n".join(printed)
 
@@ -226,13 +224,12 @@ def test_a_job_that_was_left_can_be_attached_to(host: Host, nodes: list[Node], s
     (shared / "go").touch()
     code, out, err = finished(attached)
     assert code == 0, err
-    warning = re.compile(r"swarm: '.*/shared' was written on .*\n")
-    assert without_status(warning.sub("", err)) == "begun\nended\n"
+    assert without_status(err) == "begun\nended\n"
     told = json.loads(out)
     assert told["state"] == "done"
     assert told["tasks"] == {"total": 1, "done": 1, "failed": 0}
     code, out, err = finished(host.swarm("attach", job[:8], "--home", str(witness.home.root)))
-    assert (code, out, without_summary(warning.sub("", err))) == (0, "begun\nended\n", "")
+    assert (code, out, without_summary(err)) == (0, "begun\nended\n", "")
 
 
 def test_the_same_work_under_the_same_word_is_one_job(host: Host, nodes: list[Node]) -> None:

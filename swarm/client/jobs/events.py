@@ -12,7 +12,6 @@ from collections.abc import Callable
 from typing import Final
 
 from swarm.client.console.stderr import say
-from swarm.exec.ipc.file_identity import unless_visible
 from swarm.exec.ipc.missed_files import misses_in, warnings_if_here
 from swarm.wire.live import (
     MISSED,
@@ -98,9 +97,9 @@ class TaskNews:
         elif stream == STREAM_NOTES and data.startswith(WARNING.encode()):
             subject = data.partition(b";")[0]
             # Each executor warns once.
-            if subject not in self._warned and (text := unless_visible(data.decode("utf-8", "replace"))):
+            if subject not in self._warned:
                 self._warned.add(subject)
-                say(text)
+                say(data.decode("utf-8", "replace"))
 
     def _warn_of_misses(self, note: str) -> None:
         kept = self.missed_data

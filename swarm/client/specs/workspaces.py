@@ -16,6 +16,7 @@ from swarm.client.specs.incoming_writes import IncomingWrites
 from swarm.client.specs.parts import Data
 from swarm.client.specs.source_files import SourceFile
 from swarm.core.errors import ConfigError, StorageError, SwarmError
+from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.home.directory import default_home
 from swarm.trees.originals import APPENDED, CLAIMED
@@ -23,7 +24,7 @@ from swarm.trees.staging import why_not_saved
 from swarm.wire.codec import pack, unpack_untrusted
 from swarm.wire.facts import digest_of
 from swarm.wire.messages import ENCODING_RAW, INLINE_SIZE_MAX
-from swarm.workspace.findings import Finding
+from swarm.workspace.findings import DIFFERENT, TOLERATED, Finding
 from swarm.workspace.folders.added import is_above
 from swarm.workspace.manifest import AHEAD, Entry, Manifest
 from swarm.workspace.packs import chunks_in, pack_start, record_of, split_digests
@@ -284,7 +285,10 @@ class SessionFiles:
         fields: Any = unpack_untrusted(payload)
         inode, rows = fields
         project = next(workspace.root for workspace in list(self._packs) if workspace.header.inode == inode)
-        return bytes([Finding(base, os.fsdecode(name), *rest).verdict(project) for base, name, *rest in rows])
+        verdicts = [Finding(base, os.fsdecode(name), *rest).verdict(project) for base, name, *rest in rows]
+        if os.environ.get(ALLOW_MISSING_VARIABLE) == "1":
+            verdicts = [TOLERATED if verdict == DIFFERENT else verdict for verdict in verdicts]
+        return bytes(verdicts)
 
     def _recipes(self, payload: bytes) -> bytes:
         fields: Any = unpack_untrusted(payload)

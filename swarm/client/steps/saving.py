@@ -17,6 +17,7 @@ from swarm.client.management.session import Session
 from swarm.client.steps.results import StepResults
 from swarm.core.errors import GraphError, SwarmError
 from swarm.exec.ipc.missed_files import OUTSIDE_MARK
+from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE
 from swarm.home.directory import Home, default_home
 from swarm.trees.originals import UNRELOCATED
 from swarm.trees.results import ResultWriter
@@ -170,7 +171,7 @@ class FileSaver:
             return GraphError(f"the files are saved, but in {stored[0]!r} a step left {UNRELOCATED}")
         names = {step.task: step.name for step in steps}
         for task, program in listing.unstarted(self._job):
-            if program.startswith(OUTSIDE_MARK) and not program.startswith(f"{OUTSIDE_MARK}~/."):
+            if program.startswith(OUTSIDE_MARK) and os.environ.get(ALLOW_MISSING_VARIABLE) != "1":
                 text = f"step {names.get(task, '')!r} used the node's {program[1:]!r} in place of yours"
                 return GraphError(f"the files are saved, but {text}; add it to workspace=[…]")
             if not absent_here([program], self._root):

@@ -31,8 +31,10 @@ PLAIN_CURE: Final = f"add --with {PLACEHOLDER}"
 """The cure for a program that has no workspace."""
 OUTSIDE_MARK: Final = "?"
 """Begins a name in `Output.unstarted` that is one of `Trace.outside`."""
-FONTS_CURE: Final = "install the same fonts for the user of each node"
+DOUBT, UNASKED, GUESS = range(3)
+"""Why a note has a finding: it differs, the client could not be asked, or a task's text names it."""
 _FINDING: Final = "\1"
+_LEFT: Final = "left {} on the node"
 _RETELL_S: Final = 60.0
 """A job's log keeps only its newest part."""
 _PATTERN_BYTES_MAX: Final = 48_000
@@ -43,11 +45,9 @@ _DEPTH_MAX: Final = 3
 """Of the folders that ``**`` stands for: a home directory would take minutes to search."""
 
 
-def pattern_for(finding: Finding, is_doubt: bool) -> str:
-    """Return what stands for a finding in a note; it `is_doubt` if the client has said that it differs."""
-    return _FINDING + json.dumps(
-        [is_doubt, finding.base, finding.name, finding.state.hex(), finding.is_change, finding.disk]
-    )
+def pattern_for(finding: Finding, why: int) -> str:
+    """Return what stands for a finding in a note; `why` is `DOUBT`, `UNASKED` or `GUESS`."""
+    return _FINDING + json.dumps([why, finding.state.hex(), *finding[:2], *finding[3:]])
 
 
 def missed_note(patterns: list[str], node: str, cure: str) -> str:
@@ -149,24 +149,38 @@ def misses_in(note: str, origins: Sequence[str], since: float) -> Iterator[Miss]
 
 def _unconfirmed(pattern: str, node: str, cure: str, project: Path, since: float) -> Iterator[Miss]:
     """Yield the miss for a finding, unless this computer confirms it now."""
-    from swarm.workspace.findings import CONFIRMED, DIFFERENT, Finding  # nodes do not need it here
+    from swarm.workspace.findings import (  # nodes do not need it here
+        CONFIRMED,
+        DIFFERENT,
+        FONTS_CURE,
+        Finding,
+    )
 
-    is_doubt, base, name, state, *rest = json.loads(pattern.removeprefix(_FINDING))
+    why, state, base, name, *rest = json.loads(pattern.removeprefix(_FINDING))
     finding = Finding(base, name, bytes.fromhex(state), *rest)
-    if NODE_VARIABLE in os.environ or (verdict := finding.verdict(project)) == CONFIRMED:
-        return  # the disk of a script's node is not the user's
     path = Path(finding.path_here(str(project)))
-    if finding.is_change:
-        deed = "left {} on the node"
-        is_data = verdict == DIFFERENT and not finding.is_hidden
-    elif finding.is_fonts:
-        deed = "lacked the fonts in {}"
-        cure = FONTS_CURE
-        is_data = False
-    else:
+    if why == GUESS:
+        if not finding.is_on_own_disk(str(path)):
+            yield Miss(finding.shown, node, cure, path, project, project, False, _LEFT)
+    # The disk of a script's node is not the user's.
+    elif NODE_VARIABLE not in os.environ and (verdict := finding.verdict(project)) != CONFIRMED:
         deed = "used the node's own {} in place of yours" if finding.state else ""
-        is_data = verdict == DIFFERENT and _has_existed(path, since)
-    yield Miss(finding.shown, node, cure, path, project, project, is_data, deed, is_doubt)
+        if finding.is_fonts:
+            deed = "lacked the fonts in {}"
+            cure = FONTS_CURE
+        is_old = finding.is_change or finding.is_fonts or _has_existed(path, since)
+        deed = _LEFT if finding.is_change else deed
+        yield Miss(
+            finding.shown,
+            node,
+            cure,
+            path,
+            project,
+            project,
+            verdict == DIFFERENT and is_old,
+            deed,
+            why == DOUBT,
+        )
 
 
 def warnings_if_here(
@@ -179,7 +193,8 @@ def warnings_if_here(
             text = f"a task on {miss.node} {deed} {miss.name!r}, which only this computer has"
             if miss.deed:
                 text = f"a task on {miss.node} {miss.deed.format(repr(miss.name))}"
-            yield miss.name, f"{WARNING}{text}; {advice_for([miss])}\n"
+            subject = str(miss.path.parent) if miss.deed == _LEFT else miss.name
+            yield subject, f"{WARNING}{text}; {advice_for([miss])}\n"
     if (found := _NOTE.fullmatch(note)) and PLACEHOLDER not in found[3]:
         with contextlib.suppress(*_MALFORMED):
             for pattern in filter(has_match, json.loads(found[1])):
@@ -196,16 +211,13 @@ def advice_for(misses: Sequence[Miss]) -> str:
     if not (misses := [one for one in misses if not is_home(one.path)]):
         return "a home folder cannot be sent, so use a folder in it that exists"
     first = misses[0]
-    if first.cure == FONTS_CURE:
-        return FONTS_CURE
     if first.cure not in (_CURE, PLAIN_CURE):
         name = first.name
         cure = re.sub(
             f"('?){PLACEHOLDER}'?", lambda at: repr(name) if at[1] else shlex.quote(name), first.cure
         )
-        return cure + f", and let the task use it as {first.path.name!r}" * (
-            first.project not in first.path.parents
-        )
+        is_copied = not first.deed and first.project not in first.path.parents
+        return cure + f", and let the task use it as {first.path.name!r}" * is_copied
     by_top: dict[str, list[str]] = {}
     for one in misses:
         if not one.is_elsewhere:

@@ -118,6 +118,12 @@ def is_home() -> bool:
     return os.environ.get(NODE_ID_VARIABLE) in _entered[0].home
 
 
+def may_go_home() -> bool:
+    """Return whether a command that fails without an effect runs again on the submitter's computer."""
+    given = _entered[0]
+    return given.is_reviewed and given.may_repeat and bool(given.home) and not is_home()
+
+
 def locale_text() -> str:
     """Return a text that is equal for processes whose commands get the same locale."""
     return " ".join([f"{name}={value}" for name, value in _locale_variables().items()])

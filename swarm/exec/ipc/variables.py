@@ -16,6 +16,9 @@ NODE_VARIABLE: Final = "SWARM_NODE"
 NODE_ID_VARIABLE: Final = "SWARM_NODE_ID"
 """In the environment of every task: the id of that node, as `swarm nodes --json` shows it."""
 
+ALLOW_MISSING_VARIABLE: Final = "SWARM_ALLOW_MISSING"
+"""On the client: "1" if the user accepts work that has done without its files and programs."""
+
 ATTEMPT_VARIABLE: Final = "SWARM_SCRIPT_ATTEMPT"
 """In the environment of a submitted script: the number of its attempt."""
 

@@ -78,7 +78,7 @@ def run_with_evidence(
     except AttemptFailed as error:
         # A failure with a type is swarm's own, such as a file that cannot arrive, or an exception.
         is_of_work = not error.failure.type_name or (error.failure.traceback and not error.failure.status)
-        if (attempt.trace.is_complete or is_home()) and is_of_work:
+        if (attempt.trace.is_complete or is_home()) and (is_of_work or attempt.trace.outside):
             tell(evidence_of(attempt, has_workspace, lambda: _excerpts("", io.BytesIO(printed)), fan_out))
         raise
     if attempt.trace.is_complete or is_home():

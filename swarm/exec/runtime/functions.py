@@ -9,26 +9,25 @@ import math
 import operator
 import os
 import pickle
-import shlex
 import signal
 import sys
 import tempfile
+import time
 import traceback
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final, NoReturn
 
 from swarm.core.errors import SerializationError
-from swarm.exec.ipc.file_identity import describe
 from swarm.exec.ipc.submitter import own_umask, task_umask
-from swarm.exec.ipc.variables import IN_PLACE_VARIABLE, NODE_VARIABLE
+from swarm.exec.ipc.variables import IN_PLACE_VARIABLE
 from swarm.exec.runtime.attempt import Attempt
 from swarm.exec.runtime.calls import child_processes
 from swarm.exec.runtime.calls.function_cache import FunctionCache, LoadedFunction
 from swarm.exec.runtime.calls.log_levels import set_levels
 from swarm.exec.runtime.calls.lookups import Lookups
 from swarm.exec.runtime.calls.named_paths import has_paths, paths_in
-from swarm.exec.runtime.calls.outside_writes import WatchedPaths
+from swarm.exec.runtime.calls.outside_writes import note_writes
 from swarm.exec.runtime.current import current
 from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.data.files import InputFiles, is_plain_bytes
@@ -93,7 +92,6 @@ class PythonRunner:
         self._is_forked = self._is_with_caller = False
         os.register_at_fork(after_in_child=self._on_forked)
         task_umask[0] = own_umask()
-        self._watched: WatchedPaths | None = None
         self._lookups = Lookups(store.parent)
         code_observers[:] = [self._lookups.note_code]
         child_processes.install()
@@ -151,8 +149,6 @@ class PythonRunner:
                     loaded.keep_module_state()
         finally:
             left = folder.leave()
-            if self._watched is not None:
-                self._warn_of_outside(self._watched)
         if left and not has_staged:  # who stages a file knows what becomes of the others
             call = loaded.call
             self._report_lost_file(call.function if isinstance(call, Labelled) else call, name, left)
@@ -208,9 +204,10 @@ class PythonRunner:
             prefix = f"the arguments of {name!r} cannot be loaded here: "
             raise AttemptFailed(failure_of(error, ERROR_FUNCTION, prefix, with_cure=True)) from None
         self._functions.before_call()
+        is_given_paths = _SLASH in payload and has_paths(payload)
+        paths = loaded.paths + paths_in((args, kwargs), loaded.call) if is_given_paths else loaded.paths
+        began_ns = time.time_ns() if paths else 0
         try:
-            if loaded.paths or _SLASH in payload:
-                self._watch(loaded, (args, kwargs) if has_paths(payload) else None)
             result = loaded.call(*args, **kwargs)
             if type(result) in FOLDED:
                 result = unfold(result, name, self.tell_item if output_count == 1 and not sliced else None)
@@ -229,6 +226,8 @@ class PythonRunner:
             os.umask(task_umask[0])
         if self._is_forked or self._lookups.is_active:
             self._after_call((loaded.call, args, kwargs))
+        if paths:
+            current.untraced(note_writes, paths, began_ns, self._store.parent)
         del args, kwargs
         if given is not None and given.files is not None:
             given.check_unchanged(name)
@@ -261,23 +260,6 @@ class PythonRunner:
         labels = call.labels if isinstance(call, Labelled) else ()
         outputs, has_staged = _keep_all(name, result, output_count, labels, OutputWriter(self._store, stem))
         return [output.to_wire() for output in outputs], has_staged
-
-    def _watch(self, loaded: LoadedFunction, arguments: object) -> None:
-        if paths := loaded.paths + (paths_in(arguments, loaded.call) if arguments else []):
-            self._watched = current.untraced(
-                WatchedPaths, paths, self._store.parent, self._functions.job.seen
-            )
-            self._lookups.begin()  # what that has listed is not the task's
-
-    def _warn_of_outside(self, watched: WatchedPaths) -> None:
-        self._watched, node = None, os.environ.get(NODE_VARIABLE, "this node")
-        for path in map(Path, current.untraced(list, watched.written(self._functions.job.told))):
-            with contextlib.suppress(OSError):
-                self._teller.tell_note(
-                    f"{WARNING}files that tasks write by absolute paths stay on {node}; fetch them as in "
-                    f"`swarm cp {'-r ' * path.is_dir()}{shlex.quote(f'{node}:{path}')} .`, or write to a "
-                    f"swarm.localfiles.share(){describe(path)}"
-                )
 
     def _report_lost_file(self, call: object, task_name: str, path: str) -> None:
         name = task_name if call is operator.call else function_name(call)

@@ -71,6 +71,8 @@ def answer_question(
     if not found.parts_added and not found.verdict:
         message = f"what job {short(found.job)} consists of is on its way to a new leader; try again"
         return (False, {"code": CODE_NO_MESH, "message": message})
+    if op == "logs" and args.get("missed") is True:
+        return (True, _misses_of(found, jobs, records, watches))
     if op in ("job", "logs"):
         return _tell_tasks(found, records, watches, names, op, args, now, dispatcher)
     return (
@@ -192,9 +194,6 @@ def _tell_tasks(
         return (False, {"code": CODE_FAILED, "message": why_no_task(job, task)})
     if op == "logs":
         stored = records.with_log(job.job, watches.output_rows(job.job)) if cursor.is_new else []
-        if args.get("missed") is True:
-            missed = [row for row in stored if is_miss(row)] + watches.miss_rows(job.job)
-            return (True, cursor.finish([] if job.meta.get("allows_missing") else _logs(missed, task), LIST))
         rows = _logs([row for row in stored if not is_miss(row)], task)
         last = args.get("last")
         if isinstance(last, int) and last > 0:
@@ -205,6 +204,16 @@ def _tell_tasks(
     details = details_of(job, now, names, watches, task, args.get("named"), dispatcher, cursor)
     details = {**details, **row_of(job, records, now), "reason": details["reason"]}
     return (True, cursor.finish(details, "tasks_detail"))
+
+
+def _misses_of(job: Job, jobs: dict[JobId, Job], records: JobRecords, watches: Watches) -> list[object]:
+    """Return the notes about missed files, also those of the jobs that a script has submitted."""
+    name = short(job.job)
+    rows: list[object] = []
+    for own in [job, *[other for other in jobs.values() if other.meta.get("parent") == name]]:
+        rows += filter(is_miss, records.with_log(own.job, watches.output_rows(own.job)))
+        rows += watches.miss_rows(own.job)
+    return [] if job.meta.get("allows_missing") else _logs(rows, None)
 
 
 def _logs(printed: list[object], task: object) -> list[object]:

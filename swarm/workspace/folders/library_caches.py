@@ -29,6 +29,9 @@ _DISPOSABLE: Final = (
     *(".nv", ".triton", ".cupy", ".pytensor", ".ccache", ".java", ".fontconfig", ".dbus", ".wget-hsts"),
     *(".local/state/swarm", ".parallel/tmp", ".npm/_logs", ".npm/_cacache"),
     *(".parallel/will-cite", ".parallel/runs-without-willing-to-cite"),
+    *[f".cache/huggingface/{name}" for name in ("xet", "hub/.locks")],
+    # A token changes no download. Without it, one that needs it fails.
+    *[f".cache/huggingface/{name}" for name in ("token", "stored_tokens")],
     *[f".texlive{year}" for year in range(2020, 2032)],
     *[f"{folder}/{name}" for folder in _CACHE_FOLDERS for name in _BUILT],
 )

@@ -119,6 +119,10 @@ class NodeHome:
         """The state of the fonts that the node's owner has installed."""
         return fonts_in(self.path)
 
+    def forget_fonts(self) -> None:
+        """Look at the fonts again when they are next needed: the owner may have installed more."""
+        vars(self).pop("fonts", None)
+
     def is_container(self, path: str) -> bool:
         """Return whether a path is a folder such as ``~/.cache``, whose mere presence means nothing."""
         return self.name_of(path) in _CONTAINERS

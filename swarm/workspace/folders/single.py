@@ -4,17 +4,14 @@ from __future__ import annotations
 
 import contextlib
 import os
-import shlex
-import time
 from collections.abc import Callable, Iterable
 from typing import final
 
 from swarm.trees.layout import is_within
-from swarm.workspace.errors import FileUnavailable
-from swarm.workspace.folders.identity import is_on_network, is_same
+from swarm.workspace.folders.identity import is_same
 from swarm.workspace.folders.view import ANCESTORS, python_folders
 from swarm.workspace.manifest import Header
-from swarm.workspace.opens import REMOVE, Request
+from swarm.workspace.opens import Request
 from swarm.workspace.paths import scratch_of
 from swarm.workspace.tree import Tree
 
@@ -48,10 +45,8 @@ class SingleFolder:
                 ]
             )
         )
-        self._parent, self._began_ns = os.path.dirname(self.tops[0]), time.time_ns()
-        self._sees_project = is_same(self.tops[0], header.inode)
         # The results of other work are compared with what it has read in the tree.
-        self._uses_originals = self._sees_project and not header.is_in_place
+        self._uses_originals = is_same(self.tops[0], header.inode) and not header.is_in_place
         self._spelled_out = header.spelled_out
         scratch = str(scratch_of(tree.root))
         programs = map(os.path.dirname, os.get_exec_path())
@@ -90,11 +85,8 @@ class SingleFolder:
                 return path
         return f"{self._tree.root}/{name}".rstrip("/")
 
-    def guard(self, request: Request, path: str, other: str) -> int | None:
-        """Keep a call from destroying a file of the node's owner; raises FileUnavailable and OSError."""
-        if not self._sees_project and (request.action == REMOVE or request.flags & os.O_TRUNC):
-            for target in (path, other):
-                self._check_namesake(target)
+    def guard(self, request: Request, _path: str, _other: str, /) -> int | None:
+        """Send a call on a library's cache to the overlay; raises OSError."""
         return None if request.changed else self._divert(request)
 
     def _is_unsent(self, name: str) -> bool:
@@ -106,18 +98,6 @@ class SingleFolder:
             is_untouched = status.st_size == self._tree.entries.get(name, (0, -1))[1]
             return is_untouched and self._tree.placeholder_at(path, status) == name
         return False
-
-    def _check_namesake(self, path: str) -> None:
-        """Refuse to replace what the node has beside the project's path, as ``abspath("../out")`` would."""
-        if not is_within(path, self._parent) or f"{path}/".startswith(self._own):
-            return
-        # The home folder of the node and its public folders keep their meaning.
-        if is_within(os.path.expanduser("~"), self._parent) or not os.path.lexists(path):
-            return
-        is_public = os.stat(self._parent).st_mode & 0o002
-        if not (is_public or is_on_network(path)) and os.lstat(path).st_ctime_ns < self._began_ns:
-            cure = f"to send it, add --with {shlex.quote(path)}"
-            raise FileUnavailable(f"it changes {path!r}, which is outside the workspace; {cure}")
 
 
 def _in_own_home(roots: list[str], client_home: str, needed: list[str]) -> list[str]:

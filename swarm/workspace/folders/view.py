@@ -36,7 +36,7 @@ class PathRules(Protocol):
     def place_of(self, path: str, request: Request) -> str:
         """Return where a normalized absolute path leads."""
 
-    def guard(self, request: Request, path: str, other: str) -> int | None:
+    def guard(self, request: Request, path: str, other: str, /) -> int | None:
         """Check a call once its absolute paths are translated; see `Tracer` for the result."""
 
 

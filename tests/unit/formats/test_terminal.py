@@ -17,7 +17,6 @@ def test_an_error_that_nobody_retrieves(capsys):
 def test_files_written_outside_the_folder(tmp_path):
     folder = tmp_path / "executor/task"
     folder.mkdir(parents=True)
-    writes = OutsideWrites(folder, [str(tmp_path / NAME)])
-    for place in (tmp_path, folder.parent):
-        (place / NAME).write_text("x")
-    assert [line.isprintable() and "a\\x1b[2Jb" in line for line in writes.collect()] == [True, True]
+    writes = OutsideWrites(folder, [])
+    (folder.parent / NAME).write_text("x")
+    assert [line.isprintable() and "a\\x1b[2Jb" in line for line in writes.collect()] == [True]

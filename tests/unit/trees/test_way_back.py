@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import os
 import pickle
 import shutil
+import time
 from pathlib import Path
 
 import pytest
 
 from swarm.exec.runtime.calls.named_paths import paths_in
-from swarm.exec.runtime.calls.outside_writes import WatchedPaths
+from swarm.exec.runtime.calls.outside_writes import written_at
 from swarm.fleet.sent_files import OWNER_VARIABLE, PROJECT_VARIABLE, install
 from swarm.trees.changes import Snapshot, version_at
 from swarm.trees.returned import save_files, written_files
@@ -85,8 +85,8 @@ def test_a_new_snapshot_drops_old_files_and_spares_those_of_another_project(tmp_
 def test_writes_to_the_paths_that_a_function_holds_are_seen(tmp_path, named, written):
     path = fill(tmp_path / "data", old="") / named
     assert paths_in(lambda: path) == paths_in({"nested": pickle.dumps(str(path))}) == [str(path)]
-    os.utime(tmp_path / "data", (0, 0))
-    watched = WatchedPaths([str(path)], tmp_path / "home", set())
-    assert list(watched.written(set())) == []
+    since_ns = (tmp_path / "data/old").stat().st_ctime_ns + 1
+    assert list(written_at(str(path), since_ns, set())) == []
+    time.sleep(0.02)  # a tick of the disk's clock
     fill(tmp_path / "data", **{written: "x"})
-    assert list(watched.written(set())) == [str(tmp_path / "data" / written)]
+    assert list(written_at(str(path), since_ns, set())) == [str(tmp_path / "data" / written)]

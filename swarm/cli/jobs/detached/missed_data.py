@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
@@ -10,6 +11,7 @@ import click
 
 from swarm.cli.shared import C, complain
 from swarm.client.management.queries import ASK_TIMEOUT_S, asker, job_details, job_row
+from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE
 
 if TYPE_CHECKING:
     from swarm.client.management.results import Listing
@@ -23,16 +25,15 @@ def allow_missing_option(command: C) -> C:
         "--allow-missing",
         is_flag=True,
         expose_value=False,
-        callback=lambda ctx, _option, value: ctx.meta.update({__name__: value}),
+        callback=lambda _ctx, _option, value: value and os.environ.update({ALLOW_MISSING_VARIABLE: "1"}),
         help="Succeed even if tasks looked in vain for files or programs that only this computer has, "
         "or stored a path that only their node has.",
     )(command)
 
 
 def allows_missing() -> bool:
-    """Return whether the running command has that option."""
-    ctx = click.get_current_context(silent=True)
-    return bool(ctx and ctx.meta.get(__name__))
+    """Return whether the running command has that option, or its variable."""
+    return os.environ.get(ALLOW_MISSING_VARIABLE) == "1"
 
 
 def report_missed(

@@ -100,8 +100,6 @@ class JobState:
         size: of them, in bytes.
         modules: what its tasks imported from `working_dir` and `py_modules`, while another job runs.
         warned: names of the functions about whose files it was warned.
-        told: the folders outside whose files were reported.
-        seen: the paths outside that its tasks have named.
     """
 
     def __init__(self) -> None:
@@ -109,8 +107,6 @@ class JobState:
         self.size = 0
         self.modules: dict[str, ModuleType] = {}
         self.warned: set[str] = set()
-        self.told: set[str] = set()
-        self.seen: set[str] = set()
 
 
 @final

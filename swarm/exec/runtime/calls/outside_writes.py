@@ -8,24 +8,27 @@ arguments, a script or a function name can be seen.
 from __future__ import annotations
 
 import contextlib
+import functools
 import itertools
 import os
 import re
-import shlex
-import stat
 import sys
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Final, final
 
+from swarm.exec.ipc.missed_files import GUESS, PLACEHOLDER, missed_note, pattern_for
 from swarm.exec.ipc.node_requests import STOP
 from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.ipc.withdrawal import CLAIM, START, WAITS
+from swarm.exec.runtime import progress_reporting
 from swarm.exec.runtime.current import current
 from swarm.formats.terminal import printable
-from swarm.trees.changes import version_at, version_of
+from swarm.trees.changes import version_at
 from swarm.trees.layout import PARENT
+from swarm.workspace.findings import CHANGING, Finding
+from swarm.workspace.folders.identity import identity_of
 from swarm.workspace.paths import TREE_PREFIX, is_filled
 
 _OF_EXECUTOR: Final = re.compile(r"work|working_dir-\w{8}|workspace-\w{8}|environment|own-.*|\.tmp")
@@ -40,73 +43,51 @@ _WATCHED_MAX: Final = 64
 _SCRIPT_BYTES_MAX: Final = 64 * 1024
 _SCRIPT_SUFFIXES: Final = (".sh", ".py", ".R", ".pl")
 
-_told: Final[dict[str, set[str]]] = {}
-"""The folders that this executor has warned of, for its last job."""
+_FETCH: Final = f"fetch it with `swarm cp -r {{}}:{PLACEHOLDER} .`, or write to a swarm.localfiles.share()"
 
 
-@final
-class WatchedPaths:
-    """Tells which of some absolute paths are written from now on.
-
-    A path that does not exist may be the beginning of a computed name, as ``/data/part-`` is.
+def note_writes(paths: Iterable[str], since_ns: int, own: Path) -> None:
+    """Note which of some absolute paths a task has written; they stay on its node.
 
     Args:
-        paths: of files or folders; ``~`` is expanded.
+        paths: of files or folders, or the beginnings of computed names, as ``/data/part-`` is one.
+        since_ns: when the task began, by `time.time_ns`.
         own: a folder in which writing is expected.
-        seen: the paths of earlier tasks, to which these are added. Only a new folder is listed beforehand,
-            to see whether its files are overwritten.
     """
-
-    def __init__(self, paths: Iterable[str], own: Path, seen: set[str]) -> None:
-        home = os.environ.get("HOME", "~")
-        self._own = (f"{own}/", f"{sys.prefix}/", f"{home}/.")  # and hidden caches
-        # The tracer passes over paths through /proc, so these checks do not count as misses of the task.
-        self._root = "/proc/self/root" if current.is_traced else ""
-        self._since_ns = time.time_ns() - _CLOCK_TICK_NS
-        whole = [os.path.normpath(home + path[1:] if path.startswith("~/") else path) for path in paths]
-        places = list(filter(self._counts, dict.fromkeys(whole)))[:_WATCHED_MAX]
-        for place in [place for place in places if place not in seen and len(seen) < _LISTED_MAX]:
-            seen.add(place)
-            places += itertools.islice(self._inside(place), _WATCHED_MAX)
-        self._before = {place: version_at(self._root + place) for place in places}
-        parents = {place.rpartition("/")[0] for place in places if self._before[place] is None}
-        self._parents = {folder: version_at(self._root + folder) for folder in parents}
-
-    def written(self, told: set[str]) -> Iterator[str]:
-        """Yield one written path for each folder that is not in `told`, and add that folder."""
-        for place, before in self._before.items():
-            now, parent = version_at(self._root + place), place.rpartition("/")[0]
-            found: Iterable[str] = ()
-            if now is None and before is None and parent not in told:
-                if version_at(self._root + parent) != self._parents[parent]:
-                    found = (path for path in self._inside(parent) if path.startswith(place))
-            elif now != before and place not in told:
-                found = self._inside(place) if before and os.path.isdir(place) else [place]  # noqa: PTH112
-            path = next(filter(self._is_new, found), "")
-            if path and (folder := path.rpartition("/")[0]) not in told and len(told) < _WATCHED_MAX:
+    home = os.environ.get("HOME", "~")
+    expected = (f"{own}/", f"{sys.prefix}/", f"{home}/.")  # and hidden caches
+    searched, told = _folders_of(current.attempt and current.attempt.job)
+    for given in itertools.islice(paths, _WATCHED_MAX):
+        place = os.path.normpath(home + given[1:] if given.startswith("~/") else given)
+        if f"{place}/".startswith(expected) or len(told) >= _WATCHED_MAX:
+            continue
+        for path in written_at(place, since_ns - _CLOCK_TICK_NS, searched):
+            folder = path.rpartition("/")[0]
+            if not (folder in told or f"{path}/".startswith(expected) or _NOT_RESULTS.match(f"{path}/")):
                 told.add(folder)
+                node = os.environ.get(NODE_VARIABLE, "a node")
+                pattern = pattern_for(Finding("root", path, CHANGING, True, identity_of(folder)), GUESS)
+                progress_reporting.note(missed_note([pattern], node, _FETCH.format(node)))
+
+
+@functools.lru_cache(1)
+def _folders_of(_job: str | None) -> tuple[set[str], set[str]]:
+    """Return the folders that this executor has searched for a job, and those that it has warned of."""
+    return set(), set()
+
+
+def written_at(place: str, since_ns: int, searched: set[str]) -> Iterator[str]:
+    """Yield the new and changed entries. Only a job's first task finds an overwritten file in a folder."""
+    with contextlib.suppress(OSError, ValueError):
+        folder = place if os.path.isdir(place) else os.path.dirname(place)  # noqa: PTH112, PTH120 - quicker
+        paths = [place]
+        if not os.path.isfile(place) and (os.stat(folder).st_ctime_ns >= since_ns or folder not in searched):  # noqa: PTH113, PTH116
+            searched.add(folder)
+            with os.scandir(folder) as entries:
+                paths = [entry.path for entry in itertools.islice(entries, _LISTED_MAX)]
+        for path in paths:
+            if path.startswith(place) and path != folder and os.lstat(path).st_ctime_ns >= since_ns:
                 yield path
-
-    def _counts(self, path: str) -> bool:
-        return not f"{path}/".startswith(self._own) and not _NOT_RESULTS.match(f"{path}/")
-
-    def _inside(self, folder: str) -> list[str]:
-        with contextlib.suppress(OSError, ValueError), os.scandir(folder and self._root + folder) as entries:
-            paths = [one.path.removeprefix(self._root) for one in itertools.islice(entries, _LISTED_MAX)]
-            return list(filter(self._counts, paths))
-        return []
-
-    def _is_new(self, path: str) -> bool:
-        with contextlib.suppress(OSError):
-            status = Path(path).stat()
-            if stat.S_ISREG(status.st_mode) or stat.S_ISDIR(status.st_mode):
-                is_watched = path in self._before
-                return (
-                    version_of(status) != self._before[path]
-                    if is_watched
-                    else status.st_ctime_ns >= self._since_ns
-                )
-        return False
 
 
 @final
@@ -120,9 +101,8 @@ class OutsideWrites:
         self._folder, self._root = folder, root or folder
         self._beside = self._list_beside()
         paths = [path for word in arguments for path in (word, *_IN_WORD.findall(word))]
-        places = [place for path in paths if (place := self._place_of(path))]
-        self.places = set(places)
-        self._named = WatchedPaths(places, folder.parent, set())
+        self.places = list(dict.fromkeys(filter(None, map(self._place_of, paths))))
+        self._began_ns = time.time_ns()
 
     def collect(self, has_stayed_inside: bool = False) -> list[str]:
         """Move what was written into ``..`` into the folder, and return the warnings."""
@@ -137,14 +117,9 @@ class OutsideWrites:
                     Path(path).rename(self._folder / returned)
                     where = f"is outside the task's folder on {node}"
                     warnings.append(f"{name!r} {where}; it is returned as {returned!r}")
-        if has_stayed_inside:  # by its trace, so what has changed outside is the doing of others
-            return list(map(printable, warnings))
-        job = self._folder.name.partition(".")[0]
-        if job not in _told:
-            _told.clear()
-        written = self._named.written(_told.setdefault(job, set()))
-        places = [folder if (folder := path.rpartition("/")[0]) in self.places else path for path in written]
-        return [*map(printable, warnings), *map(left_on_node, places)]
+        if not has_stayed_inside:  # else its trace shows that what has changed outside is the doing of others
+            current.untraced(note_writes, self.places, self._began_ns, self._folder.parent)
+        return list(map(printable, warnings))
 
     def _list_beside(self) -> dict[str, object]:
         own, scratch, above = self._folder.name, self._folder.parent, self._root.parent
@@ -161,15 +136,6 @@ class OutsideWrites:
         if not path.startswith(("/", "../")):
             return ""
         return os.path.normpath(self._root / re.split(r"[$*?`{%]", path)[0])  # the rest is computed
-
-
-def left_on_node(place: str) -> str:
-    """Return the warning about a file or folder that a task has written on its node."""
-    node = os.environ.get(NODE_VARIABLE, "this node")
-    return printable(
-        f"{place!r} was written on {node}, outside the task's folder. Such files are not returned; "
-        f"use a relative path, or fetch them with `swarm cp -r {shlex.quote(f'{node}:{place}')} .`"
-    )
 
 
 def with_scripts(folder: Path, command: Sequence[str]) -> list[str]:

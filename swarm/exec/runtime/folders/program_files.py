@@ -36,7 +36,7 @@ class TreeFiles:
         self._tree, self._scratch = tree, scratch
         self._originals: dict[str, Original] | None = None
         self._outside = OutsideWrites(scratch, arguments, tree.root)
-        tree.named = list(self._outside.places)
+        tree.named = self._outside.places
 
     def check_output(self, stdout: Path) -> None:
         """Note whether the standard output of a task without a workspace names its temporary folder."""

@@ -105,8 +105,6 @@ def run_program(
             outputs[0] = context.writer.keep(0, ENCODING_RAW, str(process.streamed_bytes).encode())
         if order.has_record:
             outputs.append(_record(context, command, process, len(outputs)))
-        if task_files is not None and not (step or process.trace.is_repeatable):  # it may have had an effect
-            folder.traced(task_files.created.gather, stream)
         if task_files is not None and order.created is not None and 0 <= order.created < output_count:
             outputs[order.created] = task_files.keep(order.created, command.label, context.writer, stream)
         if step and task_files:

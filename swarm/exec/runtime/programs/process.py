@@ -24,6 +24,7 @@ from swarm.exec.ipc.node_requests import (
     is_stop_announced,
     take_snapshot_request,
 )
+from swarm.exec.ipc.submitter import may_go_home
 from swarm.exec.ipc.withdrawal import Withdrawn, before_effect
 from swarm.exec.isolation.killing import kill_children, status_text
 from swarm.exec.isolation.usage import can_measure, children_of, is_ending, process_tree
@@ -198,7 +199,9 @@ class ProgramProcess:
         variables = self._tracer.with_probes(command.variables)
         home = str(self._folder.home)
         search = os.get_exec_path(variables)
-        places = self._tracer.watcher.begin_command(home, str(command.folder), search, self._siblings)
+        places = self._tracer.watcher.begin_command(
+            home, str(command.folder), search, self._siblings, may_go_home()
+        )
         program = None if command.is_shell else _located(command.argv[0], search, places, home)
         return self._tracer.traced(partial(spawn, executable=program, env=variables))
 

@@ -7,6 +7,7 @@ import errno
 import glob
 import os
 import socket
+import stat
 from collections import ChainMap
 from collections.abc import Mapping
 from pathlib import Path
@@ -18,13 +19,16 @@ from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.watcher.call_observer import CallObserver, shared_byte
 from swarm.exec.runtime.watcher.confined_calls import ConfinedCalls
-from swarm.exec.runtime.watcher.outside_files import OutsideFiles
 from swarm.exec.runtime.watcher.task_changes import TaskChanges
 from swarm.exec.runtime.watcher.task_view import TaskView
 from swarm.exec.runtime.watcher.transfers import ClientAccess, Transfers
+from swarm.exec.runtime.watcher.verdicts import Verdicts
 from swarm.exec.runtime.watcher.workspace_files import WorkspaceFiles
+from swarm.exec.runtime.workspace.outside_files import OutsideFiles
 from swarm.exec.runtime.workspace.trace_server import TraceServer
 from swarm.workspace.errors import FileUnavailable
+from swarm.workspace.findings import DIFFERENT
+from swarm.workspace.folders.identity import is_same
 from swarm.workspace.folders.view import ANCESTORS
 from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import Entry, Header
@@ -33,9 +37,6 @@ from swarm.workspace.observer import TaskObserver, installation
 from swarm.workspace.opens import LIST, LOOK, VIEW_ACTIONS, Request
 from swarm.workspace.paths import scratch_of
 from swarm.workspace.tracing.trace import Trace
-
-_OUTSIDE_MAX: Final = 32
-"""Of the paths in a trace. Hidden ones, which may be no more than a warning, come last."""
 
 
 @final
@@ -76,8 +77,8 @@ class Watcher(TraceServer):
         self.confined: Final = ConfinedCalls(
             self._tracer, self.files, self.view, self.changes, self.transfers, self.forget_observations
         )
-        self._outside = OutsideFiles(self.files, self.view, self.transfers)
-        self._write_effect = ""  # the first of a command's recorded writes, which may not count as one
+        self._store = store
+        self._refusal: FileUnavailable | None = None  # of all later functions, which may keep what was read
         self._tree = self.files.tree
         self._alarm = alarm
         self._skipped = (*installation(), *own)
@@ -88,10 +89,14 @@ class Watcher(TraceServer):
         self, job: str, ticket: bytes, first: TaskInput, manifest: TaskInput, passes_files: bool
     ) -> tuple[Header, list[object]]:
         """Do `WorkspaceFiles.load`, and also return the manifest's header."""
+        is_new = job != self.files.job
         lacking = self.files.load(job, ticket, first, manifest, passes_files)
         self.forget_observations()
-        self._outside.follow_job()
         header = self.files.header
+        if (is_new or self._outside is None) and header.home and (header.roots or not header.is_live):
+            ask = Verdicts(self.transfers, self._store, job, header.inode).of
+            self._outside = OutsideFiles(self.view.surroundings(), ask, header.cure, _beside(header))
+            self._refusal = None
         self._tracer.pass_libraries(
             self._tree.root,
             *header.roots.splitlines(),
@@ -105,24 +110,6 @@ class Watcher(TraceServer):
         self._scratch = scratch_of(self._tree.root)
         self.changes.reset(keeps_changes=True, known=digests)
         self.forget_observations()
-
-    def begin_command(
-        self, home: str, folder: str, search_path: list[str], siblings: list[int], is_command: bool = True
-    ) -> list[str]:
-        places = super().begin_command(home, folder, search_path, siblings, is_command)
-        self._outside.begin(places)
-        self._write_effect = ""
-        return places
-
-    def end_command(self) -> tuple[Trace, Observations]:
-        confirmation = self._outside.confirm()
-        if confirmation.apart:  # a run at home repeats nothing: it writes to another disk
-            self._temporary -= confirmation.apart
-        else:
-            self._effect = self._effect or self._write_effect
-        trace, seen = super().end_command()
-        outside = sorted({finding.shown for finding in confirmation.differing}, key=lambda name: "/." in name)
-        return trace._replace(outside=tuple(outside[:_OUTSIDE_MAX])), seen
 
     def take_observations(self, skipped: tuple[str, ...] | None) -> tuple[Observations, str, str]:
         """Return the record so far, the tree's root and the node's home, and begin a full record."""
@@ -179,15 +166,29 @@ class Watcher(TraceServer):
             patterns = [
                 one if one.startswith(("/", "~/")) else f"{glob.escape(root)}/{one}" for one in patterns
             ]
-        if not self.confined.is_pool:
-            patterns += self._outside.take_patterns()
-        if self._outside.refusal:
-            self._raise_alarm()  # for the next function too
-            raise FileUnavailable(self._outside.refusal)
+        if self._outside is not None and not self.confined.is_pool:
+            self._refuse_functions(self._outside)
         cure = f"to send {PLACEHOLDER}, {header.cure}" if header.is_whole else header.cure
-        return self._notes.note(
+        return self._note_about(
             self.files.job, patterns, cure.replace("{!r}", "'{}'").replace("{}", PLACEHOLDER)
         )
+
+    def _refuse_functions(self, outside: OutsideFiles) -> None:
+        """Fail a function that has used the wrong files, since no leader reviews it."""
+        for finding, verdict in outside.confirm().items():
+            if verdict == DIFFERENT:
+                self._refusal = outside.error_for(finding)
+                self._refusal.is_of_node = not outside.around.has_connected
+        if self._refusal is not None:
+            outside.patterns.clear()
+            self._raise_alarm()  # for the next function too
+            raise self._refusal
+
+    def _outside_for(self, _folder: str, /) -> OutsideFiles | None:
+        return self._outside
+
+    def _is_pool(self) -> bool:
+        return self.confined.is_pool
 
     def _on_node(self, search_path: list[str]) -> list[str]:
         return self.view.on_node(search_path)
@@ -195,27 +196,12 @@ class Watcher(TraceServer):
     def _answer(self, request: Request | None) -> int | None:
         return self.view.answer(request)
 
-    def _note(self, request: Request | None) -> None:
-        effect = self._effect
-        super()._note(request)
-        if request is None or (around := self._outside.around) is None:
-            return
-        is_of_executor = self._tracer.recorder.is_of_executor(request.pid)
-        if is_of_executor and self._observer.records_all and not self._is_call:  # it only starts a command
-            return
-        had_news = around.has_news
-        if around.note(request, is_of_executor, only_libraries=self.confined.is_pool):
-            self._write_effect = self._write_effect or self._effect
-            self._effect = effect
-        if around.has_news and not (had_news or self.confined.is_pool):
-            self._raise_alarm()
-
     def _judge(self, request: Request | None) -> int | None:
         if self.confined.confinement is not None:
             return self.confined.judge(self.confined.confinement, request)
         if self.confined.refusal is not None and (request is None or request.pid != os.getppid()):
             return -errno.EIO  # a thread of the refused task
-        observer, had_news = self._observer, self._observer.has_news
+        had_news = self._has_news()
         result = super()._judge(request)
         if self._call is not None and (request is None or request.action not in VIEW_ACTIONS):
             self._call.note(request)
@@ -225,9 +211,14 @@ class Watcher(TraceServer):
             self.files.steps.listings.note_path(
                 request.pid, request.given, bool(request.flags & os.O_DIRECTORY)
             )
-        if observer.has_news and not (had_news or observer.is_full):
+        if not had_news and self._has_news():
             self._raise_alarm()
         return result
+
+    def _has_news(self) -> bool:
+        """Return whether :meth:`check` has something to look at."""
+        is_outside = self._outside is not None and self._outside.around.has_news and not self.confined.is_pool
+        return is_outside or (self._observer.has_news and not self._observer.is_full)
 
     def _fail(self, error: Exception) -> None:
         if self._failure is None:
@@ -241,3 +232,13 @@ class Watcher(TraceServer):
 
     def _is_stopped(self) -> bool:
         return self._scratch is not None and is_stop_announced(self._scratch)
+
+
+def _beside(header: Header) -> tuple[str, ...]:
+    """Return that argument of `OutsideFiles`. The node's home and its public folders keep their meaning."""
+    with contextlib.suppress(OSError, IndexError):
+        parent = Path(root := header.roots.splitlines()[0]).parent
+        is_public = parent.stat().st_mode & stat.S_IWOTH
+        if not (is_public or Path.home().is_relative_to(parent) or is_same(root, header.inode)):
+            return (f"{parent}/",)
+    return ()

@@ -66,8 +66,9 @@ class TaskView:
         """Return the record of what tasks use outside the tree."""
         header = self._files.header
         roots = [*header.roots.splitlines(), *[header.layout.top + name for name in header.layout.places]]
+        root = self._files.tree.root
         self._around = self._around or Surroundings(
-            self._files.tree.root, self._own, self._owners_home, roots, str(self._node_home)
+            root, scratch_of(root), self._own, self._owners_home, roots, str(self._node_home)
         )
         return self._around
 

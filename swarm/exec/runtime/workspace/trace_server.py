@@ -22,11 +22,14 @@ from swarm.exec.isolation import priority
 from swarm.exec.isolation.killing import kill_descendants
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime.workspace.outside_effects import effect_of, uses_only_scratch
+from swarm.exec.runtime.workspace.outside_files import OutsideFiles
 from swarm.workspace.errors import NeedsPrivileges
+from swarm.workspace.folders.node_home import NodeHome, prefixes
 from swarm.workspace.manifest import Entry
 from swarm.workspace.observations import Observations
 from swarm.workspace.observer import TaskObserver
 from swarm.workspace.opens import RUN, UNKNOWN, VIEW_ACTIONS, Request
+from swarm.workspace.surroundings import Surroundings
 from swarm.workspace.tracer import Tracer
 from swarm.workspace.tracer_process import MethodCall, receive, send
 from swarm.workspace.tracing.trace import Trace
@@ -36,6 +39,8 @@ if TYPE_CHECKING:
 
 SITE_PROBE: Final = "/dev/null/site/"
 """Begins the paths by which a thread shows from where the C library opens files."""
+_OUTSIDE_MAX: Final = 32
+"""Of the paths in a trace."""
 
 
 class TraceServer:
@@ -51,6 +56,7 @@ class TraceServer:
         self._notes = MissNotes()
         self._tracer.pass_libraries(str(node_home), self._node_home, packages=str(node_home / ENVIRONMENTS))
         self._observer: TaskObserver | None = None
+        self._outside: OutsideFiles | None = None
         self._failure: Exception | None = None
         self._spared = [os.getpid()]
         self._scratch: Path | None = None  # of the executor, once it has run a command
@@ -83,11 +89,17 @@ class TraceServer:
         return own if all([(own - other) % 4096 for other in self._sites.values()]) else -1
 
     def begin_command(
-        self, home: str, folder: str, search_path: list[str], siblings: list[int], is_command: bool = True
+        self,
+        home: str,
+        folder: str,
+        search_path: list[str],
+        siblings: list[int],
+        may_go_home: bool = False,
+        is_command: bool = True,
     ) -> list[str]:
         """Begin a record, and return where the search path leads; see `Recorder.begin`.
 
-        The siblings are the executor's other children.
+        The siblings are the executor's other children. See `OutsideFiles` for `may_go_home`.
         """
         self._scratch = self._scratch or Path(home).resolve()
         if folder.startswith(f"{home}/"):
@@ -98,6 +110,9 @@ class TraceServer:
         self._observer.records_all = True
         search_path, self._is_call = self._on_node(search_path), not is_command
         self._tracer.recorder.begin(str(self._scratch), folder, search_path, is_command)
+        self._outside = self._outside_for(folder)
+        if self._outside is not None:
+            self._outside.begin(search_path, may_go_home)
         return search_path
 
     def end_command(self) -> tuple[Trace, Observations]:
@@ -111,6 +126,9 @@ class TraceServer:
         self._spared = [os.getpid()]
         if left := sorted(filter(os.path.lexists, self._temporary)):
             self._effect = self._effect or f"it leaves {left[0]!r}"
+        if self._outside is not None:
+            paths = {*self._outside.stopped_at, *[finding.shown for finding in self._outside.confirm()]}
+            trace = trace._replace(outside=tuple(sorted(paths)[:_OUTSIDE_MAX]))
         seen = self._observer.observations(self._entries())
         return self._observer.with_paths(trace._replace(effect=self._effect)), seen
 
@@ -124,7 +142,25 @@ class TraceServer:
         """Do :meth:`raise_failure` for a command without a workspace; return the note about its misses."""
         self.raise_failure()
         assert self._observer is not None, "`begin_command` comes first"
-        return self._notes.note(job, self._observer.lacking(self._node_home), PLAIN_CURE)
+        return self._note_about(job, list(self._observer.lacking(self._node_home)), PLAIN_CURE)
+
+    def _note_about(self, job: str, patterns: list[str], cure: str) -> str:
+        """Return the note about some misses, and about what the client has not confirmed."""
+        if self._outside is not None:
+            patterns += self._outside.patterns
+            self._outside.patterns.clear()
+        return self._notes.note(job, patterns, cure)
+
+    def _outside_for(self, folder: str, /) -> OutsideFiles | None:
+        """Without a workspace there is no way to the client, which judges the findings with the results."""
+        assert self._scratch is not None, "a command begins"
+        if self._outside is None:
+            node = NodeHome(self._scratch, [self._node_home])
+            own = prefixes([f"{self._scratch}/environment", f"{self._node_home}/{ENVIRONMENTS}"])
+            around = Surroundings(f"{folder}/", self._scratch, own, node, [], self._node_home)
+            self._outside = OutsideFiles(around, lambda _findings: {})
+        self._outside.around.root = folder
+        return self._outside
 
     def _observer_for(self, folder: str, /) -> TaskObserver:
         return TaskObserver(folder)
@@ -175,10 +211,20 @@ class TraceServer:
 
     def _note(self, request: Request | None) -> None:
         is_of_executor = request is not None and self._tracer.recorder.is_of_executor(request.pid)
-        is_of_executor &= not self._is_call
-        if self._scratch is not None and not (is_of_executor or self._effect):
+        is_own = is_of_executor and not self._is_call
+        if is_own and self._observer is not None and self._observer.records_all:  # it only starts a command
+            return
+        is_harmless = False
+        if self._outside is not None and request is not None:
+            self._outside.may_go_home &= not self._effect
+            is_harmless = self._outside.around.note(request, is_of_executor, self._is_pool())
+        if self._scratch is not None and not (is_own or is_harmless or self._effect):
             if effect := effect_of(request, self._scratch):
                 before_effect(self._scratch)
                 self._effect = "" if uses_only_scratch(request, self._scratch, self._temporary) else effect
-        if self._observer is not None and not (is_of_executor and self._observer.records_all):
+        if self._observer is not None:
             self._observer.note(request)
+
+    def _is_pool(self) -> bool:
+        """Return whether the executor is a pool's worker, whose calls are confined."""
+        return False
