@@ -359,7 +359,8 @@ class Mesh:
         job.builder.is_named, self.following.may_leave = id is not None, True
         reusing = self._begin_graph(job, reuse, rerun, dry_run)
         try:
-            with self.engine.bunch():  # else each task wakes the session's thread, which has nothing to send
+            # Without a bunch, each task wakes the session's thread, which has nothing to send.
+            with self.engine.bunch(), reusing.pickling if reusing else contextlib.nullcontext():
                 if self.environment:
                     from swarm.client.steps.passing import add_graph_with_files  # it needs a workspace
 

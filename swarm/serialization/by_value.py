@@ -32,7 +32,14 @@ from cloudpickle import cloudpickle as tracking
 
 from swarm.core.errors import SerializationError
 from swarm.serialization.annotations import reduce_annotate, with_annotation_values, with_readable_annotations
-from swarm.serialization.bare_classes import is_installed, make_class, make_enum, members_of, outline_of
+from swarm.serialization.bare_classes import (
+    is_installed,
+    key_of_class,
+    make_class,
+    make_enum,
+    members_of,
+    outline_of,
+)
 from swarm.serialization.buffers import Buffers
 from swarm.serialization.class_fields import (
     FieldState,
@@ -47,11 +54,10 @@ from swarm.serialization.instances import reduce_instance
 from swarm.serialization.lazy_imports import resolve_for, resolve_variables
 from swarm.serialization.modules.needed_modules import needs_of_function
 from swarm.serialization.namespaces import code_observers, is_shared, is_special, note_class, shared_module
-from swarm.serialization.sent_modules import LATE, SENT, imported_class
+from swarm.serialization.sent_modules import GRAPH, LATE, SENT, imported_class
 from swarm.serialization.source.python_needs import PYTHON_VERSION, note_cause, stricter_python
 from swarm.serialization.source.sources import Piece, compiled, note_piece, piece_of, python_for
 from swarm.serialization.stand_ins import (
-    KEYED_EVENT,
     MOVED,
     EmptyCells,
     EmptyModules,
@@ -125,7 +131,7 @@ class ByValuePickler(cloudpickle.Pickler):
         self._file_names: dict[str, str] = {}
         self._modules = EmptyModules(make_module)
         self._cells = EmptyCells()
-        self._sent = (sent := SENT.get()) and Imports(sent, self._dump_apart, self.needs)
+        self._sent = (sent := SENT.get()) and Imports(sent, self.dump_apart, self.needs)
 
     def reducer_override(self, item: Any) -> Any:
         """Return how to take something apart; NotImplemented leaves it to pickle."""
@@ -154,9 +160,7 @@ class ByValuePickler(cloudpickle.Pickler):
             return super().reducer_override(item) if is_builtin and item is not _UNION else NotImplemented
         if isinstance(item, FunctionType):
             return reduce_annotate(item) or self._reduce_function(item)
-        sys.audit(KEYED_EVENT)
-        if self._own_folder:
-            _name_class(item)
+        name_class(item, is_of_script=bool(self._own_folder))
         return self._unfinished.ended(item, _reduce_class(item, self._unfinished))
 
     def reduce_module(self, module: ModuleType) -> Any:
@@ -192,7 +196,7 @@ class ByValuePickler(cloudpickle.Pickler):
         cells = function.__closure__ and tuple([self._cells.like(cell) for cell in function.__closure__])
         return make, (code, first, name, defaults, cells), state, *rest
 
-    def _dump_apart(self, value: object) -> bytes:
+    def dump_apart(self, value: object) -> bytes:
         """Return a variable of a sent module as a pickle of its own."""
         pickler = ByValuePickler(file := io.BytesIO(), 5, self._own_folder, None)
         pickler._sent = self._sent and Imports(self._sent.modules, None, self.needs)
@@ -335,14 +339,20 @@ def fill_module(module: ModuleType, state: dict[str, Any]) -> None:
 # Classes
 
 
-def _name_class(kind: type) -> None:
-    """Have cloudpickle know a class by the same name in every life of a script, not by a random one."""
-    known = tracking._DYNAMIC_CLASS_TRACKER_BY_CLASS  # noqa: SLF001 - nothing else tells what came from elsewhere
-    if kind in known:
-        return
-    name = f"{os.environ.get('SWARM_JOB', '')}:{kind.__module__}.{kind.__qualname__}"
-    _named[name] = number = _named.get(name, 0) + 1
-    tracking._lookup_class_or_track(f"{name}:{number}", kind)  # noqa: SLF001 - as if it had come from elsewhere
+def name_class(kind: type, is_of_script: bool) -> str:
+    """Return the key under which a class travels. It gets one when it first does.
+
+    In a graph whose results may be reused, that follows from its definition, so that a result of an earlier
+    job holds an instance of this very class. Otherwise a script's classes have one key in all its lives.
+    """
+    if kind not in tracking._DYNAMIC_CLASS_TRACKER_BY_CLASS:  # noqa: SLF001 - nothing else tells what came from elsewhere
+        graph = GRAPH.get()
+        digest = graph and graph.digest_of_class(kind)
+        if digest or is_of_script:
+            name = f"{digest or os.environ.get('SWARM_JOB', '')}:{kind.__module__}.{kind.__qualname__}"
+            _named[name] = number = _named.get(name, 0) + 1
+            tracking._lookup_class_or_track(f"{name}:{number}", kind)  # noqa: SLF001 - as if it had come from elsewhere
+    return key_of_class(kind)
 
 
 def _reduce_class(kind: type, unfinished: Unfinished) -> Any:

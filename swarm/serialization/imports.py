@@ -6,6 +6,7 @@ import contextlib
 import enum
 import functools
 import linecache
+import mmap
 import os
 import pickle
 import re
@@ -22,13 +23,13 @@ from swarm.serialization.hidden_globals import late_modules
 from swarm.serialization.modules.local_modules import LOCAL_MODULES
 from swarm.serialization.namespaces import is_special
 from swarm.serialization.sent_modules import (
-    LATE,
     UNSENT,
     Roots,
     SentModules,
     Variable,
     home_of,
     imported,
+    late_variable,
     roots_of,
     with_variables,
 )
@@ -36,6 +37,7 @@ from swarm.serialization.stand_ins import Sentinel, StandIn
 
 _CACHED: Final = type(functools.lru_cache(len))
 _DEFINITIONS: Final = (ModuleType, FunctionType, _CACHED, Sentinel)
+_SMALL_BYTES: Final = 16 * 1024
 _WRAPPED: Final = ("__wrapped__", "__func__", "func", "fget", "fset")
 """Where decorators, methods and properties keep their functions."""
 
@@ -73,6 +75,15 @@ class Imports:
         """Return what gives the modules that a function imports in its body their variables."""
         return StandIn(with_variables, None, self._late_variables(function) if self._dump else [])
 
+    def small_variables_of(self, module: ModuleType) -> list[Variable]:
+        """Return the `own_variables` of a sent module. A large one counts as one that cannot be sent."""
+        found: list[Variable] = []
+        for owner, name in own_variables(module):
+            if reference := self._reference(owner):
+                with contextlib.suppress(SwarmError):  # it holds a future
+                    found += self._variable(reference, owner, name, _is_small(vars(owner)[name]))
+        return found
+
     def _late_variables(self, function: FunctionType) -> list[Variable]:
         found: list[Variable] = []
         for name, module in late_modules(function).items():
@@ -80,10 +91,7 @@ class Imports:
                 # Pickled apart, since loading a variable imports its module.
                 apart = Imports(self.modules, self._dump, set())
                 apart._late = self._late = {*self._late, name}
-                setter = pickle.dumps(StandIn(with_variables, None, apart._variables(module)), 5)
-                # Release 0.8 takes this for a variable of its own module, which does no harm.
-                owner = StandIn(imported, with_variables.__module__, "")
-                found.append((owner, LATE + name, pickle.dumps(setter, 5), None))
+                found.append(late_variable(name, apart._variables(module)))
         return found
 
     def _is_sent(self, module: object) -> bool:
@@ -123,9 +131,9 @@ class Imports:
                         found += self._variable(reference, owner, name)
         return found
 
-    def _variable(self, reference: object, owner: Any, name: str) -> list[Variable]:
+    def _variable(self, reference: object, owner: Any, name: str, may_send: bool = True) -> list[Variable]:
         value = vars(owner)[name]
-        if data := self._pickled(value):
+        if may_send and (data := self._pickled(value)):
             return [(reference, name, data, self._roots_in(owner, data))]
         if not isinstance(owner, ModuleType) or _assigns_itself(owner, name):
             return []
@@ -178,6 +186,27 @@ class Imports:
     def _needs_unsent(self, data: bytes) -> bool:
         names = LOCAL_MODULES.names() if pickle.STACK_GLOBAL in data else ()
         return any([name in data and not self._is_sent(name.decode()) for name in names])
+
+
+def own_variables(module: ModuleType) -> Iterator[tuple[Any, str]]:
+    """Yield the owner and name of each variable of a module and its classes, apart from definitions."""
+    classes = [
+        value
+        for value in vars(module).values()
+        if isinstance(value, type) and home_of(value) == module.__name__
+    ]
+    for owner in (module, *classes):
+        for name in _variables_of(owner)[1]:
+            if not _is_imported_too(owner, name, vars(owner)[name]):
+                yield owner, name
+
+
+def _is_small(value: object) -> bool:
+    """Return False as soon as a value's pickle turns out large."""
+    with contextlib.suppress(Exception), mmap.mmap(-1, _SMALL_BYTES) as file:  # pickling runs the user's code
+        pickle.dump(value, file, 5)
+        return True
+    return False
 
 
 def _assigns_itself(module: ModuleType, name: str) -> bool:

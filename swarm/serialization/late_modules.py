@@ -21,10 +21,12 @@ class LateModules:
 
     Attributes:
         awaited: by module, the pickle whose loading sets its variables.
+        importing: the awaited modules that the import in progress has begun.
     """
 
     def __init__(self) -> None:
         self.awaited: Final[dict[str, bytes]] = {}
+        self.importing: Final[list[str]] = []
 
     def expect(self, module: str, data: bytes) -> bool:
         """Load such a pickle now or after the import; return whether it has replaced another."""
@@ -52,9 +54,18 @@ LATE_MODULES: Final = LateModules()
 
 class _Loader(SourceFileLoader):
     def exec_module(self, module: ModuleType) -> None:
-        super().exec_module(module)
-        if data := LATE_MODULES.awaited.pop(self.name, b""):
-            pickle.loads(data)
+        # A variable may refer to a class of the module that has imported this one, and is still incomplete.
+        begun = LATE_MODULES.importing
+        is_outermost = not begun
+        begun.append(self.name)
+        try:
+            super().exec_module(module)
+        finally:
+            names = begun.copy() if is_outermost else []
+            del begun[: len(names)]
+        for name in names:
+            if data := LATE_MODULES.awaited.pop(name, b""):
+                pickle.loads(data)
 
 
 @final

@@ -13,6 +13,7 @@ import functools
 import hashlib
 import importlib
 import io
+import itertools
 import os
 import pickle
 import sys
@@ -20,7 +21,7 @@ from collections.abc import Iterator, Mapping
 from contextvars import ContextVar
 from pathlib import Path, PurePath
 from types import FunctionType, ModuleType
-from typing import Any, Final, NamedTuple, TypeAlias, final
+from typing import Any, Final, NamedTuple, Protocol, TypeAlias, final
 from weakref import WeakKeyDictionary
 
 from swarm.serialization.late_modules import LATE_MODULES, Unsent
@@ -29,6 +30,9 @@ from swarm.serialization.stand_ins import StandIn
 
 SENT: Final[ContextVar[SentModules | None]] = ContextVar("sent", default=None)
 """Those of the task that is being pickled."""
+
+GRAPH: Final[ContextVar[ReusableGraph | None]] = ContextVar("graph", default=None)
+"""The graph that is being pickled, if other jobs may take its results."""
 
 LATE: Final = "import "
 """Before the name of a module that a function imports in its body. No real variable has such a name."""
@@ -58,6 +62,16 @@ class Roots(NamedTuple):
 
 Variable: TypeAlias = tuple[Any, str, bytes, Roots | None]
 """A module or a class, the name of a variable, its pickle, and the program's roots if it may have paths."""
+
+
+class ReusableGraph(Protocol):
+    """See `swarm.client.reuse.graph_pickling`."""
+
+    def digest_of_class(self, kind: type) -> str:
+        """Return that of its definition, "" if it has none."""
+
+    def with_variables(self, function: object) -> object:
+        """Return what is pickled for a function, so that it gets the variables of all sent modules."""
 
 
 @final
@@ -207,14 +221,20 @@ def with_received_variables(function: object) -> object:
             reference = StandIn(imported, module, "", "" if is_module else owner.__qualname__)
             rows = [(reference, name, *pickled) for name, pickled in variables.items()]
             by_module.setdefault(module, []).extend(rows)
-    setters = {name: pickle.dumps(StandIn(with_variables, None, rows), 5) for name, rows in by_module.items()}
     # They are set when the module is imported, which a function with other modules never does.
-    own = StandIn(imported, __name__, "")
-    late = [
-        (own, LATE + name, pickle.dumps(data, 5), None)
-        for name, data in (setters | LATE_MODULES.awaited).items()
-    ]
+    late = list(itertools.starmap(late_variable, by_module.items()))
+    late += [_late_row(name, setter) for name, setter in LATE_MODULES.awaited.items()]
     return StandIn(with_variables, function, late) if late else function
+
+
+def late_variable(module: str, variables: list[Variable]) -> Variable:
+    """Return what gives a module some variables when it is imported."""
+    return _late_row(module, pickle.dumps(StandIn(with_variables, None, variables), 5))
+
+
+def _late_row(module: str, setter: bytes) -> Variable:
+    # Release 0.8 takes this for a variable of its own module, which does no harm.
+    return StandIn(imported, __name__, ""), LATE + module, pickle.dumps(setter, 5), None
 
 
 def forget_late_modules() -> None:

@@ -224,11 +224,13 @@ def dump_function(function: Callable[..., object]) -> tuple[bytes, str]:
         raise SerializationError(
             f"{function!r} is not callable; submit(function, *args) takes a function first"
         )
-    from swarm.serialization.sent_modules import with_received_variables  # it loads hashlib
+    from swarm.serialization.sent_modules import GRAPH, with_received_variables  # it loads hashlib
 
     name = function_name(function.function if isinstance(function, Labelled) else function)
+    graph = GRAPH.get()
+    whole = with_received_variables(function) if graph is None else graph.with_variables(function)
     try:
-        return _dump(with_received_variables(function), f"function {name!r}")
+        return _dump(whole, f"function {name!r}")
     except ReferenceInside:
         raise ReferenceInside(
             f"function {name!r} captures a future; pass it as an argument instead"

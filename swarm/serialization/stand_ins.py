@@ -93,9 +93,6 @@ def leave_environ(variables: dict[str, Any]) -> None:
 SENTINELS_MAX: Final = 10_000
 """They are kept for ever, as nothing can refer to them weakly; further ones are copied."""
 
-KEYED_EVENT: Final = "swarm.keyed"
-"""The audit event for pickling a class or sentinel by a key, which holds only within one job."""
-
 _PROCESS: Final = os.urandom(8).hex()
 _sentinels: Final[dict[str, object]] = {}
 _sentinel_keys: Final[dict[int, str]] = {}
@@ -112,7 +109,6 @@ def reduce_sentinel(item: Any, job: str | None) -> tuple[Any, ...]:
     if type(item) is not object and item is _global(item.__module__, item.__name__):
         module = "__main__" if item.__module__ == "__mp_main__" else item.__module__
         return named_sentinel, (f"{module} {item.__name__} {item!r}", item.__name__, repr(item))
-    sys.audit(KEYED_EVENT)
     while id(item) not in _sentinel_keys:  # a number may be taken by what an earlier life sent
         if len(_sentinels) >= SENTINELS_MAX and type(item) is object:
             return object, ()

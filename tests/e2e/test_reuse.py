@@ -162,21 +162,58 @@ CLASSES = """
     add("use", lambda made: (made[0] is Color.RED, made[1] == Point(1), 0), after=["make"])
     add("call", lambda made: (made[1].size(), made[2].predict()), after=["make"])
     add("all", lambda *both: both, after=["use", "call"])
+    alone = networkx.DiGraph()
+    alone.add_node("color", task=lambda: Color.RED)
 """
 
 
-def test_results_with_the_users_classes_follow_their_edits(project):
-    def run(body, prediction):
-        project.write(
-            {"dag.py": script(body), "model.py": f"class Model:\n def predict(self): return {prediction}"}
-        )
-        return project.run("submit", "--reuse", "dag.py").out
+@pytest.mark.parametrize("way", ["submit", "python"])
+def test_results_with_the_users_classes_are_reused_and_follow_their_edits(project, way):
+    def run(body):
+        # The script compares a result with its own class.
+        check = "    assert mesh.run_graph(alone, reuse=True).result() is Color.RED\n"
+        project.write({"dag.py": script(body, "reuse=True") + check})
+        command = [sys.executable, "-B", *(["-m", "swarm", "submit"] if way == "submit" else []), "dag.py"]
+        done = subprocess.run(command, cwd=project.folder, capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stderr
+        return done.stdout.strip(), re.findall(r"reused (\d) of", done.stderr)
 
-    assert run(CLASSES, 5) == "((True, True, 0), (2, 5))\n"
+    project.write({"model.py": "class Model:\n def predict(self): return 5"})
+    assert run(CLASSES) == ("((True, True, 0), (2, 5))", ["0", "0"])
     edited = CLASSES.replace("Point(1), 0", "Point(1), 7")
-    assert run(edited, 5) == "((True, True, 7), (2, 5))\n"
-    assert run(edited.replace("x + 1", "x + 2"), 5) == "((True, True, 7), (3, 5))\n"
-    assert run(edited.replace("x + 1", "x + 2"), 66) == "((True, True, 7), (3, 66))\n"
+    assert run(edited) == ("((True, True, 7), (2, 5))", ["2", "1"])
+    edited = edited.replace("x + 1", "x + 2")
+    assert run(edited)[0] == "((True, True, 7), (3, 5))"
+    project.write({"model.py": "class Model:\n def predict(self): return 66"})
+    assert run(edited)[0] == "((True, True, 7), (3, 66))"
+
+
+COMMANDS = """
+    def command(name, line, after=(), **options):
+        line = f"echo RUN {name} >&2; {line}"
+        graph.add_node(name, task=swarm.program(line, shell=True, name=name, **options))
+        graph.add_edges_from([(one, name) for one in after])
+    command("sort", "sort table > sorted")
+    command("first", "head -1 sorted > best; cp best out", after=["sort"], outputs=["out"])
+    command("solve", "solver")
+    add("all", lambda *_: (Path("best").read_text(), _[-1]), after=["first", "solve"])
+"""
+
+
+def test_a_command_is_reused_as_a_function_is(project):
+    def run():
+        ran = project.run("submit", "--reuse", "dag.py")
+        return ran.out.strip(), runs(ran)
+
+    project.write({"dag.py": script(COMMANDS), "table": "b\na\n"})
+    project.install("solver", "echo 1")
+    assert run() == (r"('a\n', b'1\n')", ["all", "first", "solve", "sort"])
+    assert run() == (r"('a\n', b'1\n')", [])
+    project.write({"table": "a\nb\n"})
+    assert run() == (r"('a\n', b'1\n')", ["sort"])
+    project.write({"table": "c\nb\n"})
+    project.install("solver", "echo 2")
+    assert run() == (r"('b\n', b'2\n')", ["all", "first", "solve", "sort"])
 
 
 def test_equal_graphs_of_one_script_keep_their_own_random_results(project):
@@ -231,9 +268,8 @@ def test_a_task_runs_again_if_a_file_that_it_uses_has_changed(project, options):
 
     assert run("a b")[0] == "(2, 200000, 'B')"
     assert run("") == ("(2, 200000, 'B')", [])
-    # These edits sometimes run more tasks than they must, so only the answers are compared.
-    assert run("a c")[0] == "(2, 200000, 'B')"
-    assert run("aa c d")[0] == "(3, 300000, 'B')"
+    assert run("a c") == ("(2, 200000, 'B')", ["size1", "split"])
+    assert run("aa c d") == ("(3, 300000, 'B')", ["count", "size0", "split", "total"])
     assert run("", FILES.replace('"B"', '"bytes"')) == ("(3, 300000, 'bytes')", ["total"])
     if options:
         assert (project.folder / "parts/0").read_text() == "aa" * 100_000

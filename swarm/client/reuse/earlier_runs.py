@@ -5,12 +5,13 @@ from __future__ import annotations
 import contextlib
 from collections import defaultdict
 from collections.abc import Collection
-from typing import TYPE_CHECKING, Final, NamedTuple, final
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, final
 
 from swarm.client.errors import Refused
 from swarm.client.jobs.building.task_keys import LABEL_SIZE
 from swarm.client.management.task_records import FinishedTask, finished_tasks
-from swarm.core.ids import JOB_ID_SIZE
+from swarm.core.ids import JOB_ID_SIZE, parse_short
+from swarm.wire.job_part import REUSE
 from swarm.wire.step_outputs import has_step_outputs
 
 if TYPE_CHECKING:
@@ -26,17 +27,19 @@ class Run(NamedTuple):
     Attributes:
         graph: the finished tasks of its job, by their labels.
         is_own: whether an earlier attempt of this very script has submitted it.
+        variables: the `digest_of_variables` of its job.
     """
 
     task: FinishedTask
     graph: dict[bytes, FinishedTask]
     is_own: bool
+    variables: str
 
 
 class Submission(NamedTuple):
-    """The jobs of the graphs that one script or program has submitted, the oldest first."""
+    """The rows of the graphs that one script or program has submitted, the oldest first."""
 
-    jobs: list[bytes]
+    graphs: list[dict[str, Any]]
     is_own: bool = False
 
 
@@ -90,11 +93,12 @@ class EarlierRuns:
         ]
 
     def _read(self, session: Session, submission: Submission) -> None:
-        for job in submission.jobs:
+        for row in submission.graphs:
+            variables = row.get(REUSE, {}).get("variables", "")
             graph: dict[bytes, FinishedTask] = {}
-            for task in _tasks_of(session, job):
+            for task in _tasks_of(session, parse_short(row["job"], JOB_ID_SIZE)):
                 graph[task.key[:LABEL_SIZE]] = task
-                self.by_key[task.key].append(Run(task, graph, submission.is_own))
+                self.by_key[task.key].append(Run(task, graph, submission.is_own, variables))
                 self.names.add(task.name)
                 self.has_layers |= has_step_outputs(task.outputs)
             self._count += len(graph)

@@ -1,7 +1,8 @@
 """Gives a graph the results of earlier jobs: after a restart or a retry of its script, or when asked to.
 
 A script's job says in `REUSE` what its command line has asked for: ``rerun`` has patterns, and ``is_dry``
-stands for ``--dry-run``. The job of a graph has an empty `REUSE` if its keys are identities.
+stands for ``--dry-run``. The job of a graph has a `REUSE` if its keys are identities. It has ``variables``,
+the `digest_of_variables`.
 """
 
 from __future__ import annotations
@@ -29,13 +30,13 @@ from swarm.client.management.task_records import finished_tasks
 from swarm.client.reuse.cached_results import CachedResults
 from swarm.client.reuse.earlier_runs import EarlierRuns, Submission
 from swarm.client.reuse.finished_tasks import reuse_line
+from swarm.client.reuse.graph_pickling import GraphPickling, digest_of_variables
 from swarm.client.reuse.module_sources import digest_of_skeletons, loaded_modules
 from swarm.client.reuse.planner import Graph, Plan
 from swarm.client.reuse.record_check import RecordCheck
 from swarm.client.specs.environments import packed_environment
 from swarm.client.specs.sendable import readable
 from swarm.core.errors import ConfigError, GraphError, SwarmError
-from swarm.core.ids import JOB_ID_SIZE, parse_short
 from swarm.exec.ipc.environment import attached, described
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE, RECORDS_VARIABLE
 from swarm.exec.runtime.reuse.script_environment import ANY_MODULE, module_version
@@ -85,9 +86,7 @@ class _Script:
         self._row = row
         self._chain = chain
         self._submissions = [
-            Submission(_ids_of(some), parent == script)
-            for parent, some in zip(chain, graphs, strict=True)
-            if some
+            Submission(some, parent == script) for parent, some in zip(chain, graphs, strict=True) if some
         ]
         self._earlier: dict[bool, EarlierRuns] = {}
         self._taken: set[bytes] = set()
@@ -118,6 +117,9 @@ class GraphReuse:
         is_asked: whether the caller of `Mesh.run_graph` has asked for reuse.
         rerun, dry_run: as for `Mesh.run_graph`.
 
+    Attributes:
+        pickling: the block in which the graph is built.
+
     Raises:
         ConfigError: reuse is asked for in a mesh with an earlier release.
         SwarmError: the mesh is out of reach.
@@ -147,8 +149,10 @@ class GraphReuse:
         self._is_dry = dry_run or bool(self._request and self._request.get("is_dry"))
         has_identities = self._script is None or self._script.has_identities
         job.builder.keys = TaskKeys(job.builder, is_graph=True, has_identities=has_identities)
+        self.pickling: contextlib.AbstractContextManager[None] = contextlib.nullcontext()
         if has_identities:
-            job.meta[REUSE] = {}
+            job.meta[REUSE] = {"variables": digest_of_variables()}
+            self.pickling = GraphPickling().active()
         if not script:
             job.meta["origins"] = [_own_folder()]
             job.builder.environment = _traced(job)
@@ -166,7 +170,7 @@ class GraphReuse:
         job = self._job
         forced = self._forced()
         if job.builder.signer is None and STEPS not in job.meta:  # a signature covers the tasks' environments
-            skeletons = digest_of_skeletons(tuple(loaded_modules().values()))
+            skeletons = digest_of_skeletons(tuple(loaded_modules().values()), _SCRIPT)
             variable = f"{module_version(ANY_MODULE)} {self._parent}:{skeletons} {_SCRIPT.name}"
             job.builder.describe_client(functools.partial(_with_records, variable))
         with _lock:
@@ -313,10 +317,6 @@ def _graphs_of(rows: list[dict[str, Any]], script: str) -> list[dict[str, Any]]:
     ]
 
 
-def _ids_of(rows: list[dict[str, Any]]) -> list[bytes]:
-    return [parse_short(row["job"], JOB_ID_SIZE) for row in rows]
-
-
 def _submissions_from(mesh: WorkSession, own: dict[str, Any], skipped: list[str]) -> list[Submission]:
     """Return the latest submissions with the ``folder`` and ``submitter`` of a row, but for some scripts."""
     rows = ask_patiently(mesh, "jobs", {})
@@ -330,5 +330,5 @@ def _submissions_from(mesh: WorkSession, own: dict[str, Any], skipped: list[str]
             and len(submissions) < SUBMISSIONS_MAX
         ):
             if graphs := _graphs_of(rows, row["job"]) if "script" in row else [row]:
-                submissions.append(Submission(_ids_of(graphs)))
+                submissions.append(Submission(graphs))
     return submissions

@@ -29,12 +29,15 @@ def loaded_modules() -> dict[str, Path]:
 
 
 @functools.lru_cache(1)
-def digest_of_skeletons(sources: tuple[Path, ...]) -> str:
-    """Return a digest of the skeletons of some modules; "" if one cannot be read."""
+def digest_of_skeletons(sources: tuple[Path, ...], script: Path) -> str:
+    """Return a digest of the skeletons of some modules; "" if a task may use any of their definitions."""
     try:
-        statements = [(path, node) for path in sources for node in ast.parse(path.read_bytes()).body]
+        trees = {path: ast.parse(path.read_bytes()) for path in (*sources, script) if path.is_file()}
     except (OSError, SyntaxError, ValueError):
         return ""
+    if any([_reflects(node) for tree in trees.values() for node in ast.walk(tree)]):
+        return ""
+    statements = [(path, node) for path, tree in trees.items() if path != script for node in tree.body]
     definitions: dict[str, list[ast.stmt]] = {}
     skeleton: list[ast.stmt] = []
     for _, statement in statements:
@@ -46,6 +49,19 @@ def digest_of_skeletons(sources: tuple[Path, ...]) -> str:
     kept = set(skeleton)
     texts = [(path.name, ast.unparse(statement)) for path, statement in statements if statement in kept]
     return digest_of(ascii([[path.name for path in sources], texts]).encode()).hex()
+
+
+def _reflects(node: ast.AST) -> bool:
+    """Return whether an expression is one of Python's ways to a global whose name is computed."""
+    match node:
+        case (
+            ast.Name(id="eval" | "exec" | "globals")
+            | ast.Attribute(attr="__globals__" | "f_globals" | "getmodule")
+        ):
+            return True
+        case ast.Attribute(value=ast.Name(id="sys"), attr="modules") | ast.alias(name="modules"):
+            return True
+    return False
 
 
 def _defined_by(statement: ast.stmt) -> str:

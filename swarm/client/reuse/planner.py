@@ -72,7 +72,6 @@ class Plan:
         self._writers: dict[int, set[int]] = {}  # of each task, the offered ancestors that write files
         self._indexes: dict[int, Entries] = {}  # of their layers
         self._has_layers = earlier.has_layers
-        self._edited: dict[int, set[int]] = {}
         self._offers: dict[int, _Offer] = {}
         self._data: dict[int, bytes] = {}
         self._producers: dict[int, set[int]] = {}  # of each task that is no data, with groups resolved
@@ -150,8 +149,6 @@ class Plan:
             return change
         record = run.task.record
         assert record is not None, "a run without a record does not count"
-        if record.loads_code and index in self._edited_since(run):
-            return "their inputs have your classes or functions, and code before them has changed"
         start, wanted = self._check.views_of(record)
         watched = watched_by(record)
         layers = [self._indexes[writer] for writer in sorted(self._writers[index])]
@@ -161,17 +158,6 @@ class Plan:
         if not (self._has_layers or differences):
             return _Offer(run, inputs_digest)
         return _Offer(run, condition_of(inputs_digest, watched, start, wanted))
-
-    def _edited_since(self, run: Run) -> set[int]:
-        """Return the tasks that have another key than in the job of a run, and all behind them."""
-        if id(run.graph) not in self._edited:
-            edited = self._edited[id(run.graph)] = set()
-            for index, producers in self._producers.items():
-                key = self._graph.keys[index]
-                before = run.graph.get(key[:LABEL_SIZE])
-                if before is None or before.key != key or not edited.isdisjoint(producers):
-                    edited.add(index)
-        return self._edited[id(run.graph)]
 
     def _inputs_digest(self, spec: TaskSpec, run: Run) -> bytes | None:
         """Return the digest of the inputs that a run had, as those of a new task; None if it cannot get them.

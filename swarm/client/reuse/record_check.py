@@ -16,6 +16,7 @@ from swarm.core.ids import DIGEST_SIZE
 from swarm.exec.ipc.environment import described
 from swarm.exec.ipc.variables import RECORDS_VARIABLE
 from swarm.exec.runtime.reuse.task_record import INHERITED, TaskRecord, watched_by
+from swarm.wire.job_part import REUSE
 from swarm.wire.layer_views import FOLDER, TAIL, Entries, encoded
 from swarm.workspace.steps.indexes import index_of
 from swarm.workspace.steps.layers import layer_untrusted
@@ -48,6 +49,7 @@ class RecordCheck:
         self._identity = _workspace_in(environment)
         self._workspace = functools.cache(lambda: WorkspaceVersion(environment, script))
         self._modules = loaded_modules()
+        self._reuse = job.meta.get(REUSE)
         self._known: dict[tuple[object, ...], str] = {}  # many tasks share one record
 
     def change_of(self, spec: TaskSpec, run: Run) -> str:
@@ -58,6 +60,8 @@ class RecordCheck:
         written = run.task.written()
         if written is None:
             return "they write too many files"
+        if record.loads_code and self._reuse != {"variables": run.variables}:
+            return "they find your modules by name, and a variable of those has changed"
         case = (id(record), run.task.environment, spec.options.environment, *written.items())
         if case not in self._known:
             self._known[case] = self._change_in(
@@ -88,7 +92,8 @@ class RecordCheck:
             if (record.node, file) in self._changed:
                 return file.change()
         covered = set[str]()  # by the task's key
-        if skeletons[0] == skeletons[1] != "" and not record.loads_code:
+        has_started_python = record.packages is None
+        if skeletons[0] == skeletons[1] != "" and not (record.loads_code or has_started_python):
             covered = {file for module, file in record.sources.items() if module in self._modules}
 
         def is_skipped(name: str) -> bool:

@@ -26,10 +26,10 @@ from types import CodeType, FunctionType, GetSetDescriptorType, MemberDescriptor
 from typing import Any, Final, final
 
 from swarm.serialization.bare_classes import is_installed
-from swarm.serialization.by_value import ByValuePickler
+from swarm.serialization.by_value import ByValuePickler, name_class
 from swarm.serialization.hidden_globals import global_names, overlooked_variables
 from swarm.serialization.modules.local_modules import LOCAL_MODULES
-from swarm.serialization.sent_modules import SENT
+from swarm.serialization.sent_modules import GRAPH, SENT
 from swarm.serialization.source.sources import piece_of
 from swarm.serialization.stand_ins import MOVED
 
@@ -182,13 +182,15 @@ class Fingerprints:
         return "object", make, arguments, state, tuple(items or ()), tuple(pairs or ())
 
     def _definition(self, item: Any) -> tuple[Any, ...]:
-        label = "definition", main_as_one(str(item.__module__)), item.__qualname__
+        label: tuple[str, ...] = "definition", main_as_one(str(item.__module__)), item.__qualname__
         is_own = type(item) is FunctionType and _is_own(item)
         is_given = not is_own and (is_installed(item) or item.__module__ == "builtins")
         is_given = is_given and not (self._depth == WITH_MODULES and _is_own_module(str(item.__module__)))
         if is_given or (self._depth == BY_NAME and "<" not in item.__qualname__):
             return (label,)
         if isinstance(item, type):
+            if GRAPH.get() and ("<" in item.__qualname__ or not _is_sent(item.__module__)):
+                label += (name_class(item, is_of_script=True),)  # a result may hold an instance
             return (
                 label,
                 type(item),
@@ -204,6 +206,8 @@ class Fingerprints:
         if not is_of_module or (is_own and self._depth >= WITH_GLOBALS):
             used = {name: known[name] for name in global_names(item.__code__) if name in known}
             used |= overlooked_variables(item, used)
+        if self._by_use and is_of_module and _is_sent(known["__name__"]):
+            used |= {word: known[word] for word in _words_in(item.__code__) if word in known}
         if self._by_use:
             used = {name: _used_part(item.__code__, name, value) for name, value in used.items()}
         code = item.__code__ if is_own or not is_of_module else (known["__name__"], item.__code__.co_qualname)
@@ -234,6 +238,18 @@ def _attributes_read(code: CodeType, variable: str) -> frozenset[str]:
     return frozenset(names).union(*[_attributes_read(constant, variable) for constant in inner])
 
 
+@functools.lru_cache(1024)
+def _words_in(code: CodeType) -> frozenset[str]:
+    """Return those in some code's strings. A library may take one for a global, as pandas' `query` does."""
+    words = set[str]()
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            words |= _words_in(constant)
+        elif isinstance(constant, str):
+            words.update(re.findall(r"\w+", constant))
+    return frozenset(words)
+
+
 def _digest(data: Any) -> bytes:
     return hashlib.blake2b(data, digest_size=DIGEST_BYTES).digest()
 
@@ -243,8 +259,11 @@ def _is_own(function: FunctionType) -> bool:
 
 
 def _is_own_module(name: str) -> bool:
-    is_sent = (sent := SENT.get()) is not None and sent.subfolder_of(name) is not None
-    return name == "__main__" or is_sent or LOCAL_MODULES.is_local(name)
+    return name == "__main__" or _is_sent(name) or LOCAL_MODULES.is_local(name)
+
+
+def _is_sent(module: str) -> bool:
+    return (sent := SENT.get()) is not None and sent.subfolder_of(module) is not None
 
 
 def _is_flat(item: Any) -> bool:

@@ -19,6 +19,7 @@ import time
 import weakref
 from collections import deque
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
+from contextvars import ContextVar
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, cast
@@ -107,6 +108,7 @@ _GLOBAL: Final = 0x93
 """The opcode with which a pickle names something of a module."""
 _FRESH_S: Final = 0.01
 _UNRUN: Final = (KIND_DATA, KIND_GROUP)
+_needed: Final[ContextVar[tuple[Call | Program, ...]]] = ContextVar("needed", default=())
 
 Extension = Callable[[bytes, Inputs, bytes], tuple[bytes, int]]
 """Makes a task the step of a graph, whose job only one thread builds. Given the payload, the inputs and the
@@ -597,7 +599,7 @@ class JobBuilder:
             if future is not None and future.job in self._older:
                 return Data(*(future[output] if output else future).fetched())
             if future is None or future.job is not self._owner:
-                future = self.add_task(work)
+                future = self._add_needed(work)
             future.dismiss()
             return future.task, output
         if isinstance(reference, ResultOf):
@@ -606,6 +608,19 @@ class JobBuilder:
                 return task, self.output_position(task, reference.output)
             raise GraphError(f"{reference!r} is understood only in a graph, behind an edge from that node")
         raise GraphError(f"{reference!r} stands for no result")
+
+    def _add_needed(self, work: Call | Program) -> Future[Any]:
+        """Add a task that is met while another is pickled; raises GraphError if it needs itself."""
+        if work in (outer := _needed.get()):
+            raise GraphError(
+                f"task {work.name!r} refers to itself, perhaps through a variable that holds its graph; "
+                "pass it only the values that it needs"
+            )
+        token = _needed.set((*outer, work))
+        try:
+            return self.add_task(work)
+        finally:
+            _needed.reset(token)
 
     def _source_in_other_job(self, future: Future[Any]) -> tuple[int, int] | Data:
         is_brought = self.brings_foreign or future.job in self._older

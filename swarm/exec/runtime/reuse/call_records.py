@@ -1,7 +1,7 @@
-"""Gives each function of a submitted graph a `TaskRecord`, by which a retry tells whether it still counts.
+"""Gives each task of a submitted graph a `TaskRecord`, by which a planner tells whether it still counts.
 
-A call need not open a file that an earlier call has left in a cache. So, as in a pool, all later calls of an
-executor also depend on what a call has used if it may have stored something.
+A call need not open a file that an earlier call has left in a cache. So all later calls of an executor also
+depend on what a call has used if it may have stored that: in the user's variables, or in a library.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import linecache
 import operator
 import os
 import sys
+import weakref
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from types import ModuleType
@@ -21,18 +22,18 @@ from swarm.exec.ipc.variables import RECORDS_VARIABLE
 from swarm.exec.isolation.usage import children_of
 from swarm.exec.runtime.attempt import Attempt
 from swarm.exec.runtime.calls.function_cache import FunctionCache, LoadedFunction
+from swarm.exec.runtime.current import current
 from swarm.exec.runtime.folders.task_tree import TaskTree
+from swarm.exec.runtime.reuse.python_uses import MODULES, PythonUses
 from swarm.exec.runtime.reuse.script_environment import package_version
 from swarm.exec.runtime.reuse.task_record import INHERITED, TaskRecord, record_of, watched_by
 from swarm.exec.runtime.watcher.call_observer import shared_byte
 from swarm.exec.runtime.workspace.open_files import has_ip_socket
 from swarm.serialization.caching.fingerprint import script_objects
-from swarm.serialization.serialize import function_name
-from swarm.serialization.stand_ins import KEYED_EVENT
 from swarm.trees.layout import is_within
 from swarm.wire.facts import RECORD_BYTES_MAX
 from swarm.wire.layer_views import LINK, Entries, encoded
-from swarm.wire.messages import KIND_PYTHON
+from swarm.wire.messages import KIND_PROGRAM, KIND_PYTHON
 from swarm.workspace.observations import Observations
 from swarm.workspace.paths import scratch_of
 from swarm.workspace.steps.indexes import index_of
@@ -41,25 +42,6 @@ from swarm.workspace.steps.layers import layer_untrusted
 _CACHED: Final = type(functools.cache(len))
 _OBJECTS_MAX: Final = 50_000
 _NOTHING: Final = TaskRecord("", "", (), (), (), (), {}, {}, {}, (), (), False, {})
-_WITHOUT_CACHES: Final = frozenset(
-    [
-        "PIL",
-        "dateutil",
-        "joblib",
-        "networkx",
-        "numpy",
-        "pandas",
-        "pyarrow",
-        "pytz",
-        "scipy",
-        "six",
-        "typing_extensions",
-        "tzdata",
-        "sklearn",
-        "yaml",
-    ]
-)
-"""Packages that open a user's file each time that they are asked for it."""
 
 
 @final
@@ -75,14 +57,13 @@ class CallRecords:
         self._remembered, self._packed = _NOTHING, b""
         self.seen: Observations | None = None
         self._attempt: Attempt | None = None
-        self._names = {""}
         self._module_count = 0
         self._installed: dict[str, str] = {}  # the versions of the packages that are imported
         self._missing: set[str] = set()
-        self._sources: dict[str, str] = {}
-        self._unpickled: set[str] = set()  # the modules that the pickles of the running call have named
-        self._is_keyed = False
-        sys.addaudithook(self._on_audit)
+        self._uses = PythonUses(tree)
+        self._read_as_data: set[str] = set()  # modules that count by their files, and not by the tasks' keys
+        self._caches = weakref.WeakKeyDictionary[Any, None]()
+        self._has_state = False
         functions.before_call = self._before_call
         self._state: list[object] | None = []
         self._variables = _user_variables()
@@ -95,22 +76,20 @@ class CallRecords:
         tree.watcher.take_call(self._path, os.get_exec_path())
 
     def run(self, attempt: Attempt, work: Callable[[], list[Any]]) -> list[object]:
-        """Run a task and return its outputs as they travel; a function's first one has the record."""
+        """Run a task and return its outputs as they travel; the first one has the record."""
         self._attempt = attempt
-        self._unpickled.clear()
+        self._uses.clear()
         try:
             outputs = work()
-            is_keyed = self._is_keyed
         finally:
-            record = self._take_record() if self._activity[0] else None
-        if attempt.kind == KIND_PYTHON and self._tree.is_tracing():
-            loads_code = not self._unpickled.isdisjoint(self._sources)
+            has_news = self._activity[0] or (self._uses.loads_code() and not self._remembered.loads_code)
+            record = self._take_record() if has_news else None
+        if attempt.kind in (KIND_PYTHON, KIND_PROGRAM) and self._tree.is_tracing():
             packed = self._packed
-            if is_keyed:  # in another job, `isinstance` and `is` would be false for the result
-                record = (record or self._remembered)._replace(obstacle="they return a class of the script")
-            if record is not None or loads_code or self._tree.layers:
-                packed = self._completed(record or self._remembered, loads_code=loads_code)
-            outputs[0] = [*outputs[0][:4], [], packed]
+            if record is not None or self._tree.layers:
+                packed = self._completed(record or self._remembered)
+            digest, size, encoding, data, *more = outputs[0]
+            outputs[0] = [digest, size, encoding, data, more[0] if more else [], packed]
         return outputs
 
     def take_seen(self) -> Observations | None:
@@ -123,49 +102,49 @@ class CallRecords:
         """Look for a module that no other finder has, since the importer's own search leaves no trace."""
         if "." not in name:
             self._missing.add(name)
-        for folder in [one for one in map(str, sys.path) if self._is_of_project(one)]:
+        for folder in filter(self._uses.name_in_project, map(str, sys.path)):
             for ending in (".py", "/__init__.py"):
                 os.access(f"{folder}/{name.replace('.', '/')}{ending}", os.F_OK)
-
-    def _is_of_project(self, path: str) -> bool:
-        return f"{path}/".startswith((f"{self._tree.folder}/", f"{self._tree.seen_folder}/"))
-
-    def _on_audit(self, event: str, args: tuple[Any, ...]) -> None:
-        if event == "pickle.find_class":
-            self._unpickled.add(args[0])
-        elif event == KEYED_EVENT:
-            self._is_keyed = True
 
     def _before_call(self) -> None:
         """Keep what importing a function and its arguments has used apart from what the call itself uses."""
         if self._module_count != len(sys.modules):
             self._take_record(is_import=True)
-        self._is_keyed = False
 
     def _take_record(self, is_import: bool = False) -> TaskRecord:
         attempt = self._attempt
         assert attempt is not None, "a task is running"
-        is_call = attempt.kind == KIND_PYTHON
-        loaded = self._functions.job.functions.get(attempt.function.digest) if is_call else None
-        has_stored = loaded is not None and self._tree.untraced(self._has_stored, loaded)
+        uses = self._uses
+        direct = uses.direct.copy()
+        indirect = uses.indirect.copy()
         has_imported = self._module_count != len(sys.modules)
         if has_imported:
             self._tree.untraced(self._note_imports)
-        own = self._take_own_record()
+        own = self._take_own_record(attempt)._replace(loads_code=uses.loads_code())
+        if not is_import:  # Python also reads a source for a later import, a warning or a traceback
+            self._read_as_data |= {name for name in own.read if name.endswith(".py")} - (indirect - direct)
+        if attempt.kind != KIND_PYTHON:
+            return _joined(_NOTHING, own, may_disagree=True)
         record = _joined(self._remembered, own, may_disagree=self._tree.passes_files)
-        name = "" if loaded is None or is_import else function_name(loaded.call)
-        if has_stored or has_imported or name not in self._names:
-            # In an import, or a function's first call, a library may have filled a cache that cannot be seen.
-            may_cache = has_stored or is_import or not _WITHOUT_CACHES.issuperset(self._installed)
-            self._remember(own if may_cache else _of_imports(own), has_stored)
-        self._names.add(name)
+        loaded = self._functions.job.functions.get(attempt.function.digest)
+        if (loaded is not None and self._tree.untraced(self._has_stored, loaded)) or is_import:
+            self._remember(own)
+            self._has_state |= not has_imported
+        elif has_imported or indirect or self._installed:
+            # It is not known who has tested a name, or has opened it outside Python.
+            self._remember(_without(own, direct - indirect))
+            # A fresh executor costs less than records that are too long for any reuse.
+            current.is_retiring |= len(self._packed) > RECORD_BYTES_MAX // 2 and not self._has_state
+        uses.clear()
         return record
 
-    def _take_own_record(self) -> TaskRecord:
+    def _take_own_record(self, attempt: Attempt) -> TaskRecord:
         header, search = self._tree.header, os.get_exec_path()
         observed = self._tree.watcher.take_call(self._path, search)
         assert observed is not None, "the first record began with this object"
         trace, self.seen, begun, folders = observed
+        if attempt.kind == KIND_PROGRAM:  # its processes have a trace of their own
+            trace = attempt.trace
         places = (self._tree.folder, header.layout, self._node_home, search)
         own = self._tree.untraced(record_of, trace, self.seen, *places)
         are_writes_effects = (header.is_in_place or header.is_whole) and not self._tree.passes_files
@@ -179,7 +158,7 @@ class CallRecords:
             versions.pop(header.layout.own_name(name), None)
         return own._replace(node_files=tuple(node_files), versions=versions)
 
-    def _remember(self, own: TaskRecord, keeps_obstacle: bool) -> None:
+    def _remember(self, own: TaskRecord) -> None:
         """Let all later calls depend on what one has used."""
         shown = watched_by(own).view_of(self._indexes())
         versions = {
@@ -187,11 +166,11 @@ class CallRecords:
             for name, version in own.versions.items()
             if name not in own.created
         }
-        own = own._replace(versions=versions, obstacle=own.obstacle if keeps_obstacle else "")
+        own = own._replace(versions=versions)
         self._remembered = _joined(self._remembered, own, may_disagree=self._tree.passes_files)
         self._packed = self._completed(self._remembered, has_layers=False)
 
-    def _completed(self, record: TaskRecord, has_layers: bool = True, loads_code: bool = False) -> bytes:
+    def _completed(self, record: TaskRecord, has_layers: bool = True) -> bytes:
         """Return the bytes of a record, with what its call has seen of the layers, and all imports."""
         inherited = watched_by(record).view_of(self._indexes()) if has_layers else {}
         for link in [name for name, entry in inherited.items() if entry[:1] == LINK]:
@@ -201,8 +180,9 @@ class CallRecords:
             inherited=inherited,
             packages=None if record.uses_packages else dict.fromkeys(self._missing, "") | self._installed,
             uses_packages=True,
-            sources=self._sources,
-            loads_code=loads_code,
+            sources={
+                name: file for name, file in self._uses.sources.items() if file not in self._read_as_data
+            },
         ).packed()
         if len(packed) > RECORD_BYTES_MAX:
             return _NOTHING._replace(obstacle="they use too many files").packed()
@@ -215,18 +195,21 @@ class CallRecords:
     def _note_imports(self) -> None:
         self._module_count = len(sys.modules)
         for name, module in sys.modules.copy().items():
-            file = str(getattr(module, "__dict__", {}).get("__file__"))
-            if self._is_of_project(file):
-                for folder in (self._tree.folder, self._tree.seen_folder):
-                    file = file.removeprefix(f"{folder}/")
-                self._sources[name] = file
-            elif "." not in name and name not in self._installed and (version := package_version(name)):
+            is_own = self._uses.watch(name, module)
+            if (
+                not is_own
+                and "." not in name
+                and name not in self._installed
+                and (version := package_version(name))
+            ):
                 self._installed[name] = version
 
     def _has_stored(self, loaded: LoadedFunction) -> bool:
         """Return whether a call has left something that the next may use. Its own globals are reset."""
         caches = [item for _, item in script_objects(loaded.call).values() if type(item) is _CACHED]
-        before, self._state = self._state, self._reachable([*caches, *loaded.of_modules, linecache.cache])
+        # Those of other functions stay among the roots, so that a change of function changes nothing.
+        self._caches.update(dict.fromkeys([*caches, *loaded.of_modules]))
+        before, self._state = self._state, self._reachable(list(self._caches))
         variables, self._variables = self._variables, _user_variables()
         if variables != self._variables:
             return True
@@ -240,11 +223,10 @@ class CallRecords:
         found, visited, own = list(roots), set[int](), {"__main__"}
         for name, module in sys.modules.copy().items():
             variables = getattr(module, "__dict__", {})
-            if self._is_of_project(str(variables.get("__file__"))):
-                found.append(variables)
+            visited.add(id(variables))
+            if name in self._uses.sources:
+                found += [value for key, value in variables.copy().items() if key != "__warningregistry__"]
                 own.add(name)
-            else:
-                visited.add(id(variables))
         for item in found:
             kind = type(item)
             is_foreign = issubclass(kind, type) and getattr(item, "__module__", "") not in own
@@ -265,10 +247,17 @@ def _index_in(_digest: bytes, source: Path | bytes) -> Entries:
     return index_of(layer_untrusted(source))
 
 
-def _of_imports(own: TaskRecord) -> TaskRecord:
-    """Return the part of a record that is about modules."""
-    versions = {name: version for name, version in own.versions.items() if name.endswith(".py")}
-    return _NOTHING._replace(node=own.node, versions=versions, modules=own.modules)
+def _without(own: TaskRecord, names: set[str]) -> TaskRecord:
+    """Return what a record says about all other names."""
+    return own._replace(
+        obstacle="",
+        read=tuple(set(own.read) - names),
+        versions={name: own.versions[name] for name in own.versions.keys() - names},
+        digests={name: own.digests[name] for name in own.digests.keys() - names},
+        listed={name: own.listed[name] for name in own.listed.keys() - names},
+        node_files=tuple([file for file in own.node_files if file.name not in names]),
+        loads_code=own.loads_code and MODULES not in names,
+    )
 
 
 def _disagree(before: Mapping[str, object], now: Mapping[str, object]) -> bool:
@@ -295,4 +284,5 @@ def _joined(earlier: TaskRecord, own: TaskRecord, may_disagree: bool) -> TaskRec
         node_files=tuple(sorted({*earlier.node_files, *own.node_files})),
         uses_packages=earlier.uses_packages or own.uses_packages,
         modules=own.modules | earlier.modules,
+        loads_code=earlier.loads_code or own.loads_code,
     )

@@ -47,7 +47,7 @@ class TaskRecord(NamedTuple):
         inherited: of a function, its view of the layers (`swarm.wire.layer_views`).
         packages: the versions of those that it may have imported or missed; None if it may have used any.
         sources: the files of the project's modules that it may have imported, by module.
-        loads_code: whether it has unpickled a function or class of those, which its key then does not cover.
+        loads_code: whether it has got one of those by its name, as pickle does; its key does not cover that.
     """
 
     node: str

@@ -261,3 +261,12 @@ def test_arguments_that_do_not_fit_are_told_with_the_task(job: ClientJob) -> Non
 def test_keeping_an_unknown_node(job: ClientJob) -> None:
     with pytest.raises(GraphError, match=r"'ghost'"):
         add_graph(job, {"tasks": [{"id": "a", "command": ["x"]}]}, ["ghost"], {})
+
+
+@pytest.mark.timeout(30)
+def test_a_function_that_captures_its_own_graph_is_named(job: ClientJob) -> None:
+    graph = networkx.DiGraph()
+    for name in "abc":
+        graph.add_node(name, task=swarm.task(lambda: len(graph), name=name))
+    with pytest.raises(GraphError, match="'a' refers to itself"):
+        add_graph(job, graph, (), {})

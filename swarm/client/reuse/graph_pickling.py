@@ -1,0 +1,71 @@
+"""What the pickles of a graph need beyond its functions and arguments.
+
+A task may get at a module that its code does not name: it unpickles an instance, or a library finds a
+function by its name. So all modules' variables go along, and count for such tasks (`TaskRecord.loads_code`).
+"""
+
+from __future__ import annotations
+
+import contextlib
+import contextvars
+import functools
+import io
+import operator
+import sys
+from collections.abc import Iterator
+from typing import final
+
+from swarm.client.reuse.module_sources import loaded_modules
+from swarm.serialization.by_value import ByValuePickler
+from swarm.serialization.imports import Imports, own_variables
+from swarm.serialization.sent_modules import GRAPH, SENT, SentModules, Variable, late_variable, with_variables
+from swarm.serialization.serialize import PROTOCOL, no_input, stable_digest
+from swarm.serialization.stand_ins import StandIn
+from swarm.wire.facts import digest_of
+
+
+@final
+class GraphPickling:
+    """The `ReusableGraph` of one job."""
+
+    def __init__(self) -> None:
+        self._variables_in = functools.cache(_late_variables)
+
+    @contextlib.contextmanager
+    def active(self) -> Iterator[None]:
+        """Pickle and digest for this graph inside the block."""
+        token = GRAPH.set(self)
+        try:
+            yield
+        finally:
+            GRAPH.reset(token)
+
+    def digest_of_class(self, kind: type) -> str:
+        """Return that of its definition, "" if it has none."""
+        context = contextvars.copy_context()
+        context.run(GRAPH.set, None)  # or it would cover the class's own key
+        return context.run(stable_digest, kind, no_input, True).hex()
+
+    def with_variables(self, function: object) -> object:
+        """Return what is pickled for a function. The variables that it brings itself prevail."""
+        if variables := self._variables_in(SENT.get()):
+            return StandIn(operator.getitem, (StandIn(with_variables, None, variables), function), 1)
+        return function
+
+
+def digest_of_variables() -> str:
+    """Return a digest of the variables of the project's modules."""
+    variables = [
+        (name, stable_digest(vars(owner)[name], no_input))
+        for module in loaded_modules()
+        for owner, name in own_variables(sys.modules[module])
+    ]
+    return digest_of(ascii(variables).encode()).hex()
+
+
+def _late_variables(sent: SentModules | None) -> list[Variable]:
+    if sent is None:
+        return []
+    imports = Imports(sent, ByValuePickler(io.BytesIO(), PROTOCOL, "", None).dump_apart, set())
+    # A module without variables is named too: those of the modules that it imports wait for its end.
+    return [late_variable(name, imports.small_variables_of(sys.modules[name])) for name in loaded_modules()]

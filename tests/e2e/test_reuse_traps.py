@@ -1,0 +1,159 @@
+"""Ways in which a task can depend on something that neither its key nor its own system calls show."""
+
+import os
+import shutil
+import struct
+
+import pytest
+
+from tests.e2e.test_retry_update import places, project  # noqa: F401 - fixtures
+from tests.e2e.test_reuse import runs, script
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+# ruff: noqa: F811 - fixtures
+
+ON_ONE_NODE = "tags=['name=pi0']"
+
+HELPERS = """
+LIMIT = 1
+def edited(): return 1
+def unrelated(): return 0
+"""
+LOOKUPS = {
+    "globals": "globals()[name]()",
+    "modules": "getattr(sys.modules[__name__], name)()",
+    "text": "len(pandas.DataFrame({'n': [0, 1, 2]}).query('n < @LIMIT'))",
+    "source": "open('helpers.py').read().count('= ' + '2') + 1",
+    "library": "pkgutil.resolve_name(f'helpers:{name}')()",
+}
+
+
+@pytest.mark.parametrize("way", LOOKUPS)
+def test_a_definition_that_is_found_by_its_name_counts(project, way):
+    pytest.importorskip("pandas")
+    imports = "import pandas" if way == "text" else "import pkgutil, sys"
+    helpers = f"{imports}{HELPERS}def find(name, _): return {LOOKUPS[way]}"
+    body = """
+        import helpers
+        add("unrelated", helpers.unrelated)
+        add("user", helpers.find, "edited", after=["unrelated"])
+    """
+    project.write({"dag.py": script(body, ON_ONE_NODE), "helpers.py": helpers})
+    assert project.run("submit", "dag.py").out == "1\n"
+    project.write({"helpers.py": helpers.replace("return 1", "return 2").replace("LIMIT = 1", "LIMIT = 2")})
+    again = project.run("submit", "--reuse", "dag.py")
+    # Where your own code computes names, any task may.
+    wanted = ["unrelated", "user"] if way in ("globals", "modules") else ["user"]
+    assert (again.out, runs(again)) == ("2\n", wanted), again.err
+
+
+MODEL = """
+RATE = 1
+TABLE = None
+class Model:
+    def predict(self): return RATE
+    def look_up(self): return len(TABLE)
+"""
+
+
+def test_a_module_that_only_unpickled_data_names_has_the_scripts_variables(project):
+    body = """
+        import model, pickle
+        model.RATE = 5
+        model.TABLE = bytes(1_000_000)
+        Path("saved").write_bytes(pickle.dumps(model.Model()))
+        add("other", int)
+        add("predict", lambda _: pickle.loads(Path("saved").read_bytes()).predict(), after=["other"])
+    """
+    project.write({"dag.py": script(body), "model.py": MODEL})
+    assert project.run("submit", "dag.py").out == "5\n"
+    assert runs(project.run("submit", "--reuse", "dag.py")) == []
+    project.write({"dag.py": script(body.replace("= 5", "= 6"))})
+    again = project.run("submit", "--reuse", "dag.py")
+    assert (again.out, runs(again)) == ("6\n", ["predict"]), again.err
+    project.write({"dag.py": script(body.replace("predict()", "look_up()"))})
+    assert "model.TABLE" in project.run("submit", "dag.py", code=1).err
+
+
+def test_modules_that_import_each_other_get_the_scripts_variables(project):
+    modules = {
+        "kinds/__init__.py": "from kinds import linear",
+        "kinds/base.py": "KINDS = {}\nRATE = 1",
+        "kinds/linear.py": "from kinds import base\nclass Linear: pass\nbase.KINDS['linear'] = Linear",
+    }
+    body = """
+        import kinds, pkgutil
+        kinds.base.RATE = 5
+        add("find", lambda: [pkgutil.resolve_name(f"kinds.base:{name}") for name in ("RATE", "KINDS")])
+    """
+    project.write({"dag.py": script(body), **modules})
+    assert project.run("submit", "dag.py").out == "[5, {'linear': <class 'kinds.linear.Linear'>}]\n"
+
+
+@pytest.mark.parametrize("library", ["dateutil", "linecache"])
+def test_a_file_that_a_library_has_cached_counts_for_later_tasks(project, library):
+    pytest.importorskip("dateutil")
+    uses = {
+        "dateutil": "dateutil.tz.gettz(os.path.abspath(name)).utcoffset(datetime.datetime.now()).seconds",
+        "linecache": "len(linecache.getline(name, 1))",
+    }
+    body = f"""
+        import datetime, dateutil.tz, linecache
+        def look(name, *_): return {uses[library]}
+        add("first", look, "other")
+        add("fills", lambda _: look("zone") * 0, after=["first"])
+        add("cached", look, "zone", after=["fills"])
+    """
+    project.write({"dag.py": script(body, ON_ONE_NODE)})
+    answers = []
+    for hours in (1, 2):
+        for name in ("zone", "other")[: 3 - hours]:
+            (project.folder / name).write_bytes(zone_file(hours) if library == "dateutil" else b"x" * hours)
+        answers.append(int(project.run("submit", "--reuse", "dag.py").out))
+    assert answers == {"dateutil": [3600, 7200], "linecache": [2, 3]}[library]
+
+
+def zone_file(hours):
+    """Return a time zone with one fixed offset, in the format of RFC 8536."""
+    return (
+        b"TZif"
+        + bytes(16)
+        + struct.pack(">6l", 0, 0, 0, 0, 1, 4)
+        + struct.pack(">lbb4s", 3600 * hours, 0, 0, b"ABC")
+    )
+
+
+def test_only_the_packages_that_a_task_has_imported_count(project, tmp_path, monkeypatch):
+    site = tmp_path / "site-packages"
+
+    def install(name, version):
+        for old in site.glob(f"{name}-*"):
+            shutil.rmtree(old)
+        about = f"{name}-{version}.dist-info"
+        texts = {
+            f"{name}.py": f"VERSION = {version}",
+            f"{about}/METADATA": f"Metadata-Version: 2.1\nName: {name}\nVersion: {version}\n",
+            f"{about}/WHEEL": "Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n",
+        }
+        texts[f"{about}/RECORD"] = "".join(f"{path},,\n" for path in [*texts, f"{about}/RECORD"])
+        project.write({site / path: text for path, text in texts.items()})
+
+    def run():
+        ran = project.run("submit", "--reuse", "dag.py")
+        return ran.out, runs(ran)
+
+    monkeypatch.setenv("PYTHONPATH", str(site), prepend=os.pathsep)
+    body = """
+        def version(_):
+            import swarmtest_used
+            return swarmtest_used.VERSION
+        add("plain", int)
+        add("user", version, after=["plain"])
+    """
+    project.write({"dag.py": script(body)})
+    install("swarmtest_used", 1), install("swarmtest_unused", 1)
+    assert run() == ("1\n", ["plain", "user"])
+    install("swarmtest_unused", 22)
+    assert run() == ("1\n", [])
+    install("swarmtest_used", 22)
+    assert run() == ("22\n", ["user"])
