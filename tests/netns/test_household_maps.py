@@ -111,6 +111,18 @@ def test_a_step_that_would_leave_its_output_on_a_board_fails(unlike):
         Path(path).unlink(missing_ok=True)
 
 
+def test_a_map_that_writes_into_the_home_does_so_only_on_the_laptop(unlike):
+    unlike.give_owners(["copies/old"])
+    unlike.sh("mkdir ~/copies")
+    script = "cp $1 ~/copies; echo $1 >> ~/copies/old"
+    *_, job = mapped(unlike, script)
+    assert nodes_of(job) == {"laptop"}
+    assert len((unlike.client.folder / "copies/old").read_text().split()) == 2 * COUNT, "a loop and the map"
+    for board in unlike:
+        left = {path.name: path.read_text() for path in (board.host.folder / "copies").iterdir()}
+        assert left == {"old": f"belongs to the owner of {board.name}\n"}
+
+
 def test_a_board_takes_the_locale_and_a_repeated_id_gains_nothing(unlike):
     options = "--workspace --id once --tag node=n1"
     for is_first in (True, False):

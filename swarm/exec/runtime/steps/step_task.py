@@ -17,7 +17,7 @@ from typing import Any, NamedTuple, final
 from swarm.core.errors import GraphError
 from swarm.core.ids import DIGEST_SIZE
 from swarm.exec.ipc.step_orders import RUN, split_order
-from swarm.exec.ipc.submitter import may_go_home, submitter
+from swarm.exec.ipc.submitter import is_home, may_go_home, submitter
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE
 from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.isolation.usage import children_of
@@ -251,11 +251,18 @@ class StepTask:
     def _refuse_outside(self, made: list[Change]) -> None:
         """Fail a run whose files would not arrive where it has written them."""
         header = self._tree.header
-        for change in made:
-            if change.kind != FOLDER and is_within(header.layout.tree_name(change.name), ".."):
-                cure = "write it into the current folder"
-                cure += "" if header.is_live else ", or make its folder and add that with --with"
-                raise wrong(f"the step writes {change.name!r} outside the workspace; {cure}")
+        lost = [
+            one.name
+            for one in made
+            if one.kind != FOLDER and is_within(header.layout.tree_name(one.name), "..")
+        ]
+        if not (header.is_live or is_home()):  # programs for earlier releases may keep data on nodes
+            lost += [one for one in self._record.left_outside if not one.startswith("/var/cache/")]
+        if lost:
+            cure = "write it into the current folder"
+            cure += "" if header.is_live else ", or make its folder and add that with --with"
+            cure += "; --unchecked leaves it on the node" * (lost[0] in self._record.left_outside)
+            raise wrong(f"the step writes {lost[0]!r} outside the workspace; {cure}")
 
     def _shared(self, placed: list[tuple[Change, bool]]) -> dict[str, tuple[int, bytes, bool]]:
         """Return `StepRecord.changes`. In a program's graph, steps may declare outputs of one name."""
