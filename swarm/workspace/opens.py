@@ -200,7 +200,7 @@ def allow_tracer(pid: int) -> None:
 
 
 def install_filter(
-    actions: Container[int] = TREE_ACTIONS, is_strict: bool = True, quiet_site: int = -1
+    actions: Iterable[int] = TREE_ACTIONS, is_strict: bool = True, quiet_site: int = -1
 ) -> None:
     """Stop this thread, which must have a tracer, and all that it starts at some kinds of system calls.
 
@@ -213,7 +213,7 @@ def install_filter(
     Raises:
         OSError: this node cannot; `strerror` says why.
     """
-    code = filter_code(actions, is_strict, quiet_site)
+    code = filter_code(frozenset(actions), is_strict, quiet_site)
     text = ctypes.create_string_buffer(code, len(code))
     program = struct.pack("HP", len(code) // 8, ctypes.addressof(text))
     _prctl(_PR_SET_NO_NEW_PRIVS, 1)
@@ -221,6 +221,7 @@ def install_filter(
         raise OSError(ctypes.get_errno(), f"seccomp is refused: {os.strerror(ctypes.get_errno())}")
 
 
+@functools.cache
 def filter_code(actions: Container[int], is_strict: bool = True, quiet_site: int = -1) -> bytes:
     """Return the filter as the kernel takes it."""
     rows = [(_LOAD, 0, 0, 4)]
@@ -267,7 +268,7 @@ def _exemption(call: _Call) -> list[tuple[int, int, int, int]]:
         return [(_IS_EQUAL, len(_SET_LOCK) - at, 0, command) for at, command in enumerate(_SET_LOCK)]
     if call.action == UNKNOWN:  # with the key IPC_PRIVATE, no other program can find the object
         return [(_IS_EQUAL, 0, 1, 0)]
-    if call.action in (OPEN, REMOVE) and call.folder >= 0:
+    if call.action in (OPEN, REMOVE, READ_LINK) and call.folder >= 0:
         return [(_IS_EQUAL, 0, 1, OWN_USE)]
     if call.name == "clone":
         return [(_HAS_BITS, 1, 0, _CLONE_UNTRACED)]

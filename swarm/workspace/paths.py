@@ -10,6 +10,7 @@ import os
 import pickle
 import re
 import shutil
+import sys
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final, final
@@ -22,7 +23,7 @@ UNOBSERVED: Final = "/././."
 """Ends the path of a folder that Python's importer or swarm lists, and not the task."""
 OWN_USE: Final = 0x53574D31
 """A `dir_fd` that no process has. The kernel ignores it beside an absolute path, and the tracer's filter
-lets such a call pass: so an executor opens and renames its own files without a stop."""
+lets such a call pass: so swarm uses its own files without a stop."""
 _BEFORE: Final = r"(?:(?<![\w.~)}-])|(?<=-[A-Za-z]))"
 _AFTER: Final = r"(?![\w.+@~-])"
 _PIECE_BYTES: Final = 256 * 1024
@@ -33,6 +34,15 @@ _PICKLE_START: Final = pickle.PROTO + b"\5"
 def open_own(path: str | Path, flags: int) -> int:
     """Do `os.open` with an absolute path, unseen by the tracer."""
     return os.open(path, flags, 0o666, dir_fd=OWN_USE)
+
+
+def is_link(path: str) -> bool:
+    """Return whether a path is a symbolic link. The tracer does not see the test of an installed file."""
+    try:
+        os.readlink(path, dir_fd=OWN_USE if sys.platform == "linux" and "-packages/" in path else None)
+    except (OSError, ValueError):
+        return False
+    return True
 
 
 def real_path(path: str) -> str:

@@ -46,7 +46,14 @@ from swarm.exec.runtime.folders.task_folder import TaskFolder
 from swarm.exec.runtime.packages.env_cache import EnvironmentFailed, MadeFolders, remove_unmarked
 from swarm.exec.runtime.packages.pip_packages import build_failure, collect_wheels
 from swarm.exec.runtime.packages.task_packages import TaskPackages
-from swarm.exec.runtime.preload import unload_shadowed, want_commands, want_pools, want_steps, want_workspaces
+from swarm.exec.runtime.preload import (
+    unload_shadowed,
+    want_commands,
+    want_graphs,
+    want_pools,
+    want_steps,
+    want_workspaces,
+)
 from swarm.exec.runtime.programs.scripts import tell_scripts
 from swarm.exec.runtime.templates.handover import handover
 from swarm.packages.catalog import PLUGINS_VARIABLE
@@ -63,7 +70,11 @@ if TYPE_CHECKING:
 __all__ = ["ExecutorEnvironment", "collect_wheels"]  # clients of all releases name the latter here
 
 _LIBRARY: Final = str(Path(os.__file__).parent)
-_PRELOADED: Final = ((POOL_VARIABLE, want_pools), (listing_order.STEP_VARIABLE, want_steps))
+_PRELOADED: Final = (
+    (POOL_VARIABLE, want_pools),
+    (listing_order.STEP_VARIABLE, want_steps),
+    (PASSES_FILES_VARIABLE, want_graphs),
+)
 _REPEATED_MAX_S: Final = 1.0
 """The fork of a template makes the working directory again, which must take less CPU than imports do."""
 

@@ -2,7 +2,7 @@
 
 Importing the client costs an executor a third of a second and 8 MB more than sharing it. Once one executor
 has needed it, the fork server imports it, and those forked later share its pages. Nodes whose tasks never
-connect do not pay. The same holds for the code of workspaces, pools, commands and steps.
+connect do not pay. The same holds for the code of workspaces, pools, commands and graphs.
 """
 
 from __future__ import annotations
@@ -34,7 +34,15 @@ _STEPS: Final = (
     *(*_COMMANDS, "swarm.exec.runtime.steps.step_task"),
     *("swarm.workspace.steps.overlay", "swarm.exec.placeholders.fan_out"),
 )
-_GROUPS: Final = (MODULES, _WORKSPACES, _POOLS, _COMMANDS, _STEPS)
+_GRAPHS: Final = (
+    *_WORKSPACES,
+    "importlib.metadata",
+    "swarm.exec.runtime.packages.import_hook",
+    "swarm.exec.runtime.steps.stacked_steps",
+    "swarm.packages.active",
+    "swarm.workspace.steps.overlay",
+)
+_GROUPS: Final = (MODULES, _WORKSPACES, _POOLS, _COMMANDS, _STEPS, _GRAPHS)
 
 
 class _Wanted:
@@ -76,6 +84,11 @@ def want_steps() -> bool:
     return _want(_STEPS)
 
 
+def want_graphs() -> bool:
+    """Do as `want_pools` for the code of a graph's functions."""
+    return _want(_GRAPHS)
+
+
 def _want(group: tuple[str, ...]) -> bool:
     if _wanted.flags is None:
         return False
@@ -96,7 +109,8 @@ def preload_if_wanted() -> None:
         for name in wanted:
             importlib.import_module(name)
         if opens := sys.modules.get("swarm.workspace.opens"):
-            opens.filter_code(opens.TREE_ACTIONS)  # which parses the tables of system calls
+            # Executors inherit its cache.
+            opens.filter_code(frozenset(opens.TREE_ACTIONS + opens.VIEW_ACTIONS), True, -1)
     _packages.update([name for name in list(sys.modules) if name not in before and "." not in name])
     serialize.prepare()
     gc.collect()

@@ -21,6 +21,8 @@ from pathlib import Path
 from types import ModuleType
 from typing import Final, final
 
+from swarm.workspace.paths import UNOBSERVED, is_link
+
 _SUFFIXES: Final = (".py", ".pyc")
 _MOVED: Final = (b"pathlib._local", b"math.integer", b"PatternError") if sys.version_info >= (3, 13) else ()
 """Modules of the library that other versions do not have: what plain pickle names in them goes by value."""
@@ -138,23 +140,29 @@ def _places_of(name: str, module: object) -> list[str]:
 
 
 def _is_installed(file: str, folders: tuple[str, ...], resolved: dict[str, str]) -> bool:
-    """`resolved` collects the real paths of folders: a scientific program loads thousands of modules."""
-    folder, name = os.path.split(file)
-    if folder not in resolved:
-        resolved[folder] = os.path.realpath(folder)
-    is_link = os.path.islink(file)  # noqa: PTH114 - quicker
-    path = os.path.realpath(file) if is_link else f"{resolved[folder]}{os.sep}{name}"
-    if path.startswith(folders) or not _PACKAGE_FOLDERS.isdisjoint(Path(path).parts):
+    path = _real_path(file, resolved)
+    if path.startswith(folders) or not _PACKAGE_FOLDERS.isdisjoint(path.split(os.sep)):  # noqa: PTH206 - quicker
         return True
     around = [entry for entry in sys.path if file.startswith(f"{entry}{os.sep}")]
     return any([f"\n{Path(file).relative_to(one).as_posix()}," in _compiled_in(one) for one in around if one])
+
+
+def _real_path(path: str, resolved: dict[str, str]) -> str:
+    """Do `os.path.realpath` with a cache of folders: a scientific program loads thousands of modules."""
+    if path not in resolved:
+        folder, name = os.path.split(path)
+        is_plain = name.strip(".") and path not in sys.path and not is_link(path)
+        resolved[path] = (
+            f"{_real_path(folder, resolved)}{os.sep}{name}" if is_plain else os.path.realpath(path)
+        )
+    return resolved[path]
 
 
 @functools.cache
 def _compiled_in(folder: str) -> str:
     """Return the lists of files of the distributions with machine code that pip has put into any folder."""
     with contextlib.suppress(OSError):
-        names = os.listdir(f"{folder}/././.")  # noqa: PTH208 - see `swarm.workspace.paths.UNOBSERVED`
+        names = os.listdir(folder + UNOBSERVED)  # noqa: PTH208 - it drops dots
         records = [Path(folder, name, "RECORD") for name in names if name.endswith(".dist-info")]
         lists = [path.read_text("utf-8", "replace") for path in records if path.is_file()]
         return "".join([f"\n{text}" for text in lists if ".so," in text or ".pyd," in text])
