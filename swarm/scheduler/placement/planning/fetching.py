@@ -56,6 +56,9 @@ class Fetcher:
             elif need.step.is_open and need.is_lacking() and _may_fetch(plan, lane, need.source, now):
                 if not transfers.can_receive(node, needed_at):
                     break
+                if self._has_time(lane, need):
+                    plan.fetching[node] = lane
+                    break
                 if not transfers.can_send(next(iter(need.source.holders)), node, needed_at):
                     passed.append(heapq.heappop(lane.wanted))
                     continue
@@ -73,6 +76,15 @@ class Fetcher:
         for entry in passed:
             heapq.heappush(lane.wanted, entry)
         return has_begun
+
+    def _has_time(self, lane: Lane, need: Need) -> bool:
+        """Return whether a copy can wait, and all of its node's copies would still be in time.
+
+        The next plan may run its task elsewhere, which would waste it.
+        """
+        source = next(iter(need.source.holders))
+        copy_s = need.size_bytes / self._transfers.links.between_bytes_s(source, lane.worker.node)
+        return need.step.start_at - lane.steps[0].start_at > len(lane.wanted) * copy_s
 
     def try_link(self, plan: Plan, now: float) -> None:
         """Copy the input of a waiting task to an idle node whose link was not measured, or long ago.

@@ -33,9 +33,11 @@ class Schedule:
     Attributes:
         hosts, starts_s, ends_s: by the numbers of the works.
         makespan_s: when the job ends, as far as the model tells, with its `doubt`.
+        cost_s: that, and the time that its copies take from each core. Their cost is certain, and their gain
+            rests on estimates.
     """
 
-    def __init__(self, model: Model) -> None:
+    def __init__(self, model: Model, copy_s: float) -> None:
         self.hosts: Final = [work.host for work in model.works]
         self.starts_s: Final = [work.start_s for work in model.works]
         self.ends_s: Final = [work.end_s for work in model.works]
@@ -43,6 +45,7 @@ class Schedule:
         for work in model.works:
             end_s = work.end_s + model.doubt * (work.end_s - work.start_s)
             self.makespan_s = max(self.makespan_s, end_s + work.tail_s)
+        self.cost_s: Final = self.makespan_s + copy_s / math.fsum([host.slots for host in model.hosts])
 
 
 @final
@@ -68,6 +71,7 @@ class ListScheduler:
         self._is_used: Final = [False] * len(model.hosts)
         self._up_bytes_s: Final = max([host.up_bytes_s for host in hosts])
         self._channel_s = math.fsum([host.sending_s for host in model.hosts])  # until when it is booked
+        self._copy_s = 0.0
         for host in hosts:
             self._is_used[host.number] = True
 
@@ -91,7 +95,7 @@ class ListScheduler:
             if len(work.inputs) > 1:
                 work.inputs.sort(key=_made)
             self._book(work, self._choose(work, ready_s), ready_s)
-        return Schedule(model)
+        return Schedule(model, self._copy_s)
 
     def _choose(self, work: Work, ready_s: float) -> Host:
         """Return the best node, by branch and bound: a node is scored only if its bound is low enough."""
@@ -232,6 +236,7 @@ class ListScheduler:
         work.end_s = work.start_s + run_s
         host.cores.book(work.start_s, work.end_s, width)
         host.work_s += run_s * width
+        self._copy_s += host.copy_s
         for item in work.outputs:
             item.source, item.made_s = host, work.end_s
             item.arrivals[host.number] = work.end_s

@@ -37,6 +37,7 @@ class Strategy:
 STRATEGIES: Final = [
     Strategy(1.0, 1, 1.0, 1.0),
     Strategy(0.0, 1, 0.0, 0.0),
+    Strategy(1.0, 1, 16.0, 2.0),
     Strategy(0.0, 2, 1.0, 1.0),
     Strategy(1.0, 1, 0.0, 0.0),
     Strategy(0.25, 2, 1.0, 1.0),
@@ -44,7 +45,6 @@ STRATEGIES: Final = [
     Strategy(0.5, 2, 0.0, 1.0),
     Strategy(1.0, 1, 4.0, 4.0),
     Strategy(1.0, 1, 4.0, 0.0),
-    Strategy(1.0, 1, 16.0, 16.0),
 ]
 """Those first that add the most to the ones before them."""
 
@@ -85,7 +85,7 @@ class Search:
             if number != first:
                 self.effort += effort_of(model)
                 schedule = _schedule(model, order, hosts, STRATEGIES[number])
-                if schedule.makespan_s < best.makespan_s:
+                if schedule.cost_s < best.cost_s:
                     best, self._best = schedule, number
         return best
 
