@@ -13,6 +13,7 @@ The names below are imported when they are first used, so that ``import swarm`` 
 
 from __future__ import annotations
 
+import gc
 import importlib
 import sys
 
@@ -114,7 +115,13 @@ def __getattr__(name: str) -> Any:
     home = _HOMES.get(name)
     if home is None:
         raise AttributeError(f"module 'swarm' has no attribute {name!r}")
-    value = getattr(importlib.import_module(home), name)
+    was_collecting = gc.isenabled()
+    gc.disable()  # imports leave next to no garbage, and looking for it takes a sixth of their time
+    try:
+        value = getattr(importlib.import_module(home), name)
+    finally:
+        if was_collecting:
+            gc.enable()
     globals()[name] = value
     return value
 
