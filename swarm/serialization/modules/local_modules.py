@@ -151,10 +151,10 @@ def _real_path(path: str, resolved: dict[str, str]) -> str:
     """Do `os.path.realpath` with a cache of folders: a scientific program loads thousands of modules."""
     if path not in resolved:
         folder, name = os.path.split(path)
-        is_plain = name.strip(".") and path not in sys.path and not is_link(path)
-        resolved[path] = (
-            f"{_real_path(folder, resolved)}{os.sep}{name}" if is_plain else os.path.realpath(path)
-        )
+        if name.strip(".") and path not in sys.path and not is_link(path):
+            resolved[path] = os.path.join(_real_path(folder, resolved), name)  # noqa: PTH118 - quicker
+        else:
+            resolved[path] = os.path.realpath(path)
     return resolved[path]
 
 
