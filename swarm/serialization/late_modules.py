@@ -14,6 +14,9 @@ from typing import Final, NoReturn, final
 
 from swarm.core.errors import SerializationError
 
+IMPORTED_EVENT: Final = "swarm.imported"
+"""The audit event for the end of an awaited module's import."""
+
 
 @final
 class LateModules:
@@ -66,6 +69,8 @@ class _Loader(SourceFileLoader):
         for name in names:
             if data := LATE_MODULES.awaited.pop(name, b""):
                 pickle.loads(data)
+        if is_outermost:
+            sys.audit(IMPORTED_EVENT)
 
 
 @final

@@ -70,6 +70,9 @@ class ReusableGraph(Protocol):
     def digest_of_class(self, kind: type) -> str:
         """Return that of its definition, "" if it has none."""
 
+    def counts_apart(self, module: ModuleType) -> bool:
+        """Return whether a module that a function may import while it runs can stay out of its digest."""
+
     def with_variables(self, function: object) -> object:
         """Return what is pickled for a function, so that it gets the variables of all sent modules."""
 

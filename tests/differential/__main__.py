@@ -15,6 +15,7 @@ from tests.differential import oracle
 from tests.differential.faults import AT_FIRST_BOARD
 from tests.differential.programs import SCRIPTS_SHARE, draw, parse
 from tests.differential.releases import COMMITS, EarlierHousehold, is_regression
+from tests.differential.scripts import has_inner_graph
 from tests.differential.trials import run_all, shrink
 from tests.netns.unlike_household import PACKAGES, UnlikeHousehold
 
@@ -74,6 +75,21 @@ def count_regressions(release, outcomes, *settings):
     return count
 
 
+def print_reruns(trials):
+    """Print after how many edits of a graph an unaffected task has run again; at most a tenth should."""
+    edits = [trial for trial in trials if trial.reruns is not None]
+    wasteful = [trial for trial in edits if trial.reruns]
+    plain = [
+        trial for trial in wasteful if not all(has_inner_graph(trial.program, task) for task in trial.reruns)
+    ]
+    print(
+        f"an unaffected task ran again after {len(wasteful)} of {len(edits)} edits of graphs without faults;",
+        f"after {len(plain)}, apart from tasks that submit graphs",
+    )
+    for trial in plain:
+        print(f"  tasks {trial.reruns}: {trial.program}")
+
+
 def main():
     arguments = read_arguments()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the household is taken apart
@@ -87,6 +103,7 @@ def main():
         packages += ("numpy",)
     settings = (not arguments.no_lend, packages, not arguments.no_phone, not arguments.no_mac)
     not_with_nodes = {}
+    trials = []
     with UnlikeHousehold(*settings) as house:
         house.start(laptop_node=True)
         end = time.monotonic() + arguments.seconds
@@ -98,6 +115,7 @@ def main():
             run_all(house, (one for one in in_time if arguments.only in str(one)))
         ):
             counts[trial.outcome] += 1
+            trials.append(trial)
             if trial.outcome != oracle.WITH_NODES:
                 not_with_nodes[trial.program] = trial.outcome
             helped += oracle.has_used_nodes(trial.program, trial.ran)
@@ -116,6 +134,7 @@ def main():
             print(shrink(house, trial).report(), flush=True)
     print(f"{counts.total()} programs, {helped} with work from a board:", end=" ")
     print(", ".join(f"{counts[outcome]} {outcome}" for outcome in oracle.OUTCOMES))
+    print_reruns(trials)
     if not arguments.no_phone:  # n0 has its cores, speed and programs
         ratio = f"{accepted['phone'] / accepted['n0']:.2f}" if accepted["n0"] else "unknown"
         print(

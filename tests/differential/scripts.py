@@ -294,6 +294,16 @@ def repeated_without_cause(program, runs, strikes, edited_at):
     return repeated
 
 
+def unaffected_reruns(program, runs, edited_at):
+    """Return the tasks that ran before and after an edit that cannot reach them, whatever the excuse."""
+    affected = _with_dependents(needs_of(program), program.draft.changed)
+    return [
+        task
+        for task, found in runs.items()
+        if task not in affected and found[0].ended < edited_at < found[-1].began
+    ]
+
+
 def _is_outdated(program, task):
     """Return whether `swarm retry --update` may run a finished task again."""
     style, needs = STYLES[program.runner], needs_of(program)
@@ -301,12 +311,12 @@ def _is_outdated(program, task):
         return True  # the large results that a changed task needs may have been freed
     if program.variant == "middle-mended" and task >= _QUICK:
         return True  # the failure may have cancelled it as it ended
-    if _has_inner_graph(program, task):
+    if has_inner_graph(program, task):
         return True  # nothing records what its child has used
     return not style.is_graph or task in _with_dependents(needs, program.draft.changed)
 
 
-def _has_inner_graph(program, task):
+def has_inner_graph(program, task):
     uses = file_use.uses_of(program, needs_of(program))
     return STYLES[program.runner].has_files and uses[task].action == "inner"
 

@@ -65,6 +65,7 @@ class Trial:
         ran: the run under swarm.
         strikes: the faults that it has met.
         nodes: the names of those whose work was accepted, if its run was right.
+        reruns: the `scripts.unaffected_reruns` of an edited graph that has met no fault, else None.
     """
 
     def __init__(self, house, program):
@@ -72,6 +73,7 @@ class Trial:
         self._house, self._command = house, COMMANDS[program.command]
         self._job = self._errors = ""
         self.strikes, self._edited_at, self.nodes = [], 0.0, set()
+        self.reruns = None
         self._began = time.monotonic()
         self.files.reset()
         self._before = self.files.states()
@@ -232,6 +234,8 @@ class Trial:
             runs = scripts.runs_in(self.ran.errors, lags_s)
             if self.ran.code == 0 and not runs:
                 harms.append("the standard error of its tasks has not arrived")
+            if self._edited_at and scripts.STYLES[self.program.runner].is_graph and not self.strikes:
+                self.reruns = scripts.unaffected_reruns(self.program, runs, self._edited_at)
             if repeated := scripts.repeated_without_cause(self.program, runs, self.strikes, self._edited_at):
                 harms.append(f"finished tasks ran again without cause: {repeated}")
         return harms

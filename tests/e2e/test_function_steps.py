@@ -250,3 +250,72 @@ def test_the_graph_of_a_task_counts_in_the_job_and_is_cancelled_with_it(project)
     wait_for(lambda: total() == 2)
     project.run("cancel", job)
     wait_for(lambda: not running())
+
+
+@pytest.mark.parametrize("way", ["submit", "python"])
+def test_a_writer_that_targets_leaves_out_is_a_missing_edge_once_it_has_run(project, way):
+    body = """
+    add("maker", write, "data", "new"), add("user", read, "data"), add("other", read, "table")
+    add("later", write, "table", "2", after=["other"])
+    with swarm.connect(CONNECT) as mesh:
+        print(mesh.run_graph(graph, targets=TARGETS).results())
+    """
+    run(project, body.replace("TARGETS", "['maker', 'later']"), {"table": "1"}, way)
+    assert run(project, body.replace("TARGETS", "['other']"), way=way).stdout == "{'other': ['2']}\n"
+    failed = run(project, body.replace("TARGETS", "['user']"), way=way, code=1)
+    assert re.search(r"'user' reads 'data', which step 'maker'", failed.stderr)
+
+
+@pytest.mark.parametrize("use", ["read('data')", "glob.glob('*.new')", "glob.glob('*.other')"])
+def test_the_reads_of_a_tasks_graph_count_against_the_outer_writers(project, use):
+    body = f"""
+    def parent():
+        inner = networkx.DiGraph()
+        inner.add_node("child", task=lambda: {use})
+        with swarm.connect() as mesh:
+            return mesh.run_graph(inner).result()
+    add("parent", parent), add("maker", lambda: (write("data", "new"), write("a.new", "")))
+    with swarm.connect() as mesh:
+        mesh.run_graph(graph).results()
+    """
+    is_missing = "other" not in use
+    done = run(project, body, {"data": "old"}, code=int(is_missing))
+    assert bool(re.search(r"'parent' .*, which step 'maker'", done.stderr)) == is_missing
+
+
+POLLING = """
+def poll():
+    print("POLLS", flush=True)
+    give_up_at = time.time() + 6
+    while not os.path.exists(FLAG) and time.time() < give_up_at:
+        time.sleep(0.1)
+    return os.path.exists(FLAG) and read(FLAG)
+add("poll", poll)
+with swarm.connect() as mesh:
+    print(mesh.run_graph(graph).result())
+"""
+
+
+def submit_and_add_flag(folder):
+    """Return the exit code and streams of a graph that waits for a file, which appears when it has begun."""
+    (folder / "dag.py").write_text(HEAD + f"FLAG = {str(folder / 'flag')!r}" + POLLING)
+    command = [sys.executable, "-m", "swarm", "submit", "dag.py"]
+    with subprocess.Popen(
+        command, cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
+    ) as job:
+        assert any("POLLS" in line for line in job.stderr)
+        (folder / "draft").write_text("go")
+        (folder / "draft").rename(folder / "flag")
+        printed, errors = job.communicate(timeout=60)
+    return job.returncode, printed, errors
+
+
+def test_a_file_that_appears_too_late_for_a_node_is_an_error(project):
+    code, printed, errors = submit_and_add_flag(project.folder)
+    assert (code, printed, "flag" in errors) == (1, "False\n", True), errors
+
+
+@pytest.mark.usefixtures("places")
+def test_a_node_that_sees_the_folder_finds_a_file_that_appears_at_a_named_path(tmp_path):
+    code, printed, errors = submit_and_add_flag(tmp_path)
+    assert (code, printed) == (0, "['go']\n"), errors

@@ -580,3 +580,10 @@ def test_a_script_that_ignores_a_tolerated_failure_exits_with_1():
     done = run("submit", "dag.py", code=1)
     assert done.stdout == "parse\n"
     assert "task parse failed" in done.stderr.splitlines()[-1]
+
+
+def test_a_step_that_a_target_leaves_out_is_a_missing_edge_once_it_has_run():
+    name = flow(step("maker", "echo new > made"), step("user", "cat made"))
+    run("submit", "--workspace", "--target", "maker", name)
+    failed = run("submit", "--workspace", "--target", "user", name, code=1)
+    assert "'user' reads 'made', which step 'maker'" in failed.stderr

@@ -75,6 +75,35 @@ def test_a_module_that_only_unpickled_data_names_has_the_scripts_variables(proje
     assert "model.TABLE" in project.run("submit", "dag.py", code=1).err
 
 
+def test_a_module_that_a_function_may_import_counts_only_for_the_tasks_that_do(project):
+    body = """
+        import model
+        model.RATE = 5
+        def work(uses, *_):
+            if uses == "model":
+                import model
+                return model.RATE + len(Path("table").read_text())
+            return Path("link").read_text() if uses else 0
+        add("first", work, "model"), add("idle", work, "", after=["first"])
+        add("linked", work, "link", after=["idle"]), add("last", work, "model", after=["linked"])
+    """
+
+    def run(text):
+        project.write({"dag.py": script(text, ON_ONE_NODE)})
+        ran = project.run("submit", "--reuse", "dag.py")
+        return ran.out, runs(ran)
+
+    project.write({"model.py": MODEL, "table": "1", "target": "1"})
+    (project.folder / "link").symlink_to("target")
+    assert run(body) == ("6\n", ["first", "idle", "last", "linked"])
+    body = body.replace("= 5", "= 6")
+    assert run(body) == ("7\n", ["first", "idle", "last"])  # `idle` has another input
+    project.write({"table": "2"})
+    assert run(body) == ("7\n", ["first", "last"])
+    writes = body.replace('add("idle", work, ""', 'add("idle", lambda _: Path("target").write_text("2") * 0')
+    assert run(writes) == ("7\n", ["idle", "last", "linked"])
+
+
 def test_modules_that_import_each_other_get_the_scripts_variables(project):
     modules = {
         "kinds/__init__.py": "from kinds import linear",

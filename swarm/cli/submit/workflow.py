@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 def workflow_work(path: str, options: dict[str, Any], args: SubmitArguments) -> Work:
     """Return what is submitted; raises GraphError and ConfigError for a faulty file."""
-    tasks = read_graph(path, args.workspace, args.targets)[0]
+    tasks, _, graph = read_graph(path, args.workspace, args.targets)
     if not args.workspace:
         return Work("", lambda job: add_graph(job, path, (), options, None, args.targets))
     from swarm.client.specs.environments import packed_environment
@@ -39,6 +39,7 @@ def workflow_work(path: str, options: dict[str, Any], args: SubmitArguments) -> 
     def fill(job: ClientJob) -> Kept:
         job.builder.environment = packed_environment(environment)
         steps = Steps(job, workspace, None, earlier_runs if running_update() else None, not args.unchecked)
+        steps.whole_graph = graph if args.targets and not args.unchecked else None
         return add_graph(job, path, (), options, steps, args.targets)
 
     def earlier_runs(name: str, environment: bytes) -> Data | None:

@@ -12,6 +12,7 @@ from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.reruns import found_untrusted, graph_numbers, script_attempt
 from swarm.core.ids import short
+from swarm.wire.job_part import REUSE
 
 PATIENCE_S: Final = 60.0
 """How long a script waits for a leader: the one that was may have died with the node that ran the script."""
@@ -55,7 +56,10 @@ def pick_up_graph(mesh: Caller, job: ClientJob, parent: str, kept: list[int]) ->
         Refused: the mesh has no leader.
     """
     assert job.builder.keys is not None, "the jobs of scripts have keys"
-    number, content = next(graph_numbers), job.builder.keys.of_graph(kept, job.meta["on_error"])
+    number = next(graph_numbers)
+    digests: Any = job.meta.get(REUSE, {})
+    late_modules = [digests[name] for name in sorted(digests) if name]
+    content = job.builder.keys.of_graph(kept, job.meta["on_error"], *late_modules)
     question = {"parent": parent, "session": number, "graph": content, **script_attempt()}
     answer = ask_patiently(mesh, "submitted", question)
     rows = [row for row in answer if "graph" in row]  # a leader of release 0.7.0 tells only of sessions

@@ -206,6 +206,7 @@ class ClientJob(FutureSource):
         self.on_checkpoint: list[Callable[[Scope], object]] = []
         self._forgotten_count = 0
         self._owner = owner
+        self.mesh: Final[Any] = owner  # for the few features that need more of it than an `Owner` has
         self._is_ended = False
         self._is_whole_coming = False
         self._failed_on: dict[int, tuple[int, bytes]] = {}

@@ -27,13 +27,13 @@ class Run(NamedTuple):
     Attributes:
         graph: the finished tasks of its job, by their labels.
         is_own: whether an earlier attempt of this very script has submitted it.
-        variables: the `digest_of_variables` of its job.
+        digests: the `GraphPickling.digests` of its job.
     """
 
     task: FinishedTask
     graph: dict[bytes, FinishedTask]
     is_own: bool
-    variables: str
+    digests: dict[str, str]
 
 
 class Submission(NamedTuple):
@@ -94,11 +94,10 @@ class EarlierRuns:
 
     def _read(self, session: Session, submission: Submission) -> None:
         for row in submission.graphs:
-            variables = row.get(REUSE, {}).get("variables", "")
             graph: dict[bytes, FinishedTask] = {}
             for task in _tasks_of(session, parse_short(row["job"], JOB_ID_SIZE)):
                 graph[task.key[:LABEL_SIZE]] = task
-                self.by_key[task.key].append(Run(task, graph, submission.is_own, variables))
+                self.by_key[task.key].append(Run(task, graph, submission.is_own, row.get(REUSE, {})))
                 self.names.add(task.name)
                 self.has_layers |= has_step_outputs(task.outputs)
             self._count += len(graph)

@@ -13,7 +13,8 @@ import io
 import operator
 import sys
 from collections.abc import Iterator
-from typing import final
+from types import ModuleType
+from typing import Final, final
 
 from swarm.client.reuse.module_sources import loaded_modules
 from swarm.serialization.by_value import ByValuePickler
@@ -23,12 +24,20 @@ from swarm.serialization.serialize import PROTOCOL, no_input, stable_digest
 from swarm.serialization.stand_ins import StandIn
 from swarm.wire.facts import digest_of
 
+VARIABLES: Final = ""
+
 
 @final
 class GraphPickling:
-    """The `ReusableGraph` of one job."""
+    """The `ReusableGraph` of one job.
+
+    Attributes:
+        digests: by name, of the modules that its functions may import while they run. One counts only for
+            the tasks that do (`TaskRecord.imported`). `VARIABLES` has that of all modules' variables.
+    """
 
     def __init__(self) -> None:
+        self.digests: Final = {VARIABLES: _digest_of_variables()}
         self._variables_in = functools.cache(_late_variables)
 
     @contextlib.contextmanager
@@ -46,6 +55,13 @@ class GraphPickling:
         context.run(GRAPH.set, None)  # or it would cover the class's own key
         return context.run(stable_digest, kind, no_input, True).hex()
 
+    def counts_apart(self, module: ModuleType) -> bool:
+        """Add a module to :attr:`digests`, and return whether it has one."""
+        if module.__name__ not in self.digests:
+            self.digests[module.__name__] = "pending"  # its own functions may import it
+            self.digests[module.__name__] = stable_digest(module, no_input, True).hex()
+        return bool(self.digests[module.__name__])
+
     def with_variables(self, function: object) -> object:
         """Return what is pickled for a function. The variables that it brings itself prevail."""
         if variables := self._variables_in(SENT.get()):
@@ -53,7 +69,7 @@ class GraphPickling:
         return function
 
 
-def digest_of_variables() -> str:
+def _digest_of_variables() -> str:
     """Return a digest of the variables of the project's modules."""
     variables = [
         (name, stable_digest(vars(owner)[name], no_input))

@@ -1,8 +1,7 @@
 """Gives a graph the results of earlier jobs: after a restart or a retry of its script, or when asked to.
 
 A script's job says in `REUSE` what its command line has asked for: ``rerun`` has patterns, and ``is_dry``
-stands for ``--dry-run``. The job of a graph has a `REUSE` if its keys are identities. It has ``variables``,
-the `digest_of_variables`.
+stands for ``--dry-run``. The job of a graph has `GraphPickling.digests` there if its keys are identities.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ from swarm.client.management.task_records import finished_tasks
 from swarm.client.reuse.cached_results import CachedResults
 from swarm.client.reuse.earlier_runs import EarlierRuns, Submission
 from swarm.client.reuse.finished_tasks import reuse_line
-from swarm.client.reuse.graph_pickling import GraphPickling, digest_of_variables
+from swarm.client.reuse.graph_pickling import GraphPickling
 from swarm.client.reuse.module_sources import digest_of_skeletons, loaded_modules
 from swarm.client.reuse.planner import Graph, Plan
 from swarm.client.reuse.record_check import RecordCheck
@@ -151,8 +150,9 @@ class GraphReuse:
         job.builder.keys = TaskKeys(job.builder, is_graph=True, has_identities=has_identities)
         self.pickling: contextlib.AbstractContextManager[None] = contextlib.nullcontext()
         if has_identities:
-            job.meta[REUSE] = {"variables": digest_of_variables()}
-            self.pickling = GraphPickling().active()
+            pickling = GraphPickling()
+            job.meta[REUSE] = pickling.digests  # which grow while the graph is built
+            self.pickling = pickling.active()
         if not script:
             job.meta["origins"] = [_own_folder()]
             job.builder.environment = _traced(job)
@@ -327,6 +327,7 @@ def _submissions_from(mesh: WorkSession, own: dict[str, Any], skipped: list[str]
             is_alike
             and row["job"] not in skipped
             and "parent" not in row
+            and (REUSE in row or "script" in row)
             and len(submissions) < SUBMISSIONS_MAX
         ):
             if graphs := _graphs_of(rows, row["job"]) if "script" in row else [row]:

@@ -6,7 +6,7 @@ import functools
 import stat
 from collections.abc import Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING, final
+from typing import TYPE_CHECKING, Any, final
 
 from swarm.client.reuse.finished_tasks import Present, change_of_settings
 from swarm.client.reuse.module_sources import loaded_modules
@@ -49,7 +49,7 @@ class RecordCheck:
         self._identity = _workspace_in(environment)
         self._workspace = functools.cache(lambda: WorkspaceVersion(environment, script))
         self._modules = loaded_modules()
-        self._reuse = job.meta.get(REUSE)
+        self._digests: Any = job.meta.get(REUSE, {})
         self._known: dict[tuple[object, ...], str] = {}  # many tasks share one record
 
     def change_of(self, spec: TaskSpec, run: Run) -> str:
@@ -60,8 +60,8 @@ class RecordCheck:
         written = run.task.written()
         if written is None:
             return "they write too many files"
-        if record.loads_code and self._reuse != {"variables": run.variables}:
-            return "they find your modules by name, and a variable of those has changed"
+        if self._has_other_modules(record, run.digests):
+            return "a module that they import, or one of its variables, has changed"
         case = (id(record), run.task.environment, spec.options.environment, *written.items())
         if case not in self._known:
             self._known[case] = self._change_in(
@@ -81,6 +81,17 @@ class RecordCheck:
         before = {encoded(name): FOLDER for name, seen in record.versions.items() if seen == (stat.S_IFDIR,)}
         return watched_by(record).view_of([now, *self.indexes]), before | record.inherited
 
+    def _has_other_modules(self, record: TaskRecord, before: dict[str, str]) -> bool:
+        names = {
+            module
+            for module, file in record.sources.items()
+            if file in record.imported and before.get(module)
+        }
+        # A module without a digest may have led to any other.
+        if record.loads_code or len(names) < len(record.imported):
+            names = {*before, *self._digests}
+        return any([before.get(name) != self._digests.get(name) for name in names])
+
     def _change_in(self, record: TaskRecord, written: Entries, earlier: bytes, environment: bytes) -> str:
         if not self._identity or _workspace_in(environment) != self._identity:
             return "they do not see the script's folder"
@@ -94,7 +105,11 @@ class RecordCheck:
         covered = set[str]()  # by the task's key
         has_started_python = record.packages is None
         if skeletons[0] == skeletons[1] != "" and not (record.loads_code or has_started_python):
-            covered = {file for module, file in record.sources.items() if module in self._modules}
+            covered = {
+                file
+                for module, file in record.sources.items()
+                if module in self._modules and (file not in record.imported or self._digests.get(module))
+            }
 
         def is_skipped(name: str) -> bool:
             if name in covered or record.versions[name] in (INHERITED, (stat.S_IFDIR,)):

@@ -18,7 +18,7 @@ from typing import Any, Final, NamedTuple, TypeAlias, final
 from swarm.client.specs.environments import workspace_entries, workspace_of
 from swarm.core.ids import DIGEST_SIZE
 from swarm.exec.runtime.reuse.script_environment import is_written_by_script
-from swarm.exec.runtime.reuse.task_record import TaskRecord, digest_of_modules, digest_of_names
+from swarm.exec.runtime.reuse.task_record import TaskRecord, behind_links, digest_of_modules, digest_of_names
 from swarm.trees.descriptors import reading
 from swarm.trees.layout import from_result_name, is_within
 from swarm.trees.originals import APPENDED, DELETED, digest_and_size, read_originals
@@ -174,9 +174,13 @@ class WorkspaceVersion:
 
     def _is_as_seen(self, name: str, record: TaskRecord) -> bool:
         place, before = self._layout.tree_name(name), record.versions[name]
-        if (entry := Entry(stat.S_IFDIR) if place == "." else self._entries.get(place)) is None:
+        entry = Entry(stat.S_IFDIR) if place == "." else self._entries.get(place)
+        if before and (entry is None or stat.S_ISLNK(entry.mode)):
+            target = self._entries.get(self._layout.tree_name(behind_links(self._root, name)))
+            return before == version_of(target)
+        if entry is None:
             above = filter(None, map(self._entries.get, map(str, PurePosixPath(place).parents)))
-            return not before and all([one.is_folder for one in above])  # else a link may lead to it
+            return all([one.is_folder for one in above])  # else a link may lead to it
         path, version = self._root / name, version_of(entry)
         if before == version or (before and path == self._script and name not in record.read):
             return True  # a traceback tests the script, and so does `Path(__file__).resolve()`

@@ -22,6 +22,7 @@ from swarm.client.specs.options import at_level, changed, make_options
 from swarm.client.specs.parts import Data, Inputs
 from swarm.client.specs.tasks import Call, Program, SliceNames, program
 from swarm.client.steps.fan_out import fan_out
+from swarm.client.steps.left_out import left_out_writers
 from swarm.client.steps.tracing import ANYWHERE, ON_TRACING_NODES, SERIAL, choose_mode
 from swarm.core.errors import ConfigError, GraphError
 from swarm.core.machines import TRACES_TAG
@@ -31,8 +32,11 @@ from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE
 from swarm.exec.runtime.listing_order import STEP_VARIABLE
 from swarm.wire.job_part import STEPS, TaskOptions
 from swarm.wire.levels import LEVEL_0_7, LEVEL_0_8
+from swarm.workspace.steps.records import packed_records
 
 if TYPE_CHECKING:
+    import networkx
+
     from swarm.client.jobs.futures import Future
     from swarm.client.jobs.graph_import import GraphTask
     from swarm.client.jobs.job import ClientJob
@@ -67,6 +71,9 @@ class Steps:
         variables: for all steps.
         earlier_runs: under `swarm retry --update`.
         is_checked: False under ``--unchecked``, where nothing depends on traces.
+
+    Attributes:
+        whole_graph: has to be set if `targets` may leave nodes out.
     """
 
     def __init__(
@@ -99,6 +106,7 @@ class Steps:
         self._mode = ANYWHERE
         self._allows_failure = False
         self._last_step: list[Hashable] = []
+        self.whole_graph: networkx.DiGraph[Any] | None = None
         job.meta[STEPS] = True
 
     def begin(
@@ -129,8 +137,12 @@ class Steps:
 
     def finish(self) -> None:
         """Add the check of the edges."""
-        if len(self._records) > 1:
-            _ = self._add_own(CHECK, CHECK_NAME, tuple(self._records))
+        others = b""
+        if self.whole_graph and self._records and not self._builder.is_named:
+            numbers = {key: node.numbers[0] for key, node in self._nodes.items() if node.own}
+            others = packed_records(left_out_writers(self._job.mesh, self.whole_graph, numbers))
+        if others or len(self._records) > 1:
+            _ = self._add_own(CHECK, CHECK_NAME, tuple(self._records), others or None)
 
     def _add_node(
         self,
@@ -254,8 +266,10 @@ class Steps:
             self._merged[layers] = ((task, 0),)
         return self._merged.get(layers, layers)
 
-    def _add_own(self, action: int, name: str, sources: Sources) -> Future[Any]:
-        work = replace(program([name], stream=action != CONCATENATE), name=name, options=self._own_options)
+    def _add_own(self, action: int, name: str, sources: Sources, stdin: bytes | None = None) -> Future[Any]:
+        work = replace(
+            program([name], stream=action != CONCATENATE, stdin=stdin), name=name, options=self._own_options
+        )
         return self._add_task(work, StepOrder(action), sources, ())
 
     def _read(self, name: str) -> Data | None:

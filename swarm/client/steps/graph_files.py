@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
     from swarm.client.steps.saving import FileSaver, LiveSession
     from swarm.workspace.project import Workspace
+    from swarm.workspace.steps.records import StepRecord
 
 
 @final
@@ -33,6 +34,9 @@ class GraphFiles:
 
     Args:
         folder: the live workspace, or the folder of the script or task that this program is.
+
+    Attributes:
+        left_out: the `left_out_writers` of a graph of functions.
     """
 
     def __init__(self, mesh: LiveSession, job: ClientJob, folder: Workspace | Path) -> None:
@@ -41,7 +45,9 @@ class GraphFiles:
         self._folder = folder
         self._saver: FileSaver | None = None
         self._held: list[Update] = []
-        self._has_files = False
+        self.left_out: list[StepRecord] = []
+        # The reads of a task's graph count as that task's.
+        self._has_files = "caller" in job.meta
         self._is_eager = False
         self._futures: list[Future[Any]] = []
         self._is_saving = False
@@ -51,7 +57,9 @@ class GraphFiles:
     def holds(self, update: Update) -> bool:
         """Return whether the outcomes in an update have to wait; it is applied later then."""
         if not self._has_files:
-            self._has_files = STEPS in self._job.meta or any(map(_has_written, update.completions))
+            self._has_files = (
+                STEPS in self._job.meta or bool(self.left_out) or any(map(_has_written, update.completions))
+            )
         if not self._has_files or self._has_ended:
             return False
         self._held.append(update)
@@ -92,7 +100,7 @@ class GraphFiles:
     def _file_saver(self) -> FileSaver:
         from swarm.client.steps.saving import FileSaver  # most graphs write no file
 
-        self._saver = self._saver or FileSaver(self._mesh, self._job.job, self._folder)
+        self._saver = self._saver or FileSaver(self._mesh, self._job, self._folder, self.left_out)
         return self._saver
 
     def _release(self, count: int, has_ended: bool, error: SwarmError | None) -> None:

@@ -72,5 +72,7 @@ def add_live_graph(
     if job.builder.keys is not None:  # the script's next attempt could not serve the files of this one
         sizes = {name: entry.size for name, entry in workspace.refresh().items() if entry.state == ON_DEMAND}
         ahead += sizes if sum(sizes.values()) <= UNASKED_BYTES_MAX else []
+    steps = Steps(job, workspace, shell.variables())
+    steps.whole_graph = graph if targets else None
     with seeing(workspace, workspace.version_with(ahead)):
-        return add_graph(job, source, keep, defaults, Steps(job, workspace, shell.variables()), targets)
+        return add_graph(job, source, keep, defaults, steps, targets)

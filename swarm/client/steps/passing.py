@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from swarm.client.jobs.graphs import add_graph
+from swarm.client.jobs.graphs import add_graph, read_graph
 from swarm.client.specs import environments
 from swarm.client.specs.options import changed
 from swarm.client.steps.graph_files import GraphFiles
@@ -60,10 +61,13 @@ def add_graph_with_files(
     else:
         return add_graph(job, source, keep, defaults, None, targets)
     job.builder.as_step = _steps_in(job)
-    if live is None:
-        return add_graph(job, source, keep, defaults, None, targets)
-    with environments.seeing(live, live.refresh()):
-        return add_graph(job, source, keep, defaults, None, targets)
+    with environments.seeing(live, live.refresh()) if live else contextlib.nullcontext():
+        kept = add_graph(job, source, keep, defaults, None, targets)
+    if targets:
+        from swarm.client.steps.left_out import left_out_writers  # few graphs need it
+
+        job.files.left_out = left_out_writers(mesh, read_graph(source)[2], job.builder.nodes)
+    return kept
 
 
 def _use_own_folder(job: ClientJob, own: OwnFolder, live: Workspace | None) -> Workspace | None:

@@ -24,6 +24,7 @@ from swarm.trees.results import ResultWriter
 from swarm.trees.staging import Staged
 from swarm.trees.writer import drafted
 from swarm.wire.facts import MISSING_EDGE, PROGRAM_NOT_FOUND, Failure
+from swarm.wire.job_part import STEPS
 from swarm.wire.messages import ERROR_TASK
 from swarm.workspace.steps import layers
 from swarm.workspace.steps.edges import MissingEdge, missing_edges, scratch_files, why_unverified
@@ -34,7 +35,9 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from swarm.client.connection.engine import Engine
+    from swarm.client.jobs.job import ClientJob
     from swarm.workspace.project import Workspace
+    from swarm.workspace.steps.records import StepRecord
 
 
 class LiveSession(Session, Protocol):
@@ -56,12 +59,17 @@ class FileSaver:
     """Serves one job; its methods block, and raise SwarmError and OSError.
 
     Args:
-        folder: as for `GraphFiles`.
+        folder, left_out: as for `GraphFiles`.
     """
 
-    def __init__(self, mesh: Session, job: bytes, folder: Workspace | Path) -> None:
+    def __init__(
+        self, mesh: Session, job: ClientJob, folder: Workspace | Path, left_out: list[StepRecord]
+    ) -> None:
         self._mesh = mesh
-        self._job = job
+        self._job = job.job
+        self._is_stacked = STEPS not in job.meta
+        self._is_of_task = "caller" in job.meta
+        self._left_out = left_out
         self._folder = folder
         self._root = folder if isinstance(folder, Path) else folder.root
         self._results = StepResults(mesh)
@@ -88,11 +96,11 @@ class FileSaver:
         listing = list_results(self._mesh, self._job)[1]
         steps = self._steps(listing)
         own = [record for step in steps for record in self._results.records(step)]
-        is_stacked = any([record.is_stacked for record in own])
+        is_stacked = self._is_stacked
         scratch: dict[str, MissingEdge] = {}
         if state and is_stacked:
             records = self._results.stacked_records(self._job, steps)
-            edges = missing_edges(records)
+            edges = missing_edges([*records, *self._left_out])
             scratch = scratch_files(records)
         else:  # commands have a task that checks them, which has not run if the job has failed
             edges = [] if state in ("", "done") else self._results.missing_edges(self._job, steps)
@@ -102,8 +110,19 @@ class FileSaver:
             return GraphError(
                 f"{why}; order them, or run a workflow with `swarm submit --workspace --unchecked`"
             )
+        if self._is_of_task:
+            self._repeat_uses(records if state and is_stacked else own)
         self._save_new(steps, scratch)
         return self._late_error(listing, steps) if state == "done" and not is_stacked else None
+
+    def _repeat_uses(self, records: list[StepRecord]) -> None:
+        """Look at what the tasks of a task have used, so that its own record has it for the outer graph."""
+        for name in {name for record in records for name in record.seen}:
+            os.access(self._root / name, os.F_OK)
+        for record in records:
+            for folder in record.listed:
+                for pattern in record.wildcards.get(folder, ("*",)):
+                    list((self._root / folder).glob(pattern))
 
     def _steps(self, listing: Listing) -> list[Result]:
         return [outputs[-1] for outputs in listing if outputs[-1].step]

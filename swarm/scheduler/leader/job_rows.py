@@ -172,5 +172,5 @@ def _add_reuse(row: dict[str, object], job: Job) -> None:
     if isinstance(job.meta.get(REUSE), dict):
         row[REUSE] = job.meta[REUSE]
     origins = job.meta.get("origins")
-    if isinstance(origins, list) and origins and (REUSE in row or is_script(job)):
+    if isinstance(origins, list) and origins:
         row["folder"] = origins[0]

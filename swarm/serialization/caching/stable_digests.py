@@ -29,7 +29,7 @@ from swarm.serialization.bare_classes import is_installed
 from swarm.serialization.by_value import ByValuePickler, name_class
 from swarm.serialization.hidden_globals import global_names, overlooked_variables
 from swarm.serialization.modules.local_modules import LOCAL_MODULES
-from swarm.serialization.sent_modules import GRAPH, SENT
+from swarm.serialization.sent_modules import GRAPH, LATE, SENT
 from swarm.serialization.source.sources import piece_of
 from swarm.serialization.stand_ins import MOVED
 
@@ -206,6 +206,12 @@ class Fingerprints:
         if not is_of_module or (is_own and self._depth >= WITH_GLOBALS):
             used = {name: known[name] for name in global_names(item.__code__) if name in known}
             used |= overlooked_variables(item, used)
+        if graph := GRAPH.get():
+            used = {
+                name: value
+                for name, value in used.items()
+                if not (name.startswith(LATE) and graph.counts_apart(value))
+            }
         if self._by_use and is_of_module and _is_sent(known["__name__"]):
             used |= {word: known[word] for word in _words_in(item.__code__) if word in known}
         if self._by_use:

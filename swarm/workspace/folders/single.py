@@ -27,13 +27,19 @@ class SingleFolder:
         tree, header: of the workspace.
         own: folders that the node needs for itself, which may lie in the project on the client's own node.
         divert: does `NodeHome.answer`, if the caches of the node's owner are to be spared.
+        is_outdated: for the tasks of such a script's graph, `WorkspaceFiles.is_outdated`; else None.
 
     Attributes:
         tops: the paths of the project; the first is the client's, without links.
     """
 
     def __init__(
-        self, tree: Tree, header: Header, own: Iterable[str], divert: Callable[[Request], int | None]
+        self,
+        tree: Tree,
+        header: Header,
+        own: Iterable[str],
+        divert: Callable[[Request], int | None],
+        is_outdated: Callable[[str, str], bool] | None = None,
     ) -> None:
         self._tree, self._divert = tree, divert
         roots = header.roots.splitlines()
@@ -46,7 +52,8 @@ class SingleFolder:
             )
         )
         # The results of other work are compared with what it has read in the tree.
-        self._uses_originals = is_same(self.tops[0], header.inode) and not header.is_in_place
+        self._uses_originals = is_same(self.tops[0], header.inode) and (is_outdated or not header.is_in_place)
+        self._is_outdated = is_outdated
         self._spelled_out = header.spelled_out
         scratch = str(scratch_of(tree.root))
         programs = map(os.path.dirname, os.get_exec_path())
@@ -81,7 +88,11 @@ class SingleFolder:
         name = path[len(top) + 1 :]
         if self._uses_originals:
             is_spelled_out = any([is_within(name, place) for place in self._spelled_out])
-            if is_spelled_out or (not request.is_change and self._is_unsent(name)):
+            if self._is_outdated is None:
+                if is_spelled_out or (not request.is_change and self._is_unsent(name)):
+                    return path
+            # What it writes is for later tasks, which may run anywhere.
+            elif is_spelled_out and not request.is_change and self._is_outdated(name, path):
                 return path
         return f"{self._tree.root}/{name}".rstrip("/")
 

@@ -109,7 +109,10 @@ def misses_of(
         # A leader of 0.5.0 answers with the last line of the log.
         rows = opened.call("logs", {"job": job, "missed": True, "last": 1}, ASK_TIMEOUT_S)
         notes += [row["data"].decode(errors="replace") for row in rows if row["stream"] == STREAM_NOTES]
-        since = (notes and job_row(asker(opened), short(job)).get("submitted_at")) or time.time()
+        row = job_row(asker(opened), short(job)) if notes else {}
+        since = row.get("submitted_at") or time.time()
+        if "script" in row:  # its results arrive only at its end, so it has missed what came meanwhile
+            since += row["wall_s"] or 0.0
         found = [one for note in dict.fromkeys(notes) for one in misses_in(note, origins or stored, since)]
         if found := [one for one in found if one.is_data]:
             # A task that has failed for want of a path may have run again on a node that has it.

@@ -120,10 +120,10 @@ class TaskKeys:
         self._counts[digest] += 1
         return digest_of(b"%b%d" % (digest, self._counts[digest]))
 
-    def of_graph(self, kept: list[int], on_error: object) -> bytes:
+    def of_graph(self, kept: list[int], *settings: object) -> bytes:
         """Return the digest of a whole graph. The order counts only for the tasks beyond `KEYS_MAX`."""
         results = sorted([self.by_task[task] for task in kept])
-        return digest_of(pack([sorted(self._settings), self.by_task[KEYS_MAX:], results, on_error]))
+        return digest_of(pack([sorted(self._settings), self.by_task[KEYS_MAX:], results, *settings]))
 
     def _of_reference(self, reference: Reference) -> Any:
         inputs = Inputs(self._job)

@@ -21,12 +21,12 @@ from typing import Any, Final, final
 from swarm.exec.ipc.variables import RECORDS_VARIABLE
 from swarm.exec.isolation.usage import children_of
 from swarm.exec.runtime.attempt import Attempt
-from swarm.exec.runtime.calls.function_cache import FunctionCache, LoadedFunction
+from swarm.exec.runtime.calls.function_cache import FunctionCache
 from swarm.exec.runtime.current import current
 from swarm.exec.runtime.folders.task_tree import TaskTree
 from swarm.exec.runtime.reuse.python_uses import MODULES, PythonUses
 from swarm.exec.runtime.reuse.script_environment import package_version
-from swarm.exec.runtime.reuse.task_record import INHERITED, TaskRecord, record_of, watched_by
+from swarm.exec.runtime.reuse.task_record import INHERITED, TaskRecord, behind_links, record_of, watched_by
 from swarm.exec.runtime.watcher.call_observer import shared_byte
 from swarm.exec.runtime.workspace.open_files import has_ip_socket
 from swarm.serialization.caching.fingerprint import script_objects
@@ -40,6 +40,7 @@ from swarm.workspace.steps.indexes import index_of
 from swarm.workspace.steps.layers import layer_untrusted
 
 _CACHED: Final = type(functools.cache(len))
+_OF_PYTHON: Final = ("__spec__", "__warningregistry__")
 _OBJECTS_MAX: Final = 50_000
 _NOTHING: Final = TaskRecord("", "", (), (), (), (), {}, {}, {}, (), (), False, {})
 
@@ -60,10 +61,12 @@ class CallRecords:
         self._module_count = 0
         self._installed: dict[str, str] = {}  # the versions of the packages that are imported
         self._missing: set[str] = set()
-        self._uses = PythonUses(tree)
+        self._uses = PythonUses(tree, functools.partial(tree.untraced, self._after_import))
         self._read_as_data: set[str] = set()  # modules that count by their files, and not by the tasks' keys
         self._caches = weakref.WeakKeyDictionary[Any, None]()
         self._has_state = False
+        self._has_imported = False
+        self._was_stored = False
         functions.before_call = self._before_call
         self._state: list[object] | None = []
         self._variables = _user_variables()
@@ -82,7 +85,8 @@ class CallRecords:
         try:
             outputs = work()
         finally:
-            has_news = self._activity[0] or (self._uses.loads_code() and not self._remembered.loads_code)
+            has_news = self._activity[0] or self._uses.imported.difference(self._remembered.imported)
+            has_news = has_news or (self._uses.loads_code() and not self._remembered.loads_code)
             record = self._take_record() if has_news else None
         if attempt.kind in (KIND_PYTHON, KIND_PROGRAM) and self._tree.is_tracing():
             packed = self._packed
@@ -108,8 +112,14 @@ class CallRecords:
 
     def _before_call(self) -> None:
         """Keep what importing a function and its arguments has used apart from what the call itself uses."""
-        if self._module_count != len(sys.modules):
+        if self._has_imported or self._module_count != len(sys.modules):
             self._take_record(is_import=True)
+
+    def _after_import(self) -> None:
+        """Take new modules as they are now, so that only what the call puts into them counts as stored."""
+        self._was_stored |= self._has_stored()
+        self._note_imports()
+        self._has_stored()
 
     def _take_record(self, is_import: bool = False) -> TaskRecord:
         attempt = self._attempt
@@ -117,17 +127,18 @@ class CallRecords:
         uses = self._uses
         direct = uses.direct.copy()
         indirect = uses.indirect.copy()
-        has_imported = self._module_count != len(sys.modules)
-        if has_imported:
-            self._tree.untraced(self._note_imports)
-        own = self._take_own_record(attempt)._replace(loads_code=uses.loads_code())
+        self._tree.untraced(self._note_imports)
+        has_imported = self._has_imported
+        self._has_imported = False
+        own = self._take_own_record(attempt)._replace(
+            loads_code=uses.loads_code(), imported=tuple(uses.imported)
+        )
         if not is_import:  # Python also reads a source for a later import, a warning or a traceback
             self._read_as_data |= {name for name in own.read if name.endswith(".py")} - (indirect - direct)
         if attempt.kind != KIND_PYTHON:
             return _joined(_NOTHING, own, may_disagree=True)
         record = _joined(self._remembered, own, may_disagree=self._tree.passes_files)
-        loaded = self._functions.job.functions.get(attempt.function.digest)
-        if (loaded is not None and self._tree.untraced(self._has_stored, loaded)) or is_import:
+        if self._tree.untraced(self._has_stored) or self._was_stored or is_import:
             self._remember(own)
             self._has_state |= not has_imported
         elif has_imported or indirect or self._installed:
@@ -136,6 +147,7 @@ class CallRecords:
             # A fresh executor costs less than records that are too long for any reuse.
             current.is_retiring |= len(self._packed) > RECORD_BYTES_MAX // 2 and not self._has_state
         uses.clear()
+        self._was_stored = False
         return record
 
     def _take_own_record(self, attempt: Attempt) -> TaskRecord:
@@ -154,6 +166,11 @@ class CallRecords:
         node_files = [one for one in own.node_files if not one.name.startswith(installed)]
         # What a task appends to depends on whether the file was there. Its own folders do not count.
         versions = dict.fromkeys(map(header.layout.own_name, begun), ()) | own.versions
+        # An ancestor may come to write the file behind a link.
+        behind = self._tree.untraced(
+            dict, ((behind_links(self._tree.folder, name), own.versions[name]) for name in own.versions)
+        )
+        versions = behind | versions
         for name in folders:
             versions.pop(header.layout.own_name(name), None)
         return own._replace(node_files=tuple(node_files), versions=versions)
@@ -193,7 +210,10 @@ class CallRecords:
         return [self._tree.untraced(_index_in, layer.digest, layer.source()) for layer in layers]
 
     def _note_imports(self) -> None:
+        if self._module_count == len(sys.modules):
+            return
         self._module_count = len(sys.modules)
+        self._has_imported = True
         for name, module in sys.modules.copy().items():
             is_own = self._uses.watch(name, module)
             if (
@@ -204,11 +224,13 @@ class CallRecords:
             ):
                 self._installed[name] = version
 
-    def _has_stored(self, loaded: LoadedFunction) -> bool:
+    def _has_stored(self) -> bool:
         """Return whether a call has left something that the next may use. Its own globals are reset."""
-        caches = [item for _, item in script_objects(loaded.call).values() if type(item) is _CACHED]
-        # Those of other functions stay among the roots, so that a change of function changes nothing.
-        self._caches.update(dict.fromkeys([*caches, *loaded.of_modules]))
+        function = self._attempt and self._attempt.function
+        if loaded := function and self._functions.job.functions.get(function.digest):
+            caches = [item for _, item in script_objects(loaded.call).values() if type(item) is _CACHED]
+            # Those of other functions stay among the roots, so that a change of function changes nothing.
+            self._caches.update(dict.fromkeys([*caches, *loaded.of_modules]))
         before, self._state = self._state, self._reachable(list(self._caches))
         variables, self._variables = self._variables, _user_variables()
         if variables != self._variables:
@@ -225,7 +247,7 @@ class CallRecords:
             variables = getattr(module, "__dict__", {})
             visited.add(id(variables))
             if name in self._uses.sources:
-                found += [value for key, value in variables.copy().items() if key != "__warningregistry__"]
+                found += [value for key, value in variables.copy().items() if key not in _OF_PYTHON]
                 own.add(name)
         for item in found:
             kind = type(item)
@@ -256,6 +278,7 @@ def _without(own: TaskRecord, names: set[str]) -> TaskRecord:
         digests={name: own.digests[name] for name in own.digests.keys() - names},
         listed={name: own.listed[name] for name in own.listed.keys() - names},
         node_files=tuple([file for file in own.node_files if file.name not in names]),
+        imported=(),
         loads_code=own.loads_code and MODULES not in names,
     )
 
@@ -284,5 +307,6 @@ def _joined(earlier: TaskRecord, own: TaskRecord, may_disagree: bool) -> TaskRec
         node_files=tuple(sorted({*earlier.node_files, *own.node_files})),
         uses_packages=earlier.uses_packages or own.uses_packages,
         modules=own.modules | earlier.modules,
+        imported=tuple(sorted({*earlier.imported, *own.imported})),
         loads_code=earlier.loads_code or own.loads_code,
     )

@@ -11,12 +11,13 @@ import os
 import re
 import sys
 import traceback
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from importlib.machinery import ModuleSpec
 from types import FrameType, ModuleType
 from typing import Any, Final, final
 
 from swarm.exec.runtime.folders.task_tree import TaskTree
+from swarm.serialization.late_modules import IMPORTED_EVENT
 from swarm.serialization.sent_modules import imported, with_variables
 from swarm.serialization.serialize import dump_pieces
 
@@ -47,23 +48,30 @@ class _WatchedSpec(ModuleSpec):
 class PythonUses:
     """Observes one executor. Names are relative to the project, or absolute.
 
+    Args:
+        after_import: is called when a module has been imported and has got the script's variables.
+
     Attributes:
         sources: the files of the project's modules that it has imported, by module.
         direct: the names that only code without caches has used since :meth:`clear`.
         indirect: those that other code has used.
+        imported: the files of the modules that the user's own ``import`` statements have named since then.
     """
 
-    def __init__(self, tree: TaskTree) -> None:
+    def __init__(self, tree: TaskTree, after_import: Callable[[], None]) -> None:
         self.sources: Final[dict[str, str]] = {}
         self.direct: Final = set[str]()
         self.indirect: Final = set[str]()
+        self.imported: Final = set[str]()
         self._tree = tree
+        self._after_import = after_import
         sys.addaudithook(self._on_audit)
 
     def clear(self) -> None:
         """Begin another call."""
         self.direct.clear()
         self.indirect.clear()
+        self.imported.clear()
 
     def loads_code(self) -> bool:
         """Return whether the call has asked for a module of the project by its name."""
@@ -90,15 +98,22 @@ class PythonUses:
             path = os.path.normpath(os.fsdecode(args[0]))
             self._note(self.name_in_project(path) or path)
         elif event in (_LOOKUP, "exec"):
-            if self.name_in_project(str(getattr(args[0], "co_filename", args[0]))):
-                if not any(map(self._is_covered_by_key, _callers())):
-                    self._note(MODULES)
+            if file := self.name_in_project(str(getattr(args[0], "co_filename", args[0]))):
+                self._note_module(file)
+        elif event == IMPORTED_EVENT:
+            self._after_import()
+        elif event == "os.fork":  # what the child imports is not heard here
+            self.indirect.add(MODULES)
 
-    def _is_covered_by_key(self, frame: FrameType) -> bool:
-        """Return whether a frame asks only for modules that the task's code or arguments name."""
-        code = frame.f_code
-        is_statement = code.co_code[frame.f_lasti] == _IMPORT
-        return code in _OF_PICKLES or (is_statement and self._is_users(frame))
+    def _note_module(self, file: str) -> None:
+        frames = list(_callers())
+        if any([frame.f_code in _OF_PICKLES for frame in frames]):
+            return
+        statements = [frame for frame in frames if frame.f_code.co_code[frame.f_lasti] == _IMPORT]
+        if not (statements and self._is_users(statements[-1])):
+            self._note(MODULES)
+        elif len(statements) == 1:  # what that module imports in turn counts as a part of it
+            self.imported.add(file)
 
     def _is_users(self, frame: FrameType) -> bool:
         variables = frame.f_globals

@@ -48,6 +48,7 @@ class TaskRecord(NamedTuple):
         packages: the versions of those that it may have imported or missed; None if it may have used any.
         sources: the files of the project's modules that it may have imported, by module.
         loads_code: whether it has got one of those by its name, as pickle does; its key does not cover that.
+        imported: those of `sources` that its own ``import`` statements have named; nor does it cover these.
     """
 
     node: str
@@ -67,6 +68,7 @@ class TaskRecord(NamedTuple):
     packages: dict[str, str] | None = None
     sources: dict[str, str] = {}  # noqa: RUF012
     loads_code: bool = False
+    imported: tuple[str, ...] = ()
 
     def seen_at(self, name: str) -> Seen:
         """Return what it has found at one of the names in `versions`."""
@@ -91,6 +93,7 @@ def task_record_untrusted(data: bytes) -> TaskRecord:
             record.replaced,
             record.created,
             record.sought,
+            record.imported,
             *record.node_files,
         ]
         if {*map(type, tables)} != {dict} or {*map(type, [*lists, *record.versions.values()])} != {tuple}:
@@ -153,6 +156,11 @@ def record_of(
         uses_packages(trace),
         {name: digest_of_modules(folder / name) for name in sorted(sources) if uses_packages(trace)},
     )
+
+
+def behind_links(folder: Path, name: str) -> str:
+    """Return the name to which another leads, both relative to a folder."""
+    return Path(os.path.relpath(os.path.realpath(folder / name), os.path.realpath(folder))).as_posix()
 
 
 def watched_by(record: TaskRecord) -> Watched:

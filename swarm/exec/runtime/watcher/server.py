@@ -157,9 +157,8 @@ class Watcher(TraceServer):
         for path in untraced:  # as in `locked_opens.MISSES`
             self._observer.note(Request.of_python(LIST if path[-1] == "/" else LOOK, os.path.normpath(path)))
         header = self.files.header
-        known = ChainMap(
-            self._tree.entries, self.files.manifest.entries
-        )  # with what earlier steps have removed
+        # With what earlier steps have removed, and what has appeared on the client's own node.
+        known = ChainMap(self._tree.entries, self.files.manifest.entries, self.files.outdated)
         patterns = list(self._observer.lacking(self._node_home, known))
         self.forget_observations()
         for root in [header.layout.top[:-1]] if header.layout.top else header.roots.splitlines()[:1]:

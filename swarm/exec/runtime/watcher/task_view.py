@@ -46,7 +46,8 @@ class TaskView:
             rules = SeveralFolders(tree.root, header.layout, own, header.inode, self.spared_home())
             self._client = ClientView(tree.root, [header.layout.top], rules)
         else:
-            folder = SingleFolder(tree, header, own, self._divert)
+            is_outdated = None if self._files.submitted is None else self._files.is_outdated
+            folder = SingleFolder(tree, header, own, self._divert, is_outdated)
             self._client = ClientView(tree.root, folder.tops, folder)
 
     def stop_translating(self) -> None:

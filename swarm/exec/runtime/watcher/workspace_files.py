@@ -26,7 +26,7 @@ from swarm.workspace.errors import (
 )
 from swarm.workspace.gate import Gate
 from swarm.workspace.inotify import FolderEvents
-from swarm.workspace.manifest import WITHHELD, Header, Manifest, manifest_untrusted
+from swarm.workspace.manifest import WITHHELD, Entry, Header, Manifest, manifest_untrusted
 from swarm.workspace.packs import LOG, manifest_in
 from swarm.workspace.source import VERSION
 from swarm.workspace.tree import Tree
@@ -47,6 +47,8 @@ class WorkspaceFiles:
 
     Attributes:
         manifest, job: of the present version.
+        submitted: the entries without any layer, for the graph of a script that does not work in place.
+        outdated: the names for which :meth:`is_outdated` was true.
         gate: fills the tree's placeholders before they are opened.
         steps: the :attr:`overlay`, None until a step has used it.
     """
@@ -56,6 +58,8 @@ class WorkspaceFiles:
         self.manifest = Manifest(Header(), {}, {})
         self.gate = Gate(self.tree, Header())
         self.job = ""
+        self.submitted: dict[str, Entry] | None = None
+        self.outdated: Final[dict[str, Entry]] = {}
         self.steps: Overlay | None = None
         self._events = events
         self._store = store
@@ -102,7 +106,8 @@ class WorkspaceFiles:
             with manifest.open() as file:
                 self.manifest = manifest_untrusted(manifest_in(file), self._first.entries)
         self._digest = manifest.digest
-        if passes_files:
+        if passes_files and not self.header.is_in_place:
+            self.submitted = self.manifest.entries
             self.manifest = self.manifest._replace(header=self.header._replace(is_in_place=True))
         self.gate = Gate(self.tree, self.header)
         lacking: list[object] = []
@@ -113,6 +118,14 @@ class WorkspaceFiles:
             except OSError:
                 lacking.append([digest, size])
         return lacking
+
+    def is_outdated(self, name: str, original: str) -> bool:
+        """Return whether a name is as submitted in the tree, but no longer on the client's disk."""
+        entry = self.submitted and self.submitted.get(name)
+        if _time_at(f"{self.tree.root}/{name}") == (entry.mtime_ns if entry else None) != _time_at(original):
+            self.outdated[name] = Entry(0)
+            return True
+        return False
 
     def build(self, ahead: TaskInput) -> bool:
         """Bring the tree to the manifest, given the pack of the job; return whether inotify covers it."""
@@ -202,3 +215,9 @@ class WorkspaceFiles:
             os.open(log.parent.with_suffix(".lock"), os.O_WRONLY | os.O_CREAT, 0o600), "wb"
         ) as file:
             file.write(b"%d" % (size + more))  # by which it is counted, and evicted
+
+
+def _time_at(path: str) -> int | None:
+    with contextlib.suppress(OSError):
+        return os.lstat(path).st_mtime_ns
+    return None
