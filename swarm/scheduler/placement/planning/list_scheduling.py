@@ -22,6 +22,8 @@ SHORTLIST: Final = 8
 """A task of a large job is tried only on the nodes that have its inputs and on so many least loaded ones."""
 REQUEST_BYTES: Final = 400_000
 """The request for a copy takes as much processor time as so many of its bytes."""
+COPY_WEIGHT: Final = 2.0
+"""The cost of a copy is certain, while its gain rests on estimates."""
 TIE: Final = 1e-6
 """The least charge: of nodes that finish together, the one that moves the least wins."""
 
@@ -33,8 +35,7 @@ class Schedule:
     Attributes:
         hosts, starts_s, ends_s: by the numbers of the works.
         makespan_s: when the job ends, as far as the model tells, with its `doubt`.
-        cost_s: that, and the time that its copies take from each core. Their cost is certain, and their gain
-            rests on estimates.
+        cost_s: that, and the weighted time that its copies take from each core.
     """
 
     def __init__(self, model: Model, copy_s: float) -> None:
@@ -45,7 +46,8 @@ class Schedule:
         for work in model.works:
             end_s = work.end_s + model.doubt * (work.end_s - work.start_s)
             self.makespan_s = max(self.makespan_s, end_s + work.tail_s)
-        self.cost_s: Final = self.makespan_s + copy_s / math.fsum([host.slots for host in model.hosts])
+        slots = math.fsum([host.slots for host in model.hosts])
+        self.cost_s: Final = self.makespan_s + COPY_WEIGHT * copy_s / slots
 
 
 @final
