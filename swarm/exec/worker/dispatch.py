@@ -76,6 +76,7 @@ class Dispatcher:
         self.share = 1.0
         self._handle = 0
         self._awaited: dict[str, float] = {}  # resources that runs wait for, during a pass
+        self._has_taken_units = False
         self._thirsty: list[Executor] = []
         self._touched: list[Executor] = []
         self._failed_start_count = 0
@@ -352,6 +353,11 @@ class Dispatcher:
         """Start what can start, give tiny runs ahead, start executors; append the effects."""
         for lane in self.slots.lanes:
             self._start(lane, now)
+        while self._has_taken_units:  # the first run of an earlier lane may be passed by now
+            self._has_taken_units = False
+            self._end_passing_by()
+            for lane in self.slots.lanes:
+                self._start(lane, now)
         if self._thirsty:
             self._fill(now)
             # The first ready run may have been waiting for memory and now shares that of another.
@@ -363,6 +369,10 @@ class Dispatcher:
         for lane in self.slots.lanes:
             if lane.ready_count > 0 and now >= self.start_after:
                 self._spawn(lane)
+        self._end_passing_by()
+
+    def _end_passing_by(self) -> None:
+        for lane in self.slots.lanes:
             lane.bring_back()
         self._awaited.clear()
 
@@ -382,6 +392,8 @@ class Dispatcher:
                 return
             lane.pop()
             slots.occupy(executor, run)
+            if executor.units:
+                self._has_taken_units = True
             self._give(executor, run)
             self._begin(executor, run, now)
             if self._is_tiny(run):

@@ -232,8 +232,8 @@ class FakeNode:
         self.core.cancel(list(keys), self.now)
         self.pump()
 
-    def start_executors(self) -> None:
-        for executor in self.starting.copy():
+    def start_executors(self, only: list[int] | None = None) -> None:
+        for executor in only or self.starting.copy():
             self.starting.remove(executor)
             self.queues[executor] = []
             self.functions[executor] = set()

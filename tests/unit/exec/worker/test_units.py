@@ -63,6 +63,15 @@ def test_a_task_with_units_has_a_process_of_its_own() -> None:
     assert node.core.statistics()["spawns"] == 2
 
 
+def test_a_run_is_passed_by_as_soon_as_a_script_takes_its_units() -> None:
+    node = gpu_node()
+    node.assign(assignment(1))
+    node.run_all()
+    node.assign(gpu_task(2), assignment(3), gpu_task(4, cpus=0.0))
+    node.start_executors(node.starting[-1:])
+    assert held(node) == {3: (), 4: (("gpu", (0,)),)}
+
+
 def test_who_waits_for_others_keeps_its_units() -> None:
     node = gpu_node()
     node.assign(gpu_task(1), gpu_task(2))
