@@ -16,6 +16,8 @@ from typing import Final
 from swarm.exec.isolation.usage import children_of, process_tree, started_with
 
 _PATIENCE_S: Final = 5.0
+_IDS_LAST_S: Final = 10.0
+"""No Mac uses up its 99,999 process ids in so short a time."""
 _PAUSE_S: Final = 0.001
 """For somebody who was killed to die."""
 
@@ -59,6 +61,27 @@ def kill_marked(mark: str) -> int:
         How many processes that were.
     """
     return len(_kill_trees(lambda: started_with(mark)))
+
+
+def may_have_left_processes(pid: int, started_at: float) -> bool:
+    """Without /proc: return whether this process group may have members that a child has started.
+
+    Args:
+        pid: of the child. Later processes have higher ids, until the ids begin again.
+        started_at: its `time.monotonic`.
+    """
+    with suppress(OSError):
+        newest = os.posix_spawn("/bin/sh", ["sh", "-c", ""], {})
+        os.waitpid(newest, 0)
+        if pid < newest and time.monotonic() < started_at + _IDS_LAST_S:
+            return any(map(_is_in_this_group, range(pid + 1, newest)))
+    return True
+
+
+def _is_in_this_group(pid: int) -> bool:
+    with suppress(OSError):
+        return os.getpgid(pid) == os.getpgrp()
+    return False
 
 
 def _kill_trees(find: Callable[[], list[int]]) -> list[int]:

@@ -26,7 +26,7 @@ from swarm.exec.ipc.node_requests import (
 )
 from swarm.exec.ipc.submitter import may_go_home
 from swarm.exec.ipc.withdrawal import Withdrawn, before_effect
-from swarm.exec.isolation.killing import kill_children, status_text
+from swarm.exec.isolation.killing import kill_children, may_have_left_processes, status_text
 from swarm.exec.isolation.usage import can_measure, children_of, is_ending, process_tree
 from swarm.exec.runtime.cpu_share import CpuShare
 from swarm.exec.runtime.current import current
@@ -127,20 +127,18 @@ class ProgramProcess:
         self._files = files
         self._write_error: OSError | None = None
         self._kill_at = 0.0
-        self._serve_at = time.monotonic() + _SERVE_S
+        self._started_at = time.monotonic()
+        self._serve_at = self._started_at + _SERVE_S
         self.streamed_bytes = 0
         self._tail = {1: b"", 2: b""}
         self._used: resource.struct_rusage | None = None
         self._siblings = children_of(os.getpid())
         with ExitStack() as opened:
             source, target = self._open_streams(opened)
-            self._lifeline = None if can_measure() else self._give_lifeline(opened)
             try:
                 self._process = self._start(source, target)
             except (OSError, ValueError) as error:
                 self._end_trace()
-                if self._lifeline is not None:
-                    self._lifeline.close()
                 if tracer is not None:
                     tracer.check_command()
                 if is_shortage(error):
@@ -165,20 +163,11 @@ class ProgramProcess:
         # Output that the client prints needs a pipe: `> /dev/stdout` would empty a file.
         return source, subprocess.PIPE if self._files else file
 
-    def _give_lifeline(self, opened: ExitStack) -> IO[bytes]:
-        """Return a pipe that the program inherits, and that ends with the last process that it starts."""
-        reading, writing = os.pipe()
-        opened.callback(os.close, writing)
-        os.set_blocking(reading, False)
-        self._command = self._command._replace(inherited=[*self._command.inherited, writing])
-        return os.fdopen(reading, "rb", 0)
-
-    def _end_leftovers(self, holds_output: bool) -> None:
+    def _end_leftovers(self) -> None:
         """Kill what the program has left running. A Mac cannot list that, so this process group must end."""
         kill_children(self._siblings)
-        if self._lifeline is not None:
-            with self._lifeline:
-                current.is_retiring |= holds_output or self._lifeline.read(1) != b""
+        if not can_measure():
+            current.is_retiring |= may_have_left_processes(self._process.pid, self._started_at)
 
     def _start(self, source: IO[bytes], target: int | IO[bytes]) -> subprocess.Popen[bytes]:
         command = self._command
@@ -228,11 +217,10 @@ class ProgramProcess:
                 self._pass_on(selector)
             except Withdrawn:
                 process.kill()
-            holds_output = bool(selector.get_map())
         self._reap(0)
         status = process.wait()
         self._end_trace()
-        self._end_leftovers(holds_output)
+        self._end_leftovers()
         for pipe in filter(None, (process.stdout, process.stderr)):
             pipe.close()
         if self._serve_at != serve_at:
