@@ -6,18 +6,18 @@ The executor gets :func:`stop_signal` until it calls :func:`end`, and is killed 
 
 from __future__ import annotations
 
-import functools
 import os
 import signal
 import sys
 import tempfile
 from collections.abc import Iterable
 from types import FrameType
-from typing import TYPE_CHECKING, Any, Final, final
+from typing import TYPE_CHECKING, Any
 
 from swarm.exec.runtime.current import current
 from swarm.exec.runtime.folders.entered import entered
 from swarm.exec.runtime.import_probes import sitecustomize as import_probes
+from swarm.exec.runtime.workspace.locked_opens import EVENTS, Audited, audit_tests
 from swarm.workspace.errors import Outdated, Refused
 from swarm.workspace.observations import Footprint, Observations
 
@@ -42,16 +42,6 @@ __all__ = [
     "report",
     "stop_signal",
 ]
-
-EVENTS: Final = frozenset(
-    [
-        *("open", "swarm.stat", "sqlite3.connect", "tempfile.mkstemp", "tempfile.mkdtemp"),
-        *("os.listdir", "os.scandir", "os.chdir", "os.mkdir", "os.remove", "os.rmdir", "os.rename"),
-        *("os.link", "os.symlink", "os.truncate", "os.chmod", "os.chown", "os.utime"),
-        *("fcntl.flock", "fcntl.lockf", "socket.connect", "socket.sendto"),
-    ]
-)
-"""The audit events that :func:`report` takes."""
 
 
 def can_trace() -> bool:
@@ -113,7 +103,7 @@ def end() -> Footprint | Exception:
 
 
 def report(event: str, args: tuple[Any, ...]) -> str | Exception:
-    """Have an audit event judged; return the absolute path that it uses or "", or why it must not go on."""
+    """Have one of the `EVENTS` judged; return its absolute path or "", or why it must not go on."""
     from swarm.exec.runtime.workspace.audited_calls import request_for  # it needs POSIX
 
     if (request := request_for(event, args)) is None:
@@ -126,32 +116,6 @@ def _calls() -> ConfinedCalls:
     return entered.tree.watcher.confined
 
 
-@final
-class _AuditedTest:
-    """Stands for a function of `os` that tests a path."""
-
-    def __init__(self, function: Any) -> None:
-        functools.update_wrapper(self, function)
-        self._function = function
-        for able in (
-            os.supports_fd,
-            os.supports_dir_fd,
-            os.supports_follow_symlinks,
-            os.supports_effective_ids,
-        ):
-            able.update([self] * (function in able))
-
-    def __call__(self, path: object, *more: object, **options: object) -> Any:
-        sys.audit("swarm.stat", path if options.get("dir_fd") is None else -1)
-        return self._function(path, *more, **options)
-
-
-def audit_tests() -> None:
-    """Let `os.stat` and the like, for which Python has no audit event, raise ``swarm.stat``; call it once."""
-    for name in ("stat", "lstat", "access", "readlink"):
-        setattr(os, name, _AuditedTest(getattr(os, name)))
-
-
 def is_audited_test(frame: FrameType) -> bool:
-    """Return whether a frame only raises that event for its caller."""
-    return frame.f_code is _AuditedTest.__call__.__code__
+    """Return whether a frame only raises ``swarm.stat`` for its caller."""
+    return frame.f_code is Audited.__call__.__code__

@@ -15,7 +15,8 @@ from tests.netns.household_cache import REPOSITORY
 
 pytestmark = needs_household()
 
-PYTHON_STARTS = """python3 -c 'import subprocess; print(subprocess.Popen(["sleep", "600"]).pid)'"""
+PYTHON_STARTS = """python3 -c 'import subprocess; print(subprocess.Popen(["sleep", "600"]STREAMS).pid)'"""
+WITHOUT_STREAMS = ", stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL"
 POOL = """
 import multiprocessing, os, time
 def work(number):
@@ -76,10 +77,39 @@ def test_a_node_without_the_permission_for_the_local_network_is_reported(house):
 
 
 @pytest.mark.gate
-@pytest.mark.parametrize("start", ["sleep 600 >/dev/null 2>&1 & echo $!", PYTHON_STARTS])
+@pytest.mark.parametrize(
+    "start",
+    [
+        "nohup sleep 600 >/dev/null 2>&1 & echo $!",
+        PYTHON_STARTS.replace("STREAMS", ""),
+        PYTHON_STARTS.replace("STREAMS", WITHOUT_STREAMS),
+    ],
+)
 def test_what_a_command_leaves_running_is_killed(house, start):
     pid = int(house.sh(f"swarm submit --tag os=darwin --command -- sh -c {shlex.quote(start)}")[0])
-    wait_for(lambda: not is_running(pid))
+    wait_for(lambda: not is_running(pid), 5)  # an idle executor would take it along later
+
+
+def test_a_command_that_leaves_nothing_keeps_its_executor(house):
+    output, _ = house.sh("swarm map --tag os=darwin --range 1-12 -- sh -c 'true | true; echo $PPID'")
+    assert len(set(output.split())) < 12
+
+
+def test_the_next_task_waits_until_the_output_of_c_code_is_read(house):
+    source = """
+        import os, select, threading
+        from swarm.exec.ipc import outbox
+        reading, writing = os.pipe()
+        shown = os.dup(1)
+        os.dup2(writing, 1)
+        os.write(1, b"of the task before")
+        outbox._RAW_PATIENCE_S = 60
+        threading.Timer(0.2, os.read, [reading, 99]).start()
+        outbox.RawStreams().wait_until_read()
+        os.write(shown, b"unread" if select.select([reading], [], [], 0)[0] else b"read")
+    """
+    house.write("raw.py", source)
+    assert house.sh("python raw.py")[0] == "read"
 
 
 def test_an_executor_that_leaks_descriptors_is_replaced(house):
@@ -138,6 +168,91 @@ def test_a_step_that_allows_failures_follows_the_items_that_succeed(house):
     assert house.sh("cat report")[0] == "1.made 3.made other.made\n"
 
 
+GRAPH = """
+import ctypes, glob, os, pathlib, subprocess, sys, networkx, swarm
+def write():
+    pathlib.Path("data/notes.txt").write_text("new")
+def read(*_):
+    print("reading", file=sys.stderr)
+    return READ
+graph = networkx.DiGraph()
+graph.add_node("writer", task=write)
+graph.add_node("reader", task=read)
+with swarm.connect() as mesh:
+    print(mesh.run_graph(graph, tags=["os=darwin"]).results()["reader"])
+"""
+IN_FOLDER = 'os.read(os.open("notes.txt", os.O_RDONLY, dir_fd=os.open("data", os.O_RDONLY)), 9)'
+BY_ENTRIES = 'sum(entry.stat().st_size for entry in os.scandir("data"))'
+PROGRAM = 'subprocess.getoutput("cat data/notes.txt")'
+
+
+@pytest.mark.parametrize(
+    "use",
+    [
+        pytest.param('open("data/notes.txt").read()', marks=pytest.mark.gate),
+        'os.path.exists("data/notes.txt")',
+        'glob.glob("data/*.txt")',
+        IN_FOLDER,
+    ],
+)
+def test_the_missing_edge_of_a_function_is_named(house, use):
+    house.sh("mkdir data; touch data/other" + "; echo old > data/notes.txt" * ("read" in use))
+    house.write("graph.py", GRAPH.replace("READ", use))
+    output, errors = house.sh("swarm submit graph.py", code=1)
+    assert not output
+    assert "let 'reader' need 'writer'" in errors
+
+
+def test_functions_that_use_other_files_run_side_by_side(house):
+    house.sh("mkdir data; touch data/a.csv")
+    house.write("graph.py", GRAPH.replace("READ", 'glob.glob("data/*.csv")'))
+    output, errors = house.sh("swarm submit graph.py")
+    assert output == "['data/a.csv']\n"
+    assert "one at a time" not in errors
+
+
+@pytest.mark.gate
+def test_functions_that_start_programs_give_the_answer_of_a_script(house):
+    house.sh("mkdir data; echo old > data/notes.txt")
+    house.write("graph.py", GRAPH.replace("READ", PROGRAM))
+    assert house.sh("swarm submit graph.py")[0] == "new\n"
+    assert house.sh("swarm submit --unchecked graph.py")[0] == "old\n"
+
+
+def test_a_failure_ends_no_task_that_only_takes_its_turn(house):
+    source = GRAPH.replace("READ", PROGRAM).replace("tags=", 'on_error="continue", retries=0, tags=')
+    house.write("graph.py", source.replace('.results()["reader"]', '.result("reader")'))
+    assert "No such file" in house.sh("swarm submit graph.py")[0]
+
+
+def test_native_code_that_was_not_foreseen_is_an_error(house):
+    house.sh("mkdir data; touch data/other")
+    house.write("graph.py", GRAPH.replace("READ", 'ctypes.CDLL(None).access(b"data/notes.txt", 0)'))
+    output, errors = house.sh("swarm submit graph.py", code=1)
+    assert not output
+    assert "'reader' was not traced" in errors
+
+
+@pytest.mark.parametrize("use", ['open("data/table").read()', BY_ENTRIES])
+def test_a_function_is_reused_until_its_file_changes(house, use):
+    house.sh("mkdir data; echo 1 > data/table")
+    house.write("graph.py", GRAPH.replace("READ", use).replace('graph.add_node("writer", task=write)', ""))
+    first, _ = house.sh("swarm submit --reuse graph.py")
+    output, errors = house.sh("swarm submit --reuse graph.py")
+    assert output == first
+    assert "reading" not in errors
+    assert house.sh("echo 22 > data/table; swarm submit --reuse graph.py")[0] != first
+
+
+def test_steps_with_an_id_are_refused_at_their_start(house):
+    step = {"id": "make", "for_each": [1, 2], "command": "touch {}.made", "tags": ["os=darwin"]}
+    house.write("flow.json", json.dumps({"tasks": [step]}))
+    assert "--unchecked" in house.sh("swarm submit --workspace --id first flow.json", code=2)[1]
+    assert not list(house.work.glob("*.made"))
+    house.sh("swarm submit --workspace --id first --unchecked --with flow.json flow.json")
+    assert len(list(house.work.glob("*.made"))) == 2
+
+
 def test_steps_avoid_a_mac_that_only_helps_until_it_is_alone():
     with Household(pythons=("3.11",), packages=(), has_mac=True) as house:
         house.start()
@@ -148,10 +263,23 @@ def test_steps_avoid_a_mac_that_only_helps_until_it_is_alone():
         with house.boards_work():
             house.sh("swarm submit --workspace flow.json")
         assert len(list(house.work.glob("*.made"))) == 6
+        house.write("tagged.json", (house.work / "flow.json").read_text().replace("made", "tagged"))
+        assert "one at a time" not in house.sh("swarm submit --workspace --tag os=linux tagged.json")[1]
+        house.write("named.json", (house.work / "flow.json").read_text().replace("made", "named"))
+        first = json.loads(house.sh("swarm submit --workspace --json --id once named.json")[0])["job"]
         assert house[-1].tasks_done() == 0
+        house[-1].kill()
+        wait_for(lambda: house[0].node.ask("status")["members"]["alive"] == 1)
+        assert json.loads(house.sh("swarm submit --workspace --json --id once named.json")[0])["job"] == first
+        house[-1].restart()
+        house.leader()
         house[0].kill()
         wait_for(lambda: house[-1].node.ask("status")["members"]["alive"] == 1)
         house.clear_work()
         house.write("flow.toml", WORKFLOW)
+        house.sh("swarm submit --workspace flow.toml")
+        assert house.sh("cat 2.txt")[0] == "1 2 3 4 5 6\n"
+        house.clear_work()
+        house.write("flow.toml", WORKFLOW.replace("gzip {};", "gzip {}; su --version > /dev/null;"))
         house.sh("swarm submit --workspace flow.toml")
         assert house.sh("cat 2.txt")[0] == "1 2 3 4 5 6\n"

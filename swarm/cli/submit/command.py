@@ -24,7 +24,7 @@ from swarm.cli.submit.launch import Kept, Work, launch
 from swarm.cli.submit.options import JobCommand, job_options, task_options
 from swarm.cli.windows_words import local_path, with_slashes
 from swarm.core.errors import SwarmError
-from swarm.exec.ipc.variables import IN_PLACE_VARIABLE
+from swarm.exec.ipc.variables import IN_PLACE_VARIABLE, UNCHECKED_VARIABLE
 from swarm.exec.runtime.workspace.windows_defaults import ENCODING_VARIABLE, windows_encoding
 from swarm.wire.levels import LEVEL_0_7, LEVEL_0_9
 from swarm.wire.messages import ENCODING_RAW
@@ -78,7 +78,7 @@ class _SubmitCommand(JobCommand):
 @click.option(
     "--unchecked",
     is_flag=True,
-    help="With --workspace, trust untraced steps, and compare no results with this computer's.",
+    help="Trust the edges of untraced tasks, and compare no results with this computer's.",
 )
 @click.option(
     "--target",
@@ -140,8 +140,8 @@ def _check_combinations(words: tuple[str, ...], args: SubmitArguments, is_script
         raise click.UsageError("--target is for workflows; in a script, use run_graph(graph, targets=[...])")
     if args.reuse:
         _check_reuse(args, is_script, is_workflow)
-    if args.unchecked and not is_workflow:
-        raise click.UsageError("--unchecked is for workflows; leave it out")
+    if args.unchecked and not (is_workflow or is_script):
+        raise click.UsageError("--unchecked is for workflows and scripts; leave it out")
     if args.workspace and args.working_dir:
         raise click.UsageError("--workspace sends the current folder; leave out --working-dir")
     if args.is_command:
@@ -252,7 +252,8 @@ def _script(words: tuple[str, ...], options: dict[str, Any], args: SubmitArgumen
     if (checkpoint := args.checkpoint) is not None:
         payload["checkpoint"] = checkpoint and Path(checkpoint).as_posix()
         check_checkpoint(payload["checkpoint"], {}, ())
-    variables = {OUTPUT_VARIABLE: "1"} if args.shows_output else {}
+    switches = {OUTPUT_VARIABLE: args.shows_output, UNCHECKED_VARIABLE: args.unchecked}
+    variables = {name: "1" for name, is_on in switches.items() if is_on}
     if args.spread and (encoding := windows_encoding()):
         variables[ENCODING_VARIABLE] = encoding
     if variables:

@@ -23,13 +23,14 @@ import socket
 import sys
 import time
 import traceback
-from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Protocol, cast
 
 from swarm import builtins
 from swarm.client.console.stderr import say_once
+from swarm.client.jobs import tracing
 from swarm.client.jobs.building.edge_arguments import with_results
 from swarm.client.jobs.building.nested_tasks import arguments_of
 from swarm.client.jobs.building.node_options import NodeOptions
@@ -167,6 +168,7 @@ def add_graph(
     defaults: Mapping[str, Any],
     steps: StepBuilder | None = None,
     targets: Collection[Hashable] = (),
+    may_need_trace: Callable[[list[GraphTask]], bool] | None = None,
 ) -> dict[Hashable, Future[Any]]:
     """Add every node of a graph to an empty job and return the futures of its sinks and of `keep`.
 
@@ -178,6 +180,7 @@ def add_graph(
         defaults: options of nodes that do not say theirs.
         steps: adds the nodes if they run in the workspace.
         targets: if there are any, they stand for the sinks: only they and their ancestors are added.
+        may_need_trace: judges the nodes if they pass files, and some machine cannot trace.
 
     Raises:
         GraphError: the graph is wrong, or keeps a node that it does not have; nothing is submitted.
@@ -190,6 +193,10 @@ def add_graph(
     # A job that is named by its content must not depend on which machines are there.
     options = NodeOptions(defaults, list if job.builder.is_named else job.builder.list_nodes)
     allows_failure = any(edge.allows_failure for task in tasks for edge in task.edges)
+    mode = tracing.ANYWHERE
+    needs_trace = may_need_trace is not None and may_need_trace(tasks)
+    if needs_trace:
+        tasks, _, _ = read_graph(graph, True, targets)  # in the order of a script
     futures: dict[Hashable, Future[Any]] = {}
     held: list[Future[Any]] = []
     builder = job.builder
@@ -198,14 +205,19 @@ def add_graph(
         each: Iterable[Call | Program] = _built(tasks, folder, options, works, steps is not None)
         if steps is not None:
             steps.begin(tasks, each := list(each), works)
+        elif needs_trace:
+            mode = tracing.choose_mode(job, tasks, each := list(each), has_home=False)
+        if mode == tracing.SERIAL:
+            tasks = tracing.in_turns(tasks, each)
+        tolerates = allows_failure or mode == tracing.SERIAL
         for graph_task, built in zip(tasks, each, strict=True):
             key = graph_task.key
             needs = [tasks[position].key for position in graph_task.needs]
             is_replay = {"inputs", "duration_s"} <= graph_task.attributes.keys()
             waits = [] if is_replay else needs
             is_kept = graph_task.is_sink or key in wanted
-            builder.may_slice = not (is_replay or is_kept or steps or allows_failure)
-            builder.tolerated = _tolerated_tasks(job, graph_task) if allows_failure else set()
+            builder.may_slice = not (is_replay or is_kept or steps or tolerates)
+            builder.tolerated = _tolerated_tasks(job, graph_task) if tolerates else set()
             try:
                 future = (
                     steps.add(graph_task, built, needs, is_kept)
@@ -227,17 +239,23 @@ def add_graph(
                 wanted.pop(key, None)
     if wanted:
         raise GraphError(f"keep names {next(iter(wanted))!r}, which is no node of the graph")
-    job.meta.update({name: graph.graph[name] for name in ("on_error",) if name in graph.graph})
     builder.tolerated = set()
+    _describe(job, source, graph, allows_failure)
+    if steps is not None:
+        steps.finish()
+    tracing.restrict_nodes(job, mode)
+    job.is_complete = True
+    return futures
+
+
+def _describe(job: ClientJob, source: object, graph: networkx.DiGraph[Any], allows_failure: bool) -> None:
+    """Give a job the name of its graph, and say what a failure ends."""
+    job.meta.update({name: graph.graph[name] for name in ("on_error",) if name in graph.graph})
     if allows_failure:
         refuse_failing_whole(graph.graph.get("on_error"))
         job.meta.update({"on_error": "continue", ALLOWS_FAILURE: True})
     if not job.meta.get("name"):
         job.meta["name"] = checked_text(_name_of(source, graph), "the job's name")
-    if steps is not None:
-        steps.finish()
-    job.is_complete = True
-    return futures
 
 
 def _own_defaults(graph: networkx.DiGraph[Any], folder: Path, is_document: bool) -> dict[str, Any]:

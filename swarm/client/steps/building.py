@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, final
 from swarm.client.jobs.building.groups import MEMBERS_MIN
 from swarm.client.jobs.building.nested_tasks import inner_tasks
 from swarm.client.jobs.graphs import naming_task, nodes_used
+from swarm.client.jobs.tracing import ANYWHERE, SERIAL, choose_mode, restrict_nodes
 from swarm.client.specs.environments import on_top_of, with_variables
 from swarm.client.specs.local_inputs import read_input
 from swarm.client.specs.options import at_level, changed, make_options
@@ -23,9 +24,7 @@ from swarm.client.specs.parts import Data, Inputs
 from swarm.client.specs.tasks import Call, Program, SliceNames, program
 from swarm.client.steps.fan_out import fan_out
 from swarm.client.steps.left_out import left_out_writers
-from swarm.client.steps.tracing import ANYWHERE, ON_TRACING_NODES, SERIAL, choose_mode
 from swarm.core.errors import ConfigError, GraphError
-from swarm.core.machines import TRACES_TAG
 from swarm.exec.ipc.environment import described
 from swarm.exec.ipc.step_orders import CHECK, CHECK_NAME, CONCATENATE, MERGE, MERGE_NAME, RUN, StepOrder
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE
@@ -101,8 +100,7 @@ class Steps:
         self._batch: Batch = {}
         self._content_of = functools.lru_cache(1)(self._read)  # the rows of one file follow each other
         self._room = ITEM_BYTES_MAX
-        # A job with `--id` is the same on any mesh.
-        self._engine = job.engine if is_checked and not job.builder.is_named else None
+        self._is_checked = is_checked
         self._mode = ANYWHERE
         self._allows_failure = False
         self._last_step: list[Hashable] = []
@@ -114,8 +112,8 @@ class Steps:
     ) -> None:
         """Take the whole graph, the work of each node, and the tasks that stand for nodes."""
         self._works.update(works)
-        if self._engine is not None:
-            self._mode = choose_mode(self._engine, tasks, [work.options for work in built])
+        if self._is_checked:
+            self._mode = choose_mode(self._job, tasks, built, has_home=True)
         self._allows_failure = any(edge.allows_failure for task in tasks for edge in task.edges)
         self._children.update([tasks[at].key for one in tasks for at in one.needs])
         self._used.update(
@@ -143,6 +141,7 @@ class Steps:
             others = packed_records(left_out_writers(self._job.mesh, self.whole_graph, numbers))
         if others or len(self._records) > 1:
             _ = self._add_own(CHECK, CHECK_NAME, tuple(self._records), others or None)
+        restrict_nodes(self._job, self._mode)
 
     def _add_node(
         self,
@@ -248,10 +247,7 @@ class Steps:
     def _options_for(self, options: TaskOptions) -> TaskOptions:
         shared = self._builder.environment
         environment = on_top_of(shared, options.environment) if options.environment else shared
-        tags = (TRACES_TAG,) if self._mode == ON_TRACING_NODES else options.tags
-        return changed(
-            options, environment=with_variables(environment, self._variables, self._job), tags=tags
-        )
+        return changed(options, environment=with_variables(environment, self._variables, self._job))
 
     def _passed_on(self, key: Hashable) -> Sources:
         node = self._nodes[key]

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 from swarm.client.jobs.graphs import add_graph, read_graph
 from swarm.client.specs import environments
 from swarm.client.specs.options import changed
+from swarm.client.steps.foresight import may_need_trace
 from swarm.client.steps.graph_files import GraphFiles
 from swarm.exec.ipc.environment import described
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, PASSES_FILES_VARIABLE
@@ -61,8 +62,9 @@ def add_graph_with_files(
     else:
         return add_graph(job, source, keep, defaults, None, targets)
     job.builder.as_step = _steps_in(job)
+    foresee = may_need_trace if any(peer.is_untraced for peer in mesh.engine.session.peers) else None
     with environments.seeing(live, live.refresh()) if live else contextlib.nullcontext():
-        kept = add_graph(job, source, keep, defaults, None, targets)
+        kept = add_graph(job, source, keep, defaults, None, targets, foresee)
     if targets:
         from swarm.client.steps.left_out import left_out_writers  # few graphs need it
 

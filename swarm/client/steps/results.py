@@ -92,7 +92,7 @@ class StepResults:
         for task, name, producers, of_success, of_failure in rows:
             packed = of_failure or from_behind_task_record(without_origin(of_success))
             found = of_writers.get(task) or self._parse(packed)
-            record = found[0] if found else StepRecord((0, 0), (), "", "")
+            record = found[0] if found else StepRecord((0, 0), (), "", "", is_checked=False)
             records.append(_placed(record, task, name)._replace(parents=tuple(producers)))
         return records
 

@@ -17,7 +17,7 @@ from swarm.client.management.session import Session
 from swarm.client.steps.results import StepResults
 from swarm.core.errors import GraphError, SwarmError
 from swarm.exec.ipc.missed_files import OUTSIDE_MARK
-from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE
+from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE, UNCHECKED_VARIABLE
 from swarm.home.directory import Home, default_home
 from swarm.trees.originals import UNRELOCATED
 from swarm.trees.results import ResultWriter
@@ -82,7 +82,8 @@ class FileSaver:
             self._job, self._steps(list_results(self._mesh, self._job)[1])
         )
         names = [name for record in records for name in (*record.seen, *record.listed)]
-        return not all([name.endswith(".py") for name in names])
+        is_unseen = any([record.is_checked for record in records])
+        return is_unseen or not all([name.endswith(".py") for name in names])
 
     def save(self, state: str) -> SwarmError | None:
         """Save the files of the tasks that have finished since the last call.
@@ -95,7 +96,7 @@ class FileSaver:
         """
         listing = list_results(self._mesh, self._job)[1]
         steps = self._steps(listing)
-        own = [record for step in steps for record in self._results.records(step)]
+        records = [record for step in steps for record in self._results.records(step)]
         is_stacked = self._is_stacked
         scratch: dict[str, MissingEdge] = {}
         if state and is_stacked:
@@ -106,12 +107,11 @@ class FileSaver:
             edges = [] if state in ("", "done") else self._results.missing_edges(self._job, steps)
         for edge in edges:
             return error_of(Failure(ERROR_TASK, MISSING_EDGE, str(edge), "", b""), edge.user.name, "")
-        if why := why_unverified(own):
-            return GraphError(
-                f"{why}; order them, or run a workflow with `swarm submit --workspace --unchecked`"
-            )
+        is_known = state or not is_stacked  # until the end, the records of functions lack their edges
+        if is_known and UNCHECKED_VARIABLE not in os.environ and (why := why_unverified(records)):
+            return GraphError(f"{why}; order them, or use `swarm submit --unchecked`")
         if self._is_of_task:
-            self._repeat_uses(records if state and is_stacked else own)
+            self._repeat_uses(records)
         self._save_new(steps, scratch)
         return self._late_error(listing, steps) if state == "done" and not is_stacked else None
 

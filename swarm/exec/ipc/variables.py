@@ -50,6 +50,9 @@ packages, its job, so that no other shares their executors, and the name of its 
 PASSES_FILES_VARIABLE: Final = "SWARM_PASSES_FILES"
 """Not empty in a graph whose tasks return what they write as layers (`swarm.wire.step_outputs`)."""
 
+UNCHECKED_VARIABLE: Final = "SWARM_UNCHECKED"
+"""Is set for a script under ``--unchecked``: its graphs need no trace."""
+
 CUDA_VARIABLE: Final = "CUDA_VISIBLE_DEVICES"
 
 STORE_MAX_VARIABLE: Final = "SWARM_STORE_BYTES_MAX"

@@ -159,7 +159,7 @@ class PythonRunner:
 
     def _enter_job(self, job: str) -> None:
         self._functions.enter(job)
-        self._lookups.enter_job(self._functions.project)
+        current.untraced(self._lookups.enter_job, self._functions.project)
         self._job, self._log_levels = f"{job}.", None
 
     def _load_function(self, name: str, function: TaskInput) -> LoadedFunction:

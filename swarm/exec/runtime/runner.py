@@ -402,7 +402,7 @@ class Runner:
         from swarm.exec.runtime.reuse.call_records import CallRecords  # only graphs need these
         from swarm.exec.runtime.steps.stacked_steps import StackedSteps
 
-        records = CallRecords(tree, self._functions, self._store.parent) if tree.is_tracing() else None
+        records = CallRecords(tree, self._functions, self._store.parent)
         return StackedSteps(tree, records, self._store) if tree.passes_files else records
 
     def _outputs(self, attempt: Attempt, inputs: list[TaskInput]) -> list[object]:

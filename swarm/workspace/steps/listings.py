@@ -66,10 +66,11 @@ class Listings:
                 self._globs.append(os.fsdecode(bytes.fromhex(path.removeprefix(_MARK))))
 
     def note_listing(self, thread: int, path: str) -> None:
-        """Take that a thread lists a folder."""
+        """Take that a thread lists a folder; 0 stands for the untraced executor."""
         with contextlib.suppress(OSError):  # it has died
             name = os.path.relpath(os.path.realpath(path), self._root)
-            cause = self._causes.get(thread) or os.path.basename(os.readlink(f"/proc/{thread}/exe"))
+            program = os.path.basename(os.readlink(f"/proc/{thread}/exe")) if thread else "python"
+            cause = self._causes.get(thread, program)
             if cause != "import" and not name.startswith("../"):
                 self._found[name, thread, cause] = self._globs if cause == "glob" else []
                 if cause in _SHELLS:

@@ -36,7 +36,8 @@ class StepRecord(NamedTuple):
         doubts: as for `pack_originals`.
         stdout_bytes: how much of its task's first output is its own.
         printed: the standard output of a function in a submitted workflow.
-        is_checked: False under ``--unchecked``.
+        is_checked: whether it needs a trace: False under ``--unchecked``, and if all that a function has
+            used is known.
         left_outside, used_outside: the files that it has left on its node, and the paths there at which it
             may have expected an ancestor's. They begin with ``/`` or ``~/``.
         unrelocated: its files that work only on its node.

@@ -68,6 +68,7 @@ from swarm.client.specs.tasks import (
 from swarm.core.durability import Durability
 from swarm.core.errors import GraphError, SwarmError
 from swarm.core.ids import INDEX_MAX
+from swarm.core.machines import TRACES_TAG
 from swarm.exec.ipc.environment import described
 from swarm.exec.ipc.variables import PASSES_FILES_VARIABLE
 from swarm.serialization.sent_modules import SENT, SentModules, sending
@@ -295,7 +296,7 @@ class JobBuilder:
     def content(self) -> bytes:
         """Return a digest of all tasks that were added and not taken."""
         with self._lock:
-            pending = list(self._unbundled())
+            pending = list(map(_on_any_mesh, self._unbundled()))
         pending = self._environments.without_folders(pending, changed) if self._environments else pending
         specs = ((task.spec(bool(task.is_kept)), task.is_kept) for task in pending)
         parts = [digest_of_task(spec) + spec.signature + repr(kept).encode() for spec, kept in specs]
@@ -1141,3 +1142,9 @@ def _at_level_of_environment(options: TaskOptions) -> TaskOptions:
         if description.asks_client or description.archive_count()
         else options
     )
+
+
+def _on_any_mesh(task: PendingTask) -> PendingTask:
+    """Return a task without the last tag of `swarm.client.jobs.tracing`, which depends on the nodes."""
+    tags = task.options.tags
+    return replace(task, options=changed(task.options, tags=tags[:-1])) if TRACES_TAG in tags else task

@@ -72,16 +72,13 @@ class NodeOptions:
         if name in ("memory", "disk"):
             if complaint := missing_unit(str(chosen[name])):
                 return complaint
-        if name in _DEMANDS and not any(_meets(machine, options) for machine in self._machines):
+        if name in _DEMANDS and not any(meets(machine, options) for machine in self._machines):
             return f"no machine is known to offer {chosen[name]!r}"
         return ""
 
     @functools.cached_property
     def _machines(self) -> list[dict[str, Any]]:
-        try:
-            return [machine for machine in self._list_machines() if machine["slots"]]
-        except (SwarmError, TimeoutError):  # the event loop of `swarm.aio` cannot wait for an answer
-            return []
+        return machines_of(self._list_machines)
 
     def _report(self, key: Hashable, name: str, reason: str) -> None:
         if name in self._reported:
@@ -96,7 +93,16 @@ class NodeOptions:
         say(f"swarm: task {key!r}: the attribute {name!r} is ignored ({reason}); to apply it, use {form}\n")
 
 
-def _meets(machine: Mapping[str, Any], options: TaskOptions) -> bool:
+def machines_of(list_machines: Callable[[], list[dict[str, Any]]]) -> list[dict[str, Any]]:
+    """Return the rows of `swarm.Mesh.nodes` that have slots; none if the mesh cannot be asked."""
+    try:
+        return [machine for machine in list_machines() if machine["slots"]]
+    except (SwarmError, TimeoutError):  # the event loop of `swarm.aio` cannot wait for an answer
+        return []
+
+
+def meets(machine: Mapping[str, Any], options: TaskOptions) -> bool:
+    """Return whether such a row has all that some options demand."""
     features = [CPU_TAG + feature for feature in machine.get("cpu_features", ())]
     tags = {*(machine["tags"] or ()), *machine_tags(dict(machine)), *features}
     python = machine["python"] or ""

@@ -145,7 +145,8 @@ class Lookups:
             whole = os.path.abspath(pattern)  # noqa: PTH100 - a Path may raise
             name = whole.removeprefix(f"{self._folder}/")
             if not (name in self._told or name.startswith(self._own) or _NOT_USERS.match(name)):
-                self._missed += [] if name in self._missed or has_match(pattern) else [name]
+                if not (name in self._missed or current.untraced(has_match, pattern)):
+                    self._missed.append(name)
         except OSError:  # the current directory is gone
             return
         finally:

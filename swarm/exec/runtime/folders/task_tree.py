@@ -26,6 +26,7 @@ from swarm.exec.runtime.folders.task_folder import ChangedFiles, CommandTracer, 
 from swarm.exec.runtime.folders.tracing_threads import TracingThreads
 from swarm.exec.runtime.folders.watcher_link import WatcherLink
 from swarm.exec.runtime.import_probes import sitecustomize
+from swarm.exec.runtime.workspace.locked_opens import unheard
 from swarm.exec.runtime.workspace.open_files import open_to_write
 from swarm.trees.changes import Written
 from swarm.trees.layout import Layout, is_within
@@ -214,6 +215,7 @@ class TaskTree(TaskFolder):
         """Have the opens of all tasks from now on seen, if that is needed and possible."""
         if self.header.is_whole and not self.header.is_watched and self.link.attempt.kind == KIND_PYTHON:
             return  # the functions of a `working_dir` that has arrived whole run at full speed
+        current.untraced = self.untraced
         if self.link.needs_privileges():
             self._stop_watching()
             return
@@ -224,7 +226,6 @@ class TaskTree(TaskFolder):
             more = opens.VIEW_ACTIONS if can_have_client_paths(self.header) else ()
             opens.install_filter((*opens.TREE_ACTIONS, *more), self.header.is_watched or bool(more))
             current.is_traced = True
-            current.untraced = self.untraced
             (self.home / ORDERS).with_name(sitecustomize.TRACED).touch()
             self._threads = threads
         except OSError as error:
@@ -262,13 +263,15 @@ class TaskTree(TaskFolder):
         return self._threads.traced(work, *arguments) if self._threads else work(*arguments)
 
     def untraced(self, work: Callable[..., T], *arguments: object) -> T:
-        return self._threads.untraced(work, *arguments) if self._threads else work(*arguments)
+        if self._threads and self._threads.is_tracing:
+            return self._threads.untraced(work, *arguments)
+        return unheard(work, *arguments)
 
     def helper_pids(self) -> list[int]:
         return [self.link.pid]
 
     def _stop_watching(self) -> None:
-        self._reserve()
+        self.reserve()
         if self._paths.is_on:
             self.watcher.view.stop_translating()
             self._paths.turn_off()
@@ -280,7 +283,8 @@ class TaskTree(TaskFolder):
         self._locked = LockedTree(reason, self.root, self.watcher, is_of_task)
         self._locked.lock(self.header)
 
-    def _reserve(self) -> None:
+    def reserve(self) -> None:
+        """Leave the tasks of other jobs to a new executor."""
         self.only_job = f"{self.link.attempt.job}."
 
     # Any task
@@ -325,7 +329,7 @@ class TaskTree(TaskFolder):
         self.notes = gathered.notes
         self.held = gathered.held
         if gathered.held:  # they are never replaced, so another job would not see its own version
-            self._reserve()
+            self.reserve()
         for line in gathered.warnings:
             warn(line)
         return gathered.originals

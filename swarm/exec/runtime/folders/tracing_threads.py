@@ -49,7 +49,7 @@ class TracingThreads:
         return self._filtered.submit(work, *arguments).result()
 
     def untraced(self, work: Callable[..., T], *arguments: object) -> T:
-        """Call a function in the thread that has none."""
-        if not self.is_tracing or threading.get_ident() == self._unfiltered_id:
+        """Call a function in the thread that has none, while it `is_tracing`."""
+        if threading.get_ident() == self._unfiltered_id:
             return work(*arguments)
         return self._unfiltered.submit(work, *arguments).result()

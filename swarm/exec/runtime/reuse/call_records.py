@@ -24,6 +24,7 @@ from swarm.exec.runtime.attempt import Attempt
 from swarm.exec.runtime.calls.function_cache import FunctionCache
 from swarm.exec.runtime.current import current
 from swarm.exec.runtime.folders.task_tree import TaskTree
+from swarm.exec.runtime.reuse.audited_uses import AuditedUses
 from swarm.exec.runtime.reuse.python_uses import MODULES, PythonUses
 from swarm.exec.runtime.reuse.script_environment import package_version
 from swarm.exec.runtime.reuse.task_record import INHERITED, TaskRecord, behind_links, record_of, watched_by
@@ -76,7 +77,8 @@ class CallRecords:
         sys.meta_path.append(self)
         # Loading a function reads its script for tracebacks, which must not make an edit count for all tasks.
         linecache.getlines(os.environ.get(RECORDS_VARIABLE, "").split(" ", 2)[-1])
-        tree.watcher.take_call(self._path, os.get_exec_path())
+        self._calls = tree.watcher if tree.is_tracing() else AuditedUses(tree, node_home)
+        self._calls.take_call(self._path, os.get_exec_path())
 
     def run(self, attempt: Attempt, work: Callable[[], list[Any]]) -> list[object]:
         """Run a task and return its outputs as they travel; the first one has the record."""
@@ -88,7 +90,8 @@ class CallRecords:
             has_news = self._activity[0] or self._uses.imported.difference(self._remembered.imported)
             has_news = has_news or (self._uses.loads_code() and not self._remembered.loads_code)
             record = self._take_record() if has_news else None
-        if attempt.kind in (KIND_PYTHON, KIND_PROGRAM) and self._tree.is_tracing():
+        is_observed = self._tree.is_tracing() or isinstance(self._calls, AuditedUses)
+        if attempt.kind in (KIND_PYTHON, KIND_PROGRAM) and is_observed:
             packed = self._packed
             if record is not None or self._tree.layers:
                 packed = self._completed(record or self._remembered)
@@ -152,7 +155,7 @@ class CallRecords:
 
     def _take_own_record(self, attempt: Attempt) -> TaskRecord:
         header, search = self._tree.header, os.get_exec_path()
-        observed = self._tree.watcher.take_call(self._path, search)
+        observed = self._calls.take_call(self._path, search)
         assert observed is not None, "the first record began with this object"
         trace, self.seen, begun, folders = observed
         if attempt.kind == KIND_PROGRAM:  # its processes have a trace of their own
@@ -238,7 +241,7 @@ class CallRecords:
         if before is None or self._state is None or len(before) != len(self._state):
             return True
         is_changed = not all(map(operator.is_, before, self._state))
-        return is_changed or has_ip_socket() or children_of(os.getpid()) != self._tree.helper_pids()
+        return is_changed or has_ip_socket() or {*children_of(os.getpid())} > {*self._tree.helper_pids()}
 
     def _reachable(self, roots: list[object]) -> list[object] | None:
         """Return all that some objects and the project's modules refer to, None if that is too much."""

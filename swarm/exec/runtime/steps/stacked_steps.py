@@ -37,11 +37,10 @@ class StackedSteps:
     """Runs those of one executor.
 
     Args:
-        records: None if the node cannot trace. What tasks read is unknown then.
         store: of the node.
     """
 
-    def __init__(self, tree: TaskTree, records: CallRecords | None, store: Path) -> None:
+    def __init__(self, tree: TaskTree, records: CallRecords, store: Path) -> None:
         self._tree = tree
         self._records = records
         self._store = store
@@ -52,8 +51,8 @@ class StackedSteps:
         began = time.time()
         held = tree.held
         try:
-            outputs = work() if self._records is None else self._records.run(attempt, work)
-            if tree.left is None and (self._records is None or self._records.seen is None):
+            outputs = self._records.run(attempt, work)
+            if tree.left is None and self._records.seen is None:
                 return outputs
             record = self._record_of_uses(tree.left)
             for name in [name for name in held if name in record.seen and record.seen[name].is_read]:
@@ -70,10 +69,13 @@ class StackedSteps:
                 current.is_retiring |= not all(tree.held.values())
 
     def _record_of_uses(self, left: Left | None) -> StepRecord:
-        seen = None if self._records is None else self._records.take_seen()
-        if seen is None or not (seen.versions or seen.created):
+        seen = self._records.take_seen()
+        if seen is None:
             return _BLANK
-        return self._tree.watcher.files.overlay.with_uses(_BLANK, seen, left.declared if left else [])
+        record = _BLANK if seen.is_complete or self._tree.is_tracing() else _BLANK._replace(is_checked=True)
+        if not (seen.versions or seen.created):
+            return record
+        return self._tree.watcher.files.overlay.with_uses(record, seen, left.declared if left else [])
 
     def _records_of_failure(self, error: AttemptFailed) -> bytes:
         """Return what may show a missing edge. For a missing file, the leader then lets the job go on."""

@@ -11,7 +11,7 @@ import stat
 from collections import ChainMap
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Final, final
+from typing import TYPE_CHECKING, Final, final
 
 from swarm.exec.ipc.missed_files import PLACEHOLDER
 from swarm.exec.ipc.node_requests import is_stop_announced
@@ -37,6 +37,9 @@ from swarm.workspace.observer import TaskObserver, installation
 from swarm.workspace.opens import LIST, LOOK, VIEW_ACTIONS, Request
 from swarm.workspace.paths import scratch_of
 from swarm.workspace.tracing.trace import Trace
+
+if TYPE_CHECKING:
+    from swarm.workspace.steps.listings import Listings
 
 
 @final
@@ -136,6 +139,12 @@ class Watcher(TraceServer):
             return None
         trace = last.paths.with_paths(trace._replace(effect=last.effect()))
         return trace, last.paths.observations(self._tree.entries), *last.paths.begun()
+
+    def observations_of(self, paths: TaskObserver, listings: Listings) -> Observations:
+        """Return those of a call that an untraced executor has recorded by itself."""
+        if self.files.steps is not None:
+            self.files.steps.listings = listings
+        return paths.observations(self._tree.entries)
 
     def forget_observations(self) -> None:
         """Begin a record of misses."""

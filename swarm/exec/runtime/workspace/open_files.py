@@ -84,11 +84,11 @@ def held_among(root: str, names: Iterable[str], files: OpenFiles) -> dict[str, b
 
 
 def has_ip_socket() -> bool:
-    """Return whether this process has one open, which a task can use without any watched call; Linux only."""
-    family, size = ctypes.c_int(), ctypes.c_uint(4)
-    ask = ctypes.CDLL(None).getsockopt  # a socket object might make the descriptor non-blocking
+    """Return whether this process has one open, which a task can use without any watched call."""
+    ask = ctypes.CDLL(None).getsockname  # a socket object might make the descriptor non-blocking
+    head = ctypes.create_string_buffer(2)  # macOS has the family in its second byte
     return any(
-        not ask(one, socket.SOL_SOCKET, socket.SO_DOMAIN, ctypes.byref(family), ctypes.byref(size))
-        and family.value in (socket.AF_INET, socket.AF_INET6)
-        for one in open_descriptors()
+        not ask(descriptor, head, ctypes.byref(ctypes.c_uint(2)))
+        and (socket.AF_INET in head.raw or socket.AF_INET6 in head.raw)
+        for descriptor in open_descriptors()
     )

@@ -1,0 +1,99 @@
+"""How a graph stays right on a mesh in which some node cannot trace, such as a Mac.
+
+Only a trace shows that a program, or native code, lacks the files of an unordered task. So such tasks either
+keep to the nodes that trace, or they run *serially*: one at a time, each with the files of all before it, as
+in a shell script. What Python itself uses is seen on any node (`swarm.exec.runtime.reuse.audited_uses`).
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from swarm.client.console.stderr import say_once
+from swarm.client.jobs.building.node_options import machines_of, meets
+from swarm.client.specs.options import changed
+from swarm.client.specs.tasks import Call, Program, SliceNames
+from swarm.core.errors import ConfigError
+from swarm.core.ids import short
+from swarm.core.machines import TRACES_TAG
+from swarm.exec.ipc.variables import UNCHECKED_VARIABLE
+from swarm.wire.levels import LEVEL_0_9
+
+if TYPE_CHECKING:
+    from swarm.client.jobs.graph_import import GraphTask
+    from swarm.client.jobs.job import ClientJob
+
+ANYWHERE: Final = "anywhere"
+ON_TRACING_NODES: Final = "on tracing nodes"
+SERIAL: Final = "serial"
+
+
+def choose_mode(job: ClientJob, tasks: list[GraphTask], works: list[Call | Program], has_home: bool) -> str:
+    """Return how to run a graph whose tasks need a trace.
+
+    Args:
+        job: of the graph.
+        tasks, works: of its nodes, in topological order.
+        has_home: whether this computer's own node repeats tasks to check the others, and that run counts.
+
+    Raises:
+        ConfigError: no way is open to it.
+    """
+    if (engine := job.engine) is None:  # a dry run
+        return ANYWHERE
+    session = engine.session
+    untraced = {short(peer.node) for peer in session.peers if peer.is_untraced}
+    is_old = session.mesh_level < LEVEL_0_9  # then nodes do not tell
+    if not (untraced or is_old) or UNCHECKED_VARIABLE in os.environ or _is_chain(tasks):
+        return ANYWHERE
+    machines = machines_of(job.builder.list_nodes)
+    names = [node["name"] for node in machines if node["id"] in untraced or node["platform"] == "darwin"]
+    why = f"{min(names, default='a node')} cannot trace what they read"
+    if is_old:
+        if names:
+            raise ConfigError(f"unordered steps need swarm 0.9 on all nodes, as {why}; run `swarm upgrade`")
+        return ANYWHERE
+    usable = {short(peer.node) for peer in session.peers if peer.cores} - untraced
+    fits = all(
+        options.validation is None and any(node["id"] in usable and meets(node, options) for node in machines)
+        for options in {work.options for work in works}
+    )
+    if fits and not (has_home and untraced.intersection(map(short, engine.local_nodes()))):
+        return ON_TRACING_NODES
+    if job.builder.is_named:  # its id would depend on the mesh
+        cure = "leave out the id, or use `swarm submit --unchecked`"
+        raise ConfigError(f"tasks with an id cannot run one at a time, and {why}; {cure}")
+    say_once(f"the tasks run one at a time, since {why}; `swarm submit --unchecked` trusts their edges")
+    return SERIAL
+
+
+def restrict_nodes(job: ClientJob, mode: str) -> None:
+    """Keep the tasks of a built job to the nodes of its mode."""
+    if mode == ON_TRACING_NODES:
+        job.builder.change_options(
+            lambda options: options if options.pin else changed(options, tags=(*options.tags, TRACES_TAG))
+        )
+
+
+def in_turns(tasks: list[GraphTask], works: Iterable[Call | Program]) -> list[GraphTask]:
+    """Return the nodes of a graph, each of which also waits until the one before it has ended."""
+    from swarm.client.jobs.graph_import import Edge  # it loads networkx
+
+    chain = tasks[:1]
+    for before, (task, earlier) in enumerate(zip(tasks[1:], works, strict=False)):
+        if before in task.needs:
+            chain.append(task)
+        else:
+            is_sliced = isinstance(earlier.output_names(), SliceNames)  # then no failure can be allowed
+            edge = Edge(tasks[before].key, is_order_only=True, allows_failure=not is_sliced)
+            chain.append(replace(task, needs=(*task.needs, before), edges=[*task.edges, edge]))
+    return chain
+
+
+def _is_chain(tasks: list[GraphTask]) -> bool:
+    """Return whether no two runs are unordered."""
+    fans_out = any(task.attributes.keys() & {"for_each", "for_files"} for task in tasks)
+    return not fans_out and all(before in task.needs for before, task in enumerate(tasks[1:]))
