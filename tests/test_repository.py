@@ -193,6 +193,24 @@ def test_continuous_integration_runs_the_command_of_the_readme() -> None:
     assert "make test" in (ROOT / "README.md").read_text(encoding="utf-8")
 
 
+def test_the_workflow_has_no_action_for_a_retired_node() -> None:
+    first_for_node_24 = {"checkout": 5, "setup-python": 6, "upload-artifact": 6, "setup-micromamba": 3}
+    used = re.findall(r"uses: [\w-]+/(\S+)@v(\d+)", (ROOT / ".github/workflows/ci.yml").read_text("utf-8"))
+    assert {name for name, _ in used} == first_for_node_24.keys()
+    assert [name for name, version in used if int(version) < first_for_node_24[name]] == []
+
+
+def test_the_makefile_uses_nothing_that_came_after_apples_make() -> None:
+    """The list follows the NEWS of GNU make 3.82 to 4.4."""
+    later = (
+        r"\.(SHELLFLAGS|ONESHELL|RECIPEPREFIX|SHELLSTATUS|EXTRA_PREREQS|NOTINTERMEDIATE|WAIT)\b|&:"
+        r"|\$\((file|guile|let|intcmp) |^[\w.-]+ *(!=|:::?=)|^define \S+ *[:+?]?=|^undefine |: *private "
+    )
+    for path in [ROOT / "Makefile", *ROOT.glob("tools/*.mk")]:
+        lines = [line for line in path.read_text("utf-8").splitlines() if not line.startswith("#")]
+        assert [line for line in lines if re.search(later, line)] == []
+
+
 def test_pure_modules_import_only_pure_modules() -> None:
     settings = PYPROJECT["tool"]["swarm"]
     places = [ROOT / name.replace(".", "/") for name in settings["pure"] + settings["simulator"]]

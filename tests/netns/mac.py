@@ -84,12 +84,13 @@ class Mac(Board):
             file.write("import darwin_build\n")
 
 
-def main(module: str, *arguments: str) -> int:
-    """Run a module of this Python on a Mac, and return its exit code."""
+def run_alone(module: str, *arguments: str, is_mac: bool = True) -> int:
+    """Run a module of this Python on a Mac, or on Linux for comparison, and return its exit code."""
     with tempfile.TemporaryDirectory(prefix="mac") as folder:
         own = Path(folder)
-        enter = prepare(own, own / "bin")
-        shutil.copy(BUILD, own / "sitecustomize.py")
+        enter = prepare(own, own / "bin") if is_mac else ["env"]
+        if is_mac:
+            shutil.copy(BUILD, own / "sitecustomize.py")
         shutil.chown(own, "nobody")
         paths = os.pathsep.join(filter(None, [folder, os.environ.get("PYTHONPATH")]))
         variables = [f"HOME={own}", f"PYTHONPATH={paths}", f"PATH={own}/bin:/usr/bin:/bin"]
@@ -102,4 +103,4 @@ def main(module: str, *arguments: str) -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main(*sys.argv[1:]))
+    sys.exit(run_alone(*sys.argv[1:]))

@@ -16,6 +16,7 @@ import trio
 from swarm.core.errors import ConfigError
 from swarm.core.hosts import is_link_local
 from swarm.core.ids import Address
+from swarm.daemon.sensors.readings import kind_of_name
 from swarm.net import interfaces, udp
 from swarm.net.discovery_sockets import BROADCAST, MULTICAST, MULTICAST_IPV6, UNICAST, way_of
 from swarm.net.interfaces import (
@@ -388,6 +389,12 @@ def test_virtual_interfaces_are_skipped_unless_named() -> None:
     assert choose_usable([LO, ETH, VETH], ["veth12", "lo"]) == [LO, VETH]
     assert choose_usable([LO, ETH], ["wlan0"]) == []
     assert choose_usable([]) == []
+
+
+@pytest.mark.parametrize("name", ["rmnet_data0", "ccmni1", "sipa_eth0", "seth_lte0", "v4-sipa_eth0", "wwan0"])
+def test_mobile_data_is_recognised_and_gets_no_hello(name: str) -> None:
+    assert kind_of_name(name) == "cellular"
+    assert choose_usable([LO, ETH, Interface(name, 5, False, [("10.20.30.40", "")], [])]) == [ETH]
 
 
 def test_own_addresses_leave_out_what_others_cannot_use() -> None:
