@@ -16,9 +16,9 @@ from collections.abc import Iterator
 from types import ModuleType
 from typing import Final, final
 
-from swarm.client.reuse.module_sources import loaded_modules
 from swarm.serialization.by_value import ByValuePickler
 from swarm.serialization.imports import Imports, own_variables
+from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.serialization.sent_modules import GRAPH, SENT, SentModules, Variable, late_variable, with_variables
 from swarm.serialization.serialize import PROTOCOL, no_input, stable_digest
 from swarm.serialization.stand_ins import StandIn

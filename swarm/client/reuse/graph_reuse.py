@@ -30,7 +30,7 @@ from swarm.client.reuse.cached_results import CachedResults
 from swarm.client.reuse.earlier_runs import EarlierRuns, Submission
 from swarm.client.reuse.finished_tasks import reuse_line
 from swarm.client.reuse.graph_pickling import GraphPickling
-from swarm.client.reuse.module_sources import digest_of_skeletons, loaded_modules
+from swarm.client.reuse.module_sources import digest_of_skeletons
 from swarm.client.reuse.planner import Graph, Plan
 from swarm.client.reuse.record_check import RecordCheck
 from swarm.client.specs.environments import packed_environment
@@ -39,6 +39,7 @@ from swarm.core.errors import ConfigError, GraphError, SwarmError
 from swarm.exec.ipc.environment import attached, described
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE, RECORDS_VARIABLE
 from swarm.exec.runtime.reuse.script_environment import ANY_MODULE, module_version
+from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.wire.batches import cut_rows
 from swarm.wire.job_part import REUSE, STEPS, TaskSpec
 from swarm.wire.levels import LEVEL_0_9

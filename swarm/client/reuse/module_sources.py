@@ -10,22 +10,12 @@ from __future__ import annotations
 
 import ast
 import functools
-import sys
 from pathlib import Path
 from typing import Final
 
-from swarm.serialization.modules.local_modules import LOCAL_MODULES
 from swarm.wire.facts import digest_of
 
 _LITERALS: Final = (ast.Constant, ast.Tuple, ast.List, ast.Set, ast.Dict, ast.UnaryOp, ast.unaryop, ast.Load)
-
-
-def loaded_modules() -> dict[str, Path]:
-    """Return the files of the project's modules that this process has imported, without the script."""
-    LOCAL_MODULES.look()
-    names = [name for name in list(sys.modules) if LOCAL_MODULES.is_local(name) and not name.startswith("__")]
-    files = {name: str(getattr(sys.modules[name], "__file__", "")) for name in sorted(names)}
-    return {name: Path(file) for name, file in files.items() if file.endswith(".py")}
 
 
 @functools.lru_cache(1)

@@ -9,13 +9,13 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, final
 
 from swarm.client.reuse.finished_tasks import Present, change_of_settings
-from swarm.client.reuse.module_sources import loaded_modules
 from swarm.client.reuse.node_check import changed_files
 from swarm.client.reuse.task_changes import WorkspaceVersion
 from swarm.core.ids import DIGEST_SIZE
 from swarm.exec.ipc.environment import described
 from swarm.exec.ipc.variables import RECORDS_VARIABLE
 from swarm.exec.runtime.reuse.task_record import INHERITED, TaskRecord, watched_by
+from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.wire.job_part import REUSE
 from swarm.wire.layer_views import FOLDER, TAIL, Entries, encoded
 from swarm.workspace.steps.indexes import index_of

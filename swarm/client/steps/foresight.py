@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Final
 
 import cloudpickle
 
-from swarm.client.reuse.module_sources import loaded_modules
 from swarm.client.specs.tasks import Program
+from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.workspace.tracing.libraries import has_hidden_code
 
 if TYPE_CHECKING:

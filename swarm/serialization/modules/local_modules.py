@@ -190,3 +190,11 @@ def _filled_folders_named_in(packages: Path) -> list[str]:
                 if os.path.isdir(folder) and any(folder.glob("*.dist-info")):  # noqa: PTH112 - it never raises
                     found.append(str(folder))
     return found
+
+
+def loaded_modules() -> dict[str, Path]:
+    """Return the files of the project's modules that this process has imported, without the script."""
+    LOCAL_MODULES.look()
+    names = [name for name in list(sys.modules) if LOCAL_MODULES.is_local(name) and not name.startswith("__")]
+    files = {name: str(getattr(sys.modules[name], "__file__", "")) for name in sorted(names)}
+    return {name: Path(file) for name, file in files.items() if file.endswith(".py")}
