@@ -10,7 +10,7 @@ from sims.mesh.host import Host
 from sims.mesh.observer import PACKET
 from swarm.core.effects import Effect, Notify, Persist, SendHello, SendPacket
 from swarm.core.ids import short
-from swarm.wire.codec import unpack_untrusted
+from swarm.wire.codec import pack, unpack_untrusted
 
 WELL_FOR_S: Final = 12.0
 """Whoever was well for so long before the first accusation has been accused wrongly."""
@@ -30,8 +30,8 @@ class MembershipChecker(Checker):
 
     Who left is forgotten after a while, by the clock of each node, which may have jumped over it.
 
-    A node raises its incarnation in a run without waiting for the disk. So it may come back from a loss of
-    power with a lower one than it had told others, until it hears of that.
+    A node raises its incarnation in a run without waiting for the disk. If a crash loses that write, it comes
+    back with a lower one than it had told others, until it hears of that.
     """
 
     def __init__(self, truth: Truth) -> None:
@@ -39,11 +39,12 @@ class MembershipChecker(Checker):
         self._gone: dict[tuple[int, int, str], tuple[int, float]] = {}
         self._accused: dict[tuple[str, int], float] = {}
         self._own: dict[bytes, int] = {}
-        self._before_dark: dict[bytes, int] = {}
+        self._unsaved: dict[bytes, int] = {}
 
     def on_down(self, host: Host, how: str, now: float) -> None:
-        if how == "power":
-            self._before_dark[host.node_id] = self._own.get(host.node_id, 0)
+        own = self._own.get(host.node_id, 0)
+        if host.disk.row("node", b"incarnation") != pack(own):
+            self._unsaved[host.node_id] = max(own, self._unsaved.get(host.node_id, 0))
 
     def on_effects(self, host: Host, effects: list[Effect], now: float) -> None:
         for effect in effects:
@@ -86,7 +87,7 @@ class MembershipChecker(Checker):
             if host.node is not None:
                 me = host.node.gossip.member(host.node_id)
                 if me is not None:
-                    before = self._before_dark.get(host.node_id, 0)
+                    before = self._unsaved.get(host.node_id, 0)
                     true[host.node_id] = max(me.incarnation, before, true.get(host.node_id, 0))
         for host in self.cluster.hosts:
             if host.node is None:

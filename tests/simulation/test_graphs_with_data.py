@@ -18,8 +18,9 @@ def test_boards_speed_up_a_sweep():
     assert max(ratio for ratio, _ in compare(HOUSES["hobby"], "sweep")) < 0.78
 
 
-def test_the_columns_of_a_stencil_stay_together():
-    assert max(usage.copied_bytes for _, usage in compare(HOUSES["open"], "stencil")) < 300e6
+@pytest.mark.parametrize(("graph", "most_mb"), [("stencil", 300), ("shuffle", 90), ("cholesky", 550)])
+def test_tasks_stay_near_their_data(graph, most_mb):
+    assert max(usage.copied_bytes for _, usage in compare(HOUSES["open"], graph)) < most_mb * 1e6
 
 
 def test_the_parts_of_a_loop_leave_the_boards():

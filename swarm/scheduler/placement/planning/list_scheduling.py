@@ -218,7 +218,7 @@ class ListScheduler:
                 begin_s = source.sent_s - up_s
                 received_s = (received_s if received_s > begin_s else begin_s) + down_s
                 arrival_s = received_s if received_s > source.sent_s else source.sent_s
-                copy_s = (item.size_bytes + REQUEST_BYTES) * self._model.copy_byte_s
+                copy_s = (item.size_bytes + REQUEST_BYTES / item.uses) * self._model.copy_byte_s
                 host.copy_s += copy_s / source.speed + copy_s / host.speed
                 if self._model.is_shared:
                     channel_s = max(item.made_s, channel_s) + max(up_s, down_s)

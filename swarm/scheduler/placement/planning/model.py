@@ -59,15 +59,17 @@ class Item:
     """An object that is large enough for its transfer to count.
 
     Attributes:
-        size_bytes: measured or expected.
+        size_bytes: measured or expected, divided by `uses`.
+        uses: how many rounds of tasks share the cost of a copy.
         origin: the node that has it or is making it, None while its task is to be planned.
         copies: number of a node -> from when it has it, without any planned transfer.
         users: the planned tasks that need it.
         source, made_s, arrivals: working state; who sends it, from when, and `copies` with planned ones.
     """
 
-    def __init__(self, size_bytes: float, origin: Host | None, made_s: float) -> None:
-        self.size_bytes: Final = size_bytes
+    def __init__(self, size_bytes: float, origin: Host | None, made_s: float, uses: int = 1) -> None:
+        self.size_bytes: Final = size_bytes / uses
+        self.uses: Final = uses
         self.origin: Final = origin
         self.copies: Final[dict[int, float]] = {} if origin is None else {origin.number: made_s}
         self.users: Final[list[Work]] = []

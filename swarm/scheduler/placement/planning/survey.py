@@ -264,10 +264,11 @@ class Survey:
             origin = self._origin(source)
             if origin is None:
                 return None
+            uses = 1
             if self._job.is_session and source.spec.output_count == 1:
                 # More tasks may come: it is taken to serve as many again as it has served.
-                size_bytes /= max(len(source.dependents) - source.consumers_left, 1)
-            item = Item(size_bytes, origin, self.ends_s.get(index, 0.0))
+                uses = max(len(source.dependents) - source.consumers_left, 1)
+            item = Item(size_bytes, origin, self.ends_s.get(index, 0.0), uses)
             if source.state == DONE:
                 self._add_copies(item, source, output)
         self._items[_key(index, output)] = item
