@@ -104,7 +104,7 @@ differential: $(PURE)/.dev household-cache  ## DIFFERENTIAL_SECONDS of generated
 	env PYTHONPATH=$(call absolute,$(RUN)) SWARM_REPOSITORY=$(ROOT) $(PURE_BIN)/python -P -m tests.differential \
 		--seconds $(DIFFERENTIAL_SECONDS) $(ARGS)
 
-regressions: ## the same, and what is not right with nodes runs again on the last two releases; run it for every release
+regressions: ## the same programs on this code and on the last two releases; run it for every release
 	$(MAKE) differential ARGS="--against 0.7.0 --against 0.8.0 $(ARGS)"
 
 windows: $(PURE)/.dev $(PURE)/.swarm  ## the household's programs from Python for Windows (as root; installs Wine if it is missing)

@@ -46,7 +46,7 @@ def read_arguments():
         default=[],
         choices=COMMITS,
         metavar="RELEASE",
-        help="then run on this release each program that was not right with nodes; fail if it is worse now",
+        help="then run the same programs on this release; fail if one was right there, and is not now",
     )
     parser.add_argument("--no-lend", action="store_true", help="join both boards without --lend")
     parser.add_argument("--no-phone", action="store_true", help="do without the phone")
@@ -63,14 +63,17 @@ def read_arguments():
 def count_regressions(release, outcomes, *settings):
     """Run some programs on a release, given their outcomes now, and print those that have got worse."""
     count = 0
+    counts = Counter()
     print(f"starting a household with {release}", flush=True)
     with EarlierHousehold(release, *settings) as house:
         house.start(laptop_node=True)
         for trial in run_all(house, outcomes):
             now = outcomes[trial.program]
+            counts[trial.outcome] += 1
             count += is_regression(trial.outcome, now)
-            if is_regression(trial.outcome, now) or trial.outcome == oracle.WITH_NODES:
+            if trial.outcome != now:
                 print(f"{trial.outcome} in {release}, {now} now: {trial.program}", flush=True)
+    print(f"in {release}:", ", ".join(f"{counts[outcome]} {outcome}" for outcome in oracle.OUTCOMES))
     print(f"{count} of {len(outcomes)} programs were right in {release}, and are not now")
     return count
 
@@ -102,7 +105,7 @@ def main():
     if not arguments.programs or any(program.needs_numpy for program in arguments.programs):
         packages += ("numpy",)
     settings = (not arguments.no_lend, packages, not arguments.no_phone, not arguments.no_mac)
-    not_with_nodes = {}
+    outcomes = {}
     trials = []
     with UnlikeHousehold(*settings) as house:
         house.start(laptop_node=True)
@@ -116,8 +119,7 @@ def main():
         ):
             counts[trial.outcome] += 1
             trials.append(trial)
-            if trial.outcome != oracle.WITH_NODES:
-                not_with_nodes[trial.program] = trial.outcome
+            outcomes[trial.program] = trial.outcome
             helped += oracle.has_used_nodes(trial.program, trial.ran)
             if set(trial.program.faults).isdisjoint(AT_FIRST_BOARD):
                 accepted.update(trial.nodes)
@@ -143,7 +145,7 @@ def main():
         )
     if not arguments.no_mac:
         print(f"programs with accepted work from the Mac: {accepted['mac']}")
-    regressions = [count_regressions(release, not_with_nodes, *settings) for release in arguments.against]
+    regressions = [count_regressions(release, outcomes, *settings) for release in arguments.against]
     return bool(wrong or counts[oracle.INVALID] or any(regressions))
 
 
