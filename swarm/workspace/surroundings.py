@@ -44,6 +44,7 @@ _SHARED_MEMORY: Final = ("/dev/shm/", termux.SEMAPHORES, termux.SHARED_MEMORY)  
 _NOT_INSTALLED: Final = (*_SHARED_MEMORY, *[f"{one}/" for one in termux.TEMPORARY])
 """Temporary files in the system's own folders."""
 _DNS_PORT: Final = 53
+_PLAIN_MAX: Final = 4096
 
 
 class _Use(NamedTuple):
@@ -136,6 +137,7 @@ class Surroundings:
             places = self._node.installation(libraries, programs)
             apart = [one for one in places if not self.root.startswith(one)]
             self._installed_apart = tuple(apart)
+            self._plain: set[str] = set()  # paths that are known to be left out, as those of most calls are
             self._installed = (*installation(), *_SYSTEM, *apart)
 
     def is_own(self, path: str) -> bool:
@@ -199,7 +201,10 @@ class Surroundings:
         Raises:
             FileUnavailable: from :attr:`guard`.
         """
-        if request.action in (LOCK, SIGNAL, UNKNOWN):
+        used = request.used
+        is_inside = used.startswith(self.root) and not (self._has_links or ".." in used)
+        is_plain = (is_inside or used in self._plain) and not request.is_change and request.name != "link"
+        if is_plain or request.action in (LOCK, SIGNAL, UNKNOWN):
             return False
         self._has_links |= request.name == "symlink"
         are_harmless = []
@@ -213,8 +218,8 @@ class Surroundings:
         return request.is_change and bool(are_harmless) and all(are_harmless)
 
     def _note_path(self, path: str, request: Request, is_of_executor: bool, only_libraries: bool) -> bool:
-        if path.startswith(self.root):  # the links of a workspace stay inside it
-            return False
+        if path.startswith(self.root) or (path in self._plain and not request.is_change):
+            return False  # the links of a workspace stay inside it
         if self._is_of_library(path):
             return self._note_library(path, request)
         is_hidden = path.startswith(f"{self._home}/.")
@@ -236,6 +241,8 @@ class Surroundings:
         """Return whether a path is installed, temporary, in the workspace, or swarm's own."""
         start = f"{path}/"
         if start.startswith(self._unrecorded) or start.startswith(self._installed):  # noqa: PIE810 - tuples
+            if len(self._plain) < _PLAIN_MAX:
+                self._plain.add(path)
             return True
         is_in_scratch = self._is_isolated and start.startswith(f"{self._home}/")
         if is_in_scratch and (is_of_executor or request.given.startswith("../")):
