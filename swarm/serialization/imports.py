@@ -190,15 +190,15 @@ class Imports:
 
 def own_variables(module: ModuleType) -> Iterator[tuple[Any, str]]:
     """Yield the owner and name of each variable of a module and its classes, apart from definitions."""
+    values = list(vars(module).values())
     classes = [
-        value
-        for value in vars(module).values()
-        if isinstance(value, type) and home_of(value) == module.__name__
+        value for value in values if issubclass(type(value), type) and home_of(value) == module.__name__
     ]
     for owner in (module, *classes):
         for name in _variables_of(owner)[1]:
-            if not _is_imported_too(owner, name, vars(owner)[name]):
-                yield owner, name
+            with contextlib.suppress(Exception):  # a lazy proxy may refuse to tell its class
+                if not _is_imported_too(owner, name, vars(owner)[name]):
+                    yield owner, name
 
 
 def _is_small(value: object) -> bool:

@@ -264,7 +264,7 @@ def stable_digest(value: object, input_of: InputOf, by_use: bool = False) -> byt
     It covers what would travel with the value. A reference counts by what `input_of` returns for it. For
     `by_use`, see `Fingerprints`.
     """
-    from swarm.serialization.caching.stable_digests import WITH_MODULES, Fingerprints  # needs cloudpickle
+    from swarm.serialization.caching.stable_digests import NO_ROOT, WITH_MODULES, Fingerprints  # slow
 
     id_of, reducer = _persistent_ids(input_of, None), _reducer.get()
 
@@ -273,7 +273,7 @@ def stable_digest(value: object, input_of: InputOf, by_use: bool = False) -> byt
             return Reference, (position,)
         return NotImplemented if reducer is None else reducer(item)
 
-    root = "".join(_own_folder).rstrip("/") or "\0"
+    root = "".join(_own_folder).rstrip("/") or NO_ROOT
     try:
         return Fingerprints(root, WITH_MODULES, reduce, across_edits=True, by_use=by_use).of(value)
     except Exception:  # pickling runs the user's code; whoever pickles it in earnest reports the error

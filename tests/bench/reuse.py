@@ -1,4 +1,4 @@
-"""What a graph costs when all of it is reused, and which tasks run again after a changed threshold.
+"""What a graph costs when all of it is reused, and which tasks run again after three everyday edits.
 
 On two nodes, a graph of 10,000 empty tasks is submitted with and without `--reuse` in turn. Exits with 1 if
 the reused one takes over 1.5 times as long. Arguments: the number of tasks, and of rounds.
@@ -11,27 +11,52 @@ import re
 import statistics
 import sys
 import time
+from collections import Counter
 
 from tests.bench.submitted_graph import SCRIPT
 from tests.mesh_processes import Host, agreed_leader, finished, wait_for
 
-TILES = """
+HEAD = """
 import time, networkx, swarm
-def tile(number):
-    print("RUN tile")
-    time.sleep(1)
-    return bytes([number]) * 25_000_000
-def bright(data):
-    print("RUN bright")
-    return data[0] > THRESHOLD
+from pathlib import Path
 graph = networkx.DiGraph()
-for number in range(4):
-    graph.add_node(("tile", number), task=swarm.task(tile, number))
-    graph.add_node(("bright", number), task=bright)
-    graph.add_edge(("tile", number), ("bright", number))
-with swarm.connect() as mesh:
-    print(sum(mesh.run_graph(graph).results().values()))
+def logged(kind, function, *args):
+    print("RUN", kind)
+    return function(*args)
+def add(name, function, *args, after=()):
+    graph.add_node(name, task=swarm.task(logged, name[0], function, *args))
+    graph.add_edges_from([(other, name) for other in after])
 """
+TAIL = """
+with swarm.connect() as mesh:
+    print(mesh.run_graph(graph).result())
+"""
+SWEEP = """
+add(("load",), lambda: bytes(1_000_000))
+for rate in range(18 + EDIT):
+    add(("fit", rate), lambda rate, data: rate + data[0], rate, after=[("load",)])
+add(("best",), max, after=[name for name in graph if name[0] == "fit"])
+"""
+TILES = """
+for number in range(4):
+    add(("tile", number), lambda number: time.sleep(1) or bytes([number]) * 25_000_000, number)
+    add(("bright", number), lambda data: data[0] > EDIT, after=[("tile", number)])
+add(("count",), lambda *values: sum(values), after=[name for name in graph if name[0] == "bright"])
+"""
+FILES = """
+for number in range(8):
+    add(("clean", number), lambda number: Path(f"clean{number}").write_text("1" * 200_000), number)
+    def measure(number, _): Path(f"size{number}").write_text(str(len(Path(f"clean{number}").read_text())))
+    add(("measure", number), measure, number, after=[("clean", number)])
+def report(*_): return EDIT + sum(int(Path(f"size{number}").read_text()) for number in range(8))
+add(("report",), report, after=[name for name in graph if name[0] == "measure"])
+"""
+EDITS = {
+    "one more value in a sweep of 18 over 1 MB": (SWEEP, "17", "18"),
+    "a changed threshold after 4 tiles of 25 MB": (TILES, "3", "2"),
+    "an edit of the last of 17 steps with files": (FILES, "1600000", "1600001"),
+}
+"""For each, a graph in which `EDIT` is 0 and then 1, and its two answers."""
 
 
 def main(task_count: int = 10_000, rounds: int = 3) -> bool:
@@ -53,11 +78,10 @@ def main(task_count: int = 10_000, rounds: int = 3) -> bool:
             assert (code, out.strip()) == (0, answer), err
             return err
 
-        submit(TILES.replace("THRESHOLD", "0"), "3")
-        again = re.findall(r"RUN (\w+)", submit(TILES.replace("THRESHOLD", "1"), "2", "--reuse"))
-        print(
-            f"after a changed threshold: {again.count('tile')} of 4 tiles, {again.count('bright')} of 4 users"
-        )
+        for edit, (body, before, after) in EDITS.items():
+            submit(HEAD + body.replace("EDIT", "0") + TAIL, before)
+            err = submit(HEAD + body.replace("EDIT", "1") + TAIL, after, "--reuse")
+            print(f"after {edit}, these run:", dict(Counter(re.findall(r"RUN (\w+)", err))))
         seconds: dict[bool, list[float]] = {False: [], True: []}
         for _ in range(rounds):
             for is_reused, times in seconds.items():

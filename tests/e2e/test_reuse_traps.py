@@ -47,6 +47,20 @@ def test_a_definition_that_is_found_by_its_name_counts(project, way):
     assert (again.out, runs(again)) == ("2\n", wanted), again.err
 
 
+@pytest.mark.parametrize("task", ["helpers.locked", "lambda function: function(), helpers.locked", "put"])
+def test_a_function_counts_although_a_key_has_only_its_name(project, task):
+    helpers = "import threading\nLOCK = threading.Lock()\ndef plain(): return 1\n"
+    helpers += "def locked():\n with LOCK: return 1"
+    text = script(f"import helpers\nadd('user', {task})")
+    if task == "put":
+        line = "    add('user', lambda function: function(), mesh.put(helpers.plain))\n"
+        text = script("import helpers").replace("as mesh:\n", f"as mesh:\n{line}")
+    project.write({"dag.py": text, "helpers.py": helpers})
+    assert project.run("submit", "dag.py").out == "1\n"
+    project.write({"helpers.py": helpers.replace("return 1", "return 2")})
+    assert project.run("submit", "--reuse", "dag.py").out == "2\n"
+
+
 MODEL = """
 RATE = 1
 TABLE = None

@@ -142,3 +142,61 @@ def test_nodes_of_0_4_take_the_upgrade_and_finish_old_and_waiting_jobs(host, tmp
     code, output, errors = finished(waiting, 120)
     assert (code, output.strip()) == (0, "content")
     assert "`swarm upgrade`" in errors
+
+
+GRAPH = """
+import time, networkx, swarm
+graph = networkx.DiGraph()
+graph.add_node("total", task=swarm.task(lambda started, *values: sum(values), STARTED))
+for number in range(84):
+    graph.add_node(number, task=swarm.task(lambda number: time.sleep(1) or number, number))
+    graph.add_edge(number, "total")
+with swarm.connect() as mesh:
+    print(mesh.run_graph(graph).result())
+"""
+
+
+@pytest.mark.parametrize("started", ["0", "time.time()"])
+def test_a_script_that_restarts_during_an_upgrade_keeps_its_finished_tasks(host, tmp_path, started):
+    old = environment_of(RELEASES[-1].name, tmp_path)
+    words = ["--new"]
+    for name in "abc":
+        node = host.node(name, *f"--no-multicast --listen 127.0.0.1 --port {free_port()} --cores 1".split())
+        node.begin(*words, environment=old)
+        words = [node.wait_ready().get("invitation") or words[0]]
+    wait_for(lambda: agreed_leader(host.nodes).replace("None", ""), 60)
+    (folder := host.folder / "project").mkdir()
+    (folder / "dag.py").write_text(GRAPH.replace("STARTED", started))
+
+    def swarm(environment, *words):
+        command = ["env", "-C", str(folder), host.python, "-m", "swarm", *words]
+        return finished_well(
+            host.spawn(*command, environment={**environment, "SWARM_HOME": str(node.home.root)}), 180
+        )
+
+    def runs():
+        """Return for each of the script's graphs the names of the tasks that have really run."""
+        graphs = [row for row in node.ask("jobs") if row.get("parent") == job and not row["is_session"]]
+        tables = [node.ask("job", {"job": graph["job"]})["tasks_detail"] for graph in graphs]
+        reused = "reused from an earlier job"
+        return [
+            {row["name"] for row in rows if row["state"] == "done" and row["why"] != reused}
+            for rows in tables
+        ]
+
+    job = swarm(old, "submit", "--detach", "dag.py").strip()
+    waiting = list(host.nodes)
+    while waiting:
+        wanted = 15 * (4 - len(waiting))
+        wait_for(lambda: sum(map(len, runs())) >= wanted, 90)  # noqa: B023
+        script_node = node.ask("job", {"job": job})["tasks_detail"][0]["node"]
+        waiting.sort(key=lambda node: node.name == script_node)
+        node = waiting.pop()
+        node.kill()
+        node.join()
+    assert swarm({}, "attach", job) == f"{sum(range(84))}\n"
+    *earlier, last = runs()
+    print(f"{sum(map(len, runs()))} tasks ran for 85")
+    # An attempt on a node of 0.8.0 takes only an equal graph. The last attempt is on an upgraded one.
+    assert bool(earlier) == (started != "0")
+    assert last.isdisjoint(set().union(*earlier))

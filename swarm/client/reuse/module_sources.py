@@ -51,7 +51,8 @@ def _reflects(node: ast.AST) -> bool:
             return True
         case ast.Attribute(value=ast.Name(id="sys"), attr="modules") | ast.alias(name="modules"):
             return True
-    return False
+        case _:
+            return False
 
 
 def _defined_by(statement: ast.stmt) -> str:

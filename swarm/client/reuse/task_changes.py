@@ -176,8 +176,8 @@ class WorkspaceVersion:
         place, before = self._layout.tree_name(name), record.versions[name]
         entry = Entry(stat.S_IFDIR) if place == "." else self._entries.get(place)
         if before and (entry is None or stat.S_ISLNK(entry.mode)):
-            target = self._entries.get(self._layout.tree_name(behind_links(self._root, name)))
-            return before == version_of(target)
+            (target,) = behind_links(self._root, [name])
+            return before == version_of(self._entries.get(self._layout.tree_name(target)))
         if entry is None:
             above = filter(None, map(self._entries.get, map(str, PurePosixPath(place).parents)))
             return all([one.is_folder for one in above])  # else a link may lead to it

@@ -68,7 +68,7 @@ def add_graph_with_files(
     if targets:
         from swarm.client.steps.left_out import left_out_writers  # few graphs need it
 
-        job.files.left_out = left_out_writers(mesh, read_graph(source)[2], job.builder.nodes)
+        job.files.left_out = left_out_writers(job.mesh, read_graph(source)[2], job.builder.nodes)
     return kept
 
 

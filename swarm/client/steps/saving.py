@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
-import stat
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol, final
 
@@ -22,13 +20,13 @@ from swarm.home.directory import Home, default_home
 from swarm.trees.originals import UNRELOCATED
 from swarm.trees.results import ResultWriter
 from swarm.trees.staging import Staged
-from swarm.trees.writer import drafted
 from swarm.wire.facts import MISSING_EDGE, PROGRAM_NOT_FOUND, Failure
 from swarm.wire.job_part import STEPS
 from swarm.wire.messages import ERROR_TASK
 from swarm.workspace.steps import layers
 from swarm.workspace.steps.edges import MissingEdge, missing_edges, scratch_files, why_unverified
-from swarm.workspace.steps.layers import FILE, FOLDER, LINK, NOTE, TAIL, Change
+from swarm.workspace.steps.layers import TAIL
+from swarm.workspace.steps.unpacking import apply_changes
 from swarm.workspace.tracing.builds import absent_here
 
 if TYPE_CHECKING:
@@ -140,38 +138,13 @@ class FileSaver:
                 )
         if isinstance(self._folder, Path):
             for name in sorted(files):
-                self._put_into_tree(name, files[name])
+                first = files[name][0]
+                if first.kind == TAIL or self._saved.get(name, (0, 0)) <= first.order:
+                    apply_changes(self._root / name, files[name])
         else:
             self._commit(self._folder, steps, set(files))
         for name, parts in files.items():
             self._saved[name] = max(parts[-1].order, self._saved.get(name, (0, 0)))
-
-    def _put_into_tree(self, name: str, parts: list[Change]) -> None:
-        """Apply changes to a folder on a node. That is a copy, and its files must not be opened."""
-        path = self._root / name
-        kind = parts[0].kind
-        pieces = (piece for part in parts for piece in part.pieces())
-        if kind == TAIL:
-            with path.open("ab") as file:
-                file.writelines(pieces)
-            return
-        if kind == NOTE or self._saved.get(name, (0, 0)) > parts[0].order:
-            return
-        is_folder = path.is_dir() and not path.is_symlink()
-        if is_folder and kind != FOLDER:
-            shutil.rmtree(path)
-        elif not is_folder and os.path.lexists(path):
-            path.unlink()
-        if kind == FOLDER:
-            path.mkdir(parents=True, exist_ok=True)
-            path.chmod(parts[0].mode | stat.S_IRWXU)
-        elif kind in (FILE, LINK):
-            with drafted(
-                path, parts[-1].mode | (stat.S_IFLNK if kind == LINK else stat.S_IFREG), pieces
-            ) as draft:
-                draft.replace(path)
-            if kind == FILE and parts[-1].mtime_ns:
-                os.utime(path, ns=(parts[-1].mtime_ns,) * 2)
 
     def _commit(self, workspace: Workspace, steps: list[Result], names: set[str]) -> None:
         """Save some names among the user's own files."""

@@ -34,6 +34,7 @@ from swarm.serialization.source.sources import piece_of
 from swarm.serialization.stand_ins import MOVED
 
 DIGEST_BYTES: Final = 16
+NO_ROOT: Final = "\0"
 BY_NAME, WITHOUT_GLOBALS, WITH_GLOBALS, WITH_MODULES = range(4)
 """How the program's own functions and classes count. The last adds the variables of its own modules."""
 
@@ -190,7 +191,9 @@ class Fingerprints:
             return (label,)
         if isinstance(item, type):
             if GRAPH.get() and ("<" in item.__qualname__ or not _is_sent(item.__module__)):
-                label += (name_class(item, is_of_script=True),)  # a result may hold an instance
+                label += (
+                    name_class(item, is_of_script=self._root != NO_ROOT),
+                )  # a result may hold an instance
             return (
                 label,
                 type(item),
@@ -213,7 +216,7 @@ class Fingerprints:
                 if not (name.startswith(LATE) and graph.counts_apart(value))
             }
         if self._by_use and is_of_module and _is_sent(known["__name__"]):
-            used |= {word: known[word] for word in _words_in(item.__code__) if word in known}
+            used |= {word: known[word] for word in _words_in(item.__code__, item.__doc__) if word in known}
         if self._by_use:
             used = {name: _used_part(item.__code__, name, value) for name, value in used.items()}
         code = item.__code__ if is_own or not is_of_module else (known["__name__"], item.__code__.co_qualname)
@@ -245,13 +248,13 @@ def _attributes_read(code: CodeType, variable: str) -> frozenset[str]:
 
 
 @functools.lru_cache(1024)
-def _words_in(code: CodeType) -> frozenset[str]:
+def _words_in(code: CodeType, docstring: str | None = None) -> frozenset[str]:
     """Return those in some code's strings. A library may take one for a global, as pandas' `query` does."""
     words = set[str]()
     for constant in code.co_consts:
         if isinstance(constant, CodeType):
             words |= _words_in(constant)
-        elif isinstance(constant, str):
+        elif isinstance(constant, str) and constant != docstring:
             words.update(re.findall(r"\w+", constant))
     return frozenset(words)
 

@@ -12,6 +12,7 @@ decide.
 
 from __future__ import annotations
 
+import functools
 import os
 from collections import Counter
 from typing import TYPE_CHECKING, Any, Final, final
@@ -24,6 +25,8 @@ from swarm.exec.ipc.submitter import SUBMITTER_VARIABLE
 from swarm.exec.ipc.time_zones import RULE_VARIABLE
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, PASSES_FILES_VARIABLE
 from swarm.exec.runtime.listing_order import STEP_VARIABLE
+from swarm.serialization.modules.local_modules import loaded_modules
+from swarm.serialization.sent_modules import imported
 from swarm.serialization.serialize import Reference, split_folder, stable_digest
 from swarm.wire.codec import pack
 from swarm.wire.facts import digest_of
@@ -36,6 +39,8 @@ if TYPE_CHECKING:
 BROUGHT: Final = bytes(DIGEST_SIZE)
 """The key of a task that only brings a function, an argument or a package. It counts in its user's key."""
 LABEL_SIZE: Final = DIGEST_SIZE // 2
+_NAMES_MODULE: Final = imported.__module__.encode()
+"""Is in each pickle that has something of the project's modules by its name."""
 _OF_THE_NODE: Final = ("TZ", RULE_VARIABLE, SUBMITTER_VARIABLE)
 """Variables that describe where the script runs."""
 _OF_THE_RELEASE: Final = (PASSES_FILES_VARIABLE, AS_SUBMITTED_VARIABLE)
@@ -68,9 +73,8 @@ class TaskKeys:
         """Return the digest of a function and its arguments, b"" if they have none."""
         if pickled.key not in self._functions:
             folder = split_folder(pickled.data)[1]
-            self._functions[pickled.key] = (
-                stable_digest((function, folder), self._of_reference, self._has_identities) or pickled.key
-            )
+            digest = stable_digest((function, folder), self._of_reference, self._has_identities)
+            self._functions[pickled.key] = digest or pickled.key + self._of_modules
         digest = stable_digest(arguments, self._of_reference, self._has_identities)
         return self._functions[pickled.key] + digest if digest else b""
 
@@ -79,7 +83,13 @@ class TaskKeys:
     ) -> bytes:
         """Return the key of the next task, given the results of :meth:`of_call` and :meth:`of_workspace`."""
         sources = inputs.sources if inputs else []
-        work = call or [function and function.key, task.payload, [self._of_source(one) for one in sources]]
+        work: object = call or [
+            function and function.key,
+            task.payload,
+            [self._of_source(one) for one in sources],
+        ]
+        if not call and function and self._of_modules:
+            work = [work, self._of_modules]
         needs = sorted([self._of_source(source) for source in sources if isinstance(source, tuple)])
         demands: list[object] = [
             task.options.tags,
@@ -125,6 +135,15 @@ class TaskKeys:
         results = sorted([self.by_task[task] for task in kept])
         return digest_of(pack([sorted(self._settings), self.by_task[KEYS_MAX:], results, *settings]))
 
+    @functools.cached_property
+    def _of_modules(self) -> bytes:
+        """What counts besides a pickle, which has only the names of a module's functions."""
+        if not self._has_identities:
+            return b""
+        from swarm.workspace.observations import digest_at  # few graphs need it
+
+        return b"".join(map(digest_at, loaded_modules().values()))
+
     def _of_reference(self, reference: Reference) -> Any:
         inputs = Inputs(self._job)
         position = inputs.position_of(reference)
@@ -132,7 +151,7 @@ class TaskKeys:
 
     def _of_source(self, source: tuple[int, int] | Data) -> bytes:
         if not isinstance(source, tuple):
-            return source.key
+            return source.key + self._of_modules if _NAMES_MODULE in source.data else source.key
         key = self.by_task[source[0]]
         return b"%b%d" % (key[:LABEL_SIZE] if self._has_identities else key, source[1])
 

@@ -23,6 +23,7 @@ from swarm.workspace.packs import MAGIC, Pack, chunks_in, manifest_in
 from swarm.workspace.paths import Relocation
 from swarm.workspace.project import Workspace
 from swarm.workspace.steps import layers
+from swarm.workspace.steps.unpacking import apply_changes
 
 
 class ScratchFolder(NamedTuple):
@@ -130,20 +131,4 @@ def _apply_layers(given: list[TaskInput], folder: Path, is_stack: bool) -> None:
     each = [layers.layer_untrusted(layer.path or layer.read()) for layer in given]
     changes = layers.stacked(each) if is_stack else itertools.chain(*each)
     for name, parts in sorted(layers.combined(changes).items()):
-        path = folder / name
-        kind = layers.kind_of(parts)
-        if kind == layers.NOTE or (kind == layers.FOLDER and path.is_dir()):
-            continue
-        if path.is_dir() and not path.is_symlink():
-            shutil.rmtree(path)
-        elif parts[0].kind not in layers.TAILS:
-            path.unlink(missing_ok=True)
-        if kind == layers.FOLDER:
-            path.mkdir(parents=True)
-        elif kind == layers.LINK:
-            path.symlink_to(os.fsdecode(parts[-1].read()))
-        elif kind == layers.FILE:
-            path.parent.mkdir(parents=True, exist_ok=True)
-            with path.open("ab") as file:
-                file.writelines(piece for part in parts for piece in part.pieces())
-            path.chmod(parts[-1].mode)
+        apply_changes(folder / name, parts)

@@ -170,10 +170,8 @@ class CallRecords:
         # What a task appends to depends on whether the file was there. Its own folders do not count.
         versions = dict.fromkeys(map(header.layout.own_name, begun), ()) | own.versions
         # An ancestor may come to write the file behind a link.
-        behind = self._tree.untraced(
-            dict, ((behind_links(self._tree.folder, name), own.versions[name]) for name in own.versions)
-        )
-        versions = behind | versions
+        targets = self._tree.untraced(behind_links, self._tree.folder, own.versions)
+        versions = dict(zip(targets, own.versions.values(), strict=True)) | versions
         for name in folders:
             versions.pop(header.layout.own_name(name), None)
         return own._replace(node_files=tuple(node_files), versions=versions)

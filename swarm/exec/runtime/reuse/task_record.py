@@ -158,9 +158,10 @@ def record_of(
     )
 
 
-def behind_links(folder: Path, name: str) -> str:
-    """Return the name to which another leads, both relative to a folder."""
-    return Path(os.path.relpath(os.path.realpath(folder / name), os.path.realpath(folder))).as_posix()
+def behind_links(folder: Path, names: Iterable[str]) -> list[str]:
+    """Return the names to which some others lead, all relative to a folder."""
+    top = os.path.realpath(folder)
+    return [Path(os.path.relpath(os.path.realpath(folder / name), top)).as_posix() for name in names]
 
 
 def watched_by(record: TaskRecord) -> Watched:

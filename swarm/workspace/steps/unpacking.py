@@ -1,0 +1,38 @@
+"""Applies the changes of layers to a folder that is only a copy of the user's."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import stat
+from pathlib import Path
+
+from swarm.trees.writer import drafted
+from swarm.workspace.steps.layers import FILE, FOLDER, LINK, NOTE, TAILS, Change
+
+
+def apply_changes(path: Path, parts: list[Change]) -> None:
+    """Give a path the `combined` changes of its name; raises OSError. A replaced file is never opened."""
+    kind = parts[0].kind
+    pieces = (piece for part in parts for piece in part.pieces())
+    if kind in TAILS:
+        with path.open("ab") as file:
+            file.writelines(pieces)
+        return
+    if kind == NOTE:
+        return
+    is_folder = path.is_dir() and not path.is_symlink()
+    if is_folder and kind != FOLDER:
+        shutil.rmtree(path)
+    elif not is_folder and os.path.lexists(path):
+        path.unlink()
+    if kind == FOLDER:
+        path.mkdir(parents=True, exist_ok=True)
+        path.chmod(parts[0].mode | stat.S_IRWXU)
+    elif kind in (FILE, LINK):
+        with drafted(
+            path, parts[-1].mode | (stat.S_IFLNK if kind == LINK else stat.S_IFREG), pieces
+        ) as draft:
+            draft.replace(path)
+        if kind == FILE and parts[-1].mtime_ns:
+            os.utime(path, ns=(parts[-1].mtime_ns,) * 2)
