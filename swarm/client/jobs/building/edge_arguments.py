@@ -42,7 +42,8 @@ def with_results(call: Call, edges: list[Edge], placed: Container[Hashable] | No
             unnamed.append(edge)
     if len(unnamed) > 1:
         _warn_of_order(call, unnamed)
-    call = replace(call, args=(*call.args, *[result_of(edge.source) for edge in unnamed]))
+    if unnamed:
+        call = replace(call, args=(*call.args, *[result_of(edge.source) for edge in unnamed]))
     return _with_named(call, named) if named else call
 
 
