@@ -292,6 +292,16 @@ def test_a_file_that_an_ancestor_writes_anew_or_no_longer_reaches_its_reader(pro
         assert (ran.out, "between" in runs(ran)) == (f"{wanted}\n", name == "other"), ran.err
 
 
+def test_a_removal_that_has_been_saved_is_no_change(project):
+    body = """
+        Path("old").unlink(missing_ok=True)
+        add("test", os.path.exists, "old")
+    """
+    project.write({"dag.py": script(body), "old": ""})
+    results = [project.run("submit", "--workspace", "--reuse", "dag.py") for _ in range(2)]
+    assert [(ran.out, runs(ran)) for ran in results] == [("False\n", ["test"]), ("False\n", [])]
+
+
 HELPERS = """
 import random
 FACTOR = 2

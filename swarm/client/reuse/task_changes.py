@@ -142,7 +142,7 @@ class WorkspaceVersion:
         """
         entry = self._entries.get(self._layout.tree_name(name))
         if entry is None or wanted[:1] != FILE:
-            return False
+            return entry is None and wanted == REMOVED
         digest = entry.data[:DIGEST_SIZE] or (digest_at(self._root / name) if may_fetch else b"")
         return wanted == FILE or wanted[1 : 1 + DIGEST_SIZE] == digest
 

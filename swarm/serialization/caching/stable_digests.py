@@ -89,12 +89,18 @@ class Fingerprints:
         self._across_edits = across_edits
         LOCAL_MODULES.names()
         self._root, self._mark, self._depth = root, os.fsencode(root), depth
-        self._pickler = ByValuePickler(io.BytesIO(), 5, "", None)
-        self._pickler.first_reducer = reduce
+        self._reduce = reduce
         self._array_type = getattr(sys.modules.get("numpy"), "ndarray", None)
         # Both keep their objects, so that no other gets the same id.
         self._large: dict[int, tuple[bytes, object]] = {}
         self._seen: dict[int, tuple[int, object]] = {}
+
+    @functools.cached_property
+    def _pickler(self) -> ByValuePickler:
+        """It takes objects apart. Most arguments have none, and making it costs as much as their digest."""
+        pickler = ByValuePickler(io.BytesIO(), 5, "", None)
+        pickler.first_reducer = self._reduce
+        return pickler
 
     def of(self, value: object, key: bytes = b"") -> bytes:
         """Return the digest of a value and of an earlier digest; raises whatever pickling does."""
