@@ -16,7 +16,15 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
-from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json, size_text
+from swarm.cli.shared import (
+    complain,
+    connect,
+    json_option,
+    mesh_options,
+    print_json,
+    print_outcome,
+    size_text,
+)
 from swarm.cli.tables import print_table
 from swarm.cli.text import counted, printable
 from swarm.cli.windows_words import local_path, local_paths
@@ -109,10 +117,7 @@ def put_command(
                 len(sources) > 1 or _is_folder(target) or (Path(source).is_file() and files.isdir(target))
             )
             sent += files.put(source, f"{target}/{name}" if is_into else target, copies=copies)
-    if as_json:
-        print_json({"sent": sent})
-    else:
-        click.echo(f"sent {size_text(sent)}")
+    print_outcome(as_json, {"sent": sent}, f"sent {size_text(sent)}")
 
 
 @fs_command.command("get")
@@ -136,10 +141,7 @@ def get_command(sources: tuple[str, ...], target: str, home: Path | None, mesh: 
         for one in found:
             is_into = len(found) > 1 or _is_folder(target) or (local.is_dir() and not one.is_dir)
             size += files.get(one.path, names.place(local, one.name) if is_into else local)
-    if as_json:
-        print_json({"received": size})
-    else:
-        click.echo(f"received {size_text(size)}")
+    print_outcome(as_json, {"received": size}, f"received {size_text(size)}")
 
 
 @fs_command.command("ls")

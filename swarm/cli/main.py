@@ -182,11 +182,10 @@ class LazyGroup(click.Group):
             from difflib import get_close_matches
 
             others = plugins()
-            if name in others:
-                return super().resolve_command(ctx, args)
-            close = get_close_matches(name, [*COMMANDS, *others], 1)
-            cure = f"did you mean {close[0]!r}?" if close else "see `swarm --help`"
-            raise click.UsageError(f"no such command {name!r}; {cure}", ctx)
+            if name not in others:
+                close = get_close_matches(name, [*COMMANDS, *others], 1)
+                cure = f"did you mean {close[0]!r}?" if close else "see `swarm --help`"
+                raise click.UsageError(f"no such command {name!r}; {cure}", ctx)
         return super().resolve_command(ctx, args)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:

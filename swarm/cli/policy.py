@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from swarm.cli.node.daemons import chosen_daemons, on_options
-from swarm.cli.shared import Duration, json_option, print_json
+from swarm.cli.shared import Duration, is_given, json_option, print_json
 from swarm.cli.tables import print_table
 from swarm.cli.text import printable
 
@@ -105,7 +105,7 @@ def _ask_policy(op: str, args: dict[str, Any], as_json: bool, where: dict[str, A
     ctx = click.get_current_context()
     assert ctx.parent is not None, "it is called by the group"
     for name in where:
-        if ctx.get_parameter_source(name) is not click.core.ParameterSource.COMMANDLINE:
+        if not is_given(name):
             where[name] = ctx.parent.params[name]
     for node in chosen_daemons(**where):
         _show(node.name, node.ask(op, args), as_json or ctx.parent.params["as_json"])
@@ -143,12 +143,9 @@ def _say(node: str, view: dict[str, Any], as_json: bool, is_about_network: bool 
     reason = printable(view[names[2]])
     if as_json:
         print_json(dict(zip(_COMPUTING, [view[name] for name in names], strict=True)))
-    elif is_about_network:
-        click.echo(
-            f"{node} is not transferring objects: {reason}" if reason else f"{node} is transferring objects"
-        )
     else:
-        click.echo(f"{node} is not computing: {reason}" if reason else f"{node} is computing")
+        activity = "transferring objects" if is_about_network else "computing"
+        click.echo(f"{node} is not {activity}: {reason}" if reason else f"{node} is {activity}")
 
 
 def _show(node: str, view: dict[str, Any], as_json: bool) -> None:

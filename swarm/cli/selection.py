@@ -17,6 +17,11 @@ from swarm.core.tags import tag_of
 LEAST_LOADED: Final = "least-loaded:"
 
 
+only_on_option = click.option(
+    "--on", "selected", multiple=True, metavar="SEL", help="Use only these nodes: names, IDs or tags."
+)
+
+
 def node_options(command: C) -> C:
     """Add ``--all`` and ``--on``; see :func:`check_selection`."""
     text = "Choose nodes: comma-separated names, IDs or tags, or least-loaded:N."
@@ -92,6 +97,11 @@ def choose_nodes(
         _tell_skipped(meant, living)
         chosen.update({str(row["id"]): row for row in found})
     return list(chosen.values())
+
+
+def choose_sorted(rows: list[dict[str, Any]], selected: tuple[str, ...]) -> list[dict[str, Any]]:
+    """Return the nodes of :func:`choose_nodes` in the order of their names."""
+    return sorted(choose_nodes(rows, selected), key=lambda row: str(row["name"]))
 
 
 def _tell_skipped(meant: list[dict[str, Any]], living: list[dict[str, Any]]) -> None:

@@ -14,7 +14,7 @@ import click
 from swarm.cli.fleet.lasting import ps_command, refresh_command, run_command, stop_command
 from swarm.cli.help_sections import SectionedGroup
 from swarm.cli.node.autostart import install_command, remove_command
-from swarm.cli.shared import ask_own, complain, home_option, json_option, print_json
+from swarm.cli.shared import ask_own, complain, home_option, json_option, print_json, print_outcome
 from swarm.cli.tables import print_table, wide_option
 from swarm.cli.text import printable
 from swarm.core.errors import ConnectFailed
@@ -75,10 +75,9 @@ def publish_command(
 
     params = parse_params(param)
     name = services.publish_service(identity, params, group, permanent, not is_user, home=home)
-    if as_json:
-        print_json({"name": name})
-    else:
-        click.echo(f"{name} is published; others find it with `swarm nodes --service {name}`")
+    print_outcome(
+        as_json, {"name": name}, f"{name} is published; others find it with `swarm nodes --service {name}`"
+    )
 
 
 @service_command.command("unpublish")
@@ -94,10 +93,7 @@ def unpublish_command(
     from swarm import services
 
     services.unpublish_service(name, group, delete_file, home=home)
-    if as_json:
-        print_json({"name": name})
-    else:
-        click.echo(f"{name} is no longer published")
+    print_outcome(as_json, {"name": name}, f"{name} is no longer published")
 
 
 @service_command.command("list")
@@ -160,10 +156,11 @@ def permanent_command(name: str, off: bool, home: Path | None, as_json: bool) ->
     from swarm import services
 
     services.set_permanent(name, not off, home=home)
-    if as_json:
-        print_json({"name": name, "permanent": not off})
-    else:
-        click.echo(f"{name} {'is published until this node stops' if off else 'is permanent'}")
+    print_outcome(
+        as_json,
+        {"name": name, "permanent": not off},
+        f"{name} {'is published until this node stops' if off else 'is permanent'}",
+    )
 
 
 @service_command.command("reload")
@@ -174,10 +171,9 @@ def reload_command(home: Path | None, as_json: bool) -> None:
     answer = ask_own("services.reload", {}, home)
     for path, reason in answer.get("skipped", {}).items():
         complain(f"skipped {path}: {reason}")
-    if as_json:
-        print_json({"published": answer["published"]})
-    else:
-        click.echo(f"{answer['published']} services are published")
+    print_outcome(
+        as_json, {"published": answer["published"]}, f"{answer['published']} services are published"
+    )
 
 
 def parse_params(texts: tuple[str, ...]) -> dict[str, Any]:

@@ -96,6 +96,11 @@ class Duration(click.ParamType):  # type: ignore[type-arg]  # older click cannot
         return seconds
 
 
+def is_given(name: str) -> bool:
+    """Return whether a parameter of the running command was given on the command line."""
+    return click.get_current_context().get_parameter_source(name) is click.core.ParameterSource.COMMANDLINE
+
+
 def words_argument(name: str, *, required: bool = False) -> Callable[[C], C]:
     """Return an argument that is one text even when it was typed or pasted with spaces in it."""
     return click.argument(
@@ -105,6 +110,10 @@ def words_argument(name: str, *, required: bool = False) -> Callable[[C], C]:
         metavar=name.upper() if required else f"[{name.upper()}]",
         callback=lambda _context, _parameter, words: " ".join(words),
     )
+
+
+job_argument = click.argument("identity", metavar="ID")
+task_argument = click.argument("task", required=False)
 
 
 def json_option(command: C) -> C:
@@ -146,9 +155,9 @@ def load_client() -> None:
 
 def own_home(home: Path | None) -> Home:
     """Return the home directory that ``--home`` names, else the usual one."""
-    from swarm.home.directory import Home, default_home
+    from swarm.home.directory import Home
 
-    return Home(home or default_home())
+    return Home(home)
 
 
 def ask_own(op: str, args: dict[str, Any], home: Path | None, timeout_s: float = 30.0) -> Any:
@@ -208,6 +217,14 @@ def ask(op: str, args: dict[str, Any], home: Path | None, mesh: str, timeout_s: 
 def print_json(value: object) -> None:
     """Print a value as one line of JSON."""
     click.echo(json.dumps(to_json(value), ensure_ascii=False))
+
+
+def print_outcome(as_json: bool, value: object, text: str) -> None:
+    """Print what a command has done: `value` with ``--json``, else `text`."""
+    if as_json:
+        print_json(value)
+    else:
+        click.echo(text)
 
 
 def to_json(value: object) -> Any:

@@ -9,18 +9,18 @@ from pathlib import Path
 from typing import Any, final
 
 from swarm.core.errors import ConfigError
-from swarm.home.directory import Home, default_home, read_json_file, write_private
+from swarm.home.directory import Home, read_json_file, write_private
 from swarm.trees.save_log import SaveLog
 
 
 def note_started(mesh: str, name: str) -> None:
     """Record the name of a service or schedule, since its files outlast it; raises OSError."""
-    SaveLog(Home(default_home()).saved).add(f"commands\0{mesh}", name)
+    SaveLog(Home().saved).add(f"commands\0{mesh}", name)
 
 
 def was_started_here(mesh: str, name: str) -> bool:
     """Return whether :func:`note_started` has recorded a name."""
-    path = Home(default_home()).saved
+    path = Home().saved
     return path.exists() and SaveLog(path).has(f"commands\0{mesh}", name)
 
 
@@ -30,7 +30,7 @@ class SavedRequest:
 
     def __init__(self, home: Path | None, mesh: str, namespace: str, name: str) -> None:
         digest = hashlib.blake2b(os.fsencode(f"{mesh}\0{namespace}\0{name}"), digest_size=12).hexdigest()
-        self._path, self._name = Home(home or default_home()).requests / f"{digest}.json", name
+        self._path, self._name = Home(home).requests / f"{digest}.json", name
 
     def save(self, pid: str, parameters: dict[str, Any], variables: dict[str, str]) -> None:
         """Record them for the process that has been started; raises OSError."""

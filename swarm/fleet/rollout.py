@@ -23,7 +23,7 @@ from swarm.fleet import agent
 from swarm.fleet.commands import restarting, start
 from swarm.home import maintenance as orders
 from swarm.home.api_client import call_local
-from swarm.home.directory import Home, default_home
+from swarm.home.directory import Home
 from swarm.home.launch import ready_of
 from swarm.home.mesh_file import NotAllowed
 from swarm.provision.python_source import PythonSource
@@ -78,7 +78,7 @@ class Rollout:
         self, action: str, home: Path | None, invitation: str, drain_s: float, timeout_s: float
     ) -> None:
         self._action: Final = action
-        self._home: Final = Home(home or default_home())
+        self._home: Final = Home(home)
         self._invitation: Final = invitation
         self._times: Final = (drain_s, timeout_s)
         self._opened: Mesh | None = None

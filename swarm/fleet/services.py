@@ -158,9 +158,11 @@ def _published(service: Service, port: int | None) -> Iterator[None]:
 
 def _free_port(preferred: int) -> int:
     """Return a free TCP port, the preferred one if possible."""
-    with contextlib.suppress(OSError), socket.create_server(("", preferred)) as server:
-        return int(server.getsockname()[1])
-    with socket.create_server(("", 0)) as server:
+    try:
+        server = socket.create_server(("", preferred))
+    except OSError:
+        server = socket.create_server(("", 0))
+    with server:
         return int(server.getsockname()[1])
 
 

@@ -63,8 +63,9 @@ class UnsentFiles:
         if request.source:
             self._check_movable(request.source)
         name, entry = self._find(request.path, request.follows_links)
+        is_removal = request.action == opens.REMOVE
         if entry is None:
-            return -errno.ENOTEMPTY if request.action == opens.REMOVE and self._inside(name) else None
+            return -errno.ENOTEMPTY if is_removal and self._inside(name) else None
         if request.action == opens.LOOK:
             request.redirect(self._stand_in(name, entry))
             return None
@@ -76,14 +77,14 @@ class UnsentFiles:
         if entry.is_file and flags & os.O_DIRECTORY:
             return -errno.ENOTDIR
         is_append = flags & (os.O_ACCMODE | os.O_APPEND | os.O_TRUNC) == os.O_WRONLY | os.O_APPEND
-        if not entry.is_file or not (is_append or flags & os.O_TRUNC or request.action == opens.REMOVE):
+        if not entry.is_file or not (is_append or flags & os.O_TRUNC or is_removal):
             raise _unavailable(name, entry)
         if is_append:
             self._say(f"{name!r} was not sent, so on this node it has only what is appended")
         if request.source and not os.path.lexists(request.source):
             return None
         del self.absent[parent][last]
-        return 0 if request.action == opens.REMOVE and not request.source else None
+        return 0 if is_removal and not request.source else None
 
     def _find(self, path: str, follows_links: bool) -> tuple[str, Entry | None]:
         """Return the name that a path leads to, and its entry if its content is missing."""

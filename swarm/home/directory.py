@@ -45,7 +45,7 @@ class Home:
     """The paths inside a home directory.
 
     Attributes:
-        root: the directory itself.
+        root: the directory itself; by default :func:`default_home`.
         config: swarm.toml, written by people only.
         options: JSON, the options of the last start, for the next one.
         mesh: the invitation text of the mesh that this node belongs to; the secret is in it.
@@ -72,7 +72,8 @@ class Home:
         marcopolo_secret: what tokens of MarcoPolo's local port are made with, when that is served.
     """
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path | None = None) -> None:
+        root = root or default_home()
         self.root: Final = root
         self.config: Final = root / "swarm.toml"
         self.options: Final = root / "options.json"

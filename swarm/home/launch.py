@@ -25,7 +25,7 @@ from typing import Any, Final, NamedTuple, NoReturn, final
 from swarm.core.errors import ConfigError, ConnectFailed, ProtocolError, SwarmError
 from swarm.exec.ipc.variables import HASH_SEED_VARIABLE
 from swarm.home.api_client import call_local
-from swarm.home.directory import CAN_RUN_NODES, Home, default_home, other_machine, read_json_file, running_pid
+from swarm.home.directory import CAN_RUN_NODES, Home, other_machine, read_json_file, running_pid
 from swarm.home.options import NEXT_NODE, DaemonOptions
 
 START_TIMEOUT_S: Final = 60.0
@@ -88,7 +88,7 @@ class Starting:
 
     def __init__(self, nodes: Sequence[DaemonOptions], dies_with_us: bool) -> None:
         _reap()
-        self._homes: Final = [Home(options.home or default_home()) for options in nodes]
+        self._homes: Final = [Home(options.home) for options in nodes]
         self._mesh: Final[dict[int, int]] = {}
         self._status: Final[dict[int, int]] = {}
         log = _open_log(self._homes[0])
@@ -268,7 +268,7 @@ def restart_daemon(options: DaemonOptions) -> bool:
     Raises:
         StartFailed: it has not started again.
     """
-    home = Home(options.home or default_home())
+    home = Home(options.home)
     if (pid := running_pid(home)) is None:
         return False
     try:

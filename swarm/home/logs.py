@@ -158,7 +158,6 @@ def _human(event: str, values: dict[str, object]) -> str:
 
 def _is_same_file(first: int, second: int) -> bool:
     try:
-        one, other = os.fstat(first), os.fstat(second)
+        return os.path.sameopenfile(first, second)
     except OSError:
         return False
-    return (one.st_dev, one.st_ino) == (other.st_dev, other.st_ino)

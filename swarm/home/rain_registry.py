@@ -88,13 +88,13 @@ def register(port: int, home: Home, server_port: int, events: Path | None, liste
 
 def running_nodes(server_port: int | None = None) -> list[dict[str, Any]]:
     """Return the entries of the nodes that run here; with a port, of those of that cluster."""
-    entries = [_running(path) for path in sorted(_path("node", "*").parent.glob(_path("node", "*").name))]
+    entries = [_running(path) for path in _node_paths()]
     return [entry for entry in entries if entry and server_port in (None, entry["server"])]
 
 
 def remove_ended(home_prefix: str) -> None:
     """Remove the entries and homes of nodes that a signal has ended; a home's name must have the prefix."""
-    for path in _path("node", "*").parent.glob(_path("node", "*").name):
+    for path in _node_paths():
         entry = read_json_file(path) or {}
         home = Home(Path(entry.get("home", "")))
         if home.root.name.startswith(home_prefix) and running_pid(home) is None:
@@ -119,8 +119,8 @@ def server_invitation(port: int) -> str:
     """Return the invitation for a server: SWARM_MESH, else the one that this port has always had."""
     from swarm.net.security.invitation import Invitation, new_secret
 
-    if os.environ.get(MESH_VARIABLE):
-        return os.environ[MESH_VARIABLE]
+    if invitation := os.environ.get(MESH_VARIABLE):
+        return invitation
     for entry in running_nodes(port):  # they know it even after `swarm key rotate`
         if invitation := invitation_of(entry):
             return invitation
@@ -134,6 +134,11 @@ def server_invitation(port: int) -> str:
 def _path(kind: str, port: int | str) -> Path:
     """The host is in the name because the nodes of a cluster often share their home directory."""
     return default_home() / "rain" / f"{kind}@{socket.gethostname()}@{port}"
+
+
+def _node_paths() -> list[Path]:
+    pattern = _path("node", "*")
+    return sorted(pattern.parent.glob(pattern.name))
 
 
 def _running(path: Path) -> dict[str, Any] | None:

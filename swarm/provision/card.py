@@ -69,12 +69,13 @@ class Card:
         """
         with tempfile.TemporaryDirectory(prefix="swarm-card-") as scratch:
             draft = Path(scratch, _DRAFT)
-            (draft / FOLDER / "wheels").mkdir(parents=True)
+            folder = draft / FOLDER
+            (folder / "wheels").mkdir(parents=True)
             for wheel, path in wheels.items():
-                shutil.copyfile(path, draft / FOLDER / "wheels" / wheel.file)
-            (draft / FOLDER / SCRIPT).write_bytes(install_script(wheels, packages=list(packages)))
-            (draft / FOLDER / SETTINGS).touch(0o600)
-            (draft / FOLDER / SETTINGS).write_text(json.dumps(settings), encoding="utf-8")
+                shutil.copyfile(path, folder / "wheels" / wheel.file)
+            (folder / SCRIPT).write_bytes(install_script(wheels, packages=list(packages)))
+            (folder / SETTINGS).touch(0o600)
+            (folder / SETTINGS).write_text(json.dumps(settings), encoding="utf-8")
             for name, data in self.hooks.items():
                 (draft / name).touch(0o755 if name.endswith(".sh") else 0o644)
                 (draft / name).write_bytes(data)

@@ -31,7 +31,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from swarm.core.errors import ConfigError, SwarmError
-from swarm.home.directory import Home, default_home, read_json_file, running_pid, write_private
+from swarm.home.directory import Home, read_json_file, running_pid, write_private
 from swarm.home.launch import ready_of
 from swarm.net.fsync import full_fsync
 from swarm.provision.boot_units import add_step, start_step
@@ -61,7 +61,7 @@ def enroll_user(release: Path, invitation: str, words: Sequence[str], answers: i
     parser.add_argument("--home", type=Path)
     parser.add_argument("--no-service", action="store_true")
     own, options = parser.parse_known_args(words)
-    home = Home(own.home or default_home())
+    home = Home(own.home)
     if running_pid(home) is not None:
         raise ConfigError(
             f"a node already runs in {home.root}; use `swarm upgrade`, or `swarm stop` it first"
@@ -179,12 +179,13 @@ def take_over_card(release: Path, card: Path, is_later: bool) -> None:
 
 def _empty(card: Path) -> None:
     (card / "install.py").unlink(missing_ok=True)
-    if (card / SETTINGS).exists():
-        with (card / SETTINGS).open("r+b") as file:  # deleting it would leave the secret in the free space
-            file.write(bytes((card / SETTINGS).stat().st_size))
+    settings = card / SETTINGS
+    if settings.exists():
+        with settings.open("r+b") as file:  # deleting it would leave the secret in the free space
+            file.write(bytes(settings.stat().st_size))
             file.flush()
             full_fsync(file.fileno())
-        (card / SETTINGS).unlink()
+        settings.unlink()
     shutil.rmtree(card / "wheels", ignore_errors=True)
 
 

@@ -134,16 +134,17 @@ def _make_release(paths: Sequence[Path], prefix: Path, python: Path, platform: P
         finally:
             shutil.rmtree(draft, ignore_errors=True)
     if missing := re.search(r"(?:No module named '|No package metadata was found for )([\w-]+)'?$", error):
-        error = f"there is no wheel of {missing[1]}; "
-        if missing[1] in sys.stdlib_module_names:
-            error = f"this Python was built without the standard module {missing[1]}; "
+        module = missing[1]
+        error = f"there is no wheel of {module}; "
+        if module in sys.stdlib_module_names:
+            error = f"this Python was built without the standard module {module}; "
             error += "give --python a complete one, such as python-build-standalone's install_only"
-        elif missing[1] in ("cffi", "_cffi_backend", "pycparser") and platform.system == "android":
+        elif module in ("cffi", "_cffi_backend", "pycparser") and platform.system == "android":
             error = "the package python-cryptography has failed to build cffi; "
             error += "run `pkg install clang libffi && pip install cffi` first"
-        elif missing[1] in ("cryptography", "msgpack") and not python.is_relative_to(prefix.resolve()):
+        elif module in ("cryptography", "msgpack") and not python.is_relative_to(prefix.resolve()):
             command = "pkg install python-" if platform.system == "android" else "sudo apt install python3-"
-            error += f"run `{command}{missing[1]}` first"
+            error += f"run `{command}{module}` first"
         else:
             error += "add one to the wheels on the member (docs/operations/networks.md)"
     raise InstallError(f"{own.file} does not load on {platform}: {error}")

@@ -32,7 +32,7 @@ from swarm.trees.ignore_files import IgnoreRules
 from swarm.trees.originals import APPENDED, DELETED, REPLACED
 from swarm.trees.privacy import is_home
 from swarm.trees.staging import Staged, why_not_saved
-from swarm.trees.walk import listed
+from swarm.trees.walk import is_in_any, listed
 from swarm.workspace.capture import Capture, Rules
 from swarm.workspace.project import Workspace
 
@@ -262,7 +262,7 @@ def _workspace_of(root: Path, in_place: bool, say: Callable[[str], object]) -> W
     selection, left_out = workspace.selection, dict[str, str]()
     for name, entry in Capture(str(root), Rules(rules, True, (), ())).entries().items():
         path = root / name
-        if any([folder.as_posix() in left_out for folder in Path(name).parents]):
+        if is_in_any(name, left_out):
             continue
         if not entry.state and os.path.isfile(path) and os.access(path, os.R_OK):  # noqa: PTH113
             selection.files[name] = path

@@ -27,7 +27,7 @@ from typing import Any, Final, final
 from swarm.client.jobs.futures import Future
 from swarm.client.mesh import Mesh
 from swarm.client.node_calls import call_on
-from swarm.client.node_rows import why_not_callable
+from swarm.client.node_rows import is_present, why_not_callable
 from swarm.core.errors import ConfigError, SwarmError
 from swarm.core.node_names import named_apart
 from swarm.errors import ConnectionLost, TaskCancelled
@@ -231,7 +231,7 @@ class Gateway:
             rows = []
         nodes = {
             row["id"]: {**row, "cores": max(1, int(row["slots"])), "speed": row["speed"] or 0}
-            for row in named_apart([row for row in rows if row["state"] in ("alive", "suspect")])
+            for row in named_apart([row for row in rows if is_present(row)])
             if (self._chosen is None or row["id"] in self._chosen)
             and not why_not_callable(mesh, row, LEVEL_0_3)
         }
@@ -266,10 +266,11 @@ def run_build(gateway: Gateway, words: Sequence[str], cache: Path, is_pumping: b
     if not shutil.which(words[0]):
         raise ConfigError(f"{words[0]!r} is no command; try `swarm cc make -j16`")
     with tempfile.TemporaryDirectory(prefix="swarm-cc") as folder, socket.socket(socket.AF_UNIX) as server:
-        server.bind(f"{folder}/socket")  # the folder is private
+        address = f"{folder}/socket"
+        server.bind(address)  # the folder is private
         server.listen(REQUESTS_MAX)
         in_thread(gateway.serve, server)
-        relay = shlex.join([sys.executable, "-ISc", _RELAY, f"{folder}/socket"])
+        relay = shlex.join([sys.executable, "-ISc", _RELAY, address])
         calls = Path(folder, "calls")
         calls.touch()
         script = _DISTCC.format(calls=shlex.quote(str(calls)), distcc=shlex.quote(distcc))
@@ -277,7 +278,7 @@ def run_build(gateway: Gateway, words: Sequence[str], cache: Path, is_pumping: b
         environment = {
             "DISTCC_PAUSE_TIME_MSEC": "20",  # between looks for a free local slot; the default is a second
             **os.environ,
-            SOCKET_VARIABLE: f"{folder}/socket",
+            SOCKET_VARIABLE: address,
             "PATH": os.pathsep.join([folder, wrapped_path(cache)]),
             "DISTCC_DIR": folder,
             "DISTCC_SSH": str(write_script(Path(folder, "relay"), f"exec {relay}\n")),

@@ -78,13 +78,14 @@ def compile_file(compiler: str, head: bytes, rest: bytes) -> tuple[bytes, str]:
         wrapper = os.fsencode(
             write_script(Path(folder, "cc"), _WRAPPER.format(compiler=shlex.quote(compiler)))
         )
-        os.mkfifo(f"{folder}/ended")
+        pipe = f"{folder}/ended"
+        os.mkfifo(pipe)
         if is_root:
             shutil.chown(folder, "nobody")
-            shutil.chown(f"{folder}/ended", "nobody")
+            shutil.chown(pipe, "nobody")
         words = [find_program("distccd") or "distccd", "--inetd", "--enable-tcp-insecure", "--nice=0"]
         with (
-            os.fdopen(os.open(f"{folder}/ended", os.O_RDONLY | os.O_NONBLOCK), "rb") as ended,
+            os.fdopen(os.open(pipe, os.O_RDONLY | os.O_NONBLOCK), "rb") as ended,
             subprocess.Popen(
                 [*words, "--user=nobody", "--log-file", os.devnull],
                 stdin=subprocess.PIPE,

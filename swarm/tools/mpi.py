@@ -328,12 +328,13 @@ def _prepared(line: str, site: Site) -> list[str]:
 def _command(allocation: Allocation, request: Request, layout: Layout, folder: str) -> str:
     """Return the line of shell that runs `mpirun`; `folder` has the script that stands in for ssh."""
     head = allocation.members[0].site
+    vendor = head.facts["vendor"]
     dealt = layout.addresses([(member.site.address, member.cores) for member in allocation.members])
-    slots = pattern(dealt) if head.facts["vendor"] == MPICH else merged([(one, 1) for one in dealt])
+    slots = pattern(dealt) if vendor == MPICH else merged([(one, 1) for one in dealt])
     hosts = ",".join([f"{address}:{count}" for address, count in slots])
-    passed = request.passed[head.facts["vendor"]]
+    passed = request.passed[vendor]
     words, steps, each = [head.facts["launcher"]], [], ["-wdir", "/"]
-    if head.facts["vendor"] == MPICH:
+    if vendor == MPICH:
         # MPICH 5 cannot spawn after -genvnone, and its daemon stays in the folder of the last process.
         each = ["-envnone", "-wdir", "/" if head.node.get("platform") == "darwin" else _OWN_FOLDER]
         steps.append(f'PATH={shlex.quote(folder)}:"$PATH"')

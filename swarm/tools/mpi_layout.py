@@ -84,11 +84,12 @@ def lay_out(
     universe = max(ranks, request.universe or spare)
     hosts = merged(slots or [(site.address, cores_of([site])) for site in sites])
     if len(hosts) > 1 and any([program.writes for program in programs]) and not request.has_shared_disk:
-        slots = [hosts[0] if request.hosts else max(hosts, key=lambda host: host[1])]
-        ranks = asked or (ranks if request.hosts else slots[0][1])
-        universe = max(ranks, request.universe or min(spare, slots[0][1]))
-        name = next(site.node["name"] for site in sites if site.address == slots[0][0])
-        if ranks > slots[0][1] or request.strategy == "SPREAD" or not asked:
+        address, count = hosts[0] if request.hosts else max(hosts, key=lambda host: host[1])
+        slots = [(address, count)]
+        ranks = asked or (ranks if request.hosts else count)
+        universe = max(ranks, request.universe or min(spare, count))
+        name = next(site.node["name"] for site in sites if site.address == address)
+        if ranks > count or request.strategy == "SPREAD" or not asked:
             say(
                 f"all {ranks} ranks run on {name}, because the program writes with MPI-IO and nodes share no "
                 "folder; use --shared-disk if it writes to a shared disk, or to no common file"

@@ -163,10 +163,11 @@ def _probe() -> tuple[str, dict[str, Any]]:
 def _start(allocation: Allocation, words: list[str], cores: int, log: str) -> Stream:
     """Start the master, then the workers and the driver; return the driver's stream."""
     head = allocation.members[0]
-    port = head.agent.open(_free_port, head.site.address).result()
+    address = head.site.address
+    port = head.agent.open(_free_port, address).result()
     memory_mib = [max(MEMORY_MIN_MIB, (one.site.node["memory"] or 0) // MIB) for one in allocation.members]
     settings = {
-        "spark.master": f"spark://{head.site.address}:{port}",
+        "spark.master": f"spark://{address}:{port}",
         # Whoever reaches an open Spark can run code on it.
         "spark.authenticate": "true",
         "spark.authenticate.secret": secrets.token_hex(),
@@ -179,11 +180,11 @@ def _start(allocation: Allocation, words: list[str], cores: int, log: str) -> St
         "spark.sql.shuffle.partitions": str(4 * cores),
         LOG_SETTING: log,
     }
-    place = ["--host", head.site.address, "--port", str(port), "--webui-port", "0"]
+    place = ["--host", address, "--port", str(port), "--webui-port", "0"]
     master = head.agent.open(_run, head.site, settings, ["spark-class", f"{_DEPLOY}.master.Master", *place])
     allocation.start_daemon(head, "Spark's master", master)
     # A worker that comes too early tries again only after ten seconds.
-    waiting = head.agent.open(_wait_for_port, head.site.address, port)
+    waiting = head.agent.open(_wait_for_port, address, port)
     while not waiting.closed.wait(0.1):
         if master.closed.is_set():
             raise SwarmError(f"Spark's master on {head.site.node['name']} has exited with {master.result()}")

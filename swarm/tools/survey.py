@@ -10,6 +10,7 @@ from swarm.client.node_calls import call_on_each
 from swarm.core.errors import SwarmError
 from swarm.net.interfaces import choose_usable, list_interfaces
 from swarm.reservations import host_of
+from swarm.trees.walk import listed
 from swarm.wire.levels import WORKSPACE_LEVEL
 
 NAMES_MAX: Final = 5
@@ -81,11 +82,7 @@ def describe(unfit: Mapping[str, str]) -> str:
     names: dict[str, list[str]] = {}
     for name, reason in sorted(unfit.items()):
         names.setdefault(reason, []).append(name)
-    parts = []
-    for reason, same in names.items():
-        more = f" and {len(same) - NAMES_MAX} more" if len(same) > NAMES_MAX else ""
-        parts.append(f"{', '.join(same[:NAMES_MAX])}{more}: {reason}")
-    return "; ".join(parts)
+    return "; ".join([f"{listed(same, NAMES_MAX)}: {reason}" for reason, same in names.items()])
 
 
 def _look_around(

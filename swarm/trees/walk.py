@@ -5,7 +5,7 @@ from __future__ import annotations
 import errno
 import os
 import stat
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -91,3 +91,8 @@ def listed(names: Sequence[str], count_max: int = 8) -> str:
     """Return the first of some paths for a message of one line."""
     shown = ", ".join([name if name.isprintable() else ascii(name) for name in names[:count_max]])
     return shown + f" and {len(names) - count_max} more" * (len(names) > count_max)
+
+
+def is_in_any(name: str, folders: Container[str]) -> bool:
+    """Return whether a relative path lies below one of some folders, which are written with slashes."""
+    return any([folder.as_posix() in folders for folder in Path(name).parents])

@@ -74,7 +74,8 @@ class Access:
         found = _HOST.fullmatch(host)
         if found is None or not self._is_own(found[1] or found[2]):
             raise HttpError(403, "unknown host name; use the URL that `swarm dashboard` printed")
-        if request.headers.get("origin", f"{self.scheme}://{host}").lower() != f"{self.scheme}://{host}":
+        origin = f"{self.scheme}://{host}"
+        if request.headers.get("origin", origin).lower() != origin:
             raise HttpError(403, "requests from other sites are refused")
 
     def admit(self, request: Request) -> Request:

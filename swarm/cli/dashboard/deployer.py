@@ -15,7 +15,7 @@ import trio
 from swarm.cli.dashboard.feed import Feed
 from swarm.cli.dashboard.http import HttpError, field
 from swarm.cli.dashboard.runs import Order, Run
-from swarm.client.monitor import PRESENT
+from swarm.client.node_rows import is_present
 from swarm.client.specs.sendable import checked_text
 from swarm.registry.records import check_id
 
@@ -113,7 +113,7 @@ class Deployer:
 
     def _order(self, fields: dict[str, Any], files: Path | None) -> Order:
         wanted = field(fields, "nodes", [])
-        nodes = [row for row in self._feed.view.nodes if row["id"] in wanted and row["state"] in PRESENT]
+        nodes = [row for row in self._feed.view.nodes if row["id"] in wanted and is_present(row)]
         if not wanted:
             raise HttpError(400, "choose at least one node")
         if len(nodes) != len(wanted):

@@ -5,7 +5,8 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Final
 
-from swarm.client.monitor import PRESENT, MeshView, Monitor, Row
+from swarm.client.monitor import MeshView, Monitor, Row
+from swarm.client.node_rows import is_present
 from swarm.core.errors import SwarmError
 from swarm.core.node_names import named_apart
 
@@ -28,7 +29,7 @@ def read_events(monitor: Monitor, view: MeshView) -> Row:
     Raises:
         SwarmError: no node tells any.
     """
-    present = [node for node in view.nodes if node["state"] in PRESENT and node["is_sampled"]]
+    present = [node for node in view.nodes if is_present(node) and node["is_sampled"]]
     accounts: list[Row] = []
     for witness in sorted(present, key=lambda node: -(node["node_uptime_s"] or 0))[:WITNESSES_TRIED_MAX]:
         try:
@@ -51,7 +52,7 @@ def described(logged: list[Row], witness: Row, nodes: list[Row]) -> list[Row]:
     names = {row["id"]: row["name"] for row in named_apart([{**seen[one], "id": one} for one in seen])}
     events: list[Row] = []
     # The log may begin after a node has joined, so those that it does not name are taken to be there.
-    present = {node["id"] for node in nodes if node["state"] in PRESENT and node["id"] != witness["id"]}
+    present = {node["id"] for node in nodes if is_present(node) and node["id"] != witness["id"]}
     present -= {line.get("member") for line in logged}
     for line in logged:
         event, node = line["event"], names.get(line.get("member"), witness["name"])

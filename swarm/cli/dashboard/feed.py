@@ -13,7 +13,8 @@ from typing import Any, Final, final
 import trio
 
 from swarm.client.mesh import Mesh
-from swarm.client.monitor import PRESENT, MeshView, Monitor, Row
+from swarm.client.monitor import MeshView, Monitor, Row
+from swarm.client.node_rows import is_present
 from swarm.client.views.job_model import rough_left_s
 from swarm.core.errors import SwarmError
 
@@ -135,7 +136,7 @@ def point_of(view: MeshView, now: float) -> Row:
             busy_slots(node),
         ]
         for node in view.nodes
-        if node["state"] in PRESENT and view.attached
+        if is_present(node) and view.attached
     }
     done = sum([job["tasks"]["done"] for job in view.jobs]) if view.leader and not view.problem else None
     return {"time": now, "done": done, "nodes": nodes}

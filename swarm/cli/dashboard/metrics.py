@@ -6,7 +6,8 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Final, TypeAlias
 
-from swarm.client.monitor import PRESENT, MeshView, Row
+from swarm.client.monitor import MeshView, Row
+from swarm.client.node_rows import is_present
 
 CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 Sample: TypeAlias = tuple[dict[str, object], object]
@@ -42,7 +43,7 @@ def metrics_text(view: MeshView) -> str:
 
 
 def _mesh_gauges(view: MeshView) -> list[str]:
-    present = [node for node in view.nodes if node["state"] in PRESENT]
+    present = [node for node in view.nodes if is_present(node)]
     active = [job for job in view.jobs if job["state"] in ("running", "suspended")]
     lines = [
         *_gauge("nodes", "Nodes by state.", _by_state(view.nodes, _NODE_STATES)),

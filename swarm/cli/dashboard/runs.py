@@ -71,6 +71,11 @@ class Target:
     note: str = ""
     directory: str = ""
 
+    def end(self, state: str, note: str = "") -> None:
+        """Set one of the states in `ENDED`, and what the page says beside it."""
+        self.state = state
+        self.note = note
+
 
 @dataclass
 class _Output:
@@ -145,7 +150,7 @@ class Run:
             note = str(error)
         finally:
             for target in self._open():
-                target.state, target.note = state, note or target.note
+                target.end(state, note or target.note)
             if self._order.files:
                 shutil.rmtree(self._order.files, ignore_errors=True)
 
@@ -155,18 +160,14 @@ class Run:
                 target = self._targets[copy.id]
                 target.fraction = copy.fraction
                 if copy.state == "done":
-                    target.state, target.directory, target.note = (
-                        "queued",
-                        copy.path,
-                        f"copied to {copy.path}",
-                    )
+                    target.state = "queued"
+                    target.directory = copy.path
+                    target.note = f"copied to {copy.path}"
                 elif copy.state == "failed" and is_cancelled():
                     target.state = "stopped"
                 else:
-                    target.state, target.note = (
-                        copy.state,
-                        copy.error.replace("--force overwrites it", OVERWRITE_HINT),
-                    )
+                    target.state = copy.state
+                    target.note = copy.error.replace("--force overwrites it", OVERWRITE_HINT)
 
         def is_cancelled() -> bool:
             return self._stopping.issuperset(self._targets)
@@ -215,7 +216,7 @@ class Run:
         job, calls = new_job(self._mesh, name, is_session=False, on_error="continue"), NodeCalls(self._mesh)
         rows = [self._nodes[one.id] for one in targets]
         for node, reason in calls.submit_each(rows, partial(add, job)).items():
-            self._targets[node].state, self._targets[node].note = "failed", reason
+            self._targets[node].end("failed", reason)
         if calls.open:
             nodes = {future.task: node for node, future in calls.open.items()}
             job.on_output.append(lambda task, _run, stream, data: self._print(nodes.get(task), stream, data))
@@ -226,9 +227,10 @@ class Run:
             target = self._targets[node]
             if error is None:
                 target.state = then
+            elif node in self._stopping:
+                target.end("stopped")
             else:
-                is_stopped = node in self._stopping
-                target.state, target.note = ("stopped", "") if is_stopped else ("failed", how_ended(error))
+                target.end("failed", how_ended(error))
         stopped = [node for node in calls.open if node in self._stopping]
         if stopped and len(stopped) == len(calls.open):
             # A job whose tasks were cancelled one by one is listed as failed. Its futures end with it.
@@ -238,7 +240,7 @@ class Run:
             self._mesh.wait_accepted(job)
             calls.cancel(stopped)
             for node in stopped:
-                self._targets[node].state, self._targets[node].note = "stopped", ""
+                self._targets[node].end("stopped")
         if any([self._targets[node].state == "queued" for node in calls.open]):
             for node in calls.running():
                 self._targets[node].state = "running"

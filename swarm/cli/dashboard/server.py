@@ -6,7 +6,6 @@ import ssl
 import tempfile
 import traceback
 from collections.abc import Callable
-from functools import partial
 from importlib import resources
 from pathlib import Path
 from typing import Final, TypeVar, final
@@ -128,6 +127,7 @@ class Server:
     async def _get(self, exchange: Exchange, request: Request) -> None:
         path, feed = request.path, self._feed
         job = request.query.get("job", "")
+        task = request.query.get("task", "")
         if path in self._files:
             await exchange.send(*self._files[path])
         elif path == "/live" and request.headers.get("upgrade", "").lower() == "websocket":
@@ -139,15 +139,12 @@ class Server:
             await exchange.send(lite_page(feed.mesh.name, await feed.fresh_view()), HTML)
         elif path == "/api/results":
             search = request.query.get("search", "")
-            await exchange.send_json(await _in_thread(partial(result_list, feed.mesh, job, search)))
+            await exchange.send_json(await _in_thread(result_list, feed.mesh, job, search))
         elif path == "/api/stack":
-            await exchange.send_json(
-                await _in_thread(partial(self._stack, job, request.query.get("task", "")))
-            )
+            await exchange.send_json(await _in_thread(self._stack, job, task))
         elif path == "/api/download":
             with tempfile.TemporaryDirectory(dir=self._folder, ignore_cleanup_errors=True) as folder:
-                save = partial(save_download, feed.mesh, job, request.query.get("task", ""), Path(folder))
-                await exchange.send_file(await _in_thread(save))
+                await exchange.send_file(await _in_thread(save_download, feed.mesh, job, task, Path(folder)))
         else:
             raise HttpError(404, "there is no such page")
 
@@ -162,10 +159,10 @@ class Server:
             fields = await exchange.read_json()
             task = field(fields, "task", NO_TASK)
             op, job = path.removeprefix("/api/"), field(fields, "job", "")
-            await _in_thread(partial(change_job, self._feed.call, op, job, None if task == NO_TASK else task))
+            await _in_thread(change_job, self._feed.call, op, job, None if task == NO_TASK else task)
         elif path in ("/api/pause", "/api/resume"):
             node = field(await exchange.read_json(), "node", "")
-            await _in_thread(partial(self._pause_or_resume, node, path.removeprefix("/api/")))
+            await _in_thread(self._pause_or_resume, node, path.removeprefix("/api/"))
         elif path == "/api/retry":
             handle = JobHandle(self._feed.mesh, field(await exchange.read_json(), "job", ""))
             answer = {"job": (await _in_thread(handle.retry)).id}
@@ -198,5 +195,5 @@ class Server:
         raise SwarmError("it is not running at this moment")
 
 
-async def _in_thread(function: Callable[[], T]) -> T:
-    return await trio.to_thread.run_sync(function, abandon_on_cancel=True)
+async def _in_thread(function: Callable[..., T], *args: object) -> T:
+    return await trio.to_thread.run_sync(function, *args, abandon_on_cancel=True)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from swarm.cli.selection import check_selection, choose_nodes, node_options
+from swarm.cli.selection import check_selection, choose_nodes, choose_sorted, node_options
 from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json
 from swarm.cli.text import printable
 from swarm.cli.windows_words import local_path, local_paths
@@ -63,12 +63,14 @@ def cp_command(
     if len(paths) < 2 or not all(paths):
         raise click.UsageError("name files and a directory, for example: swarm cp --all model.bin data")
     *sources, directory = paths
-    remote = [] if everywhere or selected or is_from else [_REMOTE.fullmatch(path) for path in paths]
-    if any(remote[:-1]) and (remote[-1] or not all(remote[:-1])):
+    are_plain = everywhere or selected or is_from
+    *on_nodes, target = [None if are_plain else _REMOTE.fullmatch(path) for path in paths]
+    if any(on_nodes) and (target or not all(on_nodes)):
         raise click.UsageError("either all sources are NODE:PATH, or only the directory is")
-    if remote and remote[-1]:
-        selected, directory = (remote[-1][1],), remote[-1][2] or "."
-    elif not any(remote):
+    if target:
+        selected = (target[1],)
+        directory = target[2] or "."
+    elif not any(on_nodes):
         check_selection(everywhere, selected)
     from swarm.deploy.copy import copy_to_nodes
     from swarm.deploy.fetch import copy_from_node
@@ -76,20 +78,22 @@ def cp_command(
     with connect(home, mesh, "swarm cp") as opened, _progress_bars() as show:
         rows = opened.nodes()
         how: dict[str, Any] = {"recursive": recursive, "force": force, "on_progress": show}
-        if any(remote[:-1]):
-            wanted = _wanted_by_node(rows, [(found[1], found[2]) for found in remote if found])
+        if any(on_nodes):
+            wanted = _wanted_by_node(rows, [(found[1], found[2]) for found in on_nodes if found])
             copies = [
                 copy_from_node(opened, node, own, Path(local_path(directory)), **how) for node, own in wanted
             ]
         elif is_from:
-            nodes = _sorted(rows, selected)
+            nodes = choose_sorted(rows, selected)
             folders = ResultFolder(Path(local_path(directory)))
             copies = [
                 copy_from_node(opened, node, sources, folders.folder_of(number, node["name"]), **how)
                 for number, node in enumerate(nodes)
             ]
         else:
-            copies = copy_to_nodes(opened, _sorted(rows, selected), local_paths(sources), directory, **how)
+            copies = copy_to_nodes(
+                opened, choose_sorted(rows, selected), local_paths(sources), directory, **how
+            )
     return _report(copies, as_json)
 
 
@@ -104,10 +108,6 @@ def _report(copies: list[NodeCopy], as_json: bool) -> int:
                 printable(f"{copy.node}: {'copied to' if copy.is_changed else 'already in'} {copy.path}")
             )
     return int(any([copy.error for copy in copies]))
-
-
-def _sorted(rows: list[dict[str, Any]], selected: tuple[str, ...]) -> list[dict[str, Any]]:
-    return sorted(choose_nodes(rows, selected), key=lambda row: str(row["name"]))
 
 
 def _wanted_by_node(

@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from swarm.cli.selection import check_selection, choose_nodes, node_options
+from swarm.cli.selection import check_selection, choose_sorted, node_options
 from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json
 from swarm.cli.text import printable
 
@@ -45,7 +45,7 @@ def install_command(
 
     keys = read_keys(find_identity(identity))
     with connect(home, mesh, "swarm key install") as opened:
-        nodes = sorted(choose_nodes(opened.nodes(), selected), key=lambda row: str(row["name"]))
+        nodes = choose_sorted(opened.nodes(), selected)
         outcomes = call_on_each(opened, nodes, "key install", authorize, keys, dry_run, level=LEVEL_0_2)
     rows: list[dict[str, Any]] = []
     for node in nodes:

@@ -142,10 +142,13 @@ def _this_computer() -> dict[str, Any]:
 
     from swarm import __version__
 
-    python = f"{sys.version_info.major}.{sys.version_info.minor}"
-    return dict(
-        zip(_FACTS, ("this computer", __version__, sys.platform, platform.machine(), python), strict=False)
-    )
+    return {
+        "name": "this computer",
+        "version": __version__,
+        "platform": sys.platform,
+        "arch": platform.machine(),
+        "python": f"{sys.version_info.major}.{sys.version_info.minor}",
+    }
 
 
 def _described(facts: dict[str, Any]) -> str:

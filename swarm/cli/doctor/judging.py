@@ -6,6 +6,7 @@ A finding is *good*, a *note*, *doubtful* (it works, but something is lost) or *
 from __future__ import annotations
 
 import statistics
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
@@ -64,96 +65,87 @@ def judge(evidence: Evidence) -> list[Finding]:
     return sorted(found, key=lambda finding: order.index(finding.level))
 
 
-def _judge_host(evidence: Evidence) -> list[Finding]:
-    found: list[Finding] = []
+def _judge_host(evidence: Evidence) -> Iterator[Finding]:
     chosen = [item for item in evidence.interfaces if item.name in evidence.usable]
     if not [item for item in chosen if not item.is_loopback]:
         cure = "connect to a network (cable, Wi-Fi or hot spot); a running node notices that by itself"
         if [item for item in evidence.interfaces if not item.is_loopback]:
             cure = "name the interface to use: `swarm join --interface NAME`"
-        found.append(Finding("no_network", WRONG, "no network interface is connected", cure))
+        yield Finding("no_network", WRONG, "no network interface is connected", cure)
     for item in chosen:
         hosts = [host for host, _ in item.ipv4] + item.ipv6
-        found.append(Finding("interface", GOOD, f"{item.name}: {', '.join(hosts)}"))
+        yield Finding("interface", GOOD, f"{item.name}: {', '.join(hosts)}")
     skipped = [item.name for item in evidence.interfaces if item not in chosen and not item.is_loopback]
     if skipped:
         why = "virtual, or a mobile carrier's"
         if evidence.named:
             why = f"the node was told to use {', '.join(evidence.named)}"
         text = f"not used: {', '.join(sorted(skipped))} ({why})"
-        found.append(Finding("interfaces_skipped", NOTE, text, "to use one, give --interface NAME"))
+        yield Finding("interfaces_skipped", NOTE, text, "to use one, give --interface NAME")
     if chosen and not any(item.ipv6 for item in chosen):
         text = "no IPv6 address, so IPv6 multicast discovery is unavailable"
-        found.append(Finding("no_ipv6", NOTE, text, "none needed; IPv4 is enough"))
+        yield Finding("no_ipv6", NOTE, text, "none needed; IPv4 is enough")
     if chosen and not any(item.ipv4 for item in chosen):
         only_link = all(is_link_local(host) for item in chosen for host in item.ipv6)
         text = "no IPv4 address" + (
             " and only link-local IPv6, so only nodes on this link are reachable" if only_link else ""
         )
-        found.append(Finding("no_ipv4", DOUBTFUL if only_link else NOTE, text, "check DHCP"))
+        yield Finding("no_ipv4", DOUBTFUL if only_link else NOTE, text, "check DHCP")
     if evidence.is_behind_wsl_nat:
-        found.append(Finding("wsl_nat", DOUBTFUL if evidence.has_node else NOTE, BEHIND_NAT, AROUND_NAT))
+        yield Finding("wsl_nat", DOUBTFUL if evidence.has_node else NOTE, BEHIND_NAT, AROUND_NAT)
     if evidence.is_root:
         text = "running as root, so tasks on this host would run as root too"
-        found.append(Finding("root", NOTE, text, "run the node as a dedicated user"))
+        yield Finding("root", NOTE, text, "run the node as a dedicated user")
     if evidence.is_phone:
         text = "Android delivers multicast only while an app holds a multicast lock, and Termux does not"
-        found.append(
-            Finding("phone", NOTE, text, "join with an invitation that has addresses, or with --scan")
-        )
-    return found
+        yield Finding("phone", NOTE, text, "join with an invitation that has addresses, or with --scan")
 
 
-def _judge_mesh(evidence: Evidence) -> list[Finding]:
-    found: list[Finding] = []
+def _judge_mesh(evidence: Evidence) -> Iterator[Finding]:
     if not (evidence.has_node or evidence.is_client() or evidence.is_login):
         text = f"no node runs in {evidence.home}"
-        found.append(Finding("no_node", NOTE, text, how_to_start()))
+        yield Finding("no_node", NOTE, text, how_to_start())
     if evidence.node_error:
         text = f"the node in {evidence.home} is running but not working: {evidence.node_error}"
-        found.append(
-            Finding("node_failed", WRONG, text, "see `swarm status` and the node's log in that folder")
-        )
+        yield Finding("node_failed", WRONG, text, "see `swarm status` and the node's log in that folder")
     if evidence.write_error:
         text = f"cannot write in {evidence.home}: {evidence.write_error}"
         cure = "check the folder's owner, `df` and `dmesg`; a card that has turned read-only needs replacing"
-        found.append(Finding("disk_unwritable", WRONG, text, cure))
+        yield Finding("disk_unwritable", WRONG, text, cure)
     if not evidence.mesh:
         text = "no mesh is configured here, so no other nodes were checked"
         cure = "give --mesh INVITATION, or create one with `swarm join --new`"
-        found.append(Finding("no_mesh", NOTE, text, cure))
+        yield Finding("no_mesh", NOTE, text, cure)
     is_alone = not any(peer.is_reached() for peer in evidence.peers) and not evidence.callers
     if evidence.other_meshes and not evidence.is_client():
         hosts = ", ".join(evidence.other_meshes[:3])
         text = f"a different mesh was discovered at {hosts}"
         cure = "to join it, run `swarm invite` on one of its nodes and use that with a new --home"
         is_doubtful = is_alone and bool(evidence.mesh)
-        found.append(Finding("other_mesh", DOUBTFUL if is_doubtful else NOTE, text, cure))
+        yield Finding("other_mesh", DOUBTFUL if is_doubtful else NOTE, text, cure)
     for item in evidence.idle_options:
         level = DOUBTFUL if is_alone else NOTE
-        found.append(Finding(item["code"], level, item["text"], item["cure"]))
+        yield Finding(item["code"], level, item["text"], item["cure"])
     if evidence.mesh and is_alone:
         text = f"no other node of mesh {evidence.mesh} answers"
         cure = (
             "start one; if one is running, check the cable, access point and firewalls, give its address"
             " (`--peer HOST:PORT`, or an invitation made there), or scan the network (`--scan`)"
         )
-        found.append(Finding("alone", DOUBTFUL, text, cure))
-    return found
+        yield Finding("alone", DOUBTFUL, text, cure)
 
 
-def _judge_hearing(evidence: Evidence) -> list[Finding]:
-    found: list[Finding] = []
+def _judge_hearing(evidence: Evidence) -> Iterator[Finding]:
     if evidence.is_client():
-        return found
+        return
     if evidence.discovery_error:
         text = f"cannot listen for discovery on UDP port {DISCOVERY_PORT}: {evidence.discovery_error}"
         cure = "end the program that holds this port (on Linux, see `ss -lunp`), or use --peer"
-        found.append(Finding("discovery_port", WRONG, text, cure))
+        yield Finding("discovery_port", WRONG, text, cure)
     if evidence.join_error:
         text = f"a multicast group could not be joined ({evidence.join_error})"
         cure = "on Linux, try raising net.ipv4.igmp_max_memberships; broadcast and --peer still work"
-        found.append(Finding("no_group", DOUBTFUL, text, cure))
+        yield Finding("no_group", DOUBTFUL, text, cure)
     near = [peer for peer in evidence.peers if peer.is_near and peer.is_reached()]
     if not evidence.uses_multicast:
         text = "the node was started with --no-multicast: it finds others by addresses only"
@@ -161,13 +153,13 @@ def _judge_hearing(evidence: Evidence) -> list[Finding]:
             f"to be found by new nodes, write `no-multicast = false` into {evidence.home}/swarm.toml and"
             " restart it; leaving the option out keeps its last value"
         )
-        found.append(Finding("multicast_off", NOTE, text, cure))
+        yield Finding("multicast_off", NOTE, text, cure)
     elif not evidence.discovery_error and not evidence.echoes:
         text = "this host does not receive its own multicast"
         cure = f"allow UDP port {DISCOVERY_PORT} and IGMP in this host's firewall"
-        found.append(Finding("no_echo", DOUBTFUL, text, cure))
+        yield Finding("no_echo", DOUBTFUL, text, cure)
     if not near or not evidence.uses_multicast or evidence.discovery_error:
-        return found
+        return
     heard = [way for way in (MULTICAST, BROADCAST, MULTICAST_IPV6) if evidence.ways.get(way)]
     if not heard:
         text = f"no multicast or broadcast received from {_names(near)}, although unicast works"
@@ -175,46 +167,43 @@ def _judge_hearing(evidence: Evidence) -> list[Finding]:
             f"allow UDP port {DISCOVERY_PORT} in this host's firewall; on Wi-Fi, disable client isolation and"
             " multicast filtering on the access point; until then new nodes need --peer or --scan"
         )
-        found.append(Finding("multicast_not_heard", DOUBTFUL, text, cure))
+        yield Finding("multicast_not_heard", DOUBTFUL, text, cure)
     elif MULTICAST not in heard:
         text = f"IPv4 multicast does not arrive but {_ways(heard)} does, probably due to IGMP snooping"
         cure = "discovery still works; to fix it, enable an IGMP querier on the router or disable snooping"
-        found.append(Finding("multicast_not_heard", DOUBTFUL, text, cure))
+        yield Finding("multicast_not_heard", DOUBTFUL, text, cure)
     else:
-        found.append(Finding("multicast", GOOD, f"other hosts are discovered by {_ways(heard)}"))
-    return found
+        yield Finding("multicast", GOOD, f"other hosts are discovered by {_ways(heard)}")
 
 
-def _judge_peers(evidence: Evidence) -> list[Finding]:
-    found: list[Finding] = []
+def _judge_peers(evidence: Evidence) -> Iterator[Finding]:
     tried = [peer for peer in evidence.peers if peer.tcp != "untried" or peer.udp != "untried"]
     whole = [peer for peer in tried if peer.tcp == ANSWERED and peer.udp in (ANSWERED, "untried")]
     if whole:
-        found.append(Finding("reached", GOOD, f"reached by UDP and TCP: {_names(whole)}"))
+        yield Finding("reached", GOOD, f"reached by UDP and TCP: {_names(whole)}")
     no_udp = [peer for peer in tried if peer.tcp == ANSWERED and peer.udp not in (ANSWERED, "untried")]
     no_tcp = [peer for peer in tried if peer.udp == ANSWERED and peer.tcp != ANSWERED]
-    if no_udp and len(no_udp) > 1 and not [peer for peer in tried if peer.udp == ANSWERED]:
+    if len(no_udp) > 1 and not [peer for peer in tried if peer.udp == ANSWERED]:
         text = (
             "no node answers by UDP, though all are reached by TCP: probably this host's firewall drops UDP"
         )
         cure = evidence.how_to_open_udp or _firewall("this host", "udp", no_udp[0])
-        found.append(Finding("own_firewall", WRONG, text, cure))
+        yield Finding("own_firewall", WRONG, text, cure)
     else:
         for peer in no_udp:
             text = (
                 f"UDP port {_port(peer)} of {_called(peer)} does not answer but TCP does: probably a firewall"
             )
-            found.append(Finding("udp_blocked", WRONG, text, _firewall(peer.name, "udp", peer)))
+            yield Finding("udp_blocked", WRONG, text, _firewall(peer.name, "udp", peer))
     for peer in no_tcp:
         if peer.tcp == STRANGER:
             text = f"{_called(peer)} answers by TCP, but not as a node of this mesh ({peer.detail})"
             cure = "check what listens on that port, and that it joined with the right invitation"
-            found.append(Finding("stranger", WRONG, text, cure))
+            yield Finding("stranger", WRONG, text, cure)
             continue
         text = f"TCP port {_port(peer)} of {_called(peer)} is unreachable but UDP works ({peer.detail})"
-        found.append(Finding("tcp_blocked", WRONG, text, _firewall(peer.name, "tcp", peer)))
-    found += _judge_unreached(evidence, [peer for peer in tried if not peer.is_reached()])
-    return found
+        yield Finding("tcp_blocked", WRONG, text, _firewall(peer.name, "tcp", peer))
+    yield from _judge_unreached(evidence, [peer for peer in tried if not peer.is_reached()])
 
 
 def _judge_barred(evidence: Evidence) -> list[Finding]:
@@ -230,23 +219,22 @@ def _judge_barred(evidence: Evidence) -> list[Finding]:
     return [Finding("local_network_denied", WRONG if barred else DOUBTFUL, text, how_to_unbar())]
 
 
-def _judge_unreached(evidence: Evidence, peers: list[PeerEvidence]) -> list[Finding]:
+def _judge_unreached(evidence: Evidence, peers: list[PeerEvidence]) -> Iterator[Finding]:
     """Judge those of whom nothing came: gone, or cut off from us alone."""
-    found: list[Finding] = []
     refused = [peer for peer in peers if REFUSED in (peer.udp, peer.tcp)]
     if refused:
         text = f"the host is up but no node is listening: {_names(refused)}"
-        found.append(Finding("not_running", NOTE, text, "start the node there with `swarm join`"))
+        yield Finding("not_running", NOTE, text, "start the node there with `swarm join`")
     silent = [peer for peer in peers if peer not in refused]
     barred = [peer for peer in silent if peer.is_near and UNREACHABLE in (peer.udp, peer.tcp)]
     if evidence.is_mac and barred and not any(peer.is_near and peer.is_reached() for peer in evidence.peers):
         text = f"no route to {_names(barred)}: macOS may be denying access to the local network"
         cure = f"allow your terminal under {LOCAL_NETWORK_SETTING}, and start the node from it, not over SSH"
-        found.append(Finding("local_network_denied", DOUBTFUL, text, cure))
+        yield Finding("local_network_denied", DOUBTFUL, text, cure)
     vouched = [peer for peer in silent if peer.is_near and peer.state in ("alive", "suspect")]
     others = any(peer.is_reached() for peer in evidence.peers) or evidence.router in (ANSWERED, REFUSED)
-    is_isolated = bool(vouched) or len([peer for peer in silent if peer.is_near]) > 1
     near = vouched or [peer for peer in silent if peer.is_near]
+    is_isolated = bool(vouched) or len(near) > 1
     if is_isolated and others and evidence.mesh:
         sure = "others reach them" if vouched else "or they are all off"
         text = f"{_names(near)} on this network cannot be reached from here, while other hosts can ({sure})"
@@ -256,7 +244,7 @@ def _judge_unreached(evidence: Evidence, peers: list[PeerEvidence]) -> list[Find
         )
         if not vouched:
             cure = f"switch them on and start their nodes; if they run, {cure}"
-        found.append(Finding("isolated", WRONG if vouched else DOUBTFUL, text, cure))
+        yield Finding("isolated", WRONG if vouched else DOUBTFUL, text, cure)
     else:
         near = []
     rest = [peer for peer in silent if peer not in near]
@@ -265,15 +253,11 @@ def _judge_unreached(evidence: Evidence, peers: list[PeerEvidence]) -> list[Find
         level = DOUBTFUL if is_there else NOTE
         text = f"no answer from {_names(rest)}"
         cure = "check that they are running and that their addresses are correct (`swarm nodes`)"
-        found.append(Finding("no_answer", level, text, cure))
-    return found
+        yield Finding("no_answer", level, text, cure)
 
 
 def _judge_clocks(evidence: Evidence) -> list[Finding]:
-    told: list[tuple[PeerEvidence, float]] = []
-    for peer in evidence.peers:
-        if peer.skew_s is not None:
-            told.append((peer, peer.skew_s))
+    told = [(peer, peer.skew_s) for peer in evidence.peers if peer.skew_s is not None]
     wrong = [(peer, skew) for peer, skew in told if abs(skew) > SKEW_MAX_S + peer.round_trip_s / 2]
     cure = "set the time automatically (on Linux, `timedatectl set-ntp true`); failure detection is safe"
     if not wrong:
@@ -288,25 +272,23 @@ def _judge_clocks(evidence: Evidence) -> list[Finding]:
     ]
 
 
-def _judge_sizes(evidence: Evidence) -> list[Finding]:
-    found: list[Finding] = []
+def _judge_sizes(evidence: Evidence) -> Iterator[Finding]:
     for name in evidence.usable:
         mtu = evidence.mtu_bytes.get(name, PACKET_SIZE_MAX)
         if mtu < PACKET_SIZE_MAX:
             text = f"the MTU of {name} is {mtu} bytes, but swarm sends packets of up to {PACKET_SIZE_MAX}"
             cure = f"raise it if the network allows (on Linux, `ip link set {name} mtu 1500`)"
-            found.append(Finding("low_mtu", DOUBTFUL, text, cure))
+            yield Finding("low_mtu", DOUBTFUL, text, cure)
     cure = "set the MTU at both ends to what the path carries (on Linux, `ip link set NAME mtu BYTES`)"
     if cut := [peer for peer in evidence.peers if peer.udp == ANSWERED and peer.udp_large in _UNHEARD]:
         text = f"packets of {PACKET_SIZE_MAX} bytes do not reach {_names(cut)}, but small ones do"
-        found.append(Finding("path_mtu", WRONG, text, cure))
+        yield Finding("path_mtu", WRONG, text, cure)
     if narrow := [peer for peer in evidence.peers if peer.udp_full in _UNHEARD]:
         text = (
             f"packets of {evidence.full_packet_bytes()} bytes do not reach {_names(narrow)}; swarm keeps to"
             f" {PACKET_SIZE_MAX}, which do, but other programs and releases before 0.9.0 can stall"
         )
-        found.append(Finding("path_mtu", DOUBTFUL, text, cure))
-    return found
+        yield Finding("path_mtu", DOUBTFUL, text, cure)
 
 
 def _names(peers: list[PeerEvidence]) -> str:

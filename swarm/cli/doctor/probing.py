@@ -14,6 +14,7 @@ import socket
 import ssl
 import sys
 import time
+from collections import Counter
 from pathlib import Path
 from typing import Any, Final, final
 
@@ -32,7 +33,7 @@ from swarm.daemon.discovery.statistics import Hearing, own_hosts
 from swarm.exec.isolation.android import is_android
 from swarm.gossip.config import GossipConfig
 from swarm.gossip.table.rumours import unpack_rumour_untrusted
-from swarm.home.directory import Home, default_home, read_json_file, running_pid
+from swarm.home.directory import Home, read_json_file, running_pid
 from swarm.net.dial import DialError, race_tls
 from swarm.net.discovery_sockets import WAYS, discovery_socket
 from swarm.net.interfaces import choose_usable, list_interfaces, resolve_addresses
@@ -70,13 +71,17 @@ async def examine(home: Path | None, mesh: str, seconds: float) -> Evidence:
     Raises:
         ConfigError: a faulty invitation.
     """
-    place = Home(home or default_home())
-    evidence = Evidence(home=str(place.root), is_root=host_facts.is_root(), is_phone=is_android())
-    evidence.is_mac = sys.platform == "darwin"
-    evidence.is_login = place.login.exists() and not place.mesh.exists()
-    evidence.is_behind_wsl_nat = is_behind_wsl_nat()
-    evidence.how_to_open_udp = how_to_open(PORT, "udp")
-    evidence.why_pure = why_pure()
+    place = Home(home)
+    evidence = Evidence(
+        home=str(place.root),
+        is_root=host_facts.is_root(),
+        is_phone=is_android(),
+        is_mac=sys.platform == "darwin",
+        is_login=place.login.exists() and not place.mesh.exists(),
+        is_behind_wsl_nat=is_behind_wsl_nat(),
+        how_to_open_udp=how_to_open(PORT, "udp"),
+        why_pure=why_pure(),
+    )
     try:
         reach: Reach | None = find_reach("", mesh, home)
     except ConnectFailed:
@@ -129,7 +134,7 @@ class Prober:
         self._gossip = GossipConfig()
         self._hearing = Hearing(time.monotonic, self._gossip.hello_interval_max_s)
         self._usable = [item for item in evidence.interfaces if item.name in evidence.usable]
-        self._answers: dict[str, int] = {}
+        self._answers: Counter[str] = Counter()
         self._refused: list[Address] = []
         self._callers: dict[Address, str] = {}
         self._names: dict[str, str] = {}
@@ -243,8 +248,7 @@ class Prober:
         self._wake()
 
     def _note_answer(self, node_id: str, source: Address) -> None:
-        for key in (node_id, source[0]):
-            self._answers[key] = self._answers.get(key, 0) + 1
+        self._answers.update((node_id, source[0]))
         if len(self._callers) < _CALLERS_MAX:
             self._callers.setdefault(source, node_id)
         self._wake()
@@ -299,8 +303,8 @@ class Prober:
 
     def _count(self, peer: PeerEvidence) -> int:
         if peer.node_id:
-            return self._answers.get(peer.node_id, 0)
-        return sum([self._answers.get(host, 0) for host, _ in peer.addresses])
+            return self._answers[peer.node_id]
+        return sum([self._answers[host] for host, _ in peer.addresses])
 
     def _is_refused(self, peer: PeerEvidence) -> bool:
         return any(place in self._refused for place in peer.addresses)

@@ -23,6 +23,7 @@ from swarm.cli.shared import (
     json_option,
     mesh_options,
     print_json,
+    print_outcome,
     size_option,
     with_options,
 )
@@ -84,16 +85,17 @@ def _read_command(name: str, given: dict[str, Any]) -> tuple[Command, dict[str, 
         raise click.UsageError(
             f"{name!r} is not a valid name; write 1 to 30 characters, no spaces, ':', '/' or a leading '.'"
         ) from None
-    if not given["command"] or not given["command"][0]:
+    words = given["command"]
+    if not words or not words[0]:
         raise click.UsageError("name a command after --, for example: -- sh -c 'date >> dates'")
-    program = given["command"][0]
+    program = words[0]
     # A line of a crontab in quotes would fail only when it is due, with nobody watching.
-    if len(given["command"]) == 1 and " " in program and not shutil.which(program):
+    if len(words) == 1 and " " in program and not shutil.which(program):
         raise click.UsageError(f"no shell splits the command, so write: -- sh -c {shlex.quote(program)}")
-    _check_operators(given["command"])
+    _check_operators(words)
     variables = variables_in(given["env"])
     options = {"tags": list(given["tag"]), "cpus": given["cpus"], "memory": given["memory"]}
-    command = Command(list(given["command"]), variables, LastingFolder())
+    command = Command(list(words), variables, LastingFolder())
     return command, {key: value for key, value in options.items() if value}
 
 
@@ -290,10 +292,11 @@ def add_command(
                 if abs(clock - time.time()) > CLOCK_OFF_S:
                     complain(f"{name} follows the clock of {node}, which says {schedule.text(clock)}")
     first = min(dues, default=schedule.after(now) or now)
-    if given["as_json"]:
-        print_json({"name": name, "pid": pid, "next": schedule.text(first)})
-    else:
-        click.echo(f"{name} first runs at {_local_time(first)}; `swarm logs {name}` shows its output")
+    print_outcome(
+        given["as_json"],
+        {"name": name, "pid": pid, "next": schedule.text(first)},
+        f"{name} first runs at {_local_time(first)}; `swarm logs {name}` shows its output",
+    )
     if advice := zone_advice(schedule, time_zone, first):
         complain(advice)
 

@@ -200,18 +200,19 @@ def _roll(action: str, given: dict[str, Any], act: Callable[[Rollout, Row], str]
     with contextlib.closing(rollout):
         nodes = choose_nodes(named_apart(rollout.nodes()), given["selected"])
         for node in rollout.in_turn(nodes):
-            rollout.on_drain = functools.partial(_show_drain, DrainReport(node["name"]))
+            name = node["name"]
+            rollout.on_drain = functools.partial(_show_drain, DrainReport(name))
             try:
                 state, text = "done", act(rollout, node)
             except Skipped as reason:
                 state, text = "skipped", str(reason)
             except Failed as reason:
                 state, text = "failed", str(reason)
-            rows[node["id"]] = {"node": node["name"], "state": state, "message": text}
+            rows[node["id"]] = {"node": name, "state": state, "message": text}
             if state != "done":
-                complain(f"{node['name']} {'is skipped' if state == 'skipped' else state}: {text}")
+                complain(f"{name} {'is skipped' if state == 'skipped' else state}: {text}")
             elif not given["as_json"]:
-                click.echo(printable(f"{node['name']} {text}"))
+                click.echo(printable(f"{name} {text}"))
             if state == "failed":
                 break
     left = [node["name"] for node in nodes if node["id"] not in rows]

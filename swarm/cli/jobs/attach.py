@@ -18,7 +18,7 @@ from swarm.cli.jobs.status import JobStatus
 from swarm.cli.jobs.task_names import TaskNames
 from swarm.cli.jobs.terminal import Terminal
 from swarm.cli.jobs.unfinished.stdout import ScriptOutput, keeps_stdout
-from swarm.cli.shared import complain, connect, json_option, mesh_options
+from swarm.cli.shared import complain, connect, job_argument, json_option, mesh_options
 from swarm.client.management.queries import asker, job_details
 from swarm.core.ids import JOB_ID_SIZE, parse_short
 from swarm.wire.levels import LEVEL_0_7
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 
 @click.command("attach")
-@click.argument("identity", metavar="ID")
+@job_argument
 @save_options
 @out_dir_option
 @keep_newer_option
@@ -54,8 +54,15 @@ def attach_command(
     In the folder where the job was submitted, files go where that command would have saved them, unless
     options name another place.
     """
-    delivery = Delivery(save, output, as_json, is_quiet=output is not None, is_tree=is_tree, folders=out_dir)
-    delivery.submitted_at = submitted_at
+    delivery = Delivery(
+        save,
+        output,
+        as_json,
+        is_quiet=output is not None,
+        is_tree=is_tree,
+        folders=out_dir,
+        submitted_at=submitted_at,
+    )
     with connect(home, mesh, "swarm attach") as opened:
         details = job_details(asker(opened), identity)
         job_id = parse_short(details["job"], JOB_ID_SIZE)

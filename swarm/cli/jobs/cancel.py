@@ -7,14 +7,14 @@ from pathlib import Path
 
 import click
 
-from swarm.cli.shared import ask, complain, json_option, mesh_options, print_json
+from swarm.cli.shared import ask, complain, job_argument, json_option, mesh_options, print_json, task_argument
 from swarm.client.management.control import CANCEL, change_job
 from swarm.client.management.queries import locate_task
 
 
 @click.command("cancel")
-@click.argument("identity", metavar="ID")
-@click.argument("task", required=False)
+@job_argument
+@task_argument
 @mesh_options
 @json_option
 def cancel_command(identity: str, task: str | None, home: Path | None, mesh: str, as_json: bool) -> None:

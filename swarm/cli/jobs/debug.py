@@ -9,14 +9,14 @@ from pathlib import Path
 
 import click
 
-from swarm.cli.shared import complain, connect, mesh_options
+from swarm.cli.shared import complain, connect, job_argument, mesh_options, task_argument
 from swarm.cli.text import printable
 from swarm.core.errors import SwarmError
 
 
 @click.command("debug")
-@click.argument("identity", metavar="ID")
-@click.argument("task", required=False)
+@job_argument
+@task_argument
 @click.option("--update", is_flag=True, help="Use the code and the files as they are now.")
 @mesh_options
 def debug_command(identity: str, task: str | None, update: bool, home: Path | None, mesh: str) -> int:

@@ -23,7 +23,7 @@ from swarm.client.management.results import CREATED, FILE, STDOUT, VALUE, Result
 from swarm.core.errors import StorageError, SwarmError
 from swarm.core.ids import short
 from swarm.trees.originals import UNRELOCATED
-from swarm.trees.walk import listed
+from swarm.trees.walk import is_in_any, listed
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -376,7 +376,7 @@ def default_folder(job: bytes) -> Path:
 
 
 def _outermost(folders: Collection[str]) -> list[str]:
-    return sorted([one for one in folders if not any([up.as_posix() in folders for up in Path(one).parents])])
+    return sorted([one for one in folders if not is_in_any(one, folders)])
 
 
 def _has_files(results: list[Result]) -> bool:

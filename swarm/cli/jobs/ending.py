@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Any, Final
 
 import click
@@ -152,12 +153,19 @@ def show_end(
 def _tolerated_failure(opened: Mesh, row: Row) -> str:
     """Return what has failed in a script's graph with `allow_failure`; the script may have ignored it."""
     work = row.get("work")
-    for started in reversed(work["jobs"]) if work and work["tasks"]["failed"] else ():
-        with contextlib.suppress(SwarmError):  # it has just expired
-            graph = job_row(asker(opened), started)
-            if graph["state"] == "failed" and graph.get(ALLOWS_FAILURE) and not graph.get("is_abandoned"):
-                return printable(graph["reason"])
+    for graph in _failed_graphs(opened, work["jobs"]) if work and work["tasks"]["failed"] else ():
+        if graph.get(ALLOWS_FAILURE):
+            return printable(graph["reason"])
     return ""
+
+
+def _failed_graphs(opened: Mesh, jobs: list[str]) -> Iterator[Row]:
+    """Yield the rows of a script's failed jobs, the latest first, without those that it has abandoned."""
+    for job in reversed(jobs):
+        with contextlib.suppress(SwarmError):  # it has just expired
+            graph = job_row(asker(opened), job)
+            if graph["state"] == "failed" and not graph.get("is_abandoned"):
+                yield graph
 
 
 def _show_failed_end(
@@ -272,10 +280,9 @@ def _whole_cause(opened: Mesh, job: ClientJob, row: Row, delivery: Delivery, fai
     if delivery.missing_edges:
         edge = delivery.missing_edges[0]
         return f": the steps {edge.writer.name!r} and {edge.user.name!r} conflict over {edge.file!r}"
-    for started in reversed(row.get("work", {}).get("jobs", [])) if failure else ():
-        with contextlib.suppress(SwarmError):  # it has just expired
-            graph = job_row(asker(opened), started)
-            if graph["state"] == "failed" and graph["reason"] and not graph.get("is_abandoned"):
+    if failure:
+        for graph in _failed_graphs(opened, row.get("work", {}).get("jobs", [])):
+            if graph["reason"]:
                 return f": {failure}, after {printable(graph['reason'])}"
     return f": {failure or printable(job.reason)}" if failure or job.reason else ""
 

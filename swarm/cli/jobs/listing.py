@@ -14,7 +14,7 @@ import click
 from swarm.cli.jobs.plots import plot_options, write_plots
 from swarm.cli.jobs.restarts import restart_lines
 from swarm.cli.jobs.task_names import TaskNames
-from swarm.cli.shared import ask, complain, json_option, mesh_options, print_json
+from swarm.cli.shared import ask, complain, job_argument, json_option, mesh_options, print_json, task_argument
 from swarm.cli.tables import print_table, wide_option
 from swarm.cli.text import counted, printable, printable_lines
 from swarm.client.management import queries
@@ -70,8 +70,8 @@ def jobs_command(wide: bool, home: Path | None, mesh: str, as_json: bool) -> Non
 
 
 @click.command("job")
-@click.argument("identity", metavar="ID")
-@click.argument("task", required=False)
+@job_argument
+@task_argument
 @plot_options
 @wide_option
 @mesh_options
@@ -188,8 +188,7 @@ def _head_lines(job: dict[str, Any]) -> list[str]:
         for word in ("submitted", "ended")
         if job.get(f"{word}_at")
     ]
-    lines += [", ".join(dates)] if dates else []
-    lines += filter(None, [job_usage_line(job), *restart_lines(job)])
+    lines += filter(None, [", ".join(dates), job_usage_line(job), *restart_lines(job)])
     if job.get("parent"):
         lines.append(f"started by job {job['parent']}")
     if "sessions" in job and "work" in job and not job["work"]["jobs"]:

@@ -15,7 +15,16 @@ from swarm.cli.jobs.follow import follow_jobs
 from swarm.cli.jobs.service_names import AMBIGUOUS_LENGTH_MAX, ended_jobs, living_jobs, only_on
 from swarm.cli.jobs.task_names import TaskNames
 from swarm.cli.jobs.terminal import Terminal
-from swarm.cli.shared import ask, complain, connect, json_option, mesh_options, print_json, size_text
+from swarm.cli.shared import (
+    ask,
+    complain,
+    connect,
+    json_option,
+    mesh_options,
+    print_json,
+    size_text,
+    task_argument,
+)
 from swarm.client.console.task_output import LineCutter
 from swarm.client.errors import Refused
 from swarm.client.management.queries import Ask, asker, job_details, job_that_ran
@@ -30,7 +39,7 @@ _NO_COLOUR_CODE: Final = re.compile(rb"\x1b(?!\[[0-9;]*[mK])")
 
 @click.command("logs")
 @click.argument("identity", metavar="ID|NAME")
-@click.argument("task", required=False)
+@task_argument
 @click.option("-f", "--follow", is_flag=True, help="Keep printing until the job ends.")
 @click.option("--no-labels", is_flag=True, help="Do not prefix lines with the task name.")
 @click.option("--grep", "pattern", metavar="REGEX", help="Show only the lines that match, ignoring case.")

@@ -46,14 +46,14 @@ class ResultTree:
         before_change: Callable[[Path], object] = lambda _path: None,
     ) -> None:
         from swarm.client.management.kept_originals import KeptOriginals
-        from swarm.home.directory import Home, default_home
+        from swarm.home.directory import Home
         from swarm.trees.results import ResultWriter
 
         self.filled: Final[set[str]] = set()
         self.unrelocated: Final[set[str]] = set()
         self._root, self._only, self._is_output, self._was_sent = root, only, is_output, was_sent
         self._originals = KeptOriginals(root, complain)
-        log = Home(default_home()).saved
+        log = Home().saved
         self._writer_for = functools.cache(
             lambda top: ResultWriter(top, complain, log, submitted_at, before_change)
         )

@@ -16,7 +16,15 @@ from swarm.cli.jobs.service_names import AMBIGUOUS_LENGTH_MAX
 from swarm.cli.jobs.stale_reads import report_stale_reads
 from swarm.cli.jobs.unfinished.failed import fetch_failed_files
 from swarm.cli.jobs.unfinished.partial import drop_partial_files, save_partial_files
-from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json
+from swarm.cli.shared import (
+    complain,
+    connect,
+    job_argument,
+    json_option,
+    mesh_options,
+    print_json,
+    task_argument,
+)
 from swarm.cli.text import counted
 from swarm.client.errors import Refused
 from swarm.client.management.queries import asker, job_details, job_row, job_with_task
@@ -40,8 +48,8 @@ _WHY_SOME_RESULTS: Final = {
 
 
 @click.command("results")
-@click.argument("identity", metavar="ID")
-@click.argument("task", required=False)
+@job_argument
+@task_argument
 @click.option("-f", "--follow", is_flag=True, help="Deliver each task when it ends, until the job has ended.")
 @click.option("--exec", "command", metavar="COMMAND", help="Run this shell command once for each ended task.")
 @click.option("--restart", is_flag=True, help="With --exec: also handle the tasks that were handled before.")
@@ -86,8 +94,9 @@ def results_command(
             raise click.UsageError(f"--follow and --exec take no TASK, -o, --tree or --out-dir; {cure}")
         return _stream(identity, command, restart, follow, save, home, mesh, as_json)
     is_quiet = (save is not None and not is_tree) or output is not None
-    delivery = Delivery(save, output, as_json, is_quiet, is_tree=is_tree, folders=out_dir)
-    delivery.submitted_at = submitted_at
+    delivery = Delivery(
+        save, output, as_json, is_quiet, is_tree=is_tree, folders=out_dir, submitted_at=submitted_at
+    )
     with connect(home, mesh, "swarm results") as opened:
         if len(identity) <= AMBIGUOUS_LENGTH_MAX and (code := _save_lasting(opened, identity)) is not None:
             return code
@@ -191,7 +200,7 @@ def _stream(
     from swarm.cli.jobs.ended_tasks import EndedTasks
     from swarm.cli.jobs.result_handler import ResultHandler
     from swarm.cli.jobs.result_stream import stream_results
-    from swarm.home.directory import Home, default_home
+    from swarm.home.directory import Home
 
     if command is not None and not command.strip():
         raise click.UsageError("--exec needs a command, such as --exec 'cat >> all.txt'")
@@ -200,7 +209,7 @@ def _stream(
     with connect(home, mesh, "swarm results") as opened, contextlib.ExitStack() as stack:
         tasks, handler = EndedTasks(opened, identity), None
         if command is not None:
-            handler = ResultHandler(command, tasks.job, Home(home or default_home()).handled)
+            handler = ResultHandler(command, tasks.job, Home(home).handled)
             stack.callback(handler.close)
             if restart:
                 handler.forget()

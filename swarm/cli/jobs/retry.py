@@ -18,7 +18,16 @@ from swarm.cli.jobs.save_options import keep_newer_option, out_dir_option, save_
 from swarm.cli.jobs.status import JobStatus
 from swarm.cli.jobs.terminal import Terminal
 from swarm.cli.jobs.unfinished.stdout import ScriptOutput
-from swarm.cli.shared import Duration, complain, connect, json_option, mesh_options, size_option, wait_option
+from swarm.cli.shared import (
+    Duration,
+    complain,
+    connect,
+    job_argument,
+    json_option,
+    mesh_options,
+    size_option,
+    wait_option,
+)
 from swarm.cli.text import counted, printable
 from swarm.client.errors import Refused
 from swarm.client.management.control import retry_job
@@ -62,7 +71,7 @@ class RetryArguments:
 
 
 @click.command("retry")
-@click.argument("identity", metavar="ID")
+@job_argument
 @click.option("--update", is_flag=True, help="Use the script and the folder as they are now.")
 @click.option(
     "--with", "shared", multiple=True, metavar="FILE", help="With --update: also send this. Repeatable."
@@ -203,8 +212,8 @@ def _run(opened: Mesh, job: ClientJob, total: int, script: bytes, earlier: str, 
         is_quiet=output is not None,
         is_tree=args.is_tree,
         folders=args.out_dir,
+        submitted_at=args.submitted_at,
     )
-    delivery.submitted_at = args.submitted_at
     restore_destination(parse_short(earlier, JOB_ID_SIZE), delivery)
     _set_limits(job, args)
     remember_submission(job.job, submission and submission.with_options(_limit_words(args)))

@@ -7,15 +7,15 @@ from pathlib import Path
 
 import click
 
-from swarm.cli.shared import ask, complain, json_option, mesh_options, print_json
+from swarm.cli.shared import ask, complain, job_argument, json_option, mesh_options, print_json, task_argument
 from swarm.client.management.control import CONTINUE, SUSPEND, change_job
 from swarm.client.management.queries import locate_task
 from swarm.client.views.scripts import as_one
 
 
 @click.command("suspend")
-@click.argument("identity", metavar="ID")
-@click.argument("task", required=False)
+@job_argument
+@task_argument
 @click.option("--finish", is_flag=True, help="Let running tasks finish, but start no new ones.")
 @mesh_options
 @json_option
@@ -31,8 +31,8 @@ def suspend_command(
 
 
 @click.command("continue")
-@click.argument("identity", metavar="ID")
-@click.argument("task", required=False)
+@job_argument
+@task_argument
 @mesh_options
 @json_option
 def continue_command(identity: str, task: str | None, home: Path | None, mesh: str, as_json: bool) -> None:

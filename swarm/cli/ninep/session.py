@@ -162,13 +162,15 @@ class Session:
 
     def wstat(self, fid: int, *fields: Any) -> bytes:
         """Commit, resize or rename. Modes, owners and times cannot change, and are ignored."""
-        held, (length, name) = self._fid(fid), fields[-5:-3]
+        held = self._fid(fid)
+        entry = held.path[-1]
+        length, name = fields[-5:-3]
         if held.file is not None:
             held.file.commit()
         if length != _SAME_LENGTH:
-            held.path[-1].resize(length)
-        if name and name != held.path[-1].name:
-            held.path[-1].rename(_checked(name))
+            entry.resize(length)
+        if name and name != entry.name:
+            entry.rename(_checked(name))
         return b""
 
     def close(self) -> list[str]:

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 import click
 
-from swarm.cli.shared import C, ask, mesh_options, own_home
+from swarm.cli.shared import C, ask, is_given, mesh_options, own_home
 from swarm.cli.text import printable
 
 
@@ -40,7 +40,7 @@ def chosen_daemons(selected: tuple[str, ...], home: Path | None, mesh: str) -> l
 
     local = own_daemon(home)
     if not selected:
-        if click.get_current_context().get_parameter_source("mesh") is click.core.ParameterSource.COMMANDLINE:
+        if is_given("mesh"):
             raise click.UsageError("--mesh needs --on")
         return [local]
     check_selection(False, selected)

@@ -23,7 +23,7 @@ from swarm.cli.node.provisioning import (
     wheels_for,
 )
 from swarm.cli.node.without_node import new_invitation
-from swarm.cli.shared import complain, home_option, json_option, own_home, print_json, size_text
+from swarm.cli.shared import complain, home_option, json_option, own_home, print_outcome, size_text
 
 if TYPE_CHECKING:
     from swarm.provision.wheel_choice import Platform
@@ -98,10 +98,8 @@ def image_command(path: Path, minimal: bool, config: Path | None, home: Path | N
             config=_checked_config(config, options["name"], Path(scratch)),
         )
         fields, lines = (_build_minimal if minimal else _prepare_card)(path, options)
-    if options["as_json"]:
-        print_json(fields)
-    else:
-        click.echo("\n".join(lines))  # in one write, which a reader of only the first line cannot break
+    # In one write, which a reader of only the first line cannot break.
+    print_outcome(options["as_json"], fields, "\n".join(lines))
 
 
 def _checked_config(config: Path | None, name: str, scratch: Path) -> str:

@@ -27,9 +27,11 @@ from swarm.cli.shared import (
     ask_own,
     complain,
     home_option,
+    is_given,
     json_option,
     own_home,
     print_json,
+    print_outcome,
     size_option,
     words_argument,
 )
@@ -250,7 +252,7 @@ def _report(started: Started, invitation: str, as_json: bool) -> None:
     if started.damage:
         click.echo(f"swarm: {started.damage}", err=True)
     for warning in host_warnings(started.home):
-        click.echo(f"swarm: {warning}", err=True)
+        complain(warning)
     printed = (
         ask_own("invite", {"client": False}, started.home.root)["invitation"] if started.is_founded else ""
     )
@@ -266,10 +268,9 @@ def _report(started: Started, invitation: str, as_json: bool) -> None:
             f"One that already has swarm joins with this; treat it like a password:\n\n  swarm join {printed}"
         )
     elif invitation and _names_nodes(invitation) and _is_alone(started.home):
-        click.echo(
-            f"swarm: no other node of mesh {started.mesh} answers yet; this one keeps looking. "
-            "If one is running, check the invitation, or run `swarm doctor` to check the network",
-            err=True,
+        complain(
+            f"no other node of mesh {started.mesh} answers yet; this one keeps looking. "
+            "If one is running, check the invitation, or run `swarm doctor` to check the network"
         )
 
 
@@ -372,10 +373,11 @@ def login_command(invitation: str, home: Path | None, as_json: bool) -> None:
     from swarm.client.connection.locate import keep_login
 
     kept = keep_login(invitation, home)
-    if as_json:
-        print_json({"mesh": kept.mesh, "client": kept.is_client})
-    else:
-        click.echo(f"commands on this computer now talk to mesh {kept.mesh}")
+    print_outcome(
+        as_json,
+        {"mesh": kept.mesh, "client": kept.is_client},
+        f"commands on this computer now talk to mesh {kept.mesh}",
+    )
 
 
 @click.command("invite")
@@ -426,7 +428,7 @@ def invite_command(
     if install and (client or qr):
         raise click.UsageError(f"--install excludes {'--client' if client else '--qr'}")
     for name in () if install else serving:
-        if click.get_current_context().get_parameter_source(name) is click.core.ParameterSource.COMMANDLINE:
+        if is_given(name):
             raise click.UsageError(f"--{name.replace('_', '-')} needs --install")
     if serving["prefetch"] and serving["offline"]:
         raise click.UsageError("--prefetch downloads; leave out --offline")

@@ -48,7 +48,7 @@ def with_consent(options: DaemonOptions) -> DaemonOptions:
                 "this computer has not joined; to lend it without isolation, add --sandbox limits"
             )
         level = LIMITED
-    home = Home(options.home or default_home())
+    home = Home(options.home)
     if not any(path != home.config for path in home.root.glob("*")):
         home.create()
         write_private(
@@ -85,7 +85,7 @@ def start_at_login(started: Started) -> bool:
 
 def print_terms(options: DaemonOptions, starts_at_login: bool, to_stderr: bool) -> None:
     """Say in three lines what a lent node allows, by its real settings, and how to end that."""
-    home = Home(options.home or default_home())
+    home = Home(options.home)
     settings = load_settings(options, os.environ, home.config, home.store, home.options)
     is_isolated = settings.limits.sandbox == ISOLATED
     if is_isolated and not settings.limits.has_namespaces:

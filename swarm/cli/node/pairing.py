@@ -10,7 +10,16 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from swarm.cli.node.without_node import new_invitation, owners_login
-from swarm.cli.shared import ask_own, home_option, json_option, own_home, print_json, words_argument
+from swarm.cli.shared import (
+    ask_own,
+    complain,
+    home_option,
+    json_option,
+    own_home,
+    print_json,
+    print_outcome,
+    words_argument,
+)
 from swarm.cli.tables import print_table
 
 if TYPE_CHECKING:
@@ -49,10 +58,9 @@ def admit_command(code: str, peer: str | None, home: Path | None, as_json: bool)
     admitted = (
         ask_own("admit", args, home, ADMIT_TIMEOUT_S) if has_node else _admit_without_node(code, place, home)
     )
-    if as_json:
-        print_json(admitted)
-    else:
-        click.echo(f"{admitted['name']} at {admitted['host']} is admitted to mesh {admitted['mesh']}")
+    print_outcome(
+        as_json, admitted, f"{admitted['name']} at {admitted['host']} is admitted to mesh {admitted['mesh']}"
+    )
 
 
 def _admit_without_node(code: str, place: Address | None, home: Path | None) -> Any:
@@ -122,9 +130,6 @@ def wait_for_admission(options: DaemonOptions, timeout_s: float, as_json: bool, 
             f"On any node of the mesh that this device should join, run:\n\n  swarm admit {code.to_text()}\n"
         )
         click.echo(f"The code is good for one attempt. Waiting at {host}:{port}; Ctrl-C ends it.")
-
-    def complain(line: str) -> None:
-        click.echo(f"swarm: {line}", err=True)
 
     waiting = Waiting(
         NodeKey.load_or_create(home.root),

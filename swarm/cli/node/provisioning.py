@@ -223,7 +223,9 @@ def print_install_line(
     if as_json:
         print_json({"command": command, "pid": made.pid, "port": made.port, "expires": until, **lacks})
     elif unserved := lacks["lacks_wheels"]:
-        names = ", ".join(unserved[:3]) + (f" and {len(unserved) - 3} more" if unserved[3:] else "")
+        from swarm.trees.walk import listed
+
+        names = listed(unserved, 3)
         cure = "run this once with --prefetch" if offline else "use another Python there, or add --wheels"
         complain(f"the line lacks wheels for {names}; for such a computer, {cure}")
     if not port and made.port not in PORTS and (order := firewalls.how_to_open(made.port)):

@@ -28,11 +28,11 @@ def sign_with_command(
     """
     from swarm.client.specs.signing import SigningKey, create_key
     from swarm.exec.ipc.variables import SIGNING_KEY_VARIABLE
-    from swarm.home.directory import Home, default_home, signing_key_path, write_private
+    from swarm.home.directory import Home, signing_key_path, write_private
 
     if (is_off and file is not None) or (is_new and file is None):
         raise click.UsageError("give FILE, --new FILE or --off, for example: --new ~/swarm-signing.pem")
-    place = Home(home or default_home())
+    place = Home(home)
     path = None if is_off else file.expanduser().absolute() if file else signing_key_path(place)
     if is_new and path is not None:
         create_key(path)

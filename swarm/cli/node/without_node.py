@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
-from swarm.cli.shared import ask_own, connect, own_home, print_json
+from swarm.cli.shared import ask_own, connect, is_given, own_home, print_json
 
 if TYPE_CHECKING:
     from swarm.home.directory import Home
@@ -64,10 +64,8 @@ def join_without_node(invitation: str, is_new: bool, home: Path | None, as_json:
 
 
 def _refuse_options_of_nodes() -> None:
-    context = click.get_current_context()
-    for option in context.command.params:
-        source = context.get_parameter_source(str(option.name))
-        if source is click.core.ParameterSource.COMMANDLINE and option.name not in _WITHOUT_NODE:
+    for option in click.get_current_context().command.params:
+        if is_given(str(option.name)) and option.name not in _WITHOUT_NODE:
             raise click.UsageError(
                 f"{option.opts[0]} is for a node, and this computer runs none (on Windows, a node needs WSL)"
             )

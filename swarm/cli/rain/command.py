@@ -217,9 +217,10 @@ def _cpu_count(text: str) -> int:
         return detected
     if not text.removeprefix("-").isdecimal() or not int(text):
         raise click.UsageError(f"--cpus is {text!r}; write a number such as 4 or -1, or `detect`")
-    if int(text) <= -detected:
+    count = int(text)
+    if count <= -detected:
         raise click.UsageError(f"{detected} cpus were detected, and --cpus={text} leaves none")
-    return int(text) if int(text) > 0 else detected + int(text)
+    return count if count > 0 else detected + count
 
 
 def _local_cpus(text: str) -> list[str]:

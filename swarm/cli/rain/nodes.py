@@ -33,7 +33,7 @@ from swarm.formats.documents import parse_toml
 from swarm.formats.text import read_text
 from swarm.home import rain_registry as registry
 from swarm.home.api_client import call_local
-from swarm.home.directory import Home, default_home, read_json_file
+from swarm.home.directory import Home, read_json_file
 from swarm.home.options import DaemonOptions
 
 JOIN_TIMEOUT_S: Final = 30.0
@@ -105,13 +105,12 @@ def run_governor(
     home = _new_home(folders[0], folders[1] / "governor.log")
 
     def accompany() -> None:
-        has_joined = _wait_until(home, lambda s: s["leader"] and s["members"]["alive"] > 1, JOIN_TIMEOUT_S)
-        if not has_joined:
+        if not _wait_until(home, _has_joined, JOIN_TIMEOUT_S):
             sys.stderr.write(
                 f"rain: the server at {node.address} has not accepted this governor; it goes on trying."
                 " Is the secret that of this cluster (`rain invite` there), and is UDP open?\n"
             )
-            _wait_until(home, lambda status: status["leader"] and status["members"]["alive"] > 1)
+            _wait_until(home, _has_joined)
         _announce(home, server[1], node.events, host, ready_file)
 
     os.environ[COMMANDS_VARIABLE] = json.dumps(commands)
@@ -124,6 +123,10 @@ def run_governor(
         tag=tuple([EXECUTOR_TAG + name for name in commands]),
     )
     return _run(home, options, invitation, accompany)
+
+
+def _has_joined(status: dict[str, Any]) -> object:
+    return status["leader"] and status["members"]["alive"] > 1
 
 
 def read_executors(path: Path) -> dict[str, list[str]]:
@@ -155,9 +158,9 @@ def read_executors(path: Path) -> dict[str, list[str]]:
 
 def _known_invitation() -> str:
     """Return the invitation that swarm's own commands would use here."""
-    if os.environ.get(registry.MESH_VARIABLE):
-        return os.environ[registry.MESH_VARIABLE]
-    home = Home(default_home())
+    if invitation := os.environ.get(registry.MESH_VARIABLE):
+        return invitation
+    home = Home()
     for path in (home.mesh, home.login):
         with contextlib.suppress(FileNotFoundError):
             return path.read_text(encoding="ascii")

@@ -15,21 +15,22 @@ _FIX: Final = "run the script again, or under `swarm python`, and predict that"
 
 def script_record(row: dict[str, Any], page: dict[str, Any], nodes: list[dict[str, Any]]) -> dict[str, Any]:
     """Return a script's record, given its row, its page of costs and the nodes' rows; raises SwarmError."""
+    job = row["job"]
     try:
         record = json.loads(zlib.decompress(page.get("pool_times", b"")))
     except (zlib.error, ValueError):
         record = {}
     if record.get("version") != VERSION:
-        raise SwarmError(f"job {row['job']} has no times of its pools, as after a change of leader; {_FIX}")
+        raise SwarmError(f"job {job} has no times of its pools, as after a change of leader; {_FIX}")
     if record["has_replayed"] or row.get("restarts"):
-        raise SwarmError(f"job {row['job']} did a part of its work in an earlier attempt; {_FIX}")
+        raise SwarmError(f"job {job} did a part of its work in an earlier attempt; {_FIX}")
     rounds = record["program"]["rounds"]
     totals = [
         [Total(node, one["function"], *total) for node, total in one.pop("nodes", {}).items()]
         for one in rounds
     ]
     if not any(totals):
-        raise SwarmError(f"job {row['job']} has spread no call; `swarm logs {row['job']}` says why")
+        raise SwarmError(f"job {job} has spread no call; `swarm logs {job}` says why")
     slots = {one["name"]: one["cores"] for one in record["nodes"]}
     hosts, speed = hosts_of(nodes, [one for some in totals for one in some], slots, page["home"])
     speeds = {one["name"]: one["speed"] for one in hosts}
@@ -42,7 +43,7 @@ def script_record(row: dict[str, Any], page: dict[str, Any], nodes: list[dict[st
     notes += ["The script's other tasks count as serial parts."] * ("sessions" in row)
     fields = {"serial_s": round(seconds - record["seconds"], 3), "core_share": 1.0, "is_submitted": True}
     return {
-        "name": f"{row['name']} (job {row['job']})",
+        "name": f"{row['name']} (job {job})",
         "seconds": seconds,
         "speed": speed,
         "hosts": hosts,

@@ -3,15 +3,26 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Any
 
 import click
 
-from swarm.cli.selection import choose_nodes
-from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json, size_text
+from swarm.cli.selection import choose_sorted
+from swarm.cli.shared import (
+    complain,
+    connect,
+    job_argument,
+    json_option,
+    mesh_options,
+    print_json,
+    size_text,
+    task_argument,
+)
 from swarm.cli.status.node_tasks import scripts_of, stack_of, task_label, work_of
 from swarm.cli.tables import print_table, wide_option
 from swarm.cli.text import printable, printable_lines
 from swarm.client.management.queries import asker, job_details, job_with_task, with_work
+from swarm.client.node_rows import is_present
 from swarm.core.errors import SwarmError
 from swarm.formats.terminal import seconds_text
 
@@ -28,7 +39,7 @@ def ps_command(selected: tuple[str, ...], wide: bool, home: Path | None, mesh: s
     queued on the node. Exits with 1 if a node did not answer.
     """
     with connect(home, mesh, "swarm ps") as opened:
-        nodes = work_of(opened, sorted(choose_nodes(opened.nodes(), selected), key=lambda row: row["name"]))
+        nodes = work_of(opened, choose_sorted(opened.nodes(), selected))
         scripts = {} if as_json else scripts_of(opened)
     rows: list[list[object]] = []
     for node in nodes:
@@ -44,14 +55,13 @@ def ps_command(selected: tuple[str, ...], wide: bool, home: Path | None, mesh: s
     else:
         titles = ("node", "stored", "job", "task", "state", "time", "arguments")
         print_table(titles, rows, drop=("arguments", "stored"), prose="arguments", wide=wide)
-    for node in [node for node in nodes if node["problem"]]:
-        complain(f"{printable(node['node'])}: {node['problem']}")
+    _report_problems(nodes)
     return int(any([node["problem"] for node in nodes]))
 
 
 @click.command("stack")
-@click.argument("identity", metavar="ID")
-@click.argument("task", required=False)
+@job_argument
+@task_argument
 @mesh_options
 @json_option
 def stack_command(identity: str, task: str | None, home: Path | None, mesh: str, as_json: bool) -> int:
@@ -66,7 +76,7 @@ def stack_command(identity: str, task: str | None, home: Path | None, mesh: str,
         details = job_details(ask, job, task, complain)
         work = with_work(ask, details).get("work", {}).get("jobs", []) if task is None else []
         jobs, wanted = work or [details["job"]], {row["task"] for row in details["tasks_detail"]}
-        nodes = work_of(opened, [row for row in opened.nodes() if row["state"] in ("alive", "suspect")])
+        nodes = work_of(opened, [row for row in opened.nodes() if is_present(row)])
         rows = [
             {**row, "node": node["node"], "node_id": node["id"], "stack": "", "problem": ""}
             for node in nodes
@@ -78,8 +88,7 @@ def stack_command(identity: str, task: str | None, home: Path | None, mesh: str,
                 row["stack"] = stack_of(opened, row["node_id"], row["job"], row["task"])
             except SwarmError as error:
                 row["problem"] = str(error)
-    for node in [node for node in nodes if node["problem"]]:
-        complain(f"{printable(node['node'])}: {node['problem']}")
+    _report_problems(nodes)
     if as_json:
         print_json(rows)
     for row in [] if as_json else rows:
@@ -89,3 +98,9 @@ def stack_command(identity: str, task: str | None, home: Path | None, mesh: str,
         what = "no task" if task is None else f"no task {task!r}"
         complain(f"{what} of job {details['job']} is running; see `swarm job {details['job']}`")
     return 0 if any([row["stack"] for row in rows]) else 1
+
+
+def _report_problems(nodes: list[dict[str, Any]]) -> None:
+    for node in nodes:
+        if node["problem"]:
+            complain(f"{printable(node['node'])}: {node['problem']}")

@@ -9,13 +9,7 @@ from typing import Any, Final
 
 import click
 
-from swarm.cli.shared import (
-    ask,
-    json_option,
-    mesh_options,
-    print_json,
-    size_text,
-)
+from swarm.cli.shared import ask, json_option, mesh_options, print_json, size_text
 from swarm.cli.status.machines import machine_text
 from swarm.cli.text import absent_text, state_text
 from swarm.client.views.scripts import folded
@@ -54,14 +48,15 @@ def status_command(as_line: bool, home: Path | None, mesh: str, as_json: bool) -
             rows = ask("jobs", {}, home, mesh, timeout_s=JOBS_TIMEOUT_S)
             counts = Counter([row["state"] for row in folded(rows)])
     jobs = ", ".join([f"{count} {state}" for state, count in counts.items() if count])
+    name = value.get("name", "")
     if as_line:
         does = value.get("reason") or "computes"
-        head = "this machine's node is down" if absence == "down" else f"{value.get('name', '')}: {does}"
+        head = "this machine's node is down" if absence == "down" else f"{name}: {does}"
         click.echo(f"{head}; nodes: {states}; jobs: {jobs or 'none'}")
         return
     if absence:
-        click.echo(f"{_ABSENCES[absence]}. This is the status of node {value.get('name', '')}:")
-    click.echo(f"node     {value.get('name', '')} ({str(value.get('node', ''))[:8]})")
+        click.echo(f"{_ABSENCES[absence]}. This is the status of node {name}:")
+    click.echo(f"node     {name} ({str(value.get('node', ''))[:8]})")
     click.echo(f"leader   {value.get('leader') or 'none elected'}")
     click.echo(f"members  {states}")
     click.echo(f"jobs     {jobs or 'none'}")
@@ -85,9 +80,9 @@ def status_command(as_line: bool, home: Path | None, mesh: str, as_json: bool) -
 
 def _why_no_node(home: Path | None) -> str:
     """Return "down" if the node of a home does not run, "none" if it is a client's, else ""."""
-    from swarm.home.directory import Home, default_home, running_pid
+    from swarm.home.directory import Home, running_pid
 
-    place = Home(home or default_home())
+    place = Home(home)
     if place.mesh.exists():
         return "down" if running_pid(place) is None else ""
     return "none" if place.login.exists() else ""

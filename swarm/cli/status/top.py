@@ -21,7 +21,8 @@ from swarm.cli.shared import Duration, connect, json_option, mesh_options, print
 from swarm.cli.status.machines import UNKNOWN, battery_text, heat_text
 from swarm.cli.tables import table_lines
 from swarm.cli.text import counted, printable, state_text
-from swarm.client.monitor import PRESENT, MeshView, Monitor
+from swarm.client.monitor import MeshView, Monitor
+from swarm.client.node_rows import is_present
 from swarm.client.views.job_model import rough_left_s
 from swarm.client.views.scripts import folded, shown_total
 from swarm.formats.terminal import seconds_text
@@ -121,8 +122,8 @@ def _keys() -> Iterator[Callable[[float], bytes | None]]:
 
 def screen_lines(view: MeshView, name: str, height: int, signs: str) -> list[str]:
     """Return the lines of one screen of at most `height`; `signs` are the full and the empty one of bars."""
-    nodes = sorted(view.nodes, key=lambda node: node["state"] not in PRESENT)
-    present = [node for node in nodes if node["state"] in PRESENT]
+    nodes = sorted(view.nodes, key=lambda node: not is_present(node))
+    present = [node for node in nodes if is_present(node)]
     listed = folded(view.jobs)
     jobs = [job for job in listed if job["state"] in ("running", "suspended")]
     head = [
@@ -164,7 +165,7 @@ def _node_row(node: dict[str, Any], signs: str) -> list[object]:
         node["name"],
         state_text(node["state"]),
         "leader" if node["leader"] else "",
-        f"{_busy(node):g}/{node['slots'] or 0:g}" if node["state"] in PRESENT else UNKNOWN,
+        f"{_busy(node):g}/{node['slots'] or 0:g}" if is_present(node) else UNKNOWN,
         _bar(node["cpu"], 8, signs),
         f"{used / total:.0%} of {size_text(total)}" if total and used is not None else UNKNOWN,
         size_text(node["stored_bytes"]) or UNKNOWN,

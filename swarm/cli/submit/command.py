@@ -331,10 +331,12 @@ def _workspace_of_script(words: tuple[str, ...], payload: dict[str, Any], args: 
     script = script.relative_to(Path.cwd()) if script.is_relative_to(Path.cwd()) else script
     modules = {(script.parent / name).as_posix(): data for name, data in payload["files"].items()}
     others = [Path(path).as_posix() for path in args.py_modules]
-    workspace.scan([script.as_posix(), *words[1:]], args.env, [script.as_posix(), *modules, *others])
-    workspace.send_ahead([script.as_posix(), *modules])
+    name = script.as_posix()
+    workspace.scan([name, *words[1:]], args.env, [name, *modules, *others])
+    workspace.send_ahead([name, *modules])
     if not script.is_absolute():
-        payload["name"], payload["files"] = script.as_posix(), modules
+        payload["name"] = name
+        payload["files"] = modules
     return workspace
 
 
@@ -343,8 +345,9 @@ def _with_files(work: Work, workspace: Workspace | None) -> Work:
     files = workspace.selection.files if workspace else {}
     if workspace is not None:
         workspace.is_for_one_task = True
-    work = replace(work, workspace=workspace)
-    return replace(work, was_sent=lambda _task, name, path: files.get(name) == absolute(path))
+    return replace(
+        work, workspace=workspace, was_sent=lambda _task, name, path: files.get(name) == absolute(path)
+    )
 
 
 def _workflow(words: tuple[str, ...], options: dict[str, Any], args: SubmitArguments) -> Work:

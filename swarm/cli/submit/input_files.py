@@ -40,6 +40,7 @@ def shared_inputs(
         UsageError: two would have the same path.
     """
     from swarm.client.specs.local_inputs import read_input
+    from swarm.trees.walk import is_in_any
 
     sources: dict[str, Path] = {}
     program = Path(command[0])
@@ -52,7 +53,7 @@ def shared_inputs(
     inputs: dict[str, Data] = {}
     left_out: set[str] = set()
     for place, path in sorted(sources.items()):
-        if place in left_out or not any([up.as_posix() in sources for up in Path(place).parents]):
+        if place in left_out or not is_in_any(place, sources):
             without = _set_aside(path, place, sources, workspace) if os.path.isdir(path) else set()  # noqa: PTH112
             left_out.update([f"{place}/{name}" for name in without])
             inputs[place] = read_input(path, without)

@@ -202,13 +202,21 @@ def _delivery(work: Work, args: JobArguments, job: ClientJob, kept: Kept) -> Del
     tasks = job.table.bare if work.is_map else keys
     names = _ByTask(tasks, lambda task: (keys.get(task, job.task_name(task)), job.builder.output_names(task)))
     is_quiet = args.output is not None and len(kept) > 1
-    delivery = Delivery(args.save, args.output, args.as_json, is_quiet, names, args.is_tree)
-    delivery.default = default_folder(job.job)
-    delivery.task_names = _ByTask(tasks, job.task_name)
     is_here = args.is_tree and args.save is not None and args.save.resolve() == Path.cwd()
-    delivery.folders = () if is_here else work.folders()
-    delivery.outputs, delivery.origins = work.outputs(), _origins(work, args)
-    delivery.was_sent = work.was_sent
+    delivery = Delivery(
+        args.save,
+        args.output,
+        args.as_json,
+        is_quiet,
+        submitted=names,
+        is_tree=args.is_tree,
+        default=default_folder(job.job),
+        task_names=_ByTask(tasks, job.task_name),
+        folders=() if is_here else work.folders(),
+        outputs=work.outputs(),
+        origins=_origins(work, args),
+        was_sent=work.was_sent,
+    )
     if (workspace := work.workspace) is not None:  # later tasks may still ask for the old version
         delivery.before_change = lambda path: None if job.is_finished() else workspace.preserve(path)
     return delivery

@@ -202,14 +202,14 @@ def _choose_layout(args: MapArguments, rows: Sequence[Row], has_columns: bool) -
     if args.save or args.output:
         raise click.UsageError("--in-place saves beside the inputs; leave out --save and -o")
     here = Path.cwd()
-    outside = next((item.file for item in files() if item.origin != here), None)
+    outside = [item.file for item in files() if item.origin != here]
     if outside and (has_columns or args.keep_paths):
         cure = "run it from there"
         if args.workspace:
-            folder = common_folder(item.file for item in files() if item.origin != here)
+            folder = common_folder(outside)
             cure = cure if is_home(folder) else f"to send it, add --with {shlex.quote(str(folder))}"
         flag = "--workspace" if args.workspace else "--in-place"
-        raise click.UsageError(f"{flag} needs {outside} inside the current directory; {cure}")
+        raise click.UsageError(f"{flag} needs {outside[0]} inside the current directory; {cure}")
     save = common_folder(item.file for item in files()) if outside else Path()
     return replace(args, save=save, is_tree=True)
 
@@ -256,19 +256,20 @@ def _listed_rows(
 ) -> tuple[list[Row], list[str]]:
     if lines is None and (sys.stdin is None or sys.stdin.isatty()):
         raise click.UsageError("give INPUT files, --range or --lines, or pipe lines to standard input")
+    file = lines or sys.stdin.buffer
     rows: list[Row]
     names: list[str] = []
     if is_table:
-        cells, names = read_table(lines or sys.stdin.buffer, args.colsep, args.is_csv, args.header)
+        cells, names = read_table(file, args.colsep, args.is_csv, args.header)
         rows = table_rows(cells, args.are_files, args.shared)
         if args.workspace and args.are_files:
             rows = [
                 tuple(map(_as_typed, *pair, itertools.repeat(args))) for pair in zip(rows, cells, strict=True)
             ]
     elif args.are_files:
-        rows = _file_rows(read_lines(lines or sys.stdin.buffer), args, has_lists)
+        rows = _file_rows(read_lines(file), args, has_lists)
     else:
-        rows = [(Item(line),) for line in read_lines(lines or sys.stdin.buffer)]
+        rows = [(Item(line),) for line in read_lines(file)]
     if not rows:
         source = "standard input" if lines is None else lines.name
         raise click.UsageError(f"{source} has no lines, so there is nothing to run")

@@ -40,7 +40,7 @@ class NamedFiles:
     def __init__(
         self, template: Template, selection: Selection, has_values: bool = True, word: str = ""
     ) -> None:
-        from swarm.home.directory import Home, default_home
+        from swarm.home.directory import Home
         from swarm.trees.save_log import SaveLog
 
         self._template, self._selection, self._here = template, selection, Path.cwd()
@@ -55,7 +55,7 @@ class NamedFiles:
         self.private: Final[list[str]] = []
         self.outputs: Final[set[str]] = set()
         self._key = word and ascii((word, self._here, template.words))
-        self._log = SaveLog(Home(default_home()).saved)
+        self._log = SaveLog(Home().saved)
         self._is_sent = functools.lru_cache(CACHED_MAX)(self._may_send)
 
     def of_task(self, row: Row, number: int) -> list[Item]:

@@ -25,6 +25,7 @@ from swarm.cli.submit.map_files import NamedFiles
 from swarm.cli.submit.map_folders import NamedFolders
 from swarm.cli.submit.map_items import CACHED_MAX, ShortenedPaths, task_names
 from swarm.exec.placeholders.template import Item, Row, Template
+from swarm.trees.walk import is_in_any
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -207,4 +208,4 @@ class MapTasks:
 
 
 def _is_in(name: str, places: Collection[str]) -> bool:
-    return name in places or any([up.as_posix() in places for up in Path(name).parents])
+    return name in places or is_in_any(name, places)

@@ -8,15 +8,13 @@ from pathlib import Path
 
 import click
 
-from swarm.cli.selection import choose_nodes
+from swarm.cli.selection import choose_nodes, only_on_option
 from swarm.cli.shared import complain, mesh_options, own_home
 from swarm.cli.tools.rsh import PASSING, session
 
 
 @click.command("cc", context_settings=PASSING)
-@click.option(
-    "--on", "selected", multiple=True, metavar="SEL", help="Use only these nodes: names, IDs or tags."
-)
+@only_on_option
 @click.option("--pump", is_flag=True, help="Let the nodes preprocess too; needs equal system headers.")
 @mesh_options
 @click.argument("command", metavar="COMMAND...", nargs=-1, required=True, type=click.UNPROCESSED)

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, Final, final
 import click
 
 from swarm.cli.tools.launcher import is_remote_by_default
-from swarm.cli.tools.python import python_command, settings_of
+from swarm.cli.tools.python import assigned_in, python_command, settings_of
 from swarm.exec.isolation.usage import can_measure, cpu_seconds, process_tree
 from swarm.pools import summary
 from swarm.pools.commands.shim import MAKE_OPTION, guarding, install, variables_of
@@ -72,7 +72,7 @@ def make_command(
         raise click.UsageError("this needs a Unix shell; on Windows, run it in WSL")
     settings, _ = settings_of(workers=0, same_python=False, variables=(), **given)
     environment = variables_of(os.getpid()) or dict(os.environ)  # Python may have set LC_CTYPE
-    environment |= dict([one.split("=", 1) for one in variables if one.find("=") > 0])
+    environment |= assigned_in(variables)
     settings["variables"] = [one.partition("=")[0] for one in variables]  # the Makefile may set them
     settings["remote"] |= is_remote_by_default(environment)
     if programs:

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import click
 
-from swarm.cli.selection import choose_nodes
+from swarm.cli.selection import choose_nodes, only_on_option
 from swarm.cli.shared import C, complain, mesh_options
 from swarm.cli.tools.rsh import PASSING, session
 from swarm.tools.mpi_request import MPICH, OPEN_MPI, parse
@@ -46,9 +46,7 @@ class _Mpirun(click.Command):
 @_of_mpi("--oversubscribe", is_flag=True, help="Allow more ranks than slots or cores.")
 @_of_mpi("-usize", metavar="N", help="Reserve N slots for the ranks and the processes that they spawn.")
 @_of_mpi("-x", multiple=True, metavar="NAME[=VALUE]", help="Set a variable for the ranks.")
-@click.option(
-    "--on", "selected", multiple=True, metavar="SEL", help="Use only these nodes: names, IDs or tags."
-)
+@only_on_option
 @click.option("--spread", is_flag=True, help="Use as many nodes as possible instead of as few.")
 @click.option("--mpi", type=click.Choice(["openmpi", "mpich"]), help="Which MPI (default: the program's).")
 @click.option("--shared-disk", is_flag=True, help="Let a program that writes with MPI-IO use several nodes.")

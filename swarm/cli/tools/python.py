@@ -97,7 +97,7 @@ def settings_of(
     timeline: bool = False,
 ) -> tuple[dict[str, Any], dict[str, str]]:
     """Return the pools' options and the program's variables for the command's options; raises UsageError."""
-    environment = {**os.environ, **dict([one.split("=", 1) for one in variables if one.find("=") > 0])}
+    environment = {**os.environ, **assigned_in(variables)}
     names = [one.partition("=")[0] for one in variables]
     for name in set(names) - environment.keys():
         raise click.UsageError(f"the variable {name!r} is not set; use --env NAME=VALUE")
@@ -118,6 +118,11 @@ def settings_of(
         settings["paths"].append(_added_path(folder))
         settings["temporary"] = folder
     return settings, environment
+
+
+def assigned_in(variables: tuple[str, ...]) -> dict[str, str]:
+    """Return the variables that ``--env`` gives a value."""
+    return dict([word.split("=", 1) for word in variables if word.find("=") > 0])
 
 
 def _added_path(path: str) -> str:

@@ -6,15 +6,13 @@ from pathlib import Path
 
 import click
 
-from swarm.cli.selection import choose_nodes
+from swarm.cli.selection import choose_nodes, only_on_option
 from swarm.cli.shared import complain, mesh_options
 from swarm.cli.tools.rsh import PASSING, session
 
 
 @click.command("spark-submit --jvm", context_settings={**PASSING, "ignore_unknown_options": True})
-@click.option(
-    "--on", "selected", multiple=True, metavar="SEL", help="Use only these nodes: names, IDs or tags."
-)
+@only_on_option
 @mesh_options
 @click.argument("words", metavar="[SPARK OPTIONS] PROGRAM [ARGS]...", nargs=-1, type=click.UNPROCESSED)
 def jvm_command(selected: tuple[str, ...], home: Path | None, mesh: str, words: tuple[str, ...]) -> int:

@@ -249,13 +249,13 @@ class Shell:
         self._print(f"Filesystem  Size  {'Used':>12}  Available  Use%")
         self._print(f"hdfs:///       -  {self._size(self._files.usage('/').stored):>12}          -     -")
 
+    def _tree(self, top: Info) -> list[Info]:
+        """Return a file, or a folder with all that is below it."""
+        return [top, *self._files.list(top.path, recursive=True)] if top.is_dir else [top]
+
     def _below(self, path: str) -> list[Info]:
         """Return the matches, each with all that is in it."""
-        return [
-            one
-            for info in self._matches(path)
-            for one in [info, *(self._files.list(info.path, recursive=True) if info.is_dir else [])]
-        ]
+        return [info for match in self._matches(path) for info in self._tree(match)]
 
     def _find(self, path: str) -> None:
         for info in self._below(path):
@@ -298,7 +298,7 @@ class Shell:
 
     def _count(self, path: str) -> None:
         for info in self._matches(path):
-            found = [info, *(self._files.list(info.path, recursive=True) if info.is_dir else [])]
+            found = self._tree(info)
             sizes = [one.size for one in found if not one.is_dir]
             numbers = f"{len(found) - len(sizes):12} {len(sizes):12} {self._size(sum(sizes)):>18}"
             self._print(f"{numbers} {self._shown(info, path)}")
@@ -422,7 +422,7 @@ class Shell:
     def _cp(self, path: str) -> None:
         for match in (matches := self._matches(path)):
             place = self._place(match.name, len(matches))
-            for info in [match, *(self._files.list(match.path, recursive=True) if match.is_dir else [])]:
+            for info in self._tree(match):
                 target = place + info.path[len(match.path) :]
                 if info.is_dir:
                     self._files.mkdir(target)

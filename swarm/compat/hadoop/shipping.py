@@ -101,13 +101,11 @@ def _add_mentioned(job: Job, words: list[str], selection: Selection, folder: Pat
     )  # see `_shipped`
     selection.add_mentioned(mentions, [path.name for path in folder.glob("archives/*")])
     program = words[0].removeprefix("./")
-    if (
-        program in selection.files
-        and selection.files[program].is_file()
-        and not (folder / "job" / program).exists()
-    ):
-        (folder / "job" / program).parent.mkdir(parents=True, exist_ok=True)
-        shutil.copyfile(selection.files[program], folder / "job" / program)
+    source = selection.files.get(program)
+    target = folder / "job" / program
+    if source is not None and source.is_file() and not target.exists():
+        target.parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(source, target)
 
 
 def named_variables(job: Job, folder: Path, selection: Selection) -> dict[str, str]:

@@ -90,14 +90,18 @@ def shaped(manner: Manner, result: Any, retried: tuple[type[BaseException], ...]
         return None
     if isinstance(result, GeneratorType):
         values = list(itertools.islice(_until_error(result, retried), count))
-        too_few = _failed(ValueError(f"Task returned {len(values)} objects, but num_returns={count}."))
+        too_few = _failed(_wrong_count(values, count))
         rest = values[-1] if values and isinstance(values[-1], Failed) else too_few
         values += [rest] * (count - len(values))
     else:
         values = list(result) if count > 1 else [result]
     if len(values) != count:
-        raise ValueError(f"Task returned {len(values)} objects, but num_returns={count}.")
+        raise _wrong_count(values, count)
     return tuple(values) if count > 1 else values[0]
+
+
+def _wrong_count(values: list[Any], count: int) -> ValueError:
+    return ValueError(f"Task returned {len(values)} objects, but num_returns={count}.")
 
 
 def _until_error(items: Iterable[Any], retried: tuple[type[BaseException], ...]) -> Iterator[Any]:

@@ -11,13 +11,10 @@ import json
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-import click
-from click.core import ParameterSource
-
-from swarm.cli.shared import complain
+from swarm.cli.shared import complain, is_given
 from swarm.core.errors import StorageError
 from swarm.core.ids import short
-from swarm.home.directory import Home, default_home, read_json_file, write_private
+from swarm.home.directory import Home, read_json_file, write_private
 
 if TYPE_CHECKING:
     from swarm.cli.jobs.delivery import Delivery
@@ -66,7 +63,7 @@ def restore_destination(job: bytes, delivery: Delivery) -> None:
     delivery.is_tree, delivery.is_quiet = record["is_tree"], record["is_quiet"]
     delivery.folders, delivery.origins = set(record["folders"]), tuple(record["origins"])
     delivery.outputs = None if record["outputs"] is None else set(record["outputs"])
-    if click.get_current_context().get_parameter_source("submitted_at") is not ParameterSource.COMMANDLINE:
+    if not is_given("submitted_at"):
         delivery.submitted_at = record["submitted_at"]
 
 
@@ -77,7 +74,7 @@ def forget_destination(job: bytes) -> None:
 
 
 def _path_of(job: bytes) -> Path:
-    return Home(default_home()).destinations / f"{short(job)}.json"
+    return Home().destinations / f"{short(job)}.json"
 
 
 def _is_current(folder: str) -> bool:

@@ -16,7 +16,7 @@ import click
 
 from swarm.core.errors import ConfigError
 from swarm.core.ids import short
-from swarm.home.directory import MODE_FILE, Home, default_home, read_json_file
+from swarm.home.directory import MODE_FILE, Home, read_json_file
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
@@ -143,4 +143,4 @@ def _meta() -> dict[str, Any]:
 
 
 def _path_of(job: str) -> Path:
-    return Home(default_home()).submissions / f"{job}.json"
+    return Home().submissions / f"{job}.json"

@@ -87,15 +87,16 @@ class DataInstance:
         Raises:
             RainException: a member of a directory would land outside of `path`.
         """
+        target = Path(path)
         if self.data_type is DataType.DIRECTORY:
             with self._open() as archive:
-                directories.unpack(archive, Path(path))
+                directories.unpack(archive, target)
         elif self._path is None:
-            Path(path).write_bytes(self.get_bytes())
+            target.write_bytes(self.get_bytes())
         else:
             shutil.copyfile(self._path, path)
             if os.access(self._path, os.X_OK):
-                Path(path).chmod(Path(path).stat().st_mode | 0o100)
+                target.chmod(target.stat().st_mode | 0o100)
 
     def link(self, path: str | os.PathLike[str]) -> None:
         """Make the content appear at `path`, read-only; a file in a task is not copied."""
