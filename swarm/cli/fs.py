@@ -137,10 +137,10 @@ def get_command(sources: tuple[str, ...], target: str, home: Path | None, mesh: 
     size, local, names = 0, Path(target), LocalNames(complain)
     with _files(home, mesh) as files:
         found = _found(files, sources)
-        _check_distinct([one.name for one in found])
-        for one in found:
-            is_into = len(found) > 1 or _is_folder(target) or (local.is_dir() and not one.is_dir)
-            size += files.get(one.path, names.place(local, one.name) if is_into else local)
+        _check_distinct([info.name for info in found])
+        for info in found:
+            is_into = len(found) > 1 or _is_folder(target) or (local.is_dir() and not info.is_dir)
+            size += files.get(info.path, names.place(local, info.name) if is_into else local)
     print_outcome(as_json, {"received": size}, f"received {size_text(size)}")
 
 
@@ -156,7 +156,7 @@ def ls_command(paths: tuple[str, ...], recursive: bool, home: Path | None, mesh:
         for top in _found(files, paths or ("/",)):
             found += files.list(top.path, recursive=recursive) if top.is_dir else [top]
     if as_json:
-        print_json([dataclasses.asdict(one) for one in found])
+        print_json([dataclasses.asdict(info) for info in found])
     elif found:
         print_table(("SIZE", "COPIES", "WRITTEN", "PATH"), map(_line, found), wide=True)
 
@@ -174,8 +174,8 @@ def _line(info: Info) -> tuple[object, ...]:
 def cat_command(paths: tuple[str, ...], home: Path | None, mesh: str) -> None:
     """Write files to standard output."""
     with _files(home, mesh) as files:
-        for one in _found(files, paths):
-            with files.open(one.path) as reader:
+        for info in _found(files, paths):
+            with files.open(info.path) as reader:
                 shutil.copyfileobj(reader, sys.stdout.buffer)
 
 
@@ -188,10 +188,10 @@ def mv_command(sources: tuple[str, ...], target: str, force: bool, home: Path | 
     """Rename a file or a folder, or move some into a folder. No data is copied."""
     with _files(home, mesh) as files:
         found = _found(files, sources)
-        _check_distinct([one.name for one in found])
+        _check_distinct([info.name for info in found])
         is_into = len(found) > 1 or target.endswith("/") or files.isdir(target)
-        for one in found:
-            files.rename(one.path, f"{target}/{one.name}" if is_into else target, overwrite=force)
+        for info in found:
+            files.rename(info.path, f"{target}/{info.name}" if is_into else target, overwrite=force)
 
 
 @fs_command.command("rm")
@@ -203,8 +203,8 @@ def rm_command(paths: tuple[str, ...], recursive: bool, force: bool, home: Path 
     """Remove files and folders from all nodes. This cannot be undone."""
     with _files(home, mesh) as files:
         there = tuple(path for path in paths if not force or files.exists(path) or files.glob(path))
-        for one in _found(files, there):
-            files.remove(one.path, recursive=recursive, missing_ok=True)
+        for info in _found(files, there):
+            files.remove(info.path, recursive=recursive, missing_ok=True)
 
 
 @fs_command.command("du")
@@ -214,7 +214,7 @@ def rm_command(paths: tuple[str, ...], recursive: bool, force: bool, home: Path 
 def du_command(paths: tuple[str, ...], home: Path | None, mesh: str, as_json: bool) -> None:
     """Show the space that files take, and which of them lack copies."""
     with _files(home, mesh) as files:
-        usages = {one.path: files.usage(one.path) for one in _found(files, paths or ("/",))}
+        usages = {info.path: files.usage(info.path) for info in _found(files, paths or ("/",))}
     if as_json:
         print_json([{"path": path, **dataclasses.asdict(usage)} for path, usage in usages.items()])
         return
@@ -230,7 +230,7 @@ def du_command(paths: tuple[str, ...], home: Path | None, mesh: str, as_json: bo
         for path, one in usages.items()
     ]
     print_table(("FILES", "SIZE", "STORED", "LACK COPIES", "UNREADABLE", "PATH"), rows, wide=True)
-    lost = [path for one in usages.values() for path in one.lost]
+    lost = [path for usage in usages.values() for path in usage.lost]
     if lost:
         shown = ", ".join(lost[:SHOWN_MAX]) + (", ..." if len(lost) > SHOWN_MAX else "")
         complain(f"{counted(len(lost), 'file')} cannot be read (`swarm fs check` says why): {shown}")
@@ -247,18 +247,18 @@ def check_command(paths: tuple[str, ...], home: Path | None, mesh: str, as_json:
     be read.
     """
     with _files(home, mesh) as files:
-        checks = {one.path: files.check(one.path) for one in _found(files, paths or ("/",))}
+        checks = {info.path: files.check(info.path) for info in _found(files, paths or ("/",))}
     if as_json:
         print_json([{"path": path, **dataclasses.asdict(check)} for path, check in checks.items()])
-    damaged = sorted({path for one in checks.values() for path in one.damaged})
-    lost = sorted({path for one in checks.values() for path in one.lost})
+    damaged = sorted({path for check in checks.values() for path in check.damaged})
+    lost = sorted({path for check in checks.values() for path in check.lost})
     if not as_json:
         for word, found in (("damaged", damaged), ("missing", lost)):
             for path in found:
                 click.echo(f"{word}  {printable(path)}")
-        for node, count in sum((Counter(one.nodes) for one in checks.values()), Counter[str]()).items():
+        for node, count in sum((Counter(check.nodes) for check in checks.values()), Counter[str]()).items():
             click.echo(f"found {counted(count, 'damaged block')} on {printable(node)}")
-        total = counted(sum(one.files for one in checks.values()), "file")
+        total = counted(sum(check.files for check in checks.values()), "file")
         click.echo(f"checked {total}" + ("" if damaged or lost else "; all can be read"))
     if damaged or lost:
         count = len({*damaged, *lost})

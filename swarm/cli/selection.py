@@ -106,9 +106,10 @@ def choose_sorted(rows: list[dict[str, Any]], selected: tuple[str, ...]) -> list
 
 def _tell_skipped(meant: list[dict[str, Any]], living: list[dict[str, Any]]) -> None:
     names = set(map(_own_name, living))  # a node that was set up anew has replaced its namesake
-    for row in [row for row in meant if _own_name(row) not in names]:
-        why = "has left the mesh" if row.get("state") == "left" else "is lost"
-        complain(f"{printable(row.get('name'))} {why} and was skipped")
+    for row in meant:
+        if _own_name(row) not in names:
+            why = "has left the mesh" if row.get("state") == "left" else "is lost"
+            complain(f"{printable(row.get('name'))} {why} and was skipped")
 
 
 def _own_name(row: dict[str, Any]) -> str:

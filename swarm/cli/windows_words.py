@@ -53,8 +53,9 @@ def _with_slashes(word: str) -> str:
 
 def expand_path_parameters(command: click.Command) -> None:
     """Make the parameters of type `click.Path` or `click.File` expand ``~``, and lists of them patterns."""
-    for inner in command.commands.values() if isinstance(command, click.Group) else ():
-        expand_path_parameters(inner)
+    if isinstance(command, click.Group):
+        for inner in command.commands.values():
+            expand_path_parameters(inner)
     for parameter in command.params:
         if isinstance(parameter.type, (click.Path, click.File)):
             is_list = (parameter.multiple or parameter.nargs == -1) and parameter.callback is None
@@ -68,7 +69,9 @@ def expand_path_parameters(command: click.Command) -> None:
 @final
 class _Expanded(click.ParamType):  # type: ignore[type-arg]  # generic only in newer releases of click
     def __init__(self, inner: click.Path | click.File, is_list: bool) -> None:
-        self.name, self._inner, self._is_list = inner.name, inner, is_list
+        self.name = inner.name
+        self._inner = inner
+        self._is_list = is_list
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
         if self._is_list:

@@ -112,7 +112,8 @@ class _Fusion:
     def __init__(self, stage: Stage, read: Callable[[Stage, Sequence[int], int], Any]) -> None:
         self.functions: list[Callable[..., Iterable[Any]]] = [read_outputs]
         self._positions: dict[Node, int] = {}
-        self._stage, self._read = stage, read
+        self._stage = stage
+        self._read = read
 
     def split(self, node: Node, index: int) -> Split:
         chain: list[Node] = []
@@ -164,7 +165,8 @@ class Runner:
     """Runs the actions of one context. Any thread may use it."""
 
     def __init__(self, engine: Engine, settings: Settings) -> None:
-        self.engine, self.settings = engine, settings
+        self.engine = engine
+        self.settings = settings
         self.ids = itertools.count()
         self.counters: dict[int, Counter] = {}
         self.history: collections.deque[StageProgress] = collections.deque(maxlen=_STAGES_REMEMBERED)
@@ -288,11 +290,12 @@ class Runner:
             )
             if callable(self.settings.progress):
                 self.settings.progress(wait.progress)
-        for index, task in wait.tasks.items() if stage.outputs else ():
-            with self._lock:
-                if self.counters and index not in stage.counted:
-                    self._count(*records_of(self.engine.fetch(task, stage.outputs)))
-                stage.counted.add(index)
+        if stage.outputs:
+            for index, task in wait.tasks.items():
+                with self._lock:
+                    if self.counters and index not in stage.counted:
+                        self._count(*records_of(self.engine.fetch(task, stage.outputs)))
+                    stage.counted.add(index)
 
     def _count(self, counts: Counts) -> None:
         for number, amount in counts.items():

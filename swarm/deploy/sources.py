@@ -41,8 +41,11 @@ def list_sources(sources: Sequence[Path | str], recursive: bool) -> list[tuple[P
             for path, name, about in _tops(source, recursive):
                 if name not in named:
                     found.append((path, entry_of(path, name, about)))
-                    for one in walk(path) if stat.S_ISDIR(about.st_mode) else ():
-                        found.append((one.path, entry_of(one.path, f"{name}/{one.name}", one.status)))
+                    if stat.S_ISDIR(about.st_mode):
+                        for entry in walk(path):
+                            found.append(
+                                (entry.path, entry_of(entry.path, f"{name}/{entry.name}", entry.status))
+                            )
                 if named.setdefault(name, path) != path:
                     both = f"{str(named[name])!r} and {str(path)!r}"
                     raise ConfigError(f"{both} have the same name; copy them apart")

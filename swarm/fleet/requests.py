@@ -30,7 +30,8 @@ class SavedRequest:
 
     def __init__(self, home: Path | None, mesh: str, namespace: str, name: str) -> None:
         digest = hashlib.blake2b(os.fsencode(f"{mesh}\0{namespace}\0{name}"), digest_size=12).hexdigest()
-        self._path, self._name = Home(home).requests / f"{digest}.json", name
+        self._path = Home(home).requests / f"{digest}.json"
+        self._name = name
 
     def save(self, pid: str, parameters: dict[str, Any], variables: dict[str, str]) -> None:
         """Record them for the process that has been started; raises OSError."""

@@ -214,7 +214,8 @@ class Rollout:
         if error:
             row = current_rows(self._mesh(), [node])[0]
             is_idle = is_present(row) and why_unavailable(row) != ""
-            raise Skipped(error + (f"; run `swarm {self._action} --on {node['name']}` on it" * is_idle))
+            advice = f"; run `swarm {self._action} --on {node['name']}` on it" if is_idle else ""
+            raise Skipped(error + advice)
         if self._action not in state["allowed"]:
             if self._action == orders.UPGRADE and feature_level(node) >= LEVEL_0_4:
                 raise Skipped(f"its owner has not allowed it; {_restart_advice(node, ' --allow-upgrades')}")

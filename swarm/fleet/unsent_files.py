@@ -42,7 +42,9 @@ class UnsentFiles:
     def __init__(
         self, folder: Path, entries: dict[str, Entry], scratch: Path, say: Callable[[str], object]
     ) -> None:
-        self._root, self._scratch, self._say = folder.resolve(), scratch, say
+        self._root = folder.resolve()
+        self._scratch = scratch
+        self._say = say
         self.absent: Final[dict[str, dict[str, Entry]]] = {}
         self._listings: dict[str, list[bytes]] = {}  # what is still to be listed, by descriptor in /proc
         for name, entry in entries.items():
@@ -129,7 +131,7 @@ class UnsentFiles:
         if entry is not None:
             raise _unavailable(name, entry)
         if os.path.isdir(path):  # noqa: PTH112 - a Path may raise
-            for folder in [one for one in self.absent if f"{one}/".startswith(f"{name}/")]:
+            for folder in [absent for absent in self.absent if f"{absent}/".startswith(f"{name}/")]:
                 for inner in self._inside(folder).values():
                     raise _unavailable(name, inner)
 

@@ -15,8 +15,9 @@ def read_members_file(path: Path) -> list[Address]:
     """Return the addresses in the file, at most `ADDRESS_COUNT_MAX`; none when it is missing or damaged."""
     rows = (read_json_file(path) or {}).get("addresses")
     found: list[Address] = []
-    for row in rows[:ADDRESS_COUNT_MAX] if isinstance(rows, list) else []:
-        match row:
-            case [str(host), int(port)] if is_address(host, port):
-                found.append((host, int(port)))
+    if isinstance(rows, list):
+        for row in rows[:ADDRESS_COUNT_MAX]:
+            match row:
+                case [str(host), int(port)] if is_address(host, port):
+                    found.append((host, int(port)))
     return found

@@ -152,13 +152,14 @@ def _make_release(paths: Sequence[Path], prefix: Path, python: Path, platform: P
 
 def _remove_abandoned(releases: Path) -> None:
     """Delete the unfinished releases of installers that no longer run, as after a power cut."""
-    for draft in releases.glob(".*-*.*") if os.name == "posix" else ():
-        try:
-            os.kill(int(draft.suffix[1:]), 0)
-        except ProcessLookupError:
-            shutil.rmtree(draft, ignore_errors=True)
-        except (OSError, ValueError, OverflowError):
-            continue
+    if os.name == "posix":
+        for draft in releases.glob(".*-*.*"):
+            try:
+                os.kill(int(draft.suffix[1:]), 0)
+            except ProcessLookupError:
+                shutil.rmtree(draft, ignore_errors=True)
+            except (OSError, ValueError, OverflowError):
+                continue
 
 
 def make_environment(paths: Sequence[Path], folder: Path, python: Path, version: str) -> Path:
@@ -189,14 +190,15 @@ def make_environment(paths: Sequence[Path], folder: Path, python: Path, version:
     for file in packages.glob("*.dist-info/entry_points.txt"):
         points = configparser.ConfigParser(delimiters="=", interpolation=None, strict=False)
         points.read(file, encoding="utf-8")
-        for name, value in points.items("console_scripts") if "console_scripts" in points else []:
-            module, _, function = value.split("[")[0].strip().partition(":")
-            script = folder / "bin" / Path(name).name
-            text = _SCRIPT.format(
-                shell=script_shell(), module=module, name=function.split(".")[0], function=function
-            )
-            script.write_text(text, encoding="utf-8")
-            script.chmod(0o755)
+        if "console_scripts" in points:
+            for name, value in points.items("console_scripts"):
+                module, _, function = value.split("[")[0].strip().partition(":")
+                script = folder / "bin" / Path(name).name
+                text = _SCRIPT.format(
+                    shell=script_shell(), module=module, name=function.split(".")[0], function=function
+                )
+                script.write_text(text, encoding="utf-8")
+                script.chmod(0o755)
     return packages
 
 

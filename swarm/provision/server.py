@@ -88,7 +88,9 @@ class Order(NamedTuple):
 @final
 class _Server:
     def __init__(self, order: Order, greeting: bytes) -> None:
-        self._order, self._greeting, self._script = order, greeting, (order.folder / SCRIPT).read_bytes()
+        self._order = order
+        self._greeting = greeting
+        self._script = (order.folder / SCRIPT).read_bytes()
         self._tls = server_context(order.folder / CERTIFICATE, None)[0]
         self._room = threading.Semaphore(CONNECTIONS_MAX)
         self._guests: set[socket.socket] = set()
@@ -108,10 +110,11 @@ class _Server:
                     threading.Thread(target=self._answer, args=listener.accept(), daemon=True).start()
                 except OSError:
                     self._room.release()
-            for node, name in self._living().items() if self._guests else ():
-                if node not in self._members:
-                    self._members.add(node)
-                    _report(f"{name} has joined")
+            if self._guests:
+                for node, name in self._living().items():
+                    if node not in self._members:
+                        self._members.add(node)
+                        _report(f"{name} has joined")
 
     def report_silence(self, port: int) -> None:
         """Name the firewall if nobody has connected, since only the machine that was stopped can tell."""
@@ -182,7 +185,8 @@ class _Server:
             if not self._has_node:
                 invitation = self._introduce(invitation, host)
         send(stream, wheels=list(wheels), pythons=list(pythons), invitation=invitation, warning=warning)
-        files = {one.file: wheels[one] for one in wheels} | {one.file: pythons[one] for one in pythons}
+        files = {wheel.file: wheels[wheel] for wheel in wheels}
+        files |= {build.file: pythons[build] for build in pythons}
         while "file" in (asked := json.loads(stream.readline(_MESSAGE_SIZE_MAX))):
             with files[asked["file"]].open("rb") as file:
                 shutil.copyfileobj(file, stream)

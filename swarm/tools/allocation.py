@@ -64,7 +64,8 @@ class Input:
     """This process's standard input. Every reader gets it from its start, if it is short or `is_kept`."""
 
     def __init__(self, is_kept: bool = False) -> None:
-        self._is_kept, self._lock = True, threading.Lock()
+        self._is_kept = True
+        self._lock = threading.Lock()
         self._room = float("inf") if is_kept else _KEPT_BYTES
         self._chunks: list[bytes] = []
 
@@ -202,7 +203,9 @@ class Allocation:
             return
         listener = head.agent.open(_listen, head.site.address)
         port = first_value(listener)
-        for member, stream in [(one, one.agent.open(_reach, head.site.address, port)) for one in others]:
+        for member, stream in [
+            (other, other.agent.open(_reach, head.site.address, port)) for other in others
+        ]:
             if reason := stream.result():
                 where = f"{head.site.node['name']} at {head.site.address} port {port}"
                 raise SwarmError(
@@ -257,7 +260,7 @@ def allocate(
 
 def _workspace_of(root: Path, in_place: bool, say: Callable[[str], object]) -> Workspace:
     """Return the workspace of a folder, and name the files that other commands would leave out."""
-    rules = IgnoreRules(root, ["/.*"] * is_home(root))
+    rules = IgnoreRules(root, ["/.*"] if is_home(root) else [])
     workspace = Workspace(root, in_place=in_place, whole=True, ignore=rules, relocate=False)
     selection, left_out = workspace.selection, dict[str, str]()
     for name, entry in Capture(str(root), Rules(rules, True, (), ())).entries().items():
@@ -272,7 +275,7 @@ def _workspace_of(root: Path, in_place: bool, say: Callable[[str], object]) -> W
         workspace.leave_out(left_out)
         say(f"{root} is sent without {listed([*left_out.values()])}; if the program needs one, copy it there")
     if names := [
-        one for one in selection.files if not one.endswith("ignore") and not selection.may_send(one)
+        file for file in selection.files if not file.endswith("ignore") and not selection.may_send(file)
     ]:
         say(f"also sending {listed(names)} (hidden, ignored or private); .swarmignore leaves files out")
     return workspace

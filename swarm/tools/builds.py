@@ -85,13 +85,17 @@ class Gateway:
         self, mesh: Mesh | None, nodes: Collection[str] | None, say: Callable[[str], object]
     ) -> None:
         self.compiled: Final = Counter[str]()
-        self._mesh, self._chosen, self._say = mesh, nodes, say
-        self._changed, self._identifying = threading.Condition(), threading.Lock()
+        self._mesh = mesh
+        self._chosen = nodes
+        self._say = say
+        self._changed = threading.Condition()
+        self._identifying = threading.Lock()
         self._local = threading.Semaphore(os.cpu_count() or 1)
         self._nodes: dict[str, dict[str, Any]] = {}
         self._compilers: dict[str, Compiler | None] = {}
         self._paths: dict[tuple[str, Compiler], str | None] = {}  # None while the node is asked, "" for none
-        self._load, self._avoided_until = Counter[str](), dict[str, float]()
+        self._load = Counter[str]()
+        self._avoided_until = dict[str, float]()
         self._futures: dict[str, weakref.WeakSet[Future[Any]]] = {}
         self._answered_at = time.monotonic()
         self._said: set[str] = set()
@@ -108,7 +112,8 @@ class Gateway:
         """Return how many files were compiled where."""
         total = self.compiled.total()
         places = [f"{count} on {name}" for name, count in sorted(self.compiled.items()) if name != HERE]
-        places += [f"{self.compiled[HERE]} locally"] * bool(self.compiled[HERE])
+        if self.compiled[HERE]:
+            places.append(f"{self.compiled[HERE]} locally")
         return f"compiled {total} file{'s' * (total != 1)}" + (f": {', '.join(places)}" if places else "")
 
     def _answer(self, link: socket.socket) -> None:
@@ -213,7 +218,9 @@ class Gateway:
         with self._changed:
             unfinished = [future for future in futures if not future.done()]
         states: list[bool] = []
-        in_thread(lambda: states.append(any([one.running() or one.done() for one in unfinished]))).join(ASK_S)
+        in_thread(
+            lambda: states.append(any([future.running() or future.done() for future in unfinished]))
+        ).join(ASK_S)
         return not unfinished or all(states)
 
     def _keep_looking(self, mesh: Mesh) -> None:
@@ -282,7 +289,7 @@ def run_build(gateway: Gateway, words: Sequence[str], cache: Path, is_pumping: b
             "PATH": os.pathsep.join([folder, wrapped_path(cache)]),
             "DISTCC_DIR": folder,
             "DISTCC_SSH": str(write_script(Path(folder, "relay"), f"exec {relay}\n")),
-            "DISTCC_HOSTS": f"@mesh/{REQUESTS_MAX},lzo" + ",cpp" * is_pumping,
+            "DISTCC_HOSTS": f"@mesh/{REQUESTS_MAX},lzo" + (",cpp" if is_pumping else ""),
         }
         if is_pumping:  # pump puts distcc's folder, which has the real compilers, in front of the wrappers
             words = [str(pump), "env", f"PATH={environment['PATH']}", *words]

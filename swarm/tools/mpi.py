@@ -102,7 +102,7 @@ def mpirun(
         raise SwarmError(f"{who} can run this program: {describe(unfit)}")
     notes = [f"left out {describe(unfit)}"] if unfit else []
     vendor = sites[0].facts["vendor"]
-    notes += [f"{vendor} has no option {one}, so it is left out" for one in request.foreign[vendor]]
+    notes += [f"{vendor} has no option {option}, so it is left out" for option in request.foreign[vendor]]
     notes += request.notes
     request.variables = {key: text for key, text in request.variables.items() if not _OF_LAUNCH.match(key)}
     mesh.following.node_modules.add("mpi4py")  # each node's is built for its MPI
@@ -147,7 +147,7 @@ def versions(mesh: Mesh, nodes: Sequence[Mapping[str, Any]], vendor: str) -> str
     """Return lines that say which MPI the nodes have; `vendor` is "" for that of their `mpirun`."""
     sites, unfit = survey(mesh, nodes, _probe, *Needs(vendor, "", "", False))
     return "\n".join(
-        [describe(one) for one in ({site.node["name"]: site.kind for site in sites}, unfit) if one]
+        [describe(kinds) for kinds in ({site.node["name"]: site.kind for site in sites}, unfit) if kinds]
     )
 
 
@@ -214,9 +214,9 @@ def _runs_by_node(
     }
     run = Run(["sh", "-c", _rank_script(allocation, request, programs, preload), "rank"], variables=preload)
     runs = {member.site.node["id"]: run for member in allocation.members}
-    members = [one for one in allocation.members if one.site.facts["has_ucx"] and len(runs) > 1]
+    members = [member for member in allocation.members if member.site.facts["has_ucx"] and len(runs) > 1]
     lacking = []
-    for member, stream in [(one, one.agent.open(build_library, run.variables)) for one in members]:
+    for member, stream in [(member, member.agent.open(build_library, run.variables)) for member in members]:
         preloading = stream.result()
         runs[member.site.node["id"]] = run._replace(variables={**run.variables, **preloading})
         lacking += [] if preloading else [member.site.node["name"]]
@@ -239,7 +239,7 @@ def _rank_script(
     variables = {key: value for key, value in (defaults | request.variables).items() if key not in done}
     lines = [
         "root=$PWD HOME=${SWARM_MPI_HOME:-$HOME}",
-        *[line for one in programs[::-1] for line in exports(one.search)],
+        *[line for program in programs[::-1] for line in exports(program.search)],
         *exports(variables),
     ]
     if "OMPI_MCA_btl_tcp_if_exclude" in variables:  # Open MPI refuses both
@@ -278,7 +278,7 @@ def _attempt(
         for request, pipe in messages:
             address, _, line = request.partition(" ")
             member = by_address[address]
-            line = _daemon_line(line, member.site, [one.site for one in allocation.members])
+            line = _daemon_line(line, member.site, [peer.site for peer in allocation.members])
             daemon = start(member, line)
             allocation.start_daemon(member, "MPI's daemon", daemon)
             in_thread(end_with, daemon, pipe)
@@ -296,10 +296,10 @@ def _attempt(
 
 def _daemon_line(line: str, site: Site, sites: list[Site]) -> str:
     """Adapt the line of shell that the head has made for a daemon to the node on which it runs."""
-    theirs, own = [str(Path(one.facts["launcher"]).parents[1]) for one in (sites[0], site)]
+    theirs, own = [str(Path(other.facts["launcher"]).parents[1]) for other in (sites[0], site)]
     if theirs != own:
         line = re.sub(rf"(?<![\w/.-]){re.escape(theirs)}(?![\w.-])", lambda _: own, line)
-    if [one.facts["host"] for one in sites].count(site.facts["host"]) == 1:
+    if [other.facts["host"] for other in sites].count(site.facts["host"]) == 1:
         return line
     if _NAMED_BY_HOST in line:
         # Open MPI 5 takes hosts of one name for one, and hangs. Only its support for Slurm renames them.
@@ -330,7 +330,7 @@ def _command(allocation: Allocation, request: Request, layout: Layout, folder: s
     head = allocation.members[0].site
     vendor = head.facts["vendor"]
     dealt = layout.addresses([(member.site.address, member.cores) for member in allocation.members])
-    slots = pattern(dealt) if vendor == MPICH else merged([(one, 1) for one in dealt])
+    slots = pattern(dealt) if vendor == MPICH else merged([(address, 1) for address in dealt])
     hosts = ",".join([f"{address}:{count}" for address, count in slots])
     passed = request.passed[vendor]
     words, steps, each = [head.facts["launcher"]], [], ["-wdir", "/"]
@@ -362,7 +362,9 @@ def _command(allocation: Allocation, request: Request, layout: Layout, folder: s
         is_cyclic = len(list(itertools.groupby(dealt))) > len(slots)
         policy, listing = "node" if is_cyclic else "slot", ["--host", hosts]
         if dealt != deal(slots, len(dealt), is_cyclic, wraps=False):  # an order that only MPICH deals
-            names = [head.facts["host"] if is_old and one == head.address else one for one in dealt]
+            names = [
+                head.facts["host"] if is_old and address == head.address else address for address in dealt
+            ]
             steps.append(f"printf '%s\\n' {shlex.join(names)} >ranks")  # it knows the head only by name
             policy, listing = "seq", ["--default-hostfile", "ranks"]
         words += [*listing, "--map-by", policy + ":OVERSUBSCRIBE" * may_crowd]

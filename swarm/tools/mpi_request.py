@@ -196,10 +196,12 @@ class _Reader:
     def finish(self) -> Request:
         """Return the request."""
         request = self.request
-        if len(request.programs) > 1 and not all([one.words and one.ranks for one in request.programs]):
+        if len(request.programs) > 1 and not all(
+            [program.words and program.ranks for program in request.programs]
+        ):
             raise ConfigError("each part between colons needs -n and a program, as in -n 1 ./a : -n 3 ./b")
-        for one in request.programs:
-            one.folder = one.folder or request.programs[0].folder
+        for program in request.programs:
+            program.folder = program.folder or request.programs[0].folder
         filed = {host.name: host for host in self._filed}  # with both, the list chooses from the file
         listed = [host if host.slots else filed.get(host.name, host) for host in self._listed]
         request.hosts = listed or self._filed
@@ -236,8 +238,9 @@ class _Reader:
             raise ConfigError(f"--map-by {value} is not supported; use slot, node or ppr:N:node")
         request.is_cyclic = policy == "node"
         request.may_oversubscribe |= "oversubscribe" in details
-        for detail in [one for one in details if one.startswith("pe=")]:
-            request.cores = _count(detail[3:], "PE in --map-by")
+        for detail in details:
+            if detail.startswith("pe="):
+                request.cores = _count(detail[3:], "PE in --map-by")
 
     def _take_hosts(self, meaning: str, option: str, value: str) -> None:
         if len(self.request.programs) > 1:

@@ -165,7 +165,9 @@ def _start(allocation: Allocation, words: list[str], cores: int, log: str) -> St
     head = allocation.members[0]
     address = head.site.address
     port = head.agent.open(_free_port, address).result()
-    memory_mib = [max(MEMORY_MIN_MIB, (one.site.node["memory"] or 0) // MIB) for one in allocation.members]
+    memory_mib = [
+        max(MEMORY_MIN_MIB, (member.site.node["memory"] or 0) // MIB) for member in allocation.members
+    ]
     settings = {
         "spark.master": f"spark://{address}:{port}",
         # Whoever reaches an open Spark can run code on it.

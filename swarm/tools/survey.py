@@ -97,18 +97,18 @@ def _look_around(
 def _own_address(hosts: list[str]) -> tuple[str, str, str]:
     """Return the IPv4 address that the mesh uses, else one on a link to another node, else any."""
     remote = [host for host in hosts if not host.startswith("127.") and host != "::1"]
-    interfaces = [one for one in list_interfaces() if one.is_loopback != bool(remote)]
+    interfaces = [interface for interface in list_interfaces() if interface.is_loopback != bool(remote)]
     found = [
         (
             address in hosts,
-            any(map(one.is_link_of, remote)),
-            one in choose_usable(interfaces),
+            any(map(interface.is_link_of, remote)),
+            interface in choose_usable(interfaces),
             address,
-            one.name,
+            interface.name,
             net,
         )
-        for one in interfaces
-        for (address, _), net in zip(one.ipv4, map(str, one.networks), strict=False)
+        for interface in interfaces
+        for (address, _), net in zip(interface.ipv4, map(str, interface.networks), strict=False)
     ]
     if not found:
         raise Unfit("it has no IPv4 address")

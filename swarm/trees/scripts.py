@@ -28,7 +28,8 @@ def script_texts(words: Sequence[str]) -> list[bytes]:
     for name in names:
         if name not in seen and len(texts) <= _FILES_MAX and len(seen) < _NAMES_MAX:
             seen.add(name)
-            names.extend(["GNUmakefile", "makefile", "Makefile"] * (name == "make"))
+            if name == "make":
+                names.extend(["GNUmakefile", "makefile", "Makefile"])
             with contextlib.suppress(OSError, ValueError):
                 path = Path(name)
                 if (
@@ -42,14 +43,15 @@ def script_texts(words: Sequence[str]) -> list[bytes]:
 
 
 def variables_used(root: Path, scripts: Iterable[str], names: Collection[str]) -> dict[str, str]:
-    """Return those of some variables that scripts below a folder may read, each with such a script."""
+    """Return the named variables that scripts below a folder may read, each with such a script."""
     used: dict[str, str] = {}
-    for script in sorted(scripts) if names else ():
-        with contextlib.suppress(OSError, ValueError):
-            status = (root / script).stat()
-            if stat.S_ISREG(status.st_mode):
-                found = _uses_in(root / script, (status.st_mtime_ns, status.st_size))
-                used = dict.fromkeys(found.intersection(names), script) | used
+    if names:
+        for script in sorted(scripts):
+            with contextlib.suppress(OSError, ValueError):
+                status = (root / script).stat()
+                if stat.S_ISREG(status.st_mode):
+                    found = _uses_in(root / script, (status.st_mtime_ns, status.st_size))
+                    used = dict.fromkeys(found.intersection(names), script) | used
     return used
 
 

@@ -47,7 +47,8 @@ class Staged:
         self.originals: dict[str, Original] = {}
         self.doubts: dict[str, str] = {}
         self.unrelocated: list[str] = []
-        self._root, self._count = root, 0
+        self._root = root
+        self._count = 0
         self._entries: dict[str, Entry] = {}
         self._links: dict[str, str] = {}
         self._by_parent: dict[str, Path] = {}
@@ -116,15 +117,17 @@ class Staged:
     def _folder_for(self, parent: str) -> Path:
         """Return the staging folder for the files of a folder, which may be a mount or a link to one."""
         if parent not in self._by_parent:
-            above = [self._root / one for one in PurePosixPath(parent, "_").parents]
-            devices = {one: one.stat().st_dev for one in above if os.path.isdir(one)}  # noqa: PTH112 - never raises
+            above = [self._root / folder for folder in PurePosixPath(parent, "_").parents]
+            devices = {folder: folder.stat().st_dev for folder in above if os.path.isdir(folder)}  # noqa: PTH112 - never raises
             if not devices:
                 raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT))
             nearest, device = next(iter(devices.items()))
             if device not in self._by_device:
                 # The topmost, since the task may have deleted the others, and programs list them.
-                usable = [one for one in devices if devices[one] == device and os.access(one, os.W_OK)]
-                usable += [one for one in reversed(self._apart) if _can_move(one, nearest)]
+                usable = [
+                    folder for folder in devices if devices[folder] == device and os.access(folder, os.W_OK)
+                ]
+                usable += [folder for folder in reversed(self._apart) if _can_move(folder, nearest)]
                 self._by_device[device] = self._new_folder([nearest, *usable][-1].resolve())
             self._by_parent[parent] = self._by_device[device]
         return self._by_parent[parent]
@@ -201,10 +204,11 @@ def _remove_abandoned(place: Path, prefix: str) -> None:
 
 
 def _remove(locks: dict[Path, int], owner: int) -> None:
-    for folder, descriptor in list(locks.items()) if os.getpid() == owner else ():
-        try:
-            folder.rmdir()
-        except OSError:
-            shutil.rmtree(folder, ignore_errors=True)
-        if descriptor >= 0:
-            os.close(descriptor)
+    if os.getpid() == owner:
+        for folder, descriptor in list(locks.items()):
+            try:
+                folder.rmdir()
+            except OSError:
+                shutil.rmtree(folder, ignore_errors=True)
+            if descriptor >= 0:
+                os.close(descriptor)

@@ -90,7 +90,7 @@ def walk(
 def listed(names: Sequence[str], count_max: int = 8) -> str:
     """Return the first of some paths for a message of one line."""
     shown = ", ".join([name if name.isprintable() else ascii(name) for name in names[:count_max]])
-    return shown + f" and {len(names) - count_max} more" * (len(names) > count_max)
+    return f"{shown} and {len(names) - count_max} more" if len(names) > count_max else shown
 
 
 def is_in_any(name: str, folders: Container[str]) -> bool:

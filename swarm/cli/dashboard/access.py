@@ -54,11 +54,13 @@ class Access:
         self.is_read_only: Final = is_read_only
         self._is_public = bool(listen)
         self._names = own_names(listen)
-        self._ticket, self._ticket_until = "", -math.inf
+        self._ticket = ""
+        self._ticket_until = -math.inf
 
     def new_ticket(self) -> str:
         """Return a secret that opens the page once: other users can read a browser's command line."""
-        self._ticket, self._ticket_until = secrets.token_hex(20), time.monotonic() + TICKET_S
+        self._ticket = secrets.token_hex(20)
+        self._ticket_until = time.monotonic() + TICKET_S
         return self._ticket
 
     def redeem(self, request: Request) -> bool:

@@ -47,9 +47,13 @@ def read_events(monitor: Monitor, view: MeshView) -> Row:
 
 def described(logged: list[Row], witness: Row, nodes: list[Row]) -> list[Row]:
     """Return ``time``, ``kind``, ``node`` and ``text`` for the lines of a node's log."""
-    seen = {one["member"]: {"name": one.get("name"), "state": "left"} for one in logged if "member" in one}
+    seen = {
+        event["member"]: {"name": event.get("name"), "state": "left"} for event in logged if "member" in event
+    }
     seen |= {node["id"]: node for node in nodes}
-    names = {row["id"]: row["name"] for row in named_apart([{**seen[one], "id": one} for one in seen])}
+    names = {
+        row["id"]: row["name"] for row in named_apart([{**seen[member], "id": member} for member in seen])
+    }
     events: list[Row] = []
     # The log may begin after a node has joined, so those that it does not name are taken to be there.
     present = {node["id"] for node in nodes if is_present(node) and node["id"] != witness["id"]}

@@ -189,7 +189,7 @@ class Run:
         script = {"name": "publish.py", "source": _PUBLISH, "args": [name]}
         self._run_job(
             f"publish {name}",
-            [one for one in self._open() if one.id not in has_it],
+            [target for target in self._open() if target.id not in has_it],
             lambda job, node: job.builder.add_script(node["name"], script, pinned(make_options(), node)),
             "queued",
             NodeCalls.run_job,
@@ -214,7 +214,7 @@ class Run:
     ) -> None:
         """Run a job of one task for each target and wait for it; `then` is the state after a success."""
         job, calls = new_job(self._mesh, name, is_session=False, on_error="continue"), NodeCalls(self._mesh)
-        rows = [self._nodes[one.id] for one in targets]
+        rows = [self._nodes[target.id] for target in targets]
         for node, reason in calls.submit_each(rows, partial(add, job)).items():
             self._targets[node].end("failed", reason)
         if calls.open:

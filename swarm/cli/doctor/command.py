@@ -116,12 +116,16 @@ def _try_work(
     if not as_json:
         click.echo(_described(client))
     for node, trials in zip(nodes, runner.on_each(nodes), strict=True):
-        rows.append({**{key: node.get(key) for key in _FACTS}, "trials": [one._asdict() for one in trials]})
-        statuses += [one.status for one in trials]
-        if (shown := [one for one in trials if one.status in PROBLEMS or not quiet]) and not as_json:
+        rows.append(
+            {**{key: node.get(key) for key in _FACTS}, "trials": [trial._asdict() for trial in trials]}
+        )
+        statuses += [trial.status for trial in trials]
+        if (shown := [trial for trial in trials if trial.status in PROBLEMS or not quiet]) and not as_json:
             click.echo(_described(rows[-1]))
-            for one in shown:
-                click.echo(f"  {one.work:16} {one.status:12} {printable(one.reason) or f'{one.seconds} s'}")
+            for trial in shown:
+                click.echo(
+                    f"  {trial.work:16} {trial.status:12} {printable(trial.reason) or f'{trial.seconds} s'}"
+                )
     problems = sum(map(statuses.count, PROBLEMS))
     if as_json:
         print_json({"problems": problems or int(OK not in statuses), "client": client, "nodes": rows})
@@ -131,9 +135,9 @@ def _try_work(
 
 
 def _chosen(nodes: list[dict[str, Any]], names: tuple[str, ...]) -> list[dict[str, Any]]:
-    for name in sorted({*names} - {one["name"] for one in nodes}):
+    for name in sorted({*names} - {node["name"] for node in nodes}):
         raise click.UsageError(f"no node is called {name!r}; `swarm nodes` lists them")
-    chosen = [one for one in nodes if (one["name"] in names if names else one["state"] != "left")]
+    chosen = [node for node in nodes if (node["name"] in names if names else node["state"] != "left")]
     return sorted(chosen, key=lambda one: one["name"])
 
 

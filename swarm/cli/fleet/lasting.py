@@ -135,7 +135,7 @@ def _add_files(
     if selection.files:
         here = readable(str(Path.cwd()))
         names = sorted(named, key=lambda one: one.count("/"))[:COMPARED_MAX]
-        digests = {f"{command.folder.name}/{one}": digest_at(selection.files[one]) for one in names}
+        digests = {f"{command.folder.name}/{file}": digest_at(selection.files[file]) for file in names}
         for row in [*living(opened, services.NAMESPACE), *living(opened, schedules.NAMESPACE)]:
             for path, digest in row["meta"].get("files", {}).items():
                 is_own = row["name"] == name or (
@@ -168,7 +168,7 @@ def _start(
 
     parameters = click.get_current_context().params
     if given.get("is_refresh") and (
-        rows := [one for one in runners(opened, namespace) if one["name"] == name]
+        rows := [runner for runner in runners(opened, namespace) if runner["name"] == name]
     ):
         # What cannot be sent must show while the old one still runs.
         opened.following.for_program(packed_environment(options.get("environment")))
@@ -233,8 +233,9 @@ def _stop(namespace: str, names: tuple[str, ...], listing: str, verb: str, given
     if given["as_json"]:
         print_json({verb: names})
     else:
-        for name in [name for name in names if name not in dict(list(troubles))]:
-            click.echo(f"{name} is {verb}")
+        for name in names:
+            if name not in dict(list(troubles)):
+                click.echo(f"{name} is {verb}")
 
 
 @click.group("cron")
@@ -407,7 +408,7 @@ def run_command(name: str, each: bool, port: int | None, delay: float, **given: 
         failures: dict[str, list[str]] = {}
         for row in runners(opened, NAMESPACE, pid):
             node, reports = first_reports(opened, row, (STARTED, FAILED, UNSTARTABLE))
-            event = next((one for one in (STARTED, FAILED, UNSTARTABLE) if one in reports), "")
+            event = next((kind for kind in (STARTED, FAILED, UNSTARTABLE) if kind in reports), "")
             events.append((node, event))
             if KEPT in reports:
                 complain(f"on {node}, {reports[KEPT]}")

@@ -81,7 +81,7 @@ def attach_command(
                 stdout.finish(delivery.save)
         # A script of an earlier release has only its log, which has all attempts.
         starts = [] if details.get("resumes") else details.get("restarts", [])
-        latest = max([one["attempt"] for one in starts], default=0)
+        latest = max([start["attempt"] for start in starts], default=0)
 
         received: Counter[int] = Counter()
 

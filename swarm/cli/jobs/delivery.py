@@ -117,7 +117,7 @@ class Delivery:
             tasks = list_results(opened, job.job, say=complain)[1]
             pause_s = max(pause_s, PAUSE_FACTOR * min(time.monotonic() - begun, done * LISTING_S))
             self.expect(tasks)
-            if self.is_tree and (steps := [one[-1] for one in tasks if one[-1].step]):
+            if self.is_tree and (steps := [task[-1] for task in tasks if task[-1].step]):
                 pause_s = max(pause_s, STEPS_PAUSE_S)
                 for step in steps:  # they are saved together, once their edges are checked
                     self._step_results(opened).source_of(step.step[0])
@@ -127,9 +127,9 @@ class Delivery:
             ):
                 # Until its job ends, a snapshot may give way to that of another attempt.
                 if self._is_to_save(listed) and (is_last or not listed[0].pieces):
-                    self._save([one.fetched(opened, is_lazy=True) for one in listed])
+                    self._save([result.fetched(opened, is_lazy=True) for result in listed])
                 self.on_saved(listed)
-            if is_awaited and all([self._is_delivered(one) for listed in tasks for one in listed]):
+            if is_awaited and all([self._is_delivered(result) for listed in tasks for result in listed]):
                 opened.call("saved", {"job": job.job, "tasks": done}, ASK_TIMEOUT_S)
         self._look_at = time.monotonic() + pause_s
 
@@ -153,12 +153,12 @@ class Delivery:
 
     def deliver_steps(self, opened: Mesh, job: bytes, state: str, tasks: Iterable[list[Result]]) -> None:
         """Save the files of a graph's steps in a tree, unless it lacks an edge; raises SwarmError."""
-        if not (steps := [one[-1] for one in tasks if one[-1].step]):
+        if not (steps := [task[-1] for task in tasks if task[-1].step]):
             return
         from swarm.workspace.steps.edges import why_unverified
 
         results = self._step_results(opened)
-        self.runs = [run for one in steps for run in results.records(one)]
+        self.runs = [run for step in steps for run in results.records(step)]
         self.missing_edges = [] if state == "done" else results.missing_edges(job, steps)
         for edge in self.missing_edges:
             complain(f"missing edge: {edge}")
@@ -178,7 +178,9 @@ class Delivery:
         """Name the files that work only on a node, and return them."""
         from swarm.cli.jobs.detached.missed_data import allows_missing
 
-        found = {name for one in (self._tree, self._named, self._folder) if one for name in one.unrelocated}
+        found = {
+            name for saver in (self._tree, self._named, self._folder) if saver for name in saver.unrelocated
+        }
         if names := [] if allows_missing() else sorted(found.union(self._unrelocated)):
             what = f"in {listed(names, 3)}, tasks left {UNRELOCATED}"
             complain(f"{what}; --allow-missing accepts the results as they are")
@@ -204,10 +206,10 @@ class Delivery:
         is_printed = not (self.as_json or self.is_quiet or listed[0].order in self.printed)
         is_to_save = self._is_to_save(listed)
         results = [
-            one.fetched(opened, is_lazy=not self.as_json)
-            if is_to_save or self.as_json or (is_printed and one.role in (STDOUT, VALUE))
-            else one
-            for one in listed
+            result.fetched(opened, is_lazy=not self.as_json)
+            if is_to_save or self.as_json or (is_printed and result.role in (STDOUT, VALUE))
+            else result
+            for result in listed
         ]
         if is_to_save:
             self._save(results)
@@ -228,7 +230,7 @@ class Delivery:
 
     def _shown_of_step(self, opened: Mesh, results: list[Result]) -> bytes:
         runs = self._step_results(opened).records(results[-1])
-        is_alone = len({one.step for one in self.runs[:1] + self.runs[-1:]}) == 1
+        is_alone = len({run.step for run in self.runs[:1] + self.runs[-1:]}) == 1
         if self.missing_edges or not (runs[0].is_shown or is_alone):
             return runs[0].printed * (not self.missing_edges)
         if results[0].role == STDOUT:
@@ -240,7 +242,7 @@ class Delivery:
         from concurrent.futures import Future, ThreadPoolExecutor
 
         def fetch(listed: list[Result]) -> list[Result]:
-            return [one.fetched(opened, is_lazy=True) for one in listed]
+            return [result.fetched(opened, is_lazy=True) for result in listed]
 
         def take() -> list[Result]:
             listed, future = window.popleft()
@@ -252,7 +254,7 @@ class Delivery:
         threads = ThreadPoolExecutor(AHEAD_COUNT)
         try:
             for listed in tasks:
-                size = sum([one.size for one in listed if one.data is None and not one.pieces])
+                size = sum([result.size for result in listed if result.data is None and not result.pieces])
                 is_wanted = 0 < size <= AHEAD_BYTES_MAX and self._is_to_save(listed)
                 window.append((listed, threads.submit(fetch, listed) if is_wanted else None))
                 while window and (len(window) > AHEAD_COUNT or window[0][1] is None):
@@ -280,7 +282,7 @@ class Delivery:
     def places(self) -> list[str]:
         """Return the directories that have results."""
         named = [] if self._named is None else sorted(self._named.filled)
-        return list(dict.fromkeys([*named, *[str(one) for one in (self.save or self.output,) if one]]))
+        return list(dict.fromkeys([*named, *[str(place) for place in (self.save or self.output,) if place]]))
 
     @property
     def contested(self) -> set[Path]:
@@ -293,7 +295,7 @@ class Delivery:
 
     def _is_output(self, name: str) -> bool:
         names = [name, *[f"{up.as_posix()}/" for up in Path(name).parents]]
-        return any([one in (self.outputs or ()) for one in names])
+        return any([candidate in (self.outputs or ()) for candidate in names])
 
     def _is_to_save(self, results: list[Result]) -> bool:
         is_wanted = self.save or self.output or (self.folders and _has_files(results))
@@ -313,17 +315,18 @@ class Delivery:
                 bool if self.outputs is None else self._is_output,
                 self.was_sent,
             )
-            if any([self._named.save(one) for one in results if one.role == CREATED]):
+            if any([self._named.save(result) for result in results if result.role == CREATED]):
                 self._use_default()
             elif self.save is not None and self.save.as_posix() in self.folders:  # not twice into one folder
-                rest = [one for one in results if one.role != CREATED]
+                rest = [result for result in results if result.role != CREATED]
         if self.save is not None and self.is_tree:
             self._tree = self._tree or ResultTree(
                 self.save, (), self.submitted_at, self._is_output, self.was_sent, self.before_change
             )
-            for result in [one for one in rest if one.role == FILE or (one.role == CREATED and one.size)]:
-                self._tree.save(replace(result, origins=self.origins or result.origins))
-            rest = [one for one in rest if one.role == VALUE]
+            for result in rest:
+                if result.role == FILE or (result.role == CREATED and result.size):
+                    self._tree.save(replace(result, origins=self.origins or result.origins))
+            rest = [result for result in rest if result.role == VALUE]
         if self.save is not None and rest:
             if self._folder is None:
                 self._folder = ResultFolder(self.save, complain)
@@ -336,11 +339,13 @@ class Delivery:
 
     def _use_default(self) -> None:
         if self.save is None and self.default is not None:
-            self.save, self.default = self.default, None
+            self.save = self.default
+            self.default = None
             try:
                 self.prepare()
             except StorageError as error:
-                self.save, self.lost = None, self.lost + 1
+                self.save = None
+                self.lost += 1
                 complain(str(error))
 
     def report_fetched(self, opened: Mesh, tasks: Iterable[list[Result]]) -> None:
@@ -376,8 +381,8 @@ def default_folder(job: bytes) -> Path:
 
 
 def _outermost(folders: Collection[str]) -> list[str]:
-    return sorted([one for one in folders if not is_in_any(one, folders)])
+    return sorted([folder for folder in folders if not is_in_any(folder, folders)])
 
 
 def _has_files(results: list[Result]) -> bool:
-    return any([one.role == CREATED and one.size for one in results])
+    return any([result.role == CREATED and result.size for result in results])

@@ -49,10 +49,8 @@ def show_detached(opened: Mesh, job: ClientJob, delivery: Delivery) -> None:
         print_json({**report, "runs_elsewhere": not why})
     else:
         click.echo(name)
-        complain(
-            f"job {name} is submitted ({counted(count, 'task')})"
-            + "; you can close this computer" * (not why)
-        )
+        advice = "" if why else "; you can close this computer"
+        complain(f"job {name} is submitted ({counted(count, 'task')}){advice}")
         if is_remembered:
             complain(f"`swarm attach {name}` in this folder waits for it and saves its files")
         else:
@@ -66,7 +64,8 @@ def show_detached(opened: Mesh, job: ClientJob, delivery: Delivery) -> None:
     if crowded := why_one_copy(opened):
         complain(f"warning: {crowded}")
     if why:
-        complain(f"warning: {why}" + "; keep this computer on" * bool(opened.engine.local_nodes()))
+        advice = "; keep this computer on" if opened.engine.local_nodes() else ""
+        complain(f"warning: {why}{advice}")
     elif not is_copied:
         node = printable(opened.engine.session.node_name)
         complain(
@@ -153,9 +152,10 @@ def show_end(
 def _tolerated_failure(opened: Mesh, row: Row) -> str:
     """Return what has failed in a script's graph with `allow_failure`; the script may have ignored it."""
     work = row.get("work")
-    for graph in _failed_graphs(opened, work["jobs"]) if work and work["tasks"]["failed"] else ():
-        if graph.get(ALLOWS_FAILURE):
-            return printable(graph["reason"])
+    if work and work["tasks"]["failed"]:
+        for graph in _failed_graphs(opened, work["jobs"]):
+            if graph.get(ALLOWS_FAILURE):
+                return printable(graph["reason"])
     return ""
 
 
@@ -199,8 +199,10 @@ def _usage(opened: Mesh, row: Row, stopwatch: Stopwatch | None, is_reused: bool)
 
 
 def _report_of_steps(delivery: Delivery) -> dict[str, object]:
-    ran = [one.name for one in delivery.runs if not one.is_reused]
-    edges = [{"steps": [one.user.name, one.writer.name], "file": one.file} for one in delivery.missing_edges]
+    ran = [run.name for run in delivery.runs if not run.is_reused]
+    edges = [
+        {"steps": [edge.user.name, edge.writer.name], "file": edge.file} for edge in delivery.missing_edges
+    ]
     return (
         {"ran": ran, "reused": len(delivery.runs) - len(ran), "missing_edges": edges} if delivery.runs else {}
     )
@@ -264,7 +266,7 @@ def _show_failures(opened: Mesh, job: ClientJob, shows_output: bool, lacks_edge:
             if traceback.strip():
                 complain(str(error))
         if others:
-            names = ", ".join([repr(one["name"]) for one in others[:NAMES_SHOWN_MAX]])
+            names = ", ".join([repr(other["name"]) for other in others[:NAMES_SHOWN_MAX]])
             more = f", …; {listing}" if len(others) > NAMES_SHOWN_MAX else ""
             line += f"; {counted(len(others), 'more task')} failed like that: {names}{more}"
         lines.append(line)

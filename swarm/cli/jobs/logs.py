@@ -78,11 +78,11 @@ def logs_command(
         asking: Ask = partial(ask, home=home, mesh=mesh) if opened is None else asker(opened)
         logs = _logs_of(asking, identity, task, _Style(no_labels, as_json, wanted))
         if opened is not None:
-            jobs = follow_jobs(opened, {one.job: one.show for one in logs})
-            for one in logs:
-                one.show_captured()
+            jobs = follow_jobs(opened, {log.job: log.show for log in logs})
+            for log in logs:
+                log.show_captured()
             return int(any([job.state != "done" for job in jobs]))
-        rows = [row for one in logs for row in one.show_kept()]
+        rows = [row for log in logs for row in log.show_kept()]
     if as_json:
         print_json(rows)
     return 0

@@ -51,7 +51,10 @@ class ResultTree:
 
         self.filled: Final[set[str]] = set()
         self.unrelocated: Final[set[str]] = set()
-        self._root, self._only, self._is_output, self._was_sent = root, only, is_output, was_sent
+        self._root = root
+        self._only = only
+        self._is_output = is_output
+        self._was_sent = was_sent
         self._originals = KeptOriginals(root, complain)
         log = Home().saved
         self._writer_for = functools.cache(
@@ -117,7 +120,11 @@ class ResultTree:
         """Return where a name belongs that is in or beside an added folder, or in the home around it."""
         if not is_within(name, PARENT) or not origins or str(root := self._root.resolve()) != origins[0]:
             return None
-        added = [one for one in map(Path, origins) if not one.is_relative_to(root) and one != one.parent]
+        added = [
+            origin
+            for origin in map(Path, origins)
+            if not origin.is_relative_to(root) and origin != origin.parent
+        ]
         path = Path(os.path.normpath(root / from_result_name(name)))
         home = Path.home().resolve()
         if added and home in path.parents[:-1]:
@@ -132,7 +139,9 @@ class ResultTree:
         return None
 
     def _save_outside(self, result: Result, places: dict[str, Path]) -> None:
-        top = Path(os.path.commonpath([*places.values(), *[Path(one).parent for one in result.origins]]))
+        top = Path(
+            os.path.commonpath([*places.values(), *[Path(origin).parent for origin in result.origins]])
+        )
         names = {name: path.relative_to(top).as_posix() for name, path in places.items()}
         with writing_into(top, "--save"), Staged(top, [self._root]) as staged:
             stage_result(result, "", staged, rename=lambda name: names.get(name, "."))

@@ -133,10 +133,12 @@ def results_command(
 def _of_task(opened: Mesh, identity: str, task: str, tasks: list[list[Result]]) -> list[list[Result]]:
     """Return the results of a task, or of all items of a step that fans out."""
     named = [
-        one for one in tasks if one[0].name == task or (one[-1].step and one[0].name.startswith(f"{task}["))
+        listed
+        for listed in tasks
+        if listed[0].name == task or (listed[-1].step and listed[0].name.startswith(f"{task}["))
     ]
     rows = [] if named else job_details(asker(opened), identity, task, complain)["tasks_detail"]
-    kept = named or [one for one in tasks if one[0].order in [row["task"] for row in rows]]
+    kept = named or [listed for listed in tasks if listed[0].order in [row["task"] for row in rows]]
     return kept or [results for row in rows for results in stored_results(opened, identity, row["task"])]
 
 
@@ -172,7 +174,7 @@ def _show_summary(
         complain(f"job {identity} {why.format(identity)}")
     if output is not None:
         click.echo(f"{sum([len(results) for results in tasks])} results are in {output}")
-    is_empty = bool(tasks) and not any([one.size for row in tasks for one in row])
+    is_empty = bool(tasks) and not any([result.size for row in tasks for result in row])
     if save is not None and is_empty:
         complain(f"nothing was saved, as the results are empty; `swarm logs {identity}` shows the output")
     elif save is not None:
@@ -181,7 +183,9 @@ def _show_summary(
         )
     elif places := delivery.places() if out_dir else None:
         complain(f"saved the files in {' and '.join(places)}")
-    elif output is None and any([one.role in (FILE, CREATED) and one.size for row in tasks for one in row]):
+    elif output is None and any(
+        [result.role in (FILE, CREATED) and result.size for row in tasks for result in row]
+    ):
         complain(f"save the files with `swarm results {identity} --save DIR`")
     elif output is None and is_empty:
         complain(f"the results are empty; `swarm logs {identity}` shows the output")

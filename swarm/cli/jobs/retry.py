@@ -221,9 +221,9 @@ def _run(opened: Mesh, job: ClientJob, total: int, script: bytes, earlier: str, 
         complain(f"job {short(job.job)} runs {job.builder.run_count} of {counted(total, 'task')} again")
     files = StoredFiles(job, submission)
     if names := files.changed():
-        what = ", ".join(names[:_NAMES_MAX]) + f" and {len(names) - _NAMES_MAX:,} more" * (
-            len(names) > _NAMES_MAX
-        )
+        what = ", ".join(names[:_NAMES_MAX])
+        if len(names) > _NAMES_MAX:
+            what += f" and {len(names) - _NAMES_MAX:,} more"
         cure = f"`swarm retry --update {earlier}`" if submission else "a new submission"
         complain(
             f"warning: {what} {'has' if len(names) == 1 else 'have'} changed on disk; "

@@ -40,9 +40,10 @@ def out_dir_option(command: C) -> C:
 
     def relative(_ctx: click.Context, _option: click.Parameter, folders: tuple[str, ...]) -> list[str]:
         paths = [Path(os.path.abspath(folder)) for folder in folders]  # noqa: PTH100 - links are kept
-        for path in [path for path in paths if Path.cwd() not in path.parents]:
-            cure = f"let the command write to '.' and add --save {path} --tree"
-            raise click.UsageError(f"--out-dir {path} is not inside the current directory; {cure}")
+        for path in paths:
+            if Path.cwd() not in path.parents:
+                cure = f"let the command write to '.' and add --save {path} --tree"
+                raise click.UsageError(f"--out-dir {path} is not inside the current directory; {cure}")
         return [path.relative_to(Path.cwd()).as_posix() for path in paths]
 
     text = (

@@ -44,8 +44,9 @@ def report_stale_reads(
     creators: dict[str, tuple[int, str]] = {}
     for files, record in _records(opened, results):
         written, task = set(record.written), (files.order, files.name)
-        for name in written.difference(record.created) if files.size else ():
-            writers[name] = min(writers.get(name, task), task)
+        if files.size:
+            for name in written.difference(record.created):
+                writers[name] = min(writers.get(name, task), task)
         for name in record.created:
             creators[name] = min(creators.get(name, task), task)
         missed = {name for name, version in record.versions.items() if not version}
@@ -63,7 +64,8 @@ def report_stale_reads(
     shared = [name for name in shared if folder is None or not _is_unchanged(folder / name, reads[name])]
     stale = [name for name in shared if reads[name].order > writers[name][0]]
     if names := stale or shared:
-        first, more = names[0], f" (likewise {listed(names[1:], 3)})" * (len(names) > 1)
+        first, *others = names
+        more = f" (likewise {listed(others, 3)})" if others else ""
         complain(
             f"{'' if stale else 'warning: '}task {reads[first].task!r} read {first!r} without the changes of "
             f"task {writers[first][1]!r}{more}; run tasks that need the results of others in a second map"
@@ -76,7 +78,7 @@ def _records(opened: Mesh, results: Listing) -> Iterator[tuple[Result, TaskRecor
     from swarm.client.management.task_records import finished_tasks
     from swarm.exec.ipc.environment import described
 
-    if not any(one.role == CREATED and one.size for task in results for one in task):
+    if not any(result.role == CREATED and result.size for task in results for result in task):
         return
     for job in dict.fromkeys(task[0].job for task in results):
         files: dict[int, Result] = {}
@@ -84,7 +86,10 @@ def _records(opened: Mesh, results: Listing) -> Iterator[tuple[Result, TaskRecor
             if not files and not (finished.environment and described(finished.environment).workspace):
                 return
             files = files or {
-                one.task: one for task in results for one in task if one.role == CREATED and one.job == job
+                result.task: result
+                for task in results
+                for result in task
+                if result.role == CREATED and result.job == job
             }
             if finished.record is not None and index in files:
                 yield files[index], finished.record

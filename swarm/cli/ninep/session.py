@@ -229,6 +229,6 @@ def _checked(name: str) -> str:
 
 def _qid(path: list[Entry]) -> bytes:
     """Return the identity of an entry: type, version and a number that follows from its path."""
-    entry, text = path[-1], "/".join([one.name for one in path])
+    entry, text = path[-1], "/".join([step.name for step in path])
     number = hashlib.blake2b(text.encode(errors="replace"), digest_size=8).digest()
     return struct.pack("<BI", 0x80 if entry.is_dir else 0, int(entry.mtime * 1000) % 2**32) + number

@@ -343,7 +343,9 @@ def up_command(nodes: int, cores: float | None, tag: tuple[str, ...], as_json: b
 
     ended = threading.Event()
 
-    before = {one: signal.signal(one, lambda *_: ended.set()) for one in (signal.SIGINT, signal.SIGTERM)}
+    before = {
+        number: signal.signal(number, lambda *_: ended.set()) for number in (signal.SIGINT, signal.SIGTERM)
+    }
     local = LocalNodes(nodes, cores, tag)
     try:
         local.start()

@@ -106,7 +106,9 @@ def builds_of(wheels: Wheelhouse, platforms: Sequence[Platform]) -> dict[str, li
     """Return which platforms get the compiled build, and which need the system's cryptography."""
     from swarm.provision.wheel_choice import PROJECT, choose
 
-    chosen = {str(platform): {one.name: one for one in choose(wheels, platform)} for platform in platforms}
+    chosen = {
+        str(platform): {wheel.name: wheel for wheel in choose(wheels, platform)} for platform in platforms
+    }
     return {
         "compiled": [name for name, got in chosen.items() if PROJECT in got and not got[PROJECT].is_pure],
         "needs_cryptography": [name for name, got in chosen.items() if "cryptography" not in got],
@@ -199,7 +201,9 @@ def print_install_line(
         folder = Path(tempfile.mkdtemp(prefix="swarm-offer-"))
         undo.callback(shutil.rmtree, folder, ignore_errors=True)
         (folder / "given").mkdir()
-        given = [Path(shutil.copy(one, folder / "given")) for one in wheelhouse.given_wheels(wheels).values()]
+        given = [
+            Path(shutil.copy(wheel, folder / "given")) for wheel in wheelhouse.given_wheels(wheels).values()
+        ]
         source = python_source(python, home, offline)
         if source and (offline or prefetch):
             with progress(f"fetching Python {source.version}"):
@@ -247,7 +251,7 @@ def _stock(
         oldest = [wheelhouse.debian_platform("3.11", machine) for machine in source.machines]
         boards = [platform._replace(python=source.version) for platform in oldest]
     else:
-        laptops = [one for one in wheelhouse.laptop_platforms() if str(one) not in map(str, boards)]
+        laptops = [laptop for laptop in wheelhouse.laptop_platforms() if str(laptop) not in map(str, boards)]
     indexed, cache = list(filter(wheelhouse.is_indexed, boards)), home / wheelhouse.CACHE
     wheelhouse.complete(wheels, [], cache, download=False)
     for platform in [*indexed, *laptops] if prefetch else []:
@@ -257,6 +261,12 @@ def _stock(
             raise ConnectFailed(f"cannot download wheels for {platform}; check pip's index")
     builds = builds_of(wheels, boards)
     later = [] if offline or prefetch else [*indexed, *laptops]  # downloaded when such a machine asks
-    lacking = [] if source else [one for one in builds["needs_cryptography"] if one not in map(str, later)]
-    unserved = [one for one in (*indexed, *laptops) if one not in later and wheelhouse.missing(wheels, one)]
+    lacking = (
+        [] if source else [target for target in builds["needs_cryptography"] if target not in map(str, later)]
+    )
+    unserved = [
+        target
+        for target in (*indexed, *laptops)
+        if target not in later and wheelhouse.missing(wheels, target)
+    ]
     return builds | {"needs_cryptography": lacking, "lacks_wheels": list(map(str, unserved))}

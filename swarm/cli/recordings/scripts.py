@@ -26,21 +26,22 @@ def script_record(row: dict[str, Any], page: dict[str, Any], nodes: list[dict[st
         raise SwarmError(f"job {job} did a part of its work in an earlier attempt; {_FIX}")
     rounds = record["program"]["rounds"]
     totals = [
-        [Total(node, one["function"], *total) for node, total in one.pop("nodes", {}).items()]
-        for one in rounds
+        [Total(node, played["function"], *total) for node, total in played.pop("nodes", {}).items()]
+        for played in rounds
     ]
     if not any(totals):
         raise SwarmError(f"job {job} has spread no call; `swarm logs {job}` says why")
-    slots = {one["name"]: one["cores"] for one in record["nodes"]}
-    hosts, speed = hosts_of(nodes, [one for some in totals for one in some], slots, page["home"])
-    speeds = {one["name"]: one["speed"] for one in hosts}
+    slots = {node["name"]: node["cores"] for node in record["nodes"]}
+    hosts, speed = hosts_of(nodes, [total for some in totals for total in some], slots, page["home"])
+    speeds = {host["name"]: host["speed"] for host in hosts}
     for one, some in zip(rounds, totals, strict=True):
         if run_s := sum([total.seconds for total in some]):
             factor = sum([total.seconds * speeds[total.node] for total in some]) / run_s
             one["calls_s"] = [float(f"{call_s * factor:.4g}") for call_s in one["calls_s"]]
     seconds = max(row["wall_s"] or 0.0, record["seconds"])
     notes = ["Calls are assumed to compute. Serial parts take as long as they did."]
-    notes += ["The script's other tasks count as serial parts."] * ("sessions" in row)
+    if "sessions" in row:
+        notes.append("The script's other tasks count as serial parts.")
     fields = {"serial_s": round(seconds - record["seconds"], 3), "core_share": 1.0, "is_submitted": True}
     return {
         "name": f"{row['name']} (job {job})",

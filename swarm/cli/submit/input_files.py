@@ -83,11 +83,11 @@ def _set_aside(folder: Path, place: str, asked: Container[str], workspace: Works
     from swarm.trees.walk import listed, walk
 
     entries = list(walk(folder, is_strict=False))
-    links = {one.name for one in entries if one.is_link and leads_out(one.path, folder)}
-    if names := [f"{place}/{one}" for one in sorted(links) if f"{place}/{one}" not in asked]:
+    links = {entry.name for entry in entries if entry.is_link and leads_out(entry.path, folder)}
+    if names := [f"{place}/{link}" for link in sorted(links) if f"{place}/{link}" not in asked]:
         cure = "to send it, add it with --with" if Path.cwd() in folder.parents else "put a copy in its place"
         complain(f"not sending {listed(names)} (a link out of the folder); {cure}")
-    files = [one.name for one in entries if one.is_file and f"{place}/{one.name}" not in asked]
+    files = [entry.name for entry in entries if entry.is_file and f"{place}/{entry.name}" not in asked]
     secrets = {
         name: top for name, top in secrets_among(folder, files).items() if f"{place}/{top}" not in asked
     }
@@ -115,7 +115,7 @@ def workspace_for(
     workspace.leave_out([Path(args.checkpoint).as_posix()] if args.checkpoint else [])
     here, copied, needs_tracing = Path.cwd(), list[Path](), False
     mentions = functools.cache(lambda: mentions_of(words, args.env))
-    for path in sorted([Path(os.path.expanduser(one)) for one in args.shared], key=absolute):  # noqa: PTH111 - a Path may raise
+    for path in sorted([Path(os.path.expanduser(given)) for given in args.shared], key=absolute):  # noqa: PTH111 - a Path may raise
         whole = absolute(path)
         is_inside = path == Path() or (here in whole.parents and not (path.is_absolute() and is_home(here)))
         if is_inside or (whole.anchor != here.anchor or here == here.parent):
@@ -134,9 +134,10 @@ def workspace_for(
 
 def _is_used_by_name(path: Path, mentions: Mentions) -> bool:
     paths = mentions.read | mentions.written
-    if any([absolute(Path(os.path.expanduser(one))).is_relative_to(path) for one in paths]):  # noqa: PTH111 - likewise
+    if any([absolute(Path(os.path.expanduser(named))).is_relative_to(path) for named in paths]):  # noqa: PTH111 - likewise
         return False
-    names = {one.partition("/")[0] for one in paths} | {one.partition(".")[0] for one in mentions.modules}
+    names = {named.partition("/")[0] for named in paths}
+    names |= {module.partition(".")[0] for module in mentions.modules}
     return path.is_file() or (path.name in names and not os.path.lexists(path.name))
 
 

@@ -227,7 +227,8 @@ class _ByTask(Mapping[int, T]):
     """What a function returns for some tasks, without the memory of a dictionary."""
 
     def __init__(self, tasks: Collection[int], value_of: Callable[[int], T]) -> None:
-        self._tasks, self._value_of = tasks, value_of
+        self._tasks = tasks
+        self._value_of = value_of
 
     def __getitem__(self, task: int) -> T:
         if task not in self._tasks:
@@ -348,7 +349,8 @@ class _InOrder:
         self, work: Work, job: ClientJob, tasks: Collection[int], terminal: Terminal, shows_output: bool
     ) -> None:
         self._on_stdout = work.on_stdout
-        self._job, self._tasks = job, tasks
+        self._job = job
+        self._tasks = tasks
         self._waiting = enumerate(tasks)
         self._next = next(self._waiting, None)
         self._terminal = terminal
@@ -365,7 +367,9 @@ class _InOrder:
         task = results[0].order
         if self._next is not None and task >= self._next[1] and task not in self._saved:
             # Large files were fetched after they were listed, and so are of the latest run.
-            is_listed = results[0].role == STDOUT and all([one.size <= INLINE_SIZE_MAX for one in results])
+            is_listed = results[0].role == STDOUT and all(
+                [result.size <= INLINE_SIZE_MAX for result in results]
+            )
             self._saved[task] = results[0].data if is_listed else self._job.table.bare.peek(task)
 
     def step(self, follower: Follower, is_saving: bool = False) -> None:

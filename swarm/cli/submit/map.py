@@ -292,7 +292,7 @@ def _as_typed(item: Item, name: str, args: MapArguments) -> Item:
 
     if item.origin == Path.cwd():  # on a node, the path of a home folder does not lead to the workspace
         return item if is_home(item.origin) else item._replace(spelled=name.replace(os.sep, "/"))
-    added = [os.path.realpath(os.path.expanduser(one)) for one in args.shared]  # noqa: PTH111 - a Path may raise
+    added = [os.path.realpath(os.path.expanduser(given)) for given in args.shared]  # noqa: PTH111 - a Path may raise
     is_added = any(map((item.file.parent.resolve() / item.file.name).is_relative_to, added))
     is_argument = args.in_place and folders_among([name], Path.cwd())
     return Item(name.replace(os.sep, "/")) if is_added or is_argument else item

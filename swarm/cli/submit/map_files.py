@@ -43,15 +43,19 @@ class NamedFiles:
         from swarm.home.directory import Home
         from swarm.trees.save_log import SaveLog
 
-        self._template, self._selection, self._here = template, selection, Path.cwd()
+        self._template = template
+        self._selection = selection
+        self._here = Path.cwd()
         words = template.words["/" not in template.words[0] and "{" not in template.words[0] :]
-        found = [pair for one in words for pair in _words_in(one)]
-        self._patterns = [one for one in dict(found) if has_values or "{" not in one]
+        found = [pair for word in words for pair in _words_in(word)]
+        self._patterns = [pattern for pattern in dict(found) if has_values or "{" not in pattern]
         self._lines = [
             template.words[at] for at in template.scripts if re.fullmatch(r"\{\w*\}", template.words[at])
         ]
         self._appended = {one for one, is_appended in found if is_appended}
-        self.constants: Final = {Item(one).place for one in self._patterns if one not in self._appended}
+        self.constants: Final = {
+            Item(pattern).place for pattern in self._patterns if pattern not in self._appended
+        }
         self.private: Final[list[str]] = []
         self.outputs: Final[set[str]] = set()
         self._key = word and ascii((word, self._here, template.words))
@@ -62,8 +66,8 @@ class NamedFiles:
         """Return the files that a task gets besides its items."""
         row = tuple([item._replace(spelled="") if item.spelled else item for item in row])
         expand, found = self._template.expand, dict[str, Item]()
-        texts = [(one, text) for one in self._patterns for text in expand(one, row, number)]
-        for line in [text for one in self._lines for text in expand(one, row, number)]:
+        texts = [(pattern, text) for pattern in self._patterns for text in expand(pattern, row, number)]
+        for line in [text for written in self._lines for text in expand(written, row, number)]:
             texts += [(text, text) for text, _ in _words_in(line)]
         own = {item.place for item in row if item.origin or item.is_withheld}
         for pattern, text in texts:
@@ -113,6 +117,6 @@ class NamedFiles:
 
 def _words_in(word: str) -> list[tuple[str, bool]]:
     """Return a word, the value of an option, and the words of a script; each with whether ``>>`` precedes."""
-    whole = [word, word.partition("=")[2], word[2:] * bool(re.match(r"-\w", word))]
+    whole = [word, word.partition("=")[2], word[2:] if re.match(r"-\w", word) else ""]
     parts = [(re.sub("['\"]", "", text), bool(arrow)) for arrow, text in _WORD.findall(word)]
     return [*[(text, False) for text in whole if text], *parts]

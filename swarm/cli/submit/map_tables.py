@@ -82,12 +82,13 @@ def read_table(file: IO[bytes], separator: str | None, is_csv: bool, has_header:
         raise ConfigError(
             f"{name}: a row has {width} columns and the limit is {COLUMNS_MAX}; check the separator"
         )
-    for number, row in enumerate(rows, 1) if names else ():
-        if any(row[len(names) :]):
-            raise ConfigError(
-                f"{name}: row {number}, which begins with {row[0]!r:.60}, has {len(row)} cells "
-                f"and the header has {len(names)}; use --csv, and quote cells that contain the separator"
-            )
+    if names:
+        for number, row in enumerate(rows, 1):
+            if any(row[len(names) :]):
+                raise ConfigError(
+                    f"{name}: row {number}, which begins with {row[0]!r:.60}, has {len(row)} cells "
+                    f"and the header has {len(names)}; use --csv, and quote cells that contain the separator"
+                )
     for twice in [one for one, count in collections.Counter(names).items() if one and count > 1]:
         raise ConfigError(f"{name}: two columns are called {twice!r}; rename one")
     if names in rows:

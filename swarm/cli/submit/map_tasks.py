@@ -180,7 +180,7 @@ class MapTasks:
             raise click.UsageError(f"an input and a --with file are both called {place!r}")
         # A model or an index that all tasks name is not copied for each.
         large = {
-            one for one in own.keys() & self._files.constants if own[one].size > SMALL_BYTES_MAX
+            place for place in own.keys() & self._files.constants if own[place].size > SMALL_BYTES_MAX
         } - places
         built = program(
             argv,

@@ -31,7 +31,9 @@ if TYPE_CHECKING:
 
 _JOBS: Final = 256
 """For a bare -j: more than the slots of a household, and few enough shells to keep waiting."""
-_OPTION: Final = re.compile(r"(-[bBdeikLmnpqrRsStvw]*([CEfIjoW])|--(jobs|directory)(?:=|$))(.*)", re.DOTALL)
+_OPTION: Final = re.compile(
+    r"(-[bBdeikLmnpqrRsStvw]*(?P<short>[CEfIjoW])|--(?P<long>jobs|directory)(?:=|$))(?P<value>.*)", re.DOTALL
+)
 _OF_PYTHON: Final = ("remote", "unchecked", "paths", "variables", "timeline")
 _IDLE_CORES: Final = 0.05
 _POLL_S: Final = 0.05
@@ -44,7 +46,7 @@ _FILES_MAX: Final = 10_240
 @click.command(
     "make",
     cls=type(python_command),
-    params=[one for one in python_command.params if one.name in _OF_PYTHON],
+    params=[param for param in python_command.params if param.name in _OF_PYTHON],
 )
 @click.option(
     "--program",
@@ -73,7 +75,8 @@ def make_command(
     settings, _ = settings_of(workers=0, same_python=False, variables=(), **given)
     environment = variables_of(os.getpid()) or dict(os.environ)  # Python may have set LC_CTYPE
     environment |= assigned_in(variables)
-    settings["variables"] = [one.partition("=")[0] for one in variables]  # the Makefile may set them
+    # The Makefile may set these variables.
+    settings["variables"] = [variable.partition("=")[0] for variable in variables]
     settings["remote"] |= is_remote_by_default(environment)
     if programs:
         command, root = _driver(list(words), programs), Path.cwd()
@@ -82,7 +85,9 @@ def make_command(
     if Path("/dev/fd/7").exists():
         summary.say("running on this computer only: the file descriptor 7 is in use; add 7>&- to close it")
     if root != Path.cwd():
-        settings["paths"] = [str(Path(one).absolute()).removeprefix(f"{root}/") for one in settings["paths"]]
+        settings["paths"] = [
+            str(Path(path).absolute()).removeprefix(f"{root}/") for path in settings["paths"]
+        ]
     settings["hint"] = hint_path(command, environment)
     vars(options).update(settings, root=str(root), environ=environment, built_since=time.time())
     # make passes the shims' folder on without quotes.
@@ -95,12 +100,14 @@ def make_command(
 def _driver(words: list[str], programs: tuple[str, ...]) -> list[str]:
     if not words:
         raise click.UsageError(f"--program needs a command, such as `xargs -P32 -n1 {programs[0]}`")
-    for name in [one for one in programs if "/" in one]:
-        raise click.UsageError(
-            f"--program {name!r} is a path; name a program on PATH, such as its interpreter"
-        )
-    for name in [one for one in (*programs, words[0]) if not shutil.which(one)]:
-        raise click.UsageError(f"{name!r} is no program on this computer's PATH")
+    for name in programs:
+        if "/" in name:
+            raise click.UsageError(
+                f"--program {name!r} is a path; name a program on PATH, such as its interpreter"
+            )
+    for name in (*programs, words[0]):
+        if not shutil.which(name):
+            raise click.UsageError(f"{name!r} is no program on this computer's PATH")
     return words
 
 
@@ -117,7 +124,7 @@ def _make(words: list[str], environment: dict[str, str]) -> tuple[list[str], Pat
         from swarm.trees.privacy import is_home
 
         is_apart = folder.is_dir() and (is_home(Path.cwd()) or not folder.is_relative_to(Path.cwd()))
-        more = [f"-j{jobs}"] * (jobs == str(_JOBS))  # MAKEFLAGS may have the bare -j
+        more = [f"-j{jobs}"] if jobs == str(_JOBS) else []  # MAKEFLAGS may have the bare -j
         return [make, MAKE_OPTION, *more, *bounded], folder if is_apart else Path.cwd()
     else:
         summary.say(
@@ -141,7 +148,7 @@ def read_arguments(words: list[str], count: int) -> tuple[list[str], str, Path]:
     words, jobs, folder, at = list(words), "", Path.cwd(), 0
     while at < len(words) and words[at] != "--":
         found, after = _OPTION.fullmatch(words[at]), "".join(words[at + 1 : at + 2])
-        name, value = (found[2] or found[3], found[4]) if found else ("", "")
+        name, value = (found["short"] or found["long"], found["value"]) if found else ("", "")
         if name in ("j", "jobs"):
             jobs = value or (after if after.isdecimal() else str(count))
             if not (value or after.isdecimal()):
@@ -156,13 +163,16 @@ def read_arguments(words: list[str], count: int) -> tuple[list[str], str, Path]:
 @final
 class _Load:
     def __init__(self, pid: int) -> None:
-        self._pid, self._cpu_s, self._at = pid, 0.0, time.monotonic()
+        self._pid = pid
+        self._cpu_s = 0.0
+        self._at = time.monotonic()
 
     def is_idle(self) -> bool:
         if not can_measure():
             return os.getloadavg()[0] < usable_cores() / 2
         before_s, began = self._cpu_s, self._at
-        self._cpu_s, self._at = cpu_seconds(process_tree(self._pid)), time.monotonic()
+        self._cpu_s = cpu_seconds(process_tree(self._pid))
+        self._at = time.monotonic()
         return 0 <= self._cpu_s - before_s < _IDLE_CORES * (self._at - began)
 
 
@@ -207,9 +217,9 @@ def _run(command: list[str], programs: list[str], folder: Path) -> int:
 def _wait(driver: subprocess.Popen[bytes], pool: CommandPool) -> int:
     """Serve a driver and pass signals on; return its exit code, or minus the signal that has ended it."""
     received: list[int] = []
-    for one in (signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGHUP):
-        if signal.getsignal(one) != signal.SIG_IGN:
-            signal.signal(one, lambda number, _: received.append(number))
+    for signum in (signal.SIGINT, signal.SIGQUIT, signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(signum) != signal.SIG_IGN:
+            signal.signal(signum, lambda number, _: received.append(number))
     pool.start()
     (waiter := threading.Thread(target=driver.wait, daemon=True)).start()
     number = 0

@@ -26,8 +26,8 @@ class _Mpirun(click.Command):
     """Leaves the options of MPI to `parse`: click would read an unknown `-fast` as `-f ast`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        options = [one for one in self.params if isinstance(one, click.Option) and one.expose_value]
-        own = {name: int(not one.is_flag) for one in options for name in one.opts}
+        options = [param for param in self.params if isinstance(param, click.Option) and param.expose_value]
+        own = {name: int(not option.is_flag) for option in options for name in option.opts}
         words = ["--help"] if args == ["-h"] else args
         request, kept = parse(words, own | dict.fromkeys(self.get_help_option_names(ctx), 0))
         ctx.meta[_REQUEST] = request

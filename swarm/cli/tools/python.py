@@ -16,7 +16,7 @@ class _PythonCommand(click.Command):
     """Leaves everything from the first word that is no option of ours to Python."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        is_flag = {one.opts[0]: one.is_flag for one in self.params if isinstance(one, click.Option)}
+        is_flag = {param.opts[0]: param.is_flag for param in self.params if isinstance(param, click.Option)}
         at = 0
         while at < len(args) and args[at].partition("=")[0] in is_flag:
             at += 1 if "=" in args[at] or is_flag[args[at]] else 2
@@ -98,7 +98,7 @@ def settings_of(
 ) -> tuple[dict[str, Any], dict[str, str]]:
     """Return the pools' options and the program's variables for the command's options; raises UsageError."""
     environment = {**os.environ, **assigned_in(variables)}
-    names = [one.partition("=")[0] for one in variables]
+    names = [variable.partition("=")[0] for variable in variables]
     for name in set(names) - environment.keys():
         raise click.UsageError(f"the variable {name!r} is not set; use --env NAME=VALUE")
     settings: dict[str, Any] = {

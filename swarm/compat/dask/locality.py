@@ -39,8 +39,9 @@ def _ranges(item: Any, is_parquet: bool, depth: int) -> Iterator[tuple[str, int,
         inner = item.values() if type(item) is dict else item
     elif type(item).__name__ == "OpenFile" and _is_ours(item) and "r" in item.mode:
         yield item.path, 0, _ANY_END
-    for one in inner if depth else ():
-        yield from _ranges(one, is_parquet, depth - 1)
+    if depth:
+        for part in inner:
+            yield from _ranges(part, is_parquet, depth - 1)
 
 
 def _is_ours(holder: object) -> bool:

@@ -105,7 +105,8 @@ class Shell:
     def __init__(self, words: Sequence[str], escaped: Callable[[str], str] = str) -> None:
         given = words[0] if words else ""
         name, *rest = *_ALIASES.get(given, given).split(" "), *words[1:]
-        self._name, self._escaped = name[1:], escaped
+        self._name = name[1:]
+        self._escaped = escaped
         if name[:1] != "-" or self._name not in _COMMANDS:
             raise ConfigError(f"`fs` has no command {given!r}; use -{', -'.join(_COMMANDS)}")
         known, least, most = _COMMANDS[self._name]
@@ -148,7 +149,10 @@ class Shell:
             connect: gives the mesh's files; it is not needed for a job's output on this computer.
             local: that output.
         """
-        self._connect, self._local, paths, code = connect, local, self._paths or ["."], 0
+        self._connect = connect
+        self._local = local
+        paths = self._paths or ["."]
+        code = 0
         if self._name in ("appendToFile", "cp", "get", "getmerge", "moveFromLocal", "mv", "put"):
             *paths, self._target = paths if len(paths) > 1 else [*paths, "."]
             self._has_several = len(paths) > 1
@@ -197,7 +201,9 @@ class Shell:
         pattern = self._absolute(path)
         if self._files.exists(pattern):
             return [self._files.stat(pattern)]
-        found = list(dict.fromkeys(info for one in expand_choices(pattern) for info in self._files.glob(one)))
+        found = list(
+            dict.fromkeys(info for choice in expand_choices(pattern) for info in self._files.glob(choice))
+        )
         if not found and not may_lack:
             raise _error(errno.ENOENT, path)
         return found
@@ -207,7 +213,9 @@ class Shell:
         matches = self._matches(path, may_lack=not self._paths)
         if self._flags & {"d", "s"}:
             return matches
-        return [one for info in matches for one in self._files.list(info.path, recursive="R" in self._flags)]
+        return [
+            entry for info in matches for entry in self._files.list(info.path, recursive="R" in self._flags)
+        ]
 
     def _shown(self, info: Info, given: str) -> str:
         """Return a path in the form in which its pattern was given."""
@@ -299,7 +307,7 @@ class Shell:
     def _count(self, path: str) -> None:
         for info in self._matches(path):
             found = self._tree(info)
-            sizes = [one.size for one in found if not one.is_dir]
+            sizes = [file.size for file in found if not file.is_dir]
             numbers = f"{len(found) - len(sizes):12} {len(sizes):12} {self._size(sum(sizes)):>18}"
             self._print(f"{numbers} {self._shown(info, path)}")
 
@@ -413,7 +421,8 @@ class Shell:
             for files, info in sources:
                 with files.open(info.path) as file:
                     shutil.copyfileobj(file, merged)
-                merged.write(b"\n" * ("nl" in self._flags))
+                if "nl" in self._flags:
+                    merged.write(b"\n")
 
     def _mv(self, path: str) -> None:
         for info in (matches := self._matches(path)):

@@ -42,10 +42,11 @@ def available_resources() -> dict[str, float]:
     from swarm.reservations import unreserved
 
     free, parts = unreserved(session.mesh()), []
-    for row in [row for row in living() if row["id"] in free]:
-        units = free[row["id"]]
-        cpus = min(units.pop("cpus"), math.inf if row["slots_free"] is None else row["slots_free"])
-        parts.append(_resources(row, cpus, units.pop("memory"), units))
+    for row in living():
+        if row["id"] in free:
+            units = free[row["id"]]
+            cpus = min(units.pop("cpus"), math.inf if row["slots_free"] is None else row["slots_free"])
+            parts.append(_resources(row, cpus, units.pop("memory"), units))
     return {name: amount for name, amount in _sum(parts).items() if amount > 0}
 
 

@@ -80,9 +80,10 @@ def _settings(options: argparse.Namespace) -> dict[str, str]:
     for flag, (key, _) in _SETTINGS.items():
         if (value := getattr(options, key)) is not None:
             settings[key] = value
-        for name in settings.get(key, "").split(",") if flag.endswith(("files", "archives")) else ():
-            if name and ":/" not in name and not Path(name.partition("#")[0]).exists():
-                raise ConfigError(f"{flag} names {name!r}, which does not exist")
+        if flag.endswith(("files", "archives")):
+            for name in settings.get(key, "").split(","):
+                if name and ":/" not in name and not Path(name.partition("#")[0]).exists():
+                    raise ConfigError(f"{flag} names {name!r}, which does not exist")
     return settings
 
 

@@ -74,7 +74,7 @@ def running_update() -> Any:
 def current_submission(
     opened: Mesh, workspace: Workspace | None, shared: Iterable[Path]
 ) -> Submission | None:
-    """Return that of the running command, None if it is neither `swarm submit` nor `swarm map`."""
+    """Return the running command's submission, None if it is neither `swarm submit` nor `swarm map`."""
     from swarm.client.inference.catalogs import Installation
 
     if WORDS not in _meta():
@@ -114,7 +114,7 @@ def remember_submission(job: bytes, submission: Submission | None) -> None:
 
 
 def submission_of(job: str) -> Submission | None:
-    """Return that of a job, given its whole short id; None if there is none, or it is damaged."""
+    """Return the submission of a job, given its whole short id; None if there is none, or it is damaged."""
     with contextlib.suppress(ConfigError, KeyError, TypeError):
         record = read_json_file(_path_of(job)) or {}
         found = Submission(*[record[name] for name in Submission._fields])

@@ -87,8 +87,9 @@ def _whole_files(context: Any, paths: Any, count: int | None, read: Read) -> Any
     def make() -> Dataset:
         listing = Listing.of(application.hadoop.values, skips=True)
         files = application.datasets.storage.whole_files(paths, listing)
-        for file in files if read is not steps.whole_bytes else ():
-            check_compression(file)
+        if read is not steps.whole_bytes:
+            for file in files:
+                check_compression(file)
         size = min(count or context.defaultMinPartitions, len(files))
         groups = [files[at * len(files) // size : (at + 1) * len(files) // size] for at in range(size)]
         return blocks_in(application, groups, True).map_partitions(partial(steps.from_blocks, read), name)
