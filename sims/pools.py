@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Final, final
 
+from sims.pool_invariants import check_scheduler
 from sims.processor import Processor
 from swarm.packages.pacing import PACKED_PER_S, SENT_PER_S
 from swarm.pools.core import scheduler as core
@@ -276,7 +277,7 @@ class PoolSimulation:
             self._outcome.rounds_s.append(self._now - began_at)
             loads_s = {name: one.processor.take_busy_s() for name, one in self._nodes.items()}
             self._outcome.loads_s.append(loads_s | {"": self._client.take_busy_s()})
-            self._core.check_invariants()
+            check_scheduler(self._core)
         self._outcome.seconds = self._now
         return self._outcome
 
@@ -321,7 +322,7 @@ class PoolSimulation:
         handler(*args, self._now + self._slept_s)
         self._input_count += 1
         if not self._input_count % (_INPUTS_PER_CHECK + self._core.open_count // 8):
-            self._core.check_invariants()
+            check_scheduler(self._core)
         effects, self._core.effects = self._core.effects, []
         for kind, subject in effects:
             if kind == core.RUN:

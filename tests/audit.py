@@ -7,11 +7,13 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_graph import producers_of
 from swarm.scheduler.jobs.task_states import ASSIGNED, CANCELLED, DONE, FAILED, READY, WAITING, Task
 from swarm.scheduler.leader.core import Scheduler
+from tests.worker_audit import check_worker
 
 
 def check_node(node: Node) -> None:
     """Audit every part of a node."""
     node.check_invariants()
+    check_worker(node.exec)
     check_scheduler(node.scheduler)
 
 

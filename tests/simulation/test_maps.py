@@ -17,6 +17,7 @@ from swarm.wire.facts import Output, digest_of
 from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec, data_payload
 from swarm.wire.messages import ENCODING_RAW, KIND_DATA
 from tests.audit import check_scheduler
+from tests.worker_audit import check_worker
 
 COPIES_S = 2.0
 """How long the end of a job may wait for second copies of its results."""
@@ -138,7 +139,7 @@ def test_races_end_whatever_fails(seed):
     cluster.run_until(cluster.engine.now + 1)
     assert (job.client.state, len(job.client.results)) == ("done", 4)
     for node in cluster.running():
-        node.exec.check_invariants()
+        check_worker(node.exec)
     assert not [host for host in job.busy_hosts() if host.node]
 
 

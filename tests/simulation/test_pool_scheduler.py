@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from sims.pool_invariants import check_scheduler
 from sims.pools import Faults, House, Machine, PoolSimulation, Workload, chunks_of, time_alone
 from swarm.pools.core import scheduler as core
 from swarm.pools.core.account import Account
@@ -207,10 +208,10 @@ def test_a_timeout_takes_its_call_back_and_starts_again(earlier_s, overtime_s):
 @pytest.mark.parametrize("is_doubled", [False, True])
 def test_the_invariants_notice_a_lost_or_doubled_call(is_doubled):
     pool = Shared()
-    pool.core.check_invariants()
+    check_scheduler(pool.core)
     pool.batch.pieces *= 2 * is_doubled
     with pytest.raises(AssertionError, match="I1"):
-        pool.core.check_invariants()
+        check_scheduler(pool.core)
 
 
 def test_polling_leaves_a_call_on_its_node():

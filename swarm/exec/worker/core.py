@@ -15,7 +15,7 @@ Effects: SpawnExecutor, RunTasks, RecallTasks, KillExecutor, FreezeExecutors, Fe
 AnswerClaim. Dispatching is done once per batch of inputs, when effects are taken.
 Timers: TIMEOUT of an executor's first task; IDLE, STALL, RESPAWN and FROZEN of all executors together.
 
-Invariants (`swarm.exec.worker.invariants`; T1..T5 are the table's):
+Invariants (`tests.worker_audit` checks them all; T1..T5 are the table's):
     I1  A run is filed under its order, its job and its attempt; an attempt has at most one run.
     I2  WAITING: it waits for exactly `missing_count` > 0 objects, a lent call among them. Otherwise
         for none, or its `source`.
@@ -52,7 +52,6 @@ from swarm.exec.worker.config import ExecConfig
 from swarm.exec.worker.dispatch import TIMER_IDLE, TIMER_STALL, TIMER_TIMEOUT, Dispatcher
 from swarm.exec.worker.groups import Groups
 from swarm.exec.worker.inputs import Inputs
-from swarm.exec.worker.invariants import check_executors, check_runs
 from swarm.exec.worker.lifecycle import Lifecycle
 from swarm.exec.worker.output_buffer import PrintedRows
 from swarm.exec.worker.pause import TIMER_FROZEN, Holding
@@ -633,11 +632,8 @@ class ExecCore:
         return statistics_of(self._counts, self._runs, self._dispatcher, self._table)
 
     def check_invariants(self) -> None:
-        """Audit everything; raises AssertionError that starts with the number of what is broken."""
+        """Audit the indexes and the table; raises AssertionError with the number of what is broken."""
         self._runs.check_invariants()
         self.lifecycle.ended.check_invariants()
         self._table.check_invariants()
-        check_runs(self._runs.all(), self._table, self._dispatcher)
         assert self.holding.is_on() or not self.holding.is_frozen, "H1: executors stand still for no reason"
-        is_settled = not self.is_dirty and not self.holding.is_on()
-        check_executors(self._runs, self._dispatcher, self._timers, self._config, is_settled)

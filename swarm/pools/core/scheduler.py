@@ -40,7 +40,6 @@ from collections import defaultdict
 from typing import Any, Final, final
 
 from swarm.pools.core.account import Account, Tally
-from swarm.pools.core.invariants import check_batches, check_calls
 from swarm.pools.core.policy import TICK_S, Policy
 from swarm.pools.core.state import (
     COMMITTING,
@@ -85,6 +84,7 @@ class Scheduler:
         pieces_max: of a batch.
         is_matching: whether new chunks may have records.
         unmatched: the pieces of the chunks for which that is still open.
+        replays: the batches that have records and wait for their turn, by their first piece.
     """
 
     def __init__(self, account: Account, workers: int, limit: int, is_remote: bool, is_checked: bool) -> None:
@@ -99,7 +99,7 @@ class Scheduler:
             0  # records that have failed in a row; if all do, their calls must not run one by one
         )
         self.unmatched: Final[dict[Chunk, list[Piece]]] = {}
-        self._replays: dict[Piece, Batch] = {}
+        self.replays: dict[Piece, Batch] = {}
         self._account, self._is_remote, self._is_checked = account, is_remote, is_checked
         self._tallies: defaultdict[str, Tally] = defaultdict(Tally)
         self._chunk_count = self._round_start = self._batch_count = self._split_count = self._dead_count = 0
@@ -260,7 +260,7 @@ class Scheduler:
         self.backlog.local.clear()
         self.backlog.recorded.pieces.clear()
         self.unmatched.clear()
-        self._replays.clear()
+        self.replays.clear()
         self.open_count = 0
 
     # The mesh
@@ -423,10 +423,7 @@ class Scheduler:
             self._fill_local(now)
 
     def check_invariants(self) -> None:
-        """Raise AssertionError unless the state agrees with I1, I2, I3 and I6. It walks all open calls."""
-        shelved = [piece for batch in self._replays.values() for piece in batch.pieces]
-        check_calls(self.backlog, [*shelved, *itertools.chain(*self.unmatched.values())], self.open_count)
-        check_batches(self.backlog)
+        """Raise AssertionError unless the state agrees with I6; `sims.pool_invariants` checks I1 to I3."""
         if self.is_serial and any([one.check is None for one in self.backlog.local]):
             assert self._is_recalled or self._must_recall, "I6"
 
@@ -475,17 +472,17 @@ class Scheduler:
         batch.state = HELD
         del self.backlog.batches[batch.number]
         self.backlog.recorded.insert(batch.pieces[0])
-        self._replays[batch.pieces[0]] = batch
+        self.replays[batch.pieces[0]] = batch
 
     def _unshelve(self, piece: Piece) -> Batch:
-        batch = self._replays.pop(self.backlog.recorded.take(piece, piece.count))
+        batch = self.replays.pop(self.backlog.recorded.take(piece, piece.count))
         self.backlog.batches[batch.number] = batch
         return batch
 
     def _replay(self, now: float) -> None:
         for piece in list(itertools.islice(self.backlog.recorded.pieces, _REPLAYS_MAX)):
             needs_turn = self.backlog.limit == 1 or (
-                now < self._replays[piece].due_at and self._stale_count < _FAILURES_MAX
+                now < self.replays[piece].due_at and self._stale_count < _FAILURES_MAX
             )
             if piece.function.is_local:
                 self._drop(self._unshelve(piece), now)
@@ -832,7 +829,7 @@ class Scheduler:
 
     def _cut_off(self, chunk: Chunk, start: int, now: float) -> None:
         """Remove the calls of a chunk from a position on, except those that a local worker has."""
-        for first, batch in list(self._replays.items()):
+        for first, batch in list(self.replays.items()):
             if any([one.chunk is chunk and one.start >= start for one in batch.pieces]):
                 self._unshelve(first)
         if chunk in self.unmatched:

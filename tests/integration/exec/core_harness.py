@@ -28,6 +28,7 @@ from swarm.wire.facts import Completion, digest_of
 from swarm.wire.messages import ENCODING_RAW, KIND_PYTHON
 from swarm.wire.orders import Assignment, InputRef
 from tests.integration.exec.executor_harness import JOB, PATIENCE_S, index_of
+from tests.worker_audit import check_worker
 
 ME = b"m" * 16
 
@@ -153,6 +154,6 @@ async def core_on_pool(
         await nursery.start(h.pool.run)
         nursery.start_soon(h.run)
         yield h
-        h.core.check_invariants()
+        check_worker(h.core)
         await h.pool.aclose()
         nursery.cancel_scope.cancel()

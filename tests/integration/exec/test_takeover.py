@@ -10,6 +10,7 @@ from swarm.wire.codec import pack
 from swarm.wire.messages import KIND_PROGRAM
 from swarm.wire.orders import Assignment
 from tests.integration.exec.core_harness import JOB, core_on_pool
+from tests.worker_audit import check_worker
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="needs the tracer")
 FIRST = (JOB, 0, 1)
@@ -37,7 +38,7 @@ async def check_that_the_executor_goes_on(h, tmp_path):
     pids = dict(h.pids)
     h.assign([command(f"echo > {tmp_path}/next", task=1)])
     await h.wait_ended(1)
-    h.core.check_invariants()
+    check_worker(h.core)
     assert (h.completions[1].failure, (tmp_path / "next").exists()) == (None, True)
     assert (list(h.completions), len(h.core.attempts), h.exits, h.pids) == ([1], 0, [], pids)
 
@@ -97,7 +98,7 @@ def test_the_result_of_a_withdrawn_command_counts_only_for_a_new_attempt(tmp_pat
             assert not h.completions
             h.assign([command("exit 1", attempt=3)])
             await h.wait_ended(1)
-            h.core.check_invariants()
+            check_worker(h.core)
             assert (h.completions[0].attempt, b"42\n" in h.completions[0].outputs[0].data) == (3, True)
 
     trio.run(main)

@@ -33,6 +33,7 @@ from swarm.wire.executor_frames import BESIDE
 from swarm.wire.facts import Completion, Failure, Output, digest_of
 from swarm.wire.messages import ENCODING_RAW, ERROR_TASK, KIND_PYTHON
 from swarm.wire.orders import Assignment, InputRef
+from tests.worker_audit import check_worker
 
 JOB = b"job-000000"
 OTHER_JOB = b"job-111111"
@@ -157,7 +158,7 @@ class FakeNode:
             self.reports.append(reports)
             self.completions.extend([completion for _, completion in reports.completions])
         assert self.core.take_effects() == []
-        self.core.check_invariants()
+        check_worker(self.core)
         for executor, queue in self.queues.items():
             if queue and not all(value.digest for value in queue[0].inputs):
                 self.core.on_task_declined(executor, queue.pop(0).handle, self.now)

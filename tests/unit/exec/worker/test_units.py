@@ -15,6 +15,7 @@ from swarm.wire.executor_frames import CLAIM
 from swarm.wire.messages import KIND_PROCESS
 from swarm.wire.orders import Assignment
 from tests.unit.exec.exec_harness import JOB, FakeNode, assignment
+from tests.worker_audit import check_worker
 
 
 def gpu_node(units: int = 1, cpus: float = 2.0) -> FakeNode:
@@ -153,7 +154,7 @@ def node_with_process() -> tuple[FakeNode, int]:
 def claim(node: FakeNode, executor: int, name: str, is_wanted: bool = True) -> tuple[list[str], str]:
     take_executor_frame(node.core, executor, [CLAIM, 0, name, is_wanted], node.now)
     node.pump()
-    node.core.check_invariants()
+    check_worker(node.core)
     return node.answers[-1].names, node.answers[-1].holder
 
 

@@ -6,10 +6,19 @@ from swarm.core.resources import HeldUnits, Resources, whole_units
 from swarm.core.timers import Timers
 from swarm.exec.objects.table import ObjectTable
 from swarm.exec.worker.config import ExecConfig
+from swarm.exec.worker.core import ExecCore
 from swarm.exec.worker.dispatch import TIMER_TIMEOUT, Dispatcher
 from swarm.exec.worker.runs import Runs
 from swarm.exec.worker.slots import Slots
 from swarm.exec.worker.states import Executor, ExecutorState, Run, RunState
+
+
+def check_worker(core: ExecCore) -> None:
+    """Audit everything; raises AssertionError that starts with the number of what is broken."""
+    core.check_invariants()
+    check_runs(core.attempts.all(), core._table, core._dispatcher)
+    is_settled = not core.is_dirty and not core.holding.is_on()
+    check_executors(core.attempts, core._dispatcher, core._timers, core._config, is_settled)
 
 
 def check_runs(runs: list[Run], table: ObjectTable, dispatcher: Dispatcher) -> None:

@@ -4,7 +4,17 @@ from __future__ import annotations
 
 from collections import defaultdict
 
+from swarm.pools.core.scheduler import Scheduler
 from swarm.pools.core.state import COMMITTING, ENDED, RUNNING, Backlog, Chunk, Piece
+
+
+def check_scheduler(scheduler: Scheduler) -> None:
+    """Raise AssertionError unless the state agrees with I1, I2, I3 and I6. It walks all open calls."""
+    shelved = [piece for batch in scheduler.replays.values() for piece in batch.pieces]
+    unmatched = [piece for pieces in scheduler.unmatched.values() for piece in pieces]
+    check_calls(scheduler.backlog, shelved + unmatched, scheduler.open_count)
+    check_batches(scheduler.backlog)
+    scheduler.check_invariants()
 
 
 def check_calls(backlog: Backlog, others: list[Piece], open_count: int) -> None:
