@@ -23,7 +23,7 @@ from swarm.net.dial import race_tls, upgrade_stream
 from swarm.net.security.identity import NodeKey
 from swarm.net.security.keys import ALPN_SWARM
 from swarm.net.streams.websocket import LinkLost
-from swarm.wire.codec import Body, unpack_untrusted
+from swarm.wire.codec import unpack_body_untrusted
 from swarm.wire.levels import LEVEL_0_9
 
 DIRECT_TIMEOUT_S: Final = 2.5
@@ -57,7 +57,7 @@ def ask_daemon(
     may_relay = is_present(node) and not op.startswith("key_")
     exchange = functools.partial(_exchange, reach, node_id, _addresses_of(node), may_relay)
     try:
-        body = Body([unpack_untrusted(trio.run(exchange, request, timeout_s))]).take_body()
+        body = unpack_body_untrusted(trio.run(exchange, request, timeout_s))
     except (ConnectFailed, LinkLost, trio.TooSlowError) as error:
         reason = str(error) or f"no answer within {timeout_s:g} s"
         raise ConnectFailed(f"{name} cannot be reached from here ({reason}); see `swarm nodes`") from None

@@ -38,20 +38,17 @@ from swarm.daemon.assembly import Assembly
 from swarm.daemon.backend import MeshWorld
 from swarm.daemon.config.config_file import keep_options
 from swarm.daemon.control.server import Control
-from swarm.daemon.discovery.key_service import KeyService
 from swarm.daemon.discovery.pairing_server import Admission
 from swarm.daemon.discovery.peer_scan import Seeker
 from swarm.daemon.discovery_view import DiscoveryView, NodeGround
 from swarm.daemon.drain import Leaving
 from swarm.daemon.gc_tuning import calm_collector
 from swarm.daemon.maintenance import Maintenance
-from swarm.daemon.sensors.capacity import CapacityKeeper
 from swarm.daemon.sensors.host import core_count
 from swarm.daemon.service_parts import ServiceParts
 from swarm.daemon.storage import cache_copies, reserve
 from swarm.daemon.storage.identity_renewal import renew_identity
 from swarm.daemon.storage.result_cache import ResultCache
-from swarm.daemon.storage.result_keeper import ResultKeeper
 from swarm.daemon.storage_failure import StandIn, wait_for_room
 from swarm.exec.ipc.result_cache import cache_size
 from swarm.home.api_client import call_local
@@ -70,7 +67,6 @@ from swarm.net.session import Sessions
 from swarm.net.transfer.object_client import ObjectClient
 from swarm.net.transfer.object_server import ObjectServer
 from swarm.net.transfer.ranges import fetch_range
-from swarm.net.udp import UdpEndpoint
 from swarm.node.views import hardware_notices
 from swarm.version import __version__, is_compiled
 
@@ -216,7 +212,6 @@ class Daemon:
             interfaces=parts.settings.interfaces,
             is_scanning=parts.settings.use_scan,
             port=parts.sockets.port,
-            clock=time.monotonic,
         )
         self.view = DiscoveryView(parts)
         self.ready = ready_fields(parts.key.node_id, parts.settings.name, parts.addresses[0])
@@ -446,15 +441,15 @@ class Daemon:
     async def _start(self, nursery: trio.Nursery, outer: trio.Nursery) -> None:
         parts = self._assembly
         for part in (parts.udp, self.links, self.server, self.world, parts.results):
-            await nursery.start(functools.partial(_run_part, part))
-        await outer.start(functools.partial(_run_part, self.api))
+            await nursery.start(part.run)
+        await outer.start(self.api.run)
         await self._listen_for_meshes()
         seeds = [address for address in parts.seeds() if is_numeric(address[0])]
         parts.inputs.attach(parts.driver, parts.kept, parts.keys, self.admission)
         parts.driver.start(seeds)  # before the first turn, in which the node would not know the time yet
         await nursery.start(self._drive)
         for service in (self.services, self.seeker, parts.keeper):
-            await nursery.start(functools.partial(_run_part, service))
+            await nursery.start(service.run)
         for name, digest, size, encoding in parts.restored_objects:
             parts.driver.on_object_put(name, digest, size, encoding)
         parts.restored_objects.clear()
@@ -467,7 +462,7 @@ class Daemon:
         make_guest_home(
             parts.home, parts.keys.invitation, parts.sockets.local_address(), parts.settings.limits
         )
-        await nursery.start(functools.partial(_run_part, parts.keys))
+        await nursery.start(parts.keys.run)
         with trio.move_on_after(PRELOAD_TIMEOUT_S if self._preload else 0):
             await self.pool.prepared.wait()
         self._write_ready()
@@ -655,21 +650,3 @@ def _renew(options: DaemonOptions, assembly: Assembly) -> None:
     log.bind(made, assembly.incarnation)
     log.event("identity_renewed", {"was": was, "pid": os.getpid()})
     log.close()
-
-
-async def _run_part(
-    part: (
-        UdpEndpoint
-        | PeerLinks
-        | Server
-        | MeshWorld
-        | LocalApi
-        | ServiceParts
-        | Seeker
-        | KeyService
-        | CapacityKeeper
-        | ResultKeeper
-    ),
-    task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED,
-) -> None:
-    await part.run(task_status=task_status)

@@ -19,7 +19,7 @@ from __future__ import annotations
 import gc
 import math
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Final, final
+from typing import TYPE_CHECKING, Final, TypeVarTuple, final
 
 import trio
 
@@ -65,6 +65,8 @@ from swarm.wire.messages import CONTROL_SESSION
 if TYPE_CHECKING:
     from swarm.daemon.backend_interface import World
     from swarm.daemon.node_interface import NodeFace
+
+_Arguments = TypeVarTuple("_Arguments")
 
 LONGEST_WAIT_S: Final = 1.0
 """The node's clock is read at least so often, so that a sleep of the machine is noticed soon after it."""
@@ -201,19 +203,19 @@ class Driver:
     def start(self, seeds: Sequence[Address]) -> None:
         """See `Node.start`; the time since the driver was made is no gap in the clock."""
         self._watch.restart()
-        self._node.start(seeds, self._input("start", (list(seeds),)))
+        self._feed(self._node.start, list(seeds))
 
     def leave(self) -> None:
         """See `Node.leave`; `left` tells when it is over."""
-        self._node.leave(self._input("leave", ()))
+        self._feed(self._node.leave)
 
     def hold_back(self, reason: str, frozen_s: float) -> None:
         """See `Node.hold_back`."""
-        self._node.hold_back(reason, frozen_s, self._input("hold_back", (reason, frozen_s)))
+        self._feed(self._node.hold_back, reason, frozen_s)
 
     def receive_packet(self, payload: bytes, source: Address) -> None:
         """See `Node.receive_packet`."""
-        self._node.receive_packet(payload, source, self._input("receive_packet", (payload, source)))
+        self._feed(self._node.receive_packet, payload, source)
 
     def receive_message(self, peer: NodeId, payload: bytes) -> None:
         """See `Node.receive_message`."""
@@ -221,15 +223,15 @@ class Driver:
 
     def on_peer_lost(self, peer: NodeId, was_refused: bool) -> None:
         """See `Node.on_peer_lost`."""
-        self._node.on_peer_lost(peer, was_refused, self._input("on_peer_lost", (peer, was_refused)))
+        self._feed(self._node.on_peer_lost, peer, was_refused)
 
     def on_packet_refused(self, address: Address) -> None:
         """See `Node.on_packet_refused`."""
-        self._node.on_packet_refused(address, self._input("on_packet_refused", (address,)))
+        self._feed(self._node.on_packet_refused, address)
 
     def on_client_opened(self, session: int, role: str) -> None:
         """See `Node.on_client_opened`."""
-        self._node.on_client_opened(session, role, self._input("on_client_opened", (session, role)))
+        self._feed(self._node.on_client_opened, session, role)
 
     def receive_client(self, session: int, payload: bytes) -> None:
         """See `Node.receive_client`."""
@@ -237,16 +239,15 @@ class Driver:
 
     def on_client_closed(self, session: int) -> None:
         """See `Node.on_client_closed`."""
-        self._node.on_client_closed(session, self._input("on_client_closed", (session,)))
+        self._feed(self._node.on_client_closed, session)
 
     def on_executor_ready(self, executor: int, pid: int) -> None:
         """See `Node.on_executor_ready`."""
-        self._node.on_executor_ready(executor, pid, self._input("on_executor_ready", (executor, pid)))
+        self._feed(self._node.on_executor_ready, executor, pid)
 
     def on_executor_exit(self, executor: int, reason: str, status: str, last_output: str) -> None:
         """See `Node.on_executor_exit`."""
-        now = self._input("on_executor_exit", (executor, reason, status, last_output))
-        self._node.on_executor_exit(executor, reason, status, last_output, now)
+        self._feed(self._node.on_executor_exit, executor, reason, status, last_output)
 
     def receive_executor_frames(self, executor: int, frames: list[list[object]]) -> None:
         """See `Node.receive_executor_frames`."""
@@ -255,34 +256,31 @@ class Driver:
 
     def on_object_fetched(self, name: ObjectName, is_kept: bool) -> None:
         """See `Node.on_object_fetched`."""
-        self._node.on_object_fetched(name, is_kept, self._input("on_object_fetched", (name, is_kept)))
+        self._feed(self._node.on_object_fetched, name, is_kept)
 
     def on_object_missing(self, name: ObjectName, failed: list[NodeId]) -> None:
         """See `Node.on_object_missing`."""
-        self._node.on_object_missing(name, failed, self._input("on_object_missing", (name, failed)))
+        self._feed(self._node.on_object_missing, name, failed)
 
     def on_slices_missing(self, name: ObjectName, missing: list[ObjectName]) -> None:
         """See `Node.on_slices_missing`."""
-        self._node.on_slices_missing(name, missing, self._input("on_slices_missing", (name, missing)))
+        self._feed(self._node.on_slices_missing, name, missing)
 
     def on_object_put(self, name: ObjectName, digest: bytes, size: int, encoding: int) -> None:
         """See `Node.on_object_put`."""
-        now = self._input("on_object_put", (name, digest, size, encoding))
-        self._node.on_object_put(name, digest, size, encoding, now)
+        self._feed(self._node.on_object_put, name, digest, size, encoding)
 
     def on_object_adopted(self, name: ObjectName, digest: bytes, size: int, encoding: int) -> None:
         """See `Node.on_object_adopted`."""
-        now = self._input("on_object_adopted", (name, digest, size, encoding))
-        self._node.on_object_adopted(name, digest, size, encoding, now)
+        self._feed(self._node.on_object_adopted, name, digest, size, encoding)
 
     def on_replica_put(self, name: ObjectName) -> None:
         """See `Node.on_replica_put`."""
-        self._node.on_replica_put(name, self._input("on_replica_put", (name,)))
+        self._feed(self._node.on_replica_put, name)
 
     def on_object_damaged(self, name: ObjectName, digest: bytes, size: int) -> None:
         """See `Node.on_object_damaged`."""
-        now = self._input("on_object_damaged", (name, digest, size))
-        self._node.on_object_damaged(name, digest, size, now)
+        self._feed(self._node.on_object_damaged, name, digest, size)
 
     def on_object_kept(self, name: ObjectName, digest: bytes) -> None:
         """See `Node.on_object_kept`; the node is told when all rows so far, the object's too, are on disk."""
@@ -292,28 +290,27 @@ class Driver:
 
     def on_object_pushed(self, name: ObjectName, target: NodeId, is_done: bool) -> None:
         """See `Node.on_object_pushed`."""
-        now = self._input("on_object_pushed", (name, target, is_done))
-        self._node.on_object_pushed(name, target, is_done, now)
+        self._feed(self._node.on_object_pushed, name, target, is_done)
 
     def on_object_read(self, name: ObjectName, data: bytes) -> None:
         """See `Node.on_object_read`."""
-        self._node.on_object_read(name, data, self._input("on_object_read", (name, data)))
+        self._feed(self._node.on_object_read, name, data)
 
     def evict(self, job: JobId) -> None:
         """See `Node.evict`."""
-        self._node.evict(job, self._input("evict", (job,)))
+        self._feed(self._node.evict, job)
 
     def set_addresses(self, addresses: list[Address]) -> None:
         """See `Node.set_addresses`."""
-        self._node.set_addresses(addresses, self._input("set_addresses", (addresses,)))
+        self._feed(self._node.set_addresses, addresses)
 
     def update_facts(self, changes: dict[str, object]) -> None:
         """See `Node.update_facts`."""
-        self._node.update_facts(changes, self._input("update_facts", (changes,)))
+        self._feed(self._node.update_facts, changes)
 
     def greet(self, places: Sequence[Address]) -> None:
         """See `Node.greet`."""
-        self._node.greet(places, self._input("greet", (list(places),)))
+        self._feed(self._node.greet, list(places))
 
     def persist(self, write: Write) -> None:
         """Write a row of the daemon's own with the next batch: soon, and synced, when it is durable."""
@@ -326,6 +323,10 @@ class Driver:
         if self._journal.has_erased:
             self._is_shrink_wanted = True
             self._commit_wanted.set()
+
+    def _feed(self, method: Callable[[*_Arguments, float], None], *arguments: *_Arguments) -> None:
+        """Call a method of the node with the present time. Inputs that come for each task save this call."""
+        method(*arguments, self._input(method.__name__, arguments))
 
     def _input(self, method: str, arguments: tuple[object, ...]) -> float:
         """Return the time at which the input happens; a gap in the clock is told to the node first."""
@@ -527,9 +528,9 @@ class Driver:
             self._batch = writes + self._batch
             raise
         for name, digest in kept:
-            self._node.on_object_kept(name, digest, self._input("on_object_kept", (name, digest)))
+            self._feed(self._node.on_object_kept, name, digest)
         if sync:
-            self._node.on_synced(sync, self._input("on_synced", (sync,)))
+            self._feed(self._node.on_synced, sync)
         if not was_blocked:
             return
         queued = self._barrier.open()

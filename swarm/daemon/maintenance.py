@@ -54,8 +54,7 @@ class Maintenance:
         """Return the operations as the local API wants them."""
         return {"maintenance.state": self._state, "maintenance.order": self._accept}
 
-    async def _state(self, args: dict[str, object]) -> object:
-        del args
+    async def _state(self, _args: dict[str, object]) -> object:
         async with self._lock:
             records = await trio.to_thread.run_sync(orders.read_records, self._parts.home)
         for identity, known in records.items():

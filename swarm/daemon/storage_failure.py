@@ -14,15 +14,13 @@ from typing import Final, final
 import trio
 
 from swarm.core.errors import DecodeError, StorageError
-from swarm.core.ids import NO_BALLOT
 from swarm.daemon.storage.reserve import START_BYTES
 from swarm.home.directory import write_private
-from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
+from swarm.wire.codec import CLIENT_STAMP, Body, pack_frame, unpack_frame_untrusted
 from swarm.wire.messages import CLIENT_CALL, CLIENT_REPLY
 
 CODE_NO_MESH: Final = 3
 ROOM_RETRY_S: Final = 2.0
-_STAMP: Final = Stamp(b"", NO_BALLOT, 0)
 
 
 @final
@@ -66,7 +64,7 @@ class StandIn:
         else:
             message = f"this node {self._text}; ask another node of the mesh"
             answer = [number, False, {"code": CODE_NO_MESH, "message": message}]
-        self._deliver(session, pack_frame(CLIENT_REPLY, _STAMP, answer))
+        self._deliver(session, pack_frame(CLIENT_REPLY, CLIENT_STAMP, answer))
 
     def _status(self) -> dict[str, object]:
         return {

@@ -15,11 +15,11 @@ import trio
 
 from swarm.channels.switch import ONWARD, Switch
 from swarm.core.errors import ConnectionLost
-from swarm.core.ids import NO_BALLOT, NO_NODE, NodeId
+from swarm.core.ids import NodeId
 from swarm.net.streams.frames import FramedStream
 from swarm.net.streams.tls import TlsStream
 from swarm.wire.channel_frames import FIRST_LINK_SESSION, SWITCH_SESSION, is_channel_frame
-from swarm.wire.codec import Stamp, pack_frame
+from swarm.wire.codec import CLIENT_STAMP, pack_frame
 from swarm.wire.messages import CLIENT_CALL
 from swarm.wire.processes import HUNG_UP
 
@@ -92,7 +92,7 @@ class ChannelLinks:
                     is_closed = stream.is_over or isinstance(error.__cause__, ConnectionError)  # no timeout
                     if is_closed and (pid := self._switch.detach(session)):
                         call: list[object] = [0, HUNG_UP, {"pid": pid}]
-                        self._on_frame(session, pack_frame(CLIENT_CALL, Stamp(NO_NODE, NO_BALLOT, 0), call))
+                        self._on_frame(session, pack_frame(CLIENT_CALL, CLIENT_STAMP, call))
                 nursery.cancel_scope.cancel()
         finally:
             del self._links[session]

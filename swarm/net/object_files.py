@@ -22,8 +22,8 @@ from swarm.core.errors import StorageError
 from swarm.core.ids import DIGEST_SIZE, OBJECT_MODE
 from swarm.net.fsync import full_fsync, sync_folder
 from swarm.trees.hard_links import name_new_file
+from swarm.wire.facts import digest_of_file
 
-READ_SIZE: Final = 1024 * 1024
 PLAIN_FILES_ONLY: Final[int] = sum(
     [getattr(os, name, 0) for name in ("O_NOFOLLOW", "O_NONBLOCK", "O_BINARY")]
 )
@@ -148,11 +148,8 @@ def sync_file(path: Path) -> None:
 
 def digest_file(path: Path) -> bytes:
     """Return the digest of a file."""
-    digest = blake2b(digest_size=DIGEST_SIZE)
     with open_in_store(path) as file:
-        while data := file.read(READ_SIZE):
-            digest.update(data)
-    return digest.digest()
+        return digest_of_file(file)
 
 
 def is_disk_full(error: OSError) -> bool:

@@ -402,21 +402,22 @@ def _bound_host(udp: Sequence[socket.socket]) -> str:
 
 def _set_options(sock: socket.socket) -> None:
     """Prepare a unicast socket for hellos and for errors."""
-    options: list[tuple[int, int, int]] = []
-    if sock.family == socket.AF_INET:
-        options.append((socket.SOL_SOCKET, socket.SO_BROADCAST, 1))
-        options.append((socket.IPPROTO_IP, socket.IP_MULTICAST_TTL, 1))
-        options.append((socket.IPPROTO_IP, socket.IP_MULTICAST_LOOP, 1))
-        if _IS_LINUX:
-            options.append((socket.IPPROTO_IP, _IP_RECVERR, 1))
-    else:
-        options.append((socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS, 1))
-        options.append((socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_LOOP, 1))
-        if _IS_LINUX:
-            options.append((socket.IPPROTO_IPV6, _IPV6_RECVERR, 1))
-    for level, option, value in options:
+
+    def switch_on(level: int, option: int) -> None:
         with contextlib.suppress(OSError):  # each makes something better; none is needed for unicast
-            sock.setsockopt(level, option, value)
+            sock.setsockopt(level, option, 1)
+
+    if sock.family == socket.AF_INET:
+        switch_on(socket.SOL_SOCKET, socket.SO_BROADCAST)
+        switch_on(socket.IPPROTO_IP, socket.IP_MULTICAST_TTL)  # one hop
+        switch_on(socket.IPPROTO_IP, socket.IP_MULTICAST_LOOP)
+        if _IS_LINUX:
+            switch_on(socket.IPPROTO_IP, _IP_RECVERR)
+    else:
+        switch_on(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_HOPS)  # likewise
+        switch_on(socket.IPPROTO_IPV6, socket.IPV6_MULTICAST_LOOP)
+        if _IS_LINUX:
+            switch_on(socket.IPPROTO_IPV6, _IPV6_RECVERR)
 
 
 def _is_refusal(extended_error: bytes) -> bool:

@@ -96,7 +96,7 @@ from swarm.scheduler.records.budget import RECORDS_FACT
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.write_path import PartAccepted, PartRefused
 from swarm.wire.channel_frames import SOURCE_AT, SWITCH_SESSION, TARGET_NODE_AT, is_channel_frame
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import Body, list_of, pack, unpack_untrusted
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.files import is_block
 from swarm.wire.levels import LEVEL_0_5, level_of
@@ -390,7 +390,7 @@ class Node:
         """Take a frame of a client, or one of a channel that the switch has for another node."""
         self._advance(now)
         if session == CONTROL_SESSION:
-            fields = Body([unpack_untrusted(payload)]).take_list()  # from this node's own daemon
+            fields = list_of(unpack_untrusted(payload))  # from this node's own daemon
             peer = Body(fields).take_bytes()
             if self._router.is_listed(peer):
                 self._own.append(Message(peer, CONTROL, fields[1:]))

@@ -19,7 +19,7 @@ from swarm.scheduler.records.borrowed_calls import BorrowedCall
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.job_facts import NEWS_FORGET, NEWS_TRIM
 from swarm.wire.batches import cut_rows
-from swarm.wire.codec import Body
+from swarm.wire.codec import Body, list_of
 from swarm.wire.facts import Output, completion_untrusted
 from swarm.wire.messages import AWAITED_CALLS, INTENT_CLOSE, LENT_CALLS, OBJECT_COPIED
 from swarm.wire.snapshots import is_segment
@@ -83,8 +83,8 @@ def fill_in_results(records: JobRecords, fields: list[object]) -> list[object]:
     rows: list[object] = []
     try:
         facts = records.facts_of(Body(fields).take_id(JOB_ID_SIZE))
-        for row in Body([fields[_COMPLETIONS]]).take_list():
-            told = completion_untrusted(Body([row]).take_list())
+        for row in list_of(fields[_COMPLETIONS]):
+            told = completion_untrusted(list_of(row))
             outputs = told.outputs or []
             for number, output in enumerate(outputs):
                 outputs[number] = with_data(output, number, facts.of_task(told.task))

@@ -11,7 +11,7 @@ from swarm.node.exchange import Brought
 from swarm.node.reports import copy_rows
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.recovery.inventory import Found
-from swarm.wire.codec import Body
+from swarm.wire.codec import Body, body_of, list_of
 from swarm.wire.files import BLOCK_BYTES, blocks_untrusted, is_block
 from swarm.wire.messages import (
     ASSIGN,
@@ -144,7 +144,7 @@ def _keep_or_push(
         elif output is None or output.digest != row.digest:
             lost.append([*name, row.node])
         elif is_push:
-            target = Body(Body([fields]).take_list()[4:]).take_id(NODE_ID_SIZE)
+            target = Body(list_of(fields)[4:]).take_id(NODE_ID_SIZE)
             effects.append(PushObject(name, row.digest, target, []))
         else:  # a block without a claim has just arrived, with the right digest
             effects.append(KeepObject(name, row.digest, claims.has(name)))
@@ -155,7 +155,7 @@ def _keep_or_push(
 
 def _find_payload(core: ExecCore, records: JobRecords, row: list[object]) -> bytes | None:
     """Return the payload that an assignment refers to; if it is not here, give the attempt back."""
-    body, place = Body(row), Body([row[PAYLOAD_AT]]).take_body()
+    body, place = Body(row), body_of(row[PAYLOAD_AT])
     job, task, attempt = body.take_id(JOB_ID_SIZE), body.take_index(), body.take_index()
     record = records.record(job)
     payload = None if record is None else record.payload_of(task, place.take_index(), place.take_bytes())

@@ -6,7 +6,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import NO_BALLOT, Address, Ballot, NodeId
 from swarm.election.ballots import unpack_ballot_untrusted
 from swarm.gossip.keyring.devices import take_addresses
-from swarm.wire.codec import Body, unpack_untrusted
+from swarm.wire.codec import unpack_body_untrusted
 
 
 def stored_row(rows: list[tuple[str, bytes, bytes]], key: bytes) -> bytes:
@@ -42,7 +42,7 @@ def remembered_devices(rows: list[tuple[str, bytes, bytes]]) -> dict[NodeId, tup
         if table != "members":
             continue
         try:
-            body = Body([unpack_untrusted(value)]).take_body()
+            body = unpack_body_untrusted(value)
             found[key] = (body.take_text(), take_addresses(body))
         except DecodeError:
             continue

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import hashlib
 import json
 import os
 import re
@@ -15,11 +14,10 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final, NamedTuple, final
 
-from swarm.core.ids import DIGEST_SIZE
 from swarm.packages.catalog import modified_ns
 from swarm.packages.locks import Wheel
 from swarm.packages.platforms import normalized
-from swarm.wire.facts import digest_of
+from swarm.wire.facts import digest_of, digest_of_file
 
 CACHE_SIZE_MAX: Final = 2 * 1024**3
 REMEMBERED_S: Final = 24 * 3600.0
@@ -61,8 +59,7 @@ class WheelCache:
             make(draft)
             wheel = next(draft.glob("*.whl"))
             with wheel.open("rb") as file:
-                digest = hashlib.file_digest(file, lambda: hashlib.blake2b(digest_size=DIGEST_SIZE))
-                about = f"{digest.hexdigest()} {file.tell()} {metadata_of(wheel)}"
+                about = f"{digest_of_file(file).hex()} {file.tell()} {metadata_of(wheel)}"
             (draft / "about").write_bytes(about.encode())
             with contextlib.suppress(OSError):  # another process was quicker
                 draft.rename(folder)

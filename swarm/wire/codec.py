@@ -13,7 +13,7 @@ from typing import Any, Final, final
 import msgpack
 
 from swarm.core.errors import DecodeError
-from swarm.core.ids import INDEX_MAX, NODE_ID_SIZE, Ballot, NodeId
+from swarm.core.ids import INDEX_MAX, NO_BALLOT, NO_NODE, NODE_ID_SIZE, Ballot, NodeId
 from swarm.core.records import Record
 
 COUNTER_MAX: Final = 2**62
@@ -45,6 +45,10 @@ class Stamp(Record):
 
     def fields(self) -> tuple[object, ...]:
         return (self.sender, self.ballot, self.beat)
+
+
+CLIENT_STAMP: Final = Stamp(NO_NODE, NO_BALLOT, 0)
+"""The stamp of a frame whose sender is no node."""
 
 
 @final
@@ -125,6 +129,23 @@ def unpack_untrusted(payload: bytes) -> object:
         raise DecodeError(f"not msgpack: {error}") from None
     result: object = value
     return result
+
+
+def unpack_body_untrusted(payload: bytes) -> Body:
+    """Return the fields of the one msgpack array in `payload`; raises DecodeError."""
+    return Body(list_of(unpack_untrusted(payload)))
+
+
+def body_of(field: object) -> Body:
+    """Return the fields of a value that must be an array; raises DecodeError."""
+    return Body(list_of(field))
+
+
+def list_of(field: object) -> list[object]:
+    """Return a value that must be an array; raises DecodeError."""
+    if not isinstance(field, list):
+        raise DecodeError("field 1 is not an array")
+    return field
 
 
 def split_rows(payload: bytes, count: int) -> tuple[list[object], list[int]]:

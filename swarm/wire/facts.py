@@ -9,8 +9,8 @@ A fact is never changed and never fenced: anybody may report it at any time (doc
 
 from __future__ import annotations
 
-from hashlib import blake2b
-from typing import Final, final
+from hashlib import blake2b, file_digest
+from typing import Any, Final, final
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE, NODE_ID_SIZE, NodeId
@@ -112,8 +112,8 @@ class Failure(Record):
         kind: int,
         type_name: str,
         message: str,
-        traceback: str,
-        pickled: bytes,
+        traceback: str = "",
+        pickled: bytes = b"",
         status: str = "",
         records: bytes = b"",
         is_of_node: bool = False,
@@ -155,6 +155,14 @@ class Failure(Record):
             self.is_of_node,
             self.printed_bytes,
         )
+
+    def with_message(self, message: str) -> Failure:
+        """Return a failure with another message, and the same kind, exception and status."""
+        return Failure(self.kind, self.type_name, message, self.traceback, self.pickled, self.status)
+
+    def size_bytes(self) -> int:
+        """Return about how much memory its texts and its exception take."""
+        return len(self.message) + len(self.traceback) + len(self.pickled)
 
     def summary(self) -> str:
         """Return the message; that of a function's own error with its type, as a traceback ends."""
@@ -201,7 +209,7 @@ class Failure(Record):
 
 def node_lost(message: str) -> Failure:
     """Return a failure that `Failure.is_node_lost`; its kind is final for leaders of earlier releases too."""
-    return Failure(ERROR_TASK, NODE_LOST, message, "", b"")
+    return Failure(ERROR_TASK, NODE_LOST, message)
 
 
 @final
@@ -324,6 +332,15 @@ def without_data(completion: Completion) -> Completion:
 def digest_of(data: bytes) -> bytes:
     """Return the digest by which objects are compared: BLAKE2b of 16 bytes."""
     return blake2b(data, digest_size=DIGEST_SIZE).digest()
+
+
+def digest_of_file(file: Any) -> bytes:
+    """Return `digest_of` the content of a binary file that has just been opened; raises OSError."""
+    return file_digest(file, _new_hash).digest()
+
+
+def _new_hash() -> blake2b:
+    return blake2b(digest_size=DIGEST_SIZE)
 
 
 def digest_of_inputs(digests: list[bytes]) -> bytes:

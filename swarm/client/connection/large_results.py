@@ -123,8 +123,7 @@ class LargeResults:
         if self.own_store is not None and found.lacks_copy and self._session.node not in found.holders:
             with contextlib.suppress(Refused):  # its store may be full
                 return await self._fetch_attached(name)
-        places = {peer.node: peer.address for peer in self._session.peers}
-        places[self._session.node] = self._attached()
+        places = self._addresses()
         holders = sorted(found.holders, key=lambda node: node != self._session.node)
         sources = [(node, [places[node]]) for node in holders if node in places]
         if not sources:
@@ -139,12 +138,16 @@ class LargeResults:
             self._note_reach(is_here)
         return data, found.encoding
 
+    def _addresses(self) -> dict[NodeId, Address]:
+        """Return where this client reaches each node."""
+        addresses = {peer.node: peer.address for peer in self._session.peers}
+        addresses[self._session.node] = self._attached()
+        return addresses
+
     async def _fetch_cached(self, job: JobId, found: _Found) -> tuple[bytes, int] | None:
         """Return a result that its job has freed, if some node's cache has it; the leader does not know."""
         target = f"/cached/{short(job)}.{found.digest.hex()}"
-        addresses = {peer.node: peer.address for peer in self._session.peers}
-        addresses[self._session.node] = self._attached()
-        for node, address in addresses.items():
+        for node, address in self._addresses().items():
             data = bytearray()
             with contextlib.suppress(TransportError, ProtocolError):
                 async with self._transport.objects.request((node, [address]), "GET", target, []) as http:

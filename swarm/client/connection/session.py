@@ -23,10 +23,10 @@ from swarm.client.errors import Refused
 from swarm.client.specs.parts import UNBOUNDED, Part, Upload
 from swarm.client.specs.sendable import packed
 from swarm.core.errors import DecodeError, SwarmError
-from swarm.core.ids import NO_BALLOT, NODE_ID_SIZE, Address, JobId, NodeId, short
+from swarm.core.ids import NODE_ID_SIZE, Address, JobId, NodeId, short
 from swarm.core.released import Released
 from swarm.wire.checkpoint import Scope
-from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
+from swarm.wire.codec import CLIENT_STAMP, Body, pack_frame, unpack_frame_untrusted
 from swarm.wire.lent_calls import LentCalls
 from swarm.wire.levels import LEVEL_0_4
 from swarm.wire.messages import (
@@ -56,7 +56,6 @@ CLOSE: Final = "close"
 """The call that ends a session: no part of its job follows any more."""
 NO_REQUEST: Final = 0
 """Numbers a frame whose answer nobody waits for."""
-_STAMP: Final = Stamp(b"", NO_BALLOT, 0)
 
 Outgoing: TypeAlias = "bytes | tuple[JobId, Upload]"
 """A frame, or an upload that must be finished before the frames behind it are sent."""
@@ -551,7 +550,7 @@ class Session:
         self._send(CLIENT_SUBMIT, [*body, True] if part.may_run_first else body)
 
     def _send(self, kind: int, body: list[object]) -> None:
-        self._outgoing.append(pack_frame(kind, _STAMP, body))
+        self._outgoing.append(pack_frame(kind, CLIENT_STAMP, body))
 
     def _request(self) -> int:
         self._next_request += 1

@@ -168,14 +168,14 @@ class Following:
 
     def naming_catalog(self, environment: bytes) -> bytes:
         """Return a task's final environment with the catalog, but with no way to ask for what that lists."""
-        given = _described(environment)
+        given = described(environment)
         found = given._replace(variables=given.variables | self._catalog_variables(given)).packed()
         return attached(environment).packed_with(found) if given.asks_client else found
 
     def _add_catalog(self, environment: bytes) -> bytes:
         from swarm.client.specs.environments import extended, with_variables  # equal computers need none
 
-        if not (variables := self._catalog_variables(_described(environment))):
+        if not (variables := self._catalog_variables(described(environment))):
             return environment
         return extended(with_variables(environment, variables, self), [], b"", self, asks_client=True)
 
@@ -226,14 +226,10 @@ def _forward(entered: str, topic: str, request: bytes) -> bytes:
     return b""
 
 
-def _described(environment: bytes) -> Description:
-    return described(environment) if environment else Description({}, b"", [], [])
-
-
 def _is_wanted(variables: Mapping[str, str]) -> bool:
     return variables.get(INFER_VARIABLE, "").lower() not in ("0", "no", "off", "false")
 
 
 @functools.lru_cache(maxsize=64)
 def _needs_of_files(environment: bytes) -> set[str]:
-    return set(described(environment).variables.get(NEEDS_VARIABLE, "").split() if environment else ())
+    return set(described(environment).variables.get(NEEDS_VARIABLE, "").split())

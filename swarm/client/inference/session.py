@@ -285,7 +285,7 @@ def _main_script() -> Path | None:
 
 
 def _lines_of(environment: bytes) -> list[str]:
-    return described(environment).requirements if environment else []
+    return described(environment).requirements
 
 
 def _stamp_of(module: Path) -> object:

@@ -109,7 +109,7 @@ class Settings:
             return environment
         from swarm.client.specs.environments import with_variables  # most programs need no environment
 
-        own = described(environment).variables if environment else {}
+        own = described(environment).variables
         kept = self._zone if "TZ" in own else {}
         more = {name: text for name, text in self._variables.items() if name not in own and name not in kept}
         return with_variables(environment, more, self) if more else environment

@@ -116,8 +116,9 @@ class Origins:
 
     def _place(self, name: str, source: object, folder: Path) -> Path | str:
         """Return the path or URL of a source, "" for an index."""
+        refusal = self._refusal(name, f"[tool.uv.sources] ({masked(repr(source)):.200})")
         if not isinstance(source, dict) or len(source.keys() - _DETAILS) != 1:
-            raise self._refusal(name, f"[tool.uv.sources] ({masked(repr(source)):.200})")
+            raise refusal
         inside = f"#subdirectory={source['subdirectory']}" if "subdirectory" in source else ""
         match source:
             case {"path": str(path)} if "\0" not in path and _is_package(folder / path):
@@ -136,7 +137,7 @@ class Origins:
                         return member
             case _:
                 pass
-        raise self._refusal(name, f"[tool.uv.sources] ({masked(repr(source)):.200})")
+        raise refusal
 
     def _refusal(self, name: str, what: str) -> ConfigError:
         return ConfigError(

@@ -31,7 +31,7 @@ from swarm.exec.runtime.this_task import this_task
 from swarm.serialization.serialize import dump_value, load_exception
 from swarm.wire import processes as words
 from swarm.wire.channel_frames import CALLS, REPLIES
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import Body, pack, unpack_body_untrusted, unpack_untrusted
 from swarm.wire.facts import Output, failure_untrusted
 from swarm.wire.messages import ENCODING_PICKLE
 
@@ -182,7 +182,7 @@ class ActorCalls(FutureSource):
         if kind == RESULT:
             self._end(future, Output(b"", len(data), encoding, data))
         elif kind == ERROR:
-            body = Body([unpack_untrusted(data)]).take_body()
+            body = unpack_body_untrusted(data)
             error = error_of(failure_untrusted(body.take_list()), future.name, body.take_text())
             self._unretrieved.add(future.index, error)
             self._end(future, error)

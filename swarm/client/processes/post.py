@@ -29,13 +29,13 @@ from swarm.client.connection.engine import GIVE_UP_S, PATIENCE_S, RETRY_MAX_S, W
 from swarm.client.connection.locate import Reach
 from swarm.client.processes.links import Silence, dial_any
 from swarm.core.errors import ConnectFailed, ConnectionLost, DecodeError, SwarmError
-from swarm.core.ids import NO_BALLOT, NO_NODE, Address, NodeId
+from swarm.core.ids import NO_NODE, Address, NodeId
 from swarm.exec.runtime.progress_reporting import flush_output
 from swarm.net.security.keys import ALPN_CHANNEL
 from swarm.net.streams.frames import FramedStream
 from swarm.net.streams.tls import TlsStream
 from swarm.wire.channel_frames import ATTACH, DATA, PROBE, REPLIES, Header, is_channel_frame, pack_header
-from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
+from swarm.wire.codec import CLIENT_STAMP, Body, pack_frame, unpack_frame_untrusted
 from swarm.wire.messages import CLIENT_CALL, CLIENT_REPLY, CLIENT_WELCOME
 from swarm.wire.processes import ANNOUNCE, ANNOUNCE_S, FIND
 
@@ -298,7 +298,7 @@ class Post:
             return
         request = next(self._requests)
         self._questions[request] = (time.monotonic(), answer)
-        frame = pack_frame(CLIENT_CALL, Stamp(NO_NODE, NO_BALLOT, 0), [request, op, dict(args)])
+        frame = pack_frame(CLIENT_CALL, CLIENT_STAMP, [request, op, dict(args)])
         self._send_on(next(iter(self._links)), [len(frame).to_bytes(4), frame])
 
     def _announce_closing(self) -> None:

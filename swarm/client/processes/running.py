@@ -97,5 +97,5 @@ def _count_start(ask: Callable[[str, dict[str, Any]], Any]) -> int:
     while not (start := ask(BEGIN, question)):
         time.sleep(BEGIN_PAUSE_S)
     if start < 0:
-        raise AttemptFailed(Failure(ERROR_FUNCTION, "", NODE_LOST, "", b""))
+        raise AttemptFailed(Failure(ERROR_FUNCTION, "", NODE_LOST))
     return int(start)

@@ -135,7 +135,7 @@ def extended(
     """Return an environment with further modules, and with a lock in place of its requirements."""
     if not (modules or lock or asks_client):
         return environment
-    base = described(environment) if environment else Description({}, b"", [], [])
+    base = described(environment)
     modules = [one for one in modules if one.key[:-1] not in base.modules]
     archives, count = (
         _archives[environment] if environment else [],
@@ -156,7 +156,7 @@ def extended(
 
 def with_variables(environment: bytes, variables: dict[str, str], holder: object) -> bytes:
     """Return an environment with further variables."""
-    base = described(environment) if environment else Description({}, b"", [], [])
+    base = described(environment)
     packed = base._replace(variables={**base.variables, **variables}).packed()
     _archives[_held(packed, holder)] = _archives[environment] if environment else []
     return packed
@@ -168,7 +168,7 @@ def with_inherited_packages(environment: bytes, entered: str, holder: object) ->
     end = bool(outer.working_dir) + len(outer.modules)
     first = end - min(int(outer.variables.get(_FOUND_VARIABLE, 0)), len(outer.modules))
     modules = [Data(Path(entered, str(at)).read_bytes(), ENCODING_RAW, "module") for at in range(first, end)]
-    lines = described(environment).requirements if environment else []
+    lines = described(environment).requirements
     from swarm.client.packages.requirements import are_installed  # most work names no requirements
 
     lock = inherited_lock(entered) if is_locked(outer.requirements) and are_installed(lines) else b""
@@ -292,7 +292,7 @@ def in_own_folder(environment: bytes, entered: Path, holder: object) -> bytes:
     """Return an environment on top of that of this script or task, given its folder, and in its workspace."""
     inherited = _read_entered(str(entered))
     outer = described(inherited)
-    own = described(environment)._replace(workspace=b"") if environment else Description({}, b"", [], [])
+    own = described(environment)._replace(workspace=b"")
     # How the outer job treats what its tasks write does not hold for those of a task.
     skipped = (PASSES_FILES_VARIABLE, RECORDS_VARIABLE, IN_PLACE_VARIABLE) if entered_folder() else ()
     lower = outer._replace(

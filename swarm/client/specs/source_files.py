@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import hashlib
 import os
 from dataclasses import dataclass
 from pathlib import Path
@@ -10,8 +9,8 @@ from typing import Final, Self, final
 
 from swarm.client.shrinking import Shrunk
 from swarm.core.errors import ConfigError
-from swarm.core.ids import DIGEST_SIZE
 from swarm.trees.descriptors import reading
+from swarm.wire.facts import digest_of_file
 
 
 @final
@@ -37,7 +36,7 @@ class SourceFile:
         """Hash a file; raises OSError."""
         with reading(path) as file:
             status = os.fstat(file.fileno())
-            digest = hashlib.file_digest(file, lambda: hashlib.blake2b(digest_size=DIGEST_SIZE)).digest()
+            digest = digest_of_file(file)
             return cls(os.path.realpath(path), file.tell(), status.st_mtime_ns, digest, status.st_ctime_ns)
 
     def paths(self) -> list[str]:

@@ -153,8 +153,9 @@ class _Timeline:
                 box = self._box(run.end - run.duration_s, run.end, y)
                 self._bar(box, "is-failed lost" if is_lost else f"c{color} open", run, node)
         self._draw_notable(node, tops)
-        self._draw_downloads(node.transfers, node.lag, "downloaded", top + len(rows) * self._row + 1)
-        self._draw_downloads(node.fetched, 0.0, "fetched ahead", top + len(rows) * self._row + 1)
+        below = top + len(rows) * self._row + 1
+        self._draw_downloads(node.transfers, node.lag, "downloaded", below)
+        self._draw_downloads(node.fetched, 0.0, "fetched ahead", below)
 
     def _draw_downloads(self, runs: list[Run], lag: float, how: str, top: float) -> None:
         position = 0

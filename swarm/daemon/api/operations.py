@@ -66,12 +66,10 @@ class Operations:
             "key_rotate": self._rotate_key,
         }
 
-    async def _ping(self, args: dict[str, object]) -> object:
-        del args
+    async def _ping(self, _args: dict[str, object]) -> object:
         return self._ready
 
-    async def _stop_now(self, args: dict[str, object]) -> object:
-        del args
+    async def _stop_now(self, _args: dict[str, object]) -> object:
         self._stop(None)
         return {"pid": os.getpid()}
 
@@ -103,12 +101,10 @@ class Operations:
         peer = (host, port) if host else None
         return await self._admission.admit(Code.from_text(code), peer)
 
-    async def _list_waiting(self, args: dict[str, object]) -> object:
-        del args
+    async def _list_waiting(self, _args: dict[str, object]) -> object:
         return self._admission.waiting()
 
-    async def _list_keys(self, args: dict[str, object]) -> object:
-        del args
+    async def _list_keys(self, _args: dict[str, object]) -> object:
         return self._keys.rows()
 
     async def _rotate_key(self, args: dict[str, object]) -> object:
@@ -117,12 +113,10 @@ class Operations:
             raise ConfigError("without is a list of ids or names of members")
         return await self._keys.rotate([str(text) for text in without])
 
-    async def _count(self, args: dict[str, object]) -> object:
-        del args
+    async def _count(self, _args: dict[str, object]) -> object:
         return self._statistics()
 
-    async def _discover(self, args: dict[str, object]) -> object:
-        del args
+    async def _discover(self, _args: dict[str, object]) -> object:
         return self._discovery()
 
 

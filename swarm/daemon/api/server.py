@@ -27,11 +27,10 @@ from typing import Final, NamedTuple, Protocol, TypeAlias, final
 import trio
 
 from swarm.core.errors import ConfigError, DecodeError, SwarmError
-from swarm.core.ids import NO_BALLOT
 from swarm.home.directory import MODE_DIRECTORY, Home, write_private
 from swarm.home.guests import Doorkeeper
 from swarm.home.json_text import from_json, to_json, to_json_value
-from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
+from swarm.wire.codec import CLIENT_STAMP, Body, pack_frame, unpack_frame_untrusted
 from swarm.wire.messages import CLIENT_CALL, CLIENT_REPLY
 
 Operation: TypeAlias = Callable[[dict[str, object]], Awaitable[object]]
@@ -49,7 +48,6 @@ CODE_FAILED: Final = 1
 CODE_USAGE: Final = 2
 CODE_FORBIDDEN: Final = 4
 LAST_ANSWERS_S: Final = 30.0
-_STAMP: Final = Stamp(b"", NO_BALLOT, 0)
 _READ_SIZE: Final = 65536
 
 
@@ -210,7 +208,7 @@ class LocalApi:
             for number, (_, op) in list(connection.calls.items()):
                 if op not in self._operations:
                     answerer.receive_client(
-                        connection.session, pack_frame(CLIENT_CALL, _STAMP, [number, op, {}])
+                        connection.session, pack_frame(CLIENT_CALL, CLIENT_STAMP, [number, op, {}])
                     )
 
     def statistics(self) -> dict[str, int]:
@@ -361,7 +359,7 @@ class LocalApi:
 
     def _forward(self, connection: _Connection, number: int, op: str, args: dict[str, object]) -> None:
         try:
-            payload = pack_frame(CLIENT_CALL, _STAMP, [number, op, args])
+            payload = pack_frame(CLIENT_CALL, CLIENT_STAMP, [number, op, args])
         except (OverflowError, ValueError, TypeError, RecursionError) as error:
             connection.refuse(number, CODE_USAGE, f"bad request: {error}")
             return

@@ -149,8 +149,7 @@ class ServiceOperations:
         await self._keeper.change(lambda: registry.set_permanent(name, is_permanent))
         return {"name": name, "permanent": is_permanent}
 
-    async def _reload(self, args: dict[str, object]) -> object:
-        del args
+    async def _reload(self, _args: dict[str, object]) -> object:
         await self._keeper.change(self._keeper.registry.reload)
         registry = self._keeper.registry
         return {"published": len(registry.services), "skipped": registry.skipped()}

@@ -15,7 +15,7 @@ import trio
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import NodeId
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import pack, unpack_body_untrusted
 
 RESEND_S: Final = 2.0
 REMEMBERED_COUNT_MAX: Final = 64
@@ -60,7 +60,7 @@ class ControlRelay:
     def receive(self, payload: bytes) -> None:
         """Take ``[peer, *body]`` of a message CONTROL that has come."""
         with contextlib.suppress(DecodeError, trio.WouldBlock):  # the latter: an answer came twice
-            body = Body([unpack_untrusted(payload)]).take_body()
+            body = unpack_body_untrusted(payload)
             peer, token, content = body.take_bytes(), body.take_id(_TOKEN_SIZE), body.take_bytes()
             if not body.has_more():
                 if token in self._waiting:

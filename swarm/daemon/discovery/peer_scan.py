@@ -9,7 +9,7 @@ phone; with ``--scan`` it asks every host of its own /24, at a bounded rate and 
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Final, Protocol, final
 
 import trio
@@ -79,7 +79,6 @@ class Seeker:
         interfaces: names of those that the operator chose for hellos; none: all usable ones.
         is_scanning: whether the own networks are asked host by host.
         port: the own one, which others of the mesh may have too.
-        clock: gives monotonic seconds.
 
     Attributes:
         dead_ways: ways by which nobody is heard though somebody should be.
@@ -95,7 +94,6 @@ class Seeker:
         interfaces: Sequence[str] = (),
         is_scanning: bool,
         port: int,
-        clock: Callable[[], float] = trio.current_time,
     ) -> None:
         self._ground: Final = ground
         self._hearing: Final = hearing
@@ -103,7 +101,6 @@ class Seeker:
         self._interfaces: Final = list(interfaces)
         self._is_scanning: Final = is_scanning
         self._ports: Final = list(dict.fromkeys([PORT, DISCOVERY_PORT, port]))
-        self._clock: Final = clock
         self._scan_wait_s = SCAN_INTERVAL_MIN_S
         self._unknown: list[Address] = []
         self.dead_ways: list[str] = []

@@ -165,9 +165,7 @@ class Policy:
         self._started_at: Final = now
         self._up_s = 0.0
         self._broken_at: dict[str, tuple[float, str]] = {}
-        self.rules = rules
-        self._hours = Hours(rules.hours)
-        self._transfer_hours = Hours(rules.transfer_hours)
+        self.set_rules(rules)
         self.verdicts: list[Verdict] = []
         self.transfer_verdicts: list[Verdict] = []
 
@@ -178,7 +176,7 @@ class Policy:
             for rule, held in self._broken_at.items()
             if getattr(rules, rule) == getattr(self.rules, rule)
         }
-        self.rules = rules
+        self.rules: Rules = rules
         self._hours = Hours(rules.hours)
         self._transfer_hours = Hours(rules.transfer_hours)
 

@@ -233,8 +233,7 @@ class Owner:
 
     # Operations
 
-    async def _show(self, args: dict[str, object]) -> object:
-        del args
+    async def _show(self, _args: dict[str, object]) -> object:
         await self._look()
         return self._view()
 
@@ -263,8 +262,7 @@ class Owner:
         await self._go_by(rules)
         return self._view()
 
-    async def _reload(self, args: dict[str, object]) -> object:
-        del args
+    async def _reload(self, _args: dict[str, object]) -> object:
         given = await trio.to_thread.run_sync(self._read_given)
         rules = with_values(given, self._set, str(self._file))
         self._given = given

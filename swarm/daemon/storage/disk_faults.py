@@ -11,7 +11,7 @@ from swarm.core.errors import DecodeError
 from swarm.daemon.storage.journal import Row, Write
 from swarm.node.capacity import DISK_FAULTS
 from swarm.node.restore import stored_row
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import pack, unpack_body_untrusted
 
 FORGIVEN_S: Final = 30 * 86400
 """After so long without another fault, the count begins anew."""
@@ -34,7 +34,7 @@ class DiskFaults:
         self._driver = driver
         self._count, self._last_s = 0, 0
         with contextlib.suppress(DecodeError):
-            body = Body([unpack_untrusted(stored_row(rows, _KEY))]).take_body()
+            body = unpack_body_untrusted(stored_row(rows, _KEY))
             self._count, self._last_s = body.take_int(), body.take_int()
         if is_damaged:
             self._count_one()

@@ -106,6 +106,8 @@ def is_locked(requirements: list[str]) -> bool:
 
 
 def described(packed: bytes) -> Description:
-    """Return what the bytes of a description say."""
+    """Return what the bytes of a description say; b"" stands for an environment without anything."""
+    if not packed:
+        return Description({}, b"", [], [])
     fields: Any = unpack_untrusted(without_attachment(packed))
     return Description(*fields)

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from swarm.exec.ipc.environment import Description, attached, described
+from swarm.exec.ipc.environment import attached, described
 from swarm.exec.ipc.variables import NODE_ID_VARIABLE
 
 SUBMITTER_VARIABLE: Final = "SWARM_SUBMITTER"
@@ -48,7 +48,7 @@ class Submitter(NamedTuple):
 
     def added_to(self, environment: bytes) -> bytes:
         """Return a task's final environment with these variables."""
-        given = described(environment) if environment else Description({}, b"", [], [])
+        given = described(environment)
         found = given._replace(variables=given.variables | self.variables()).packed()
         return attached(environment).packed_with(found) if given.asks_client else found
 

@@ -188,9 +188,7 @@ class Fence:
         if not why:
             return failure
         message = f"{why}: {said}" if said else why
-        return Failure(
-            failure.kind, failure.type_name, message, failure.traceback, failure.pickled, failure.status
-        )
+        return failure.with_message(message)
 
 
 RESERVED: Final = 2048 * MIB

@@ -152,8 +152,8 @@ class ExecutorPool:
             limits, self._scratch, self._links.values, self._stop_task, self._hold_task, writers
         )
         self._generation = 0
-        self._orders: deque[tuple[bytes, list[int]]] = deque()
-        self._in_flight: deque[list[int]] = deque()
+        self._orders: deque[tuple[bytes, Sequence[int]]] = deque()
+        self._in_flight: deque[Sequence[int]] = deque()
         """Sent descriptors stay open until their receipt: macOS flushes sockets that only a message holds."""
         self._order_given = trio.Event()
         self._nursery: trio.Nursery | None = None
@@ -213,7 +213,7 @@ class ExecutorPool:
 
     def warm_up_nowait(self, modules: Sequence[str] = ()) -> None:
         """Have the fork server load its modules and these now, and set `prepared`: tasks are expected."""
-        self._order([PREPARE, list(modules)], [])
+        self._order([PREPARE, list(modules)])
         self._server_wanted.set()
 
     def run_nowait(self, executor: int, tasks: list[ExecutorTask]) -> None:
@@ -296,7 +296,7 @@ class ExecutorPool:
         elif with_grace and reason in STOP_REASONS and link.program() and self._nursery is not None:
             self._nursery.start_soon(self._stop_program, link)
         else:
-            self._order([KILL, link.generation], [])
+            self._order_kill(link)
 
     async def stop_processes(self) -> None:
         """Have the processes that want grace stop, and wait up to `STOP_S`. They stay, idle, until killed."""
@@ -314,7 +314,7 @@ class ExecutorPool:
     async def _stop_process(self, link: ExecutorLink) -> None:
         if not link.is_terminated:
             link.is_terminated = True
-            self._order([TERMINATE, link.generation], [])
+            self._order([TERMINATE, link.generation])
         with trio.move_on_after(STOP_S):
             while link.wants_grace and link.is_open:  # noqa: ASYNC110 - it is rare, and short
                 await trio.sleep(_POLL_S)
@@ -323,16 +323,16 @@ class ExecutorPool:
 
     async def _kill_when_stopped(self, link: ExecutorLink) -> None:
         await self._stop_process(link)
-        self._order([KILL, link.generation], [])
+        self._order_kill(link)
 
     async def _stop_program(self, link: ExecutorLink) -> None:
         link.is_terminated, began = True, trio.current_time()
         announce_stop(link.home)
-        self._order([TERMINATE, link.generation], [])
+        self._order([TERMINATE, link.generation])
         while link.program() and trio.current_time() - began < (STORE_S if link.wants_grace else STOP_S):  # noqa: ASYNC110 - it is rare
             await trio.sleep(_POLL_S)
         if link.is_open:
-            self._order([KILL, link.generation], [])
+            self._order_kill(link)
 
     def programs_of(self, job: str) -> list[tuple[int, Path, bool]]:
         """Return the scripts and commands of a job: task, scratch folder, and whether it is being stopped."""
@@ -347,14 +347,14 @@ class ExecutorPool:
         self._is_frozen = is_frozen
         self._watchdog.note_frozen(is_frozen)
         if self._server is not None:
-            self._order([FREEZE, is_frozen], [])
+            self._order([FREEZE, is_frozen])
 
     def throttle_nowait(self, share: float) -> None:
         """Let executors run for this share of the time only, above 0 to 1."""
         if share != self._share:
             self._share = share
             if self._server is not None:
-                self._order([THROTTLE, share], [])
+                self._order([THROTTLE, share])
 
     def bound_memory_nowait(self, most_bytes: int) -> None:
         """Let all tasks together fill no more memory than this, 0 for no bound besides the limits."""
@@ -442,8 +442,8 @@ class ExecutorPool:
                 self._end(link, f"the fork server does not start: {error}")
             return None
         self._counts["servers"] += 1
-        self._order([THROTTLE, self._share], [])
-        self._order([FREEZE, self._is_frozen], [])
+        self._order([THROTTLE, self._share])
+        self._order([FREEZE, self._is_frozen])
         return ours
 
     async def _serve(self, control: socket.socket) -> None:
@@ -563,7 +563,7 @@ class ExecutorPool:
                     self._kill_garbled(link, error)
                 else:
                     if link.is_open:  # it ended, or its code closed the channel and it cannot be used
-                        self._order([KILL, link.generation], [])
+                        self._order_kill(link)
 
     async def _tell_recalled(self, link: ExecutorLink) -> None:
         try:
@@ -594,7 +594,7 @@ class ExecutorPool:
     async def _hear_output(self, link: ExecutorLink, stream: int) -> None:
         await _until_closed(link.read_output, stream)
         if link.is_open and link.flooded():
-            self._order([KILL, link.generation], [])
+            self._order_kill(link)
 
     def _deliver(self, link: ExecutorLink, frames: list[list[object]]) -> None:
         if self._links.get(link.executor) is not link:
@@ -641,7 +641,7 @@ class ExecutorPool:
     def _dismiss(self, link: ExecutorLink) -> None:
         """End the executor of a process that hibernates."""
         link.is_hibernating, link.wants_grace = True, False
-        self._order([KILL, link.generation], [])
+        self._order_kill(link)
 
     async def _wake_later(self, executor: int, hibernation: Hibernation, members: object) -> None:
         with hibernation.scope:
@@ -669,7 +669,7 @@ class ExecutorPool:
     def _stop_task(self, executor: int, handle: int, reason: str, seen_s: float, fault: int) -> None:
         """The task `handle` broke a limit: kill its executor; `_end` tells why. 0 is any task, or none."""
         if executor < 0:
-            self._order([TEMPLATES, [-executor]], [])
+            self._order([TEMPLATES, [-executor]])
         link = self._links.get(executor)
         if link is None:
             return
@@ -689,7 +689,7 @@ class ExecutorPool:
         held = handle if handle == link.running()[0] else 0
         if held != link.held:
             link.held = held
-            self._order([HOLD, link.generation, held != 0], [])
+            self._order([HOLD, link.generation, held != 0])
 
     def _end(self, link: ExecutorLink, reason: str) -> None:
         """Tell of the end of an executor, and of the task for which it was killed, if there is one."""
@@ -707,7 +707,7 @@ class ExecutorPool:
             self._counts["bad_frames"] += 1
         if link.offence is not None and link.offence[0]:
             handle, why, seen_s, fault = link.offence
-            failure = Failure(fault, "", why, link.last_output(), b"")
+            failure = Failure(fault, "", why, link.last_output())
             self._on_frame(link.executor, [[STOPPED, handle, failure.to_wire(), seen_s]])
         del self._links[link.executor]
         self._link_ended.set()
@@ -736,7 +736,10 @@ class ExecutorPool:
     async def _tell_exit_soon(self, executor: int, reason: str) -> None:
         self._on_exit(executor, reason, "", "")
 
-    def _order(self, frame: list[object], descriptors: list[int]) -> None:
+    def _order_kill(self, link: ExecutorLink) -> None:
+        self._order([KILL, link.generation])
+
+    def _order(self, frame: list[object], descriptors: Sequence[int] = ()) -> None:
         self._orders.append((pack_executor_frame(frame), descriptors))
         self._order_given.set()
 

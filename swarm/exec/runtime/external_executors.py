@@ -102,7 +102,7 @@ class OwnExecutors:
         label = f"method {method!r} of {child.label}"
         if len(answer) != output_count:
             message = f"{label} should make {output_count} outputs and made {len(answer)}"
-            raise AttemptFailed(Failure(ERROR_RESULT, "", message, "", b""))
+            raise AttemptFailed(Failure(ERROR_RESULT, "", message))
         paths = [os.fsdecode(item[1:]) for item in answer if item[:1] == b"p" and 0 not in item]
         writer.expect([folder / path for path in paths])
         return [_output(item, index, label, folder, writer) for index, item in enumerate(answer)]
@@ -177,7 +177,7 @@ def _output(item: bytes, index: int, label: str, folder: Path, writer: OutputWri
         return writer.keep(index, ENCODING_RAW, item[1:])
     if item[:1] != b"p":
         message = f"output {index} of {label} begins with {item[:1]!r}, and neither with b'd' nor with b'p'"
-        raise AttemptFailed(Failure(ERROR_RESULT, "", message, "", b""))
+        raise AttemptFailed(Failure(ERROR_RESULT, "", message))
     path = os.fsdecode(item[1:])
     relative = path.removeprefix(f"{folder}/")
     return keep_place(inside(folder, relative), index, label, relative, writer)
@@ -215,7 +215,7 @@ class _Child(ExternalProcess):
 
     def failure(self, message: str, details: str = "") -> AttemptFailed:
         last_words = (self.tails[2] or self.tails[1]).decode(errors="replace")
-        return AttemptFailed(Failure(ERROR_TASK, "", message, details or last_words, b""))
+        return AttemptFailed(Failure(ERROR_TASK, "", message, details or last_words))
 
     def wait_for_hello(self, stream: Stream) -> None:
         """Wait until it is registered; AttemptFailed, with what it printed, if it ends or takes too long."""

@@ -69,7 +69,7 @@ def missing_object(path: Path) -> Failure:
 
 def node_failure(message: str) -> Failure:
     """Return a failure for which another node is tried."""
-    return Failure(ERROR_NODE, "", message, "", b"")
+    return Failure(ERROR_NODE, "", message)
 
 
 def _cure_of(error: BaseException) -> str:

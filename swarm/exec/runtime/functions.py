@@ -265,7 +265,7 @@ class PythonRunner:
         name = task_name if call is operator.call else function_name(call)
         if IN_PLACE_VARIABLE in os.environ:
             message = f"{name!r} wrote {path!r}, which would be lost; use swarm.connect(workspace=True)"
-            raise AttemptFailed(Failure(ERROR_RESULT, "", sendable(message), "", b""))
+            raise AttemptFailed(Failure(ERROR_RESULT, "", sendable(message)))
         if name not in self._functions.job.warned:
             self._functions.job.warned.add(name)
             self._teller.tell_note(
@@ -367,7 +367,7 @@ class _Arguments:
         written = "" if self.files is None else self.files.written()
         if written:
             message = f"{name!r} wrote into {written!r}, which is read-only; ask for a copy with write=True"
-            raise AttemptFailed(Failure(ERROR_TASK, "", sendable(message), "", b""))
+            raise AttemptFailed(Failure(ERROR_TASK, "", sendable(message)))
 
 
 class _Sliced:
@@ -405,7 +405,7 @@ class _Sliced:
     def _miscounted(self, got: str) -> AttemptFailed:
         what = "slices" if self._is_asked_for else "outputs"
         message = f"{self._name!r} should return {self._count} {what}, got {got}"
-        return AttemptFailed(Failure(ERROR_RESULT, "", sendable(message), "", b""))
+        return AttemptFailed(Failure(ERROR_RESULT, "", sendable(message)))
 
 
 def _keep_all(
@@ -422,7 +422,7 @@ def _keep_all(
     if parts is None or len(parts) != output_count:
         names = f" ({', '.join(labels)})" if labels else ""
         message = f"{name!r} should return {output_count} outputs{names}, got {_got(result, parts, labels)}"
-        raise AttemptFailed(Failure(ERROR_RESULT, "", sendable(message), "", b""))
+        raise AttemptFailed(Failure(ERROR_RESULT, "", sendable(message)))
     staged = [part.path for part in parts if isinstance(part, Staged)]
     writer.expect(staged)
     outputs = [_keep(name, f" {labels[i] if labels else i}", part, i, writer) for i, part in enumerate(parts)]
@@ -468,7 +468,7 @@ def _dumped(name: str, which: str, value: object) -> tuple[int, Sequence[Piece]]
         raise
     except SerializationError as error:
         message = sendable(str(error)[:MESSAGE_SIZE_MAX])
-        raise AttemptFailed(Failure(ERROR_RESULT, "SerializationError", message, "", b"")) from None
+        raise AttemptFailed(Failure(ERROR_RESULT, "SerializationError", message)) from None
     except BaseException as error:  # MemoryError, or the user's __reduce__ went further than it may
         raise _cannot_travel(name, which, value, error) from None
     outward = relocated.paths.outward

@@ -79,4 +79,4 @@ def _refusal(name: str, count: int) -> Failure:
         f"{name!r} waits for other tasks, and this node has no memory for more than the {count} that wait "
         "already: end the recursion earlier, or pass futures on as arguments instead of waiting for them"
     )
-    return Failure(ERROR_NODE, NO_ROOM_TO_WAIT, message, "", b"")
+    return Failure(ERROR_NODE, NO_ROOM_TO_WAIT, message)

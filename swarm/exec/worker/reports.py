@@ -77,7 +77,7 @@ def add_times(completion: Completion, run: Run, now: float, wall_offset_s: float
 
 def failure_of_timeout(timeout_s: float) -> Failure:
     """Return the failure of an attempt that ran longer than it may."""
-    return Failure(ERROR_TIMEOUT, "", f"the task ran longer than its timeout of {timeout_s:g} s", "", b"")
+    return Failure(ERROR_TIMEOUT, "", f"the task ran longer than its timeout of {timeout_s:g} s")
 
 
 def failure_of_death(reason: str, status: str, last_output: str) -> Failure:
@@ -99,7 +99,7 @@ def failure_of_death(reason: str, status: str, last_output: str) -> Failure:
 def failure_of_count(output_count: int, wanted_count: int) -> Failure:
     """Return the failure of an attempt that ended with a wrong number of outputs."""
     message = f"the task has {output_count} outputs and should have {wanted_count}"
-    return Failure(ERROR_RESULT, "", message, "", b"")
+    return Failure(ERROR_RESULT, "", message)
 
 
 def failure_of_store(name: ObjectName) -> Failure:
@@ -107,7 +107,7 @@ def failure_of_store(name: ObjectName) -> Failure:
     message = (
         f"the store of this node has no room for the input {object_path(name)}: give it more with --disk"
     )
-    return Failure(ERROR_NODE, "", message, "", b"")
+    return Failure(ERROR_NODE, "", message)
 
 
 def not_started(executor: int, reason: str, last_output: str) -> Effect:

@@ -159,5 +159,5 @@ def _cost_bytes(completion: Completion) -> int:
                 total += len(output.data)
     failure = completion.failure
     if failure is not None:
-        total += len(failure.message) + len(failure.traceback) + len(failure.pickled)
+        total += failure.size_bytes()
     return total

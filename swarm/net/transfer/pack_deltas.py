@@ -77,16 +77,17 @@ class Delta(NamedTuple):
 
 def delta_between(base: str, base_index: bytes, index: bytes, digest: bytes, size: int) -> Delta | None:
     """Return the delta from a base to a pack, given their indexes; None if it is of no use."""
-    places, copies = {head: at for head, at, _ in records_in(base_index)}, list[list[int]]()
+    places = {head: at for head, at, _ in records_in(base_index)}
+    copies: list[list[int]] = []
+    end = end_in_base = 0  # of the last copy
     for head, at, length in records_in(index):
-        if head in places and (copies[-1][0] + copies[-1][2] if copies else 0) <= at <= size - length:
-            if copies and (copies[-1][0] + copies[-1][2], copies[-1][1] + copies[-1][2]) == (
-                at,
-                places[head],
-            ):
+        if head in places and end <= at <= size - length:
+            if copies and at == end and places[head] == end_in_base:
                 copies[-1][2] += length
             else:
                 copies.append([at, places[head], length])
+            end = at + length
+            end_in_base = places[head] + length
     delta = Delta(digest.hex(), size, base, sorted(sorted(copies, key=lambda one: -one[2])[:_COPIES_MAX]))
     return delta if copies and delta.new_bytes() <= NEW_BYTES_MAX else None
 

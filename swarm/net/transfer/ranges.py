@@ -14,7 +14,7 @@ from swarm.core.errors import DecodeError, RemoteProtocolError, TransportError
 from swarm.core.ids import DIGEST_SIZE, JOB_ID_SIZE, NODE_ID_SIZE, Address, NodeId, object_path
 from swarm.net.streams.http_stream import ACCEPTS_DEFLATE
 from swarm.net.transfer.object_client import ObjectClient
-from swarm.wire.codec import Body, unpack_untrusted
+from swarm.wire.codec import Body, unpack_body_untrusted
 from swarm.wire.executor_frames import RANGE_BYTES_MAX
 
 HEADER_DIGEST: Final = b"x-swarm-digest"
@@ -27,10 +27,10 @@ async def fetch_range(
     try:
         asked = Body(fields)
         start, size = asked.take_int(), asked.take_int()
-        place = Body([unpack_untrusted(asked.take_bytes())]).take_body()
+        place = unpack_body_untrusted(asked.take_bytes())
         total, name = place.take_int(), (place.take_id(JOB_ID_SIZE), place.take_index(), place.take_index())
         digest = place.take_id(DIGEST_SIZE).hex().encode()
-        holders = [Body([one]).take_id(NODE_ID_SIZE) for one in place.take_list()]
+        holders = place.take_ids(NODE_ID_SIZE)
     except DecodeError as error:
         return str(error)
     if not 0 < size <= min(RANGE_BYTES_MAX, total - start):

@@ -211,15 +211,17 @@ def _place(chunk: Chunk) -> tuple[str, int]:
 
 def _runs_of(calls: Iterable[Call | None]) -> list[Run]:
     rows: list[list[Any]] = []
+    following: Call | None = None  # the call that would continue the last run
     for position, call in enumerate(calls):
-        if (
-            rows
-            and call == (rows[-1][0], rows[-1][1] + rows[-1][2])
-            and position == rows[-1][3] + rows[-1][2]
-        ):
+        if call is None:
+            following = None
+            continue
+        chunk, at = call
+        if call == following:
             rows[-1][2] += 1
-        elif call is not None:
-            rows.append([*call, 1, position])
+        else:
+            rows.append([chunk, at, 1, position])
+        following = (chunk, at + 1)
     return sorted(itertools.starmap(Run, rows), key=lambda one: (one.chunk.number, one.start))
 
 

@@ -195,12 +195,10 @@ class Transaction:
         """Note the standard library's `exist_ok`, which no system call shows while the folder is absent."""
         is_makedirs = caller.f_code is os.makedirs.__code__
         is_parent = is_makedirs and caller.f_back is not None and caller.f_back.f_code is caller.f_code
-        if is_parent or (
-            (is_makedirs or caller.f_code is Path.mkdir.__code__) and caller.f_locals["exist_ok"]
-        ):
-            self._ensured.setdefault(os.path.relpath(os.fsdecode(path), self.root), int(is_parent))
-        else:
-            self._ensured.setdefault(os.path.relpath(os.fsdecode(path), self.root), -1)
+        is_mkdir = is_makedirs or caller.f_code is Path.mkdir.__code__
+        may_exist = is_parent or (is_mkdir and caller.f_locals["exist_ok"])
+        name = os.path.relpath(os.fsdecode(path), self.root)
+        self._ensured.setdefault(name, int(is_parent) if may_exist else -1)
 
     def _judge_untraced(self, event: str, args: tuple[Any, ...]) -> None:
         if event in _PROGRAMS:

@@ -27,7 +27,7 @@ from swarm.scheduler.leader.paging import PAGED_OPS
 from swarm.scheduler.leader.queries import CODE_NO_MESH, CODE_USAGE
 from swarm.scheduler.records.write_behind import is_plain
 from swarm.wire.checkpoint import Scope
-from swarm.wire.codec import Body, Stamp, pack, pack_frame, unpack_frame_untrusted
+from swarm.wire.codec import Body, Stamp, body_of, list_of, pack, pack_frame, unpack_frame_untrusted
 from swarm.wire.facts import REUSED, completion_untrusted
 from swarm.wire.files import FILES_OP
 from swarm.wire.job_part import JobPart, job_part_untrusted
@@ -352,7 +352,7 @@ class Gateway:
         job = args.take_id(JOB_ID_SIZE)
         rows: list[object] = []
         for row in args.take_list():
-            completion = completion_untrusted(Body([row]).take_list())
+            completion = completion_untrusted(list_of(row))
             if completion.node == REUSED and completion.failure is None:
                 rows.append([job, row])
         self._tell_leader(COMPLETIONS, [rows])
@@ -448,7 +448,7 @@ class Gateway:
         if question.session not in self._sessions:
             return
         if isinstance(value, dict) and "more" in value:
-            more = Body([value["more"]]).take_body()
+            more = body_of(value["more"])
             question.key, question.page = more.take_text(), more.take_list()
             question.add_rows(value.get("rows"))
             self._timers.set(_TIMER_PAGE, self._enlist(question, now).to_bytes(8, "big"), now + PAGE_PAUSE_S)

@@ -6,7 +6,7 @@ from typing import Final, final
 
 from swarm.core.effects import Effect
 from swarm.core.ids import JobId, ObjectName
-from swarm.wire.codec import Body, pack
+from swarm.wire.codec import list_of, pack
 from swarm.wire.job_part import JobPart
 from swarm.wire.orders import InputRef
 
@@ -110,7 +110,7 @@ class Question(Effect):
 
     def add_rows(self, rows: object) -> None:
         """Keep the rows of a page; raises DecodeError."""
-        items = Body([rows]).take_list()
+        items = list_of(rows)
         self.rows.append(b"".join([pack(item) for item in items]))
         self.row_count += len(items)
 

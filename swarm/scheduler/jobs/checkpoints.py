@@ -241,7 +241,7 @@ def _outcome_bytes(task: Task) -> int:
     """Return the bytes of a task's failure, or of its outputs that ride in messages."""
     failure = task.failure
     if failure is not None:
-        return len(failure.message) + len(failure.traceback) + len(failure.pickled)
+        return failure.size_bytes()
     size = 0
     if task.outputs is not None:
         for output in task.outputs:

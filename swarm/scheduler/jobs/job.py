@@ -508,7 +508,7 @@ class Job:
         """Return a failed task in place of one that was forgotten: its client said it was not needed."""
         task = Task(index, TaskSpec(KIND_DATA, f"task {index}", -1, b"", [], 1, TaskOptions(), False), FAILED)
         task.is_settled = True
-        task.failure = Failure(ERROR_CANCELLED, "", "its result was released", "", b"")
+        task.failure = Failure(ERROR_CANCELLED, "", "its result was released")
         self.tasks.put(task)
         self.failed += 1
         return task

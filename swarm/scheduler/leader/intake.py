@@ -62,7 +62,7 @@ class Intake:
             if number < 0:
                 return
             read[number] = True
-            self.add_part(job, record, News(NEWS_PART, job.job, number, None, None), self._background.now)
+            self.add_part(job, record, News(NEWS_PART, job.job, number), self._background.now)
             cost = job.task_count - count + len(record.parts[number]) // 256
 
     def add_part(self, job: Job, record: JobRecord, item: News, now: float) -> None:

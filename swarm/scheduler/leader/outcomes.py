@@ -175,4 +175,4 @@ def _pause_s(count: int, config: SchedulerConfig) -> float:
 def _given_up(why: str, last: Failure) -> Failure:
     """Return the failure of a task that is given up although its own code did not fail."""
     message = f"given up: {why}, the last one: {last.message}"
-    return Failure(last.kind, last.type_name, message, last.traceback, last.pickled, last.status)
+    return last.with_message(message)

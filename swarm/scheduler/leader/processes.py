@@ -118,7 +118,7 @@ class Directory:
         elif task.state == READY:
             task.not_before = math.inf
             if not may_return:
-                job.fail(task, Failure(ERROR_NODE, "", words.NODE_LOST, "", b""))
+                job.fail(task, Failure(ERROR_NODE, "", words.NODE_LOST))
 
     def _keep_one(self, job: Job, now: float) -> None:
         """Cancel the older of two services or schedules of one name.

@@ -13,7 +13,7 @@ from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.recovery.early_reports import Pending
 from swarm.scheduler.recovery.inventory import Found, attempts_untrusted
 from swarm.scheduler.replication.result_durability import Results
-from swarm.wire.codec import Body
+from swarm.wire.codec import Body, body_of
 from swarm.wire.facts import Completion, completion_untrusted
 from swarm.wire.orders import WarmExecutors
 
@@ -22,7 +22,7 @@ def completions_untrusted(body: Body) -> list[tuple[JobId, Completion]]:
     """Return the completions that a node reports; raises DecodeError, and then none counts."""
     completions: list[tuple[JobId, Completion]] = []
     for row in body.take_list():
-        entry = Body([row]).take_body()
+        entry = body_of(row)
         completions.append((entry.take_id(JOB_ID_SIZE), completion_untrusted(entry.take_list())))
     return completions
 
@@ -128,7 +128,7 @@ def take_lost(
     waiting: dict[AttemptKey, bool] = {}
     groups: dict[tuple[JobId, int], bool] = {}
     for row in rows:
-        entry = Body([row]).take_body()
+        entry = body_of(row)
         name = (entry.take_id(JOB_ID_SIZE), entry.take_int(), entry.take_int())
         holder, job = entry.take_id(NODE_ID_SIZE), jobs.get(name[0])
         task = None if job is None else job.tasks.get(name[1])
@@ -185,7 +185,7 @@ def take_output(jobs: dict[JobId, Job], watches: Watches, sender: NodeId, body: 
         DecodeError: the body is malformed; rows before the bad one have been taken.
     """
     for row in body.take_list():
-        entry = Body([row]).take_body()
+        entry = body_of(row)
         job_id = entry.take_id(JOB_ID_SIZE)
         fields: list[object] = [entry.take_int(), entry.take_int(), entry.take_int(), entry.take_int()]
         data = entry.take_bytes()
@@ -200,12 +200,12 @@ def take_cpu_shares(dispatcher: Dispatcher, sender: NodeId, body: Body, now: flo
     """Take how much of a core the commands of a node get, and which executors it has; raises DecodeError."""
     worker = dispatcher.workers.get(sender)
     for row in body.take_list():
-        entry = Body([row]).take_body()
+        entry = body_of(row)
         key = (entry.take_id(JOB_ID_SIZE), entry.take_index(), entry.take_index())
         if worker is not None:
             dispatcher.maps.note_cpu_share(worker, key, entry.take_number(), entry.take_number(), now)
     if worker is not None and body.has_more():
-        rows = [Body([row]).take_body() for row in body.take_list()]
+        rows = [body_of(row) for row in body.take_list()]
         worker.warm = {row.take_int(): WarmExecutors(row.take_index(), row.take_number()) for row in rows}
 
 

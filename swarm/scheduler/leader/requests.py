@@ -182,11 +182,12 @@ class Requests:
 
     def answer_only_on(self, asked: Request, now: float) -> Answer:
         """Answer what would be lost if a node left."""
-        alone = only_on(asked.args.get("node"), self._jobs, self._dispatcher.workers)
-        self._archivist.add_only_on(asked.args.get("node"), alone)
-        self._snapshots.add_only_on(asked.args.get("node"), alone)
-        self._files.add_only_on(asked.args.get("node"), alone)
-        if scripts := movable_scripts(asked.args.get("node"), self._jobs, self._dispatcher.workers):
+        node = asked.args.get("node")
+        alone = only_on(node, self._jobs, self._dispatcher.workers)
+        self._archivist.add_only_on(node, alone)
+        self._snapshots.add_only_on(node, alone)
+        self._files.add_only_on(node, alone)
+        if scripts := movable_scripts(node, self._jobs, self._dispatcher.workers):
             alone["movable"] = scripts
         return (True, alone)
 

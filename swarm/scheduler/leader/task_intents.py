@@ -73,7 +73,7 @@ def is_needed(job: Job, task: Task) -> bool:
 
 def cancellation_of(task: Task) -> Completion:
     """Return the fact that a task's future was cancelled: a final failure on no node."""
-    failure = Failure(ERROR_CANCELLED, "", "it was cancelled", "", b"")
+    failure = Failure(ERROR_CANCELLED, "", "it was cancelled")
     return Completion(task.index, max(task.attempts, 1), bytes(NODE_ID_SIZE), b"", 0.0, None, failure)
 
 
@@ -95,7 +95,7 @@ def heed_task_intents(job: Job, records: JobRecords, dispatcher: Dispatcher) -> 
         if task.is_final() or is_done:
             continue
         if value == IS_CANCELLED:
-            job.fail(task, Failure(ERROR_CANCELLED, "", "it was cancelled", "", b""))
+            job.fail(task, Failure(ERROR_CANCELLED, "", "it was cancelled"))
         elif mode == STANDS_STILL and (is_news or task.running):
             job.take_back(task)
             dispatcher.recall_ahead(job, task)

@@ -14,7 +14,7 @@ from typing import Final, final
 
 from swarm.core.effects import Effect, Erase, Persist
 from swarm.core.ids import DIGEST_SIZE, INDEX_MAX, JobId
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import Body, body_of, list_of, pack, unpack_untrusted
 from swarm.wire.orders import InputRef
 
 TABLE_ARCHIVED: Final = "archived"
@@ -58,7 +58,7 @@ class Archived:
 
     def objects(self) -> list[InputRef]:
         """Return the archive and the large results, without holders."""
-        return [_object_of(Body([row]).take_body()) for row in self._rows()]
+        return [_object_of(body_of(row)) for row in self._rows()]
 
     def pages(self) -> list[InputRef]:
         """Return the objects of the archive in the order in which they are read: the head last."""
@@ -66,7 +66,7 @@ class Archived:
         return [*[one for one in others if one.task == ARCHIVE_TASK], head]
 
     def _rows(self) -> list[object]:
-        return Body([unpack_untrusted(self._objects)]).take_list()
+        return list_of(unpack_untrusted(self._objects))
 
     def to_wire(self, uptime_s: float) -> list[object]:
         """Return the fields, with the age at that uptime."""
@@ -114,7 +114,7 @@ class ArchivedJobs:
         elif isinstance(field, str):
             self._notes[key] = field
         else:
-            self.jobs[key] = Archived(Body([field]).take_body(), 0.0)
+            self.jobs[key] = Archived(body_of(field), 0.0)
 
     def start(self, now: float, uptime_min_s: float = 0.0) -> None:
         """Go on counting where the earlier run stopped, which is known to have reached `uptime_min_s`."""
@@ -145,7 +145,7 @@ class ArchivedJobs:
             self._notes[job] = field[:NOTE_SIZE_MAX]
             self._effects.append(Persist(TABLE_ARCHIVED, job, pack(self._notes[job]), False))
             return True
-        told = Archived(Body([field]).take_body(), self.uptime_s(now))
+        told = Archived(body_of(field), self.uptime_s(now))
         known = self.jobs.setdefault(job, told)
         is_news = known is told or (told.is_fetched and not known.is_fetched)
         known.is_fetched = known.is_fetched or told.is_fetched

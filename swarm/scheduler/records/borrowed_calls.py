@@ -11,7 +11,7 @@ from typing import Final, final
 
 from swarm.core.ids import NodeId
 from swarm.wire.checkpoint import Scope
-from swarm.wire.codec import Body
+from swarm.wire.codec import body_of, list_of
 from swarm.wire.facts import Completion, completion_untrusted, data_bytes, with_outputs
 from swarm.wire.lent_calls import stub_of
 
@@ -21,11 +21,11 @@ class BorrowedCall:
     """A row of CLIENT_LEND, and the entry node through which it came; raises DecodeError."""
 
     def __init__(self, row: object, entry: NodeId) -> None:
-        body = Body([row]).take_body()
+        body = body_of(row)
         self.task: Final = body.take_index()
         self.payload: Final = body.take_bytes()
         told = body.take_any()
-        self.result = None if told is None else completion_untrusted(Body([told]).take_list())
+        self.result = None if told is None else completion_untrusted(list_of(told))
         self.entry: Final = entry
 
     def size(self) -> int:

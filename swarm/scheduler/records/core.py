@@ -67,7 +67,7 @@ from swarm.scheduler.records.write_behind import UnsyncedPart, WriteBehind, has_
 from swarm.scheduler.records.write_path import Acceptances, PartAccepted, PartRefused
 from swarm.wire.batches import cut_rows
 from swarm.wire.checkpoint import scope_untrusted
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import Body, body_of, list_of, pack, unpack_untrusted
 from swarm.wire.facts import Completion, Output, completion_untrusted
 from swarm.wire.files import is_name_record
 from swarm.wire.job_part import JobPart, job_part_untrusted
@@ -247,7 +247,7 @@ class JobRecords:
     def _report(self, leader: NodeId, jobs: list[JobId]) -> None:
         if leader == self._me:
             for job in sorted(jobs):
-                self._news.append(News(NEWS_INTENT, job, 0, None, None))
+                self._news.append(News(NEWS_INTENT, job))
                 self._hear_own(job)
             return
         rows: list[object] = [self._offer_row(job) for job in sorted(jobs)]
@@ -358,7 +358,7 @@ class JobRecords:
         held = self._records.get(job)
         if held is not None and self.budget.is_beyond_limit(held) and not is_name_record(job):
             held.is_oversized = True
-            self._news.append(News(NEWS_INTENT, job, 0, None, None))
+            self._news.append(News(NEWS_INTENT, job))
         return held is None or not held.is_oversized
 
     def preview(self, job: JobId, number: int, blob: bytes, part: JobPart) -> None:
@@ -583,9 +583,9 @@ class JobRecords:
 
     def _on_facts(self, sender: NodeId, job: JobId, body: Body, now: float) -> None:
         for row in body.take_list():
-            completion = completion_untrusted(Body([row]).take_list())
+            completion = completion_untrusted(list_of(row))
             if self.add_completion(job, completion):
-                self._news.append(News(NEWS_COMPLETION, job, 0, None, completion))
+                self._news.append(News(NEWS_COMPLETION, job, completion=completion))
                 if self._leader not in (sender, self._me) and self._records[job].is_kept:
                     self._astray.setdefault(job, []).append(completion)
         self._pass_on_astray()
@@ -617,7 +617,7 @@ class JobRecords:
 
     def _on_forget(self, sender: NodeId, rows: list[object], now: float) -> None:
         for row in rows:
-            entry = Body([row]).take_body()
+            entry = body_of(row)
             job = entry.take_id(JOB_ID_SIZE)
             verdict, more = entry.take_text(), entry.take_any() if entry.has_more() else None
             if isinstance(more, list) and self.archived.is_gone(job):
@@ -721,7 +721,7 @@ class JobRecords:
 
     def _on_offer(self, sender: NodeId, body: Body) -> None:
         for row in body.take_list():
-            entry = Body([row]).take_body()
+            entry = body_of(row)
             job = entry.take_id(JOB_ID_SIZE)
             numbers = [Body([number]).take_index() for number in entry.take_list()]
             parts_total, is_cancelled = entry.take_index(), entry.take_bool()
@@ -802,7 +802,7 @@ class JobRecords:
             job = key[:JOB_ID_SIZE]
             try:
                 if table == TABLE_FACTS and len(job) == JOB_ID_SIZE:
-                    self._merge_fact(job, completion_untrusted(Body([unpack_untrusted(value)]).take_list()))
+                    self._merge_fact(job, completion_untrusted(list_of(unpack_untrusted(value))))
                 else:
                     self._restore_counted(job, table, key, value)
             except DecodeError:
@@ -902,7 +902,7 @@ class JobRecords:
         if not packed:
             self.send_log(sender, job)
         elif record is not None and (is_tail or packed != record.log.packed()):
-            rows = Body([unpack_untrusted(packed)]).take_list()
+            rows = list_of(unpack_untrusted(packed))
             has_gap = is_tail and len(rows) > 0 and not record.log.has(rows[0])
             self.add_log(job, rows, now, not is_tail and sender != self._leader)
             if has_gap:
@@ -929,7 +929,7 @@ class JobRecords:
         self._tombstones.add(job, verdict, now)
         for table in (TABLE_PARTS, TABLE_INTENTS, TABLE_CHUNKS):
             self._effects.append(Erase(table, job))
-        self._news.append(News(NEWS_FORGET, job, 1 if is_more else 0, None, None))
+        self._news.append(News(NEWS_FORGET, job, 1 if is_more else 0))
 
     def evict(self, job: JobId, node_name: str, now: float) -> None:
         """Drop an archived job from all nodes, because the store of this one is full."""
@@ -968,7 +968,7 @@ class JobRecords:
             self._count_part_bytes(record, size)
             if part is not None:
                 record.calls.sizes.update(lent_sizes(part))
-            self._news.append(News(NEWS_PART, job, number, part, None))
+            self._news.append(News(NEWS_PART, job, number, part))
         if durable:
             record.kept[number] = True
             if not self._behind.is_synced(record.written.pop(number, 0)):
@@ -994,7 +994,7 @@ class JobRecords:
             self._count_part_bytes(record, call.size())
             if call.result is not None and self._leader == self._me:
                 self.add_completion(job, stub_of(call.result))
-                self._news.append(News(NEWS_COMPLETION, job, 0, None, call.result))
+                self._news.append(News(NEWS_COMPLETION, job, completion=call.result))
         if entry != self._me:
             self.pulls.note_unasked(job, max(record.parts, default=0), record.part_bytes - before, now)
 
@@ -1043,7 +1043,7 @@ class JobRecords:
             return False
         row = pack(record.intents())
         self._effects.append(Persist(TABLE_INTENTS, job, row, durable))
-        self._news.append(News(NEWS_INTENT, job, what, None, None))
+        self._news.append(News(NEWS_INTENT, job, what))
         return True
 
     def intend_for_tasks(self, job: JobId, values: dict[int, int]) -> bool:
@@ -1058,7 +1058,7 @@ class JobRecords:
                 known[task], is_new = value, True
         if is_new:
             self._effects.append(Persist(TABLE_INTENTS, job, pack(record.intents()), True))
-            self._news.append(News(NEWS_INTENT, job, INTENT_TASKS, None, None))
+            self._news.append(News(NEWS_INTENT, job, INTENT_TASKS))
         return is_new
 
     def _merge_fact(self, job: JobId, completion: Completion) -> bool:
@@ -1084,7 +1084,7 @@ class JobRecords:
         return True
 
     def _hear_holder(self, job: JobId, node: NodeId, holding: Holding | None) -> None:
-        news = News(NEWS_HOLDER, job, 0, None, None)
+        news = News(NEWS_HOLDER, job)
         news.node = node
         news.holding = holding
         self._news.append(news)
@@ -1139,7 +1139,7 @@ class JobRecords:
 
     def _on_want(self, sender: NodeId, body: Body) -> None:
         for row in body.take_list():
-            entry = Body([row]).take_body()
+            entry = body_of(row)
             job = entry.take_id(JOB_ID_SIZE)
             record = self._records.get(job)
             for number in entry.take_list():
@@ -1156,7 +1156,7 @@ class JobRecords:
         """Anti-entropy, push and pull (Demers et al. 1987, section 1.3); only the leader begins it."""
         differing: dict[JobId, bool] = {}
         for row in rows if self._leader in (sender, self._me) else []:
-            entry = Body([row]).take_body()
+            entry = body_of(row)
             job = entry.take_id(JOB_ID_SIZE)
             record = self._records.get(job)
             if (
@@ -1167,7 +1167,7 @@ class JobRecords:
                 self.counts["differing"] += 1
                 differing[job] = True
                 if self._leader == self._me:
-                    self._news.append(News(NEWS_SYNC, job, 0, None, None))
+                    self._news.append(News(NEWS_SYNC, job))
                     self._news[-1].node = sender
                 else:
                     self._report_facts(sender, job, PUSHED_BYTES)
@@ -1204,7 +1204,7 @@ class JobRecords:
         self.budget.count(record, -1)
         self._effects.extend(record.trim(job, scope))
         self.budget.count(record, 1)
-        self._news.append(News(NEWS_TRIM, job, number, None, None))
+        self._news.append(News(NEWS_TRIM, job, number))
         if record.is_kept and not record.kept:
             self._give_up(job)
 

@@ -23,7 +23,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import NodeId
 from swarm.scheduler.records.failure_details import FailureDetails
 from swarm.wire.checkpoint import Scope
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import body_of, pack, unpack_untrusted
 from swarm.wire.facts import Completion, completion_untrusted
 from swarm.wire.lent_calls import RESULT_BYTES_MIN
 
@@ -245,7 +245,7 @@ def completions_in(chunk: bytes) -> list[Completion]:
     try:
         array = b"\xdc" + count.to_bytes(2, "big")  # the head of a msgpack array
         rows = unpack_untrusted(array + (zlib.decompress(data, _WINDOW_BITS) if is_compressed else data))
-        body = Body([rows]).take_body()
+        body = body_of(rows)
         return [completion_untrusted(body.take_list()) for _ in range(count)]
     except (DecodeError, zlib.error):
         return []

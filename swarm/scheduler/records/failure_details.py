@@ -27,7 +27,7 @@ class FailureDetails:
     def fitted(self, failure: Failure) -> Failure:
         """Return a failure as it is to be kept."""
         if self._bytes < DETAILS_BYTES_MAX:
-            self._bytes += len(failure.message) + len(failure.traceback) + len(failure.pickled)
+            self._bytes += failure.size_bytes()
             self._bytes += len(failure.records)
             return failure
         message = failure.message[:LINE_SIZE_MAX]

@@ -80,7 +80,7 @@ class History:
         for job in jobs:
             if self.holders.get(job, {}).pop(node, False) and not self.holders[job]:
                 del self.holders[job]
-                self._news.append(News(NEWS_SYNC, job, 0, None, None))
+                self._news.append(News(NEWS_SYNC, job))
         asked = self._asked.get(node)
         if asked is not None and not any([node in self.holders.get(job, {}) for job in asked]):
             del self._asked[node]

@@ -11,7 +11,7 @@ from swarm.scheduler.records.borrowed_calls import BorrowedCalls
 from swarm.scheduler.records.fact_table import FactTable
 from swarm.scheduler.records.job_log import JobLog
 from swarm.wire.checkpoint import Scope
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import Body, pack, unpack_body_untrusted, unpack_untrusted
 from swarm.wire.facts import Completion, digest_of
 from swarm.wire.job_part import JobPart, job_part_untrusted
 
@@ -167,7 +167,7 @@ class JobRecord:
         elif table == TABLE_INTENTS and key == SUMMARY_KEY:
             self.summary = Body([unpack_untrusted(value)]).take_map()
         elif table == TABLE_INTENTS:
-            body = Body([unpack_untrusted(value)]).take_body()
+            body = unpack_body_untrusted(value)
             self.parts_total, self.is_cancelled, self.ended = (
                 body.take_int(),
                 body.take_bool(),
@@ -263,7 +263,12 @@ class News:
     """
 
     def __init__(
-        self, kind: int, job: JobId, number: int, part: JobPart | None, completion: Completion | None
+        self,
+        kind: int,
+        job: JobId,
+        number: int = 0,
+        part: JobPart | None = None,
+        completion: Completion | None = None,
     ) -> None:
         self.kind: Final = kind
         self.job: Final = job

@@ -11,7 +11,7 @@ from typing import Final, final
 from swarm.core.effects import Effect, Erase, Persist
 from swarm.core.errors import DecodeError
 from swarm.core.ids import NO_NODE, JobId
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import list_of, pack, unpack_untrusted
 from swarm.wire.live import NO_TASK
 
 TABLE_LOGS: Final = "logs"
@@ -168,7 +168,7 @@ class JobLog:
 
     def restore(self, key: bytes, value: bytes, bytes_max: int) -> None:
         """Take a segment, in the order of keys; up to release 0.3.0 there was one, with an empty key."""
-        self.add(Body([unpack_untrusted(value)]).take_list(), bytes_max)
+        self.add(list_of(unpack_untrusted(value)), bytes_max)
         self._saved = self._dropped + len(self._rows)
         self._segments.append((key, self._saved))
         self._needs_rewrite = self._needs_rewrite or not key
@@ -187,7 +187,7 @@ def _is_before(one: bytes, other: bytes) -> bool:
 
 def log_rows(packed: bytes) -> list[object]:
     """Return the rows of a packed log, none for b""; raises DecodeError."""
-    rows = Body([unpack_untrusted(packed)]).take_list() if packed else []
+    rows = list_of(unpack_untrusted(packed)) if packed else []
     for row in rows:
         _key(row)
     return rows

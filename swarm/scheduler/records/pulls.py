@@ -105,7 +105,7 @@ class Pulls:
         for source in self._sources.values():
             if source.asked and source.until <= now:
                 source.is_silent = True
-                self._news.extend([News(NEWS_SYNC, job, 0, None, None) for job in source.wanted])
+                self._news.extend([News(NEWS_SYNC, job) for job in source.wanted])
                 for job, item in source.asked:  # a late answer still counts
                     del self._asked[(job, item)]
                     self._finish(source, job, [item])
@@ -139,7 +139,7 @@ class Pulls:
         if source is not None:
             for key in source.asked:
                 del self._asked[key]
-            self._news.extend([News(NEWS_SYNC, job, 0, None, None) for job in source.wanted])
+            self._news.extend([News(NEWS_SYNC, job) for job in source.wanted])
             self.ask(now)
 
     def forget_job(self, job: JobId) -> None:
@@ -194,4 +194,4 @@ class Pulls:
             wanted.pop(item, None)
         if not wanted:
             del source.wanted[job]
-            self._news.append(News(NEWS_SYNC, job, 0, None, None))
+            self._news.append(News(NEWS_SYNC, job))

@@ -121,7 +121,7 @@ class NodeDeaths(Part):
         """Add the next death of a node to the facts of a job; return whether it is new."""
         if lowest_level(self.term.workers) < LEVEL_0_3:
             return False  # to a leader of 0.1.0 it would be a failed attempt
-        failure = Failure(ERROR_NODE, "", "its node may have been lost", "", b"")
+        failure = Failure(ERROR_NODE, "", "its node may have been lost")
         attempt = (
             COUNT_BASE + (int.from_bytes(node[:3], "big") >> 4 << 10) + self._next_number(job, task, node)
         )

@@ -38,7 +38,7 @@ def choice_of(winner: Completion, node: bytes = b"") -> Completion:
 
     With a quorum the `node` of the attempt is named too, in place of the digest of inputs.
     """
-    failure = Failure(ERROR_NODE, "", "this attempt won", "", b"")
+    failure = Failure(ERROR_NODE, "", "this attempt won")
     return Completion(winner.task, winner.attempt, CHOOSER, node, 0.0, None, failure)
 
 

@@ -12,7 +12,7 @@ from swarm.scheduler.jobs.task_states import ASSIGNED, DONE, READY, WAITING, Tas
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.fact_table import FactTable
 from swarm.scheduler.workers import Worker
-from swarm.wire.codec import Body
+from swarm.wire.codec import Body, body_of, list_of
 from swarm.wire.facts import REUSED
 from swarm.wire.messages import RECORD_OFFER
 
@@ -60,7 +60,7 @@ class Found(Record):
     @staticmethod
     def running_untrusted(node: NodeId, row: object) -> Found:
         """Return the row [job, task, attempt, is it beside?, seconds] of a node; raises DecodeError."""
-        body = Body([row]).take_body()
+        body = body_of(row)
         job, task, attempt = body.take_id(JOB_ID_SIZE), body.take_index(), max(body.take_index(), 1)
         is_beside = body.take_bool() if body.has_more() else False
         ran_s = body.take_index() if body.has_more() else 0
@@ -69,7 +69,7 @@ class Found(Record):
     @staticmethod
     def copy_untrusted(node: NodeId, row: object) -> Found:
         """Return the row [job, task, output, digest] of a node; raises DecodeError."""
-        body = Body([row]).take_body()
+        body = body_of(row)
         job, task, output = body.take_id(JOB_ID_SIZE), body.take_index(), body.take_index()
         return Found(node, job, task, 0, output, body.take_id(DIGEST_SIZE))
 
@@ -78,7 +78,7 @@ def attempts_untrusted(node: NodeId, body: Body, is_beside: bool = False) -> lis
     """Return the attempts that a node lists next, all of them beside others or not; raises DecodeError."""
     if not is_beside:
         return [Found.running_untrusted(node, row) for row in body.take_list()]
-    rows = [Body([row]).take_list() for row in body.take_list()]
+    rows = [list_of(row) for row in body.take_list()]
     return [Found.running_untrusted(node, [*row[:3], True]) for row in rows]
 
 

@@ -16,7 +16,7 @@ from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.fact_table import PAGE_BITS
 from swarm.scheduler.records.job_facts import JobRecord
 from swarm.scheduler.recovery.earlier_winners import chosen_first, digests_of
-from swarm.wire.codec import Body, unpack_untrusted
+from swarm.wire.codec import unpack_body_untrusted
 from swarm.wire.facts import REUSED, Completion
 from swarm.wire.messages import ERROR_CANCELLED, ERROR_DEPENDENCY
 
@@ -75,7 +75,7 @@ def failure_order(completion: Completion) -> tuple[float, int]:
 def read_meta(job: Job, record: JobRecord) -> None:
     """Give a job the name and the settings in its first part, without reading its tasks."""
     try:
-        body = Body([unpack_untrusted(record.parts.get(0, b""))]).take_body()
+        body = unpack_body_untrusted(record.parts.get(0, b""))
         body.take_int()
         body.take_int()
         job.read_meta(body.take_map())

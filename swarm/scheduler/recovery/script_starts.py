@@ -35,7 +35,7 @@ def record_starts(term: Term, given: list[tuple[JobId, int, int, Worker]], now: 
     is_recorded = len(given) > 0 and lowest_level(term.workers) >= LEVEL_0_3
     for job, task, attempt, worker in given if is_recorded else []:
         why = _why_again(term, term.records.facts_of(job).of_task(task))
-        note = Failure(ERROR_NODE, term.names.get(worker.node) or short(worker.node), why, "", b"")
+        note = Failure(ERROR_NODE, term.names.get(worker.node) or short(worker.node), why)
         place = worker.node + (worker.instance if isinstance(worker.instance, bytes) else b"")
         fact = Completion(task, START_BASE + attempt, CHOOSER, place, 0.0, None, note)
         offset_s = term.records.archived.wall_offset_s
@@ -52,7 +52,7 @@ def record_pick_up(term: Term, offered: list[object], attempt: ScriptAttempt | N
     """
     jobs = [row["job"] for row in offered if isinstance(row, dict) and row["digests"]]
     if jobs and attempt is not None and 0 < attempt[0] < START_BASE and not term.jobs[jobs[0]].verdict:
-        note = Failure(ERROR_NODE, "", "", "", b"")
+        note = Failure(ERROR_NODE, "", "")
         fact = Completion(0, START_BASE + attempt[0], CHOOSER, b"", 0.0, None, note)
         term.records.add_completion(jobs[0], fact)
 

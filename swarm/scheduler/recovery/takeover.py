@@ -67,7 +67,7 @@ from swarm.scheduler.term import (
     TIMER_UNLOCATED,
     Term,
 )
-from swarm.wire.codec import Body
+from swarm.wire.codec import Body, body_of
 from swarm.wire.facts import Completion
 from swarm.wire.levels import LEVEL_0_1, LEVEL_0_2
 from swarm.wire.messages import JOB_FORGET, REPORT_WANTED
@@ -363,8 +363,8 @@ class Takeover:
         early = rows
         late: list[object] = []
         if not self._term.is_collecting:
-            late = [row for row in rows if Body([row]).take_body().take_bytes() not in self.loads]
-            early = [row for row in rows if Body([row]).take_body().take_bytes() in self.loads]
+            late = [row for row in rows if body_of(row).take_bytes() not in self.loads]
+            early = [row for row in rows if body_of(row).take_bytes() in self.loads]
         if early and len(self._early_losses) < LOSSES_MAX:
             self._early_losses.append((sender, early))
         self._leader.apply_losses(sender, late, now)

@@ -23,7 +23,7 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.replication.result_durability import Results, is_needed_loan
 from swarm.scheduler.term import Part, Term
-from swarm.wire.codec import Body
+from swarm.wire.codec import body_of, list_of
 from swarm.wire.facts import Completion, Failure
 from swarm.wire.messages import ERROR_DEPENDENCY
 
@@ -145,7 +145,7 @@ def _ends_before_copies(job: Job, inputs: list[Task], now: float) -> bool:
 
 def lost_inputs_untrusted(value: object) -> list[tuple[int, str]]:
     """Return (task, why) of the inputs that a client says it cannot send again; raises DecodeError."""
-    rows = [Body([row]).take_body() for row in Body([value]).take_list()]
+    rows = [body_of(row) for row in list_of(value)]
     return [(row.take_int(), row.take_text()) for row in rows]
 
 
@@ -153,7 +153,7 @@ def failures_for(job: Job, lost: list[tuple[int, str]]) -> list[Completion]:
     """Return the failures of the tasks that wait for such inputs, unless a node has those after all."""
     found: dict[int, Completion] = {}
     for index, why in lost:
-        failure = Failure(ERROR_DEPENDENCY, "", why, "", b"")
+        failure = Failure(ERROR_DEPENDENCY, "", why)
         source = job.tasks.get(index) if index in job.lent else None
         waiting = [] if source is None or source.holders else list(source.dependents)
         while waiting:

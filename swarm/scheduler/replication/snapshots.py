@@ -167,8 +167,11 @@ class Snapshots(Owner):
         if folder.is_restoring or (folder.candidate is not None and not job.verdict):
             self._look_again(job, now)
 
+    def _saved(self, job: Job, task: Task) -> TaskCheckpoint | None:
+        return self._checkpoints.jobs.get(job.job, {}).get(task.index)
+
     def _committed(self, job: Job, task: Task) -> bytes:
-        saved = self._checkpoints.jobs.get(job.job, {}).get(task.index)
+        saved = self._saved(job, task)
         return saved.data if saved is not None and saved.is_snapshot() else b""
 
     def _commit(self, job: Job, task: Task, folder: _Folder, now: float) -> None:
@@ -183,7 +186,7 @@ class Snapshots(Owner):
                 break
             if not (is_urgent or self._is_safe(job, head, self.term.config.result_copies, now)):
                 return
-            known = self._checkpoints.jobs.get(job.job, {}).get(task.index)
+            known = self._saved(job, task)
             saved = TaskCheckpoint(
                 known.serial + 1 if known else 1, told.inputs_digest + SNAPSHOT_MARK, head.data
             )
@@ -193,7 +196,7 @@ class Snapshots(Owner):
 
     def _pass_on(self, job: Job, task: Task, folder: _Folder) -> None:
         """Send the checkpoint to the record's holders: after a power cut, any may start the task alone."""
-        saved = self._checkpoints.jobs.get(job.job, {}).get(task.index)
+        saved = self._saved(job, task)
         for node in [
             one.node for one in self.term.workers.values() if one.has_reported and one.node in job.records
         ]:

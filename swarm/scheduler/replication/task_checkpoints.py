@@ -14,7 +14,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import JobId, NodeId, short
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.workers import Worker
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import list_of, pack, unpack_untrusted
 from swarm.wire.levels import LEVEL_0_2
 from swarm.wire.messages import TASK_CHECKPOINT
 from swarm.wire.task_checkpoints import DURABLE, ORDINARY, PINNED, TaskCheckpoint, checkpoint_row_untrusted
@@ -53,7 +53,7 @@ class TaskCheckpoints:
         for table, key, value in rows:
             if table == TABLE:
                 try:
-                    job, task, saved = checkpoint_row_untrusted(Body([unpack_untrusted(value)]).take_list())
+                    job, task, saved = checkpoint_row_untrusted(list_of(unpack_untrusted(value)))
                 except DecodeError:
                     self.effects.append(Erase(TABLE, key))
                     continue

@@ -16,7 +16,7 @@ from swarm.core.effects import Effect, Erase, Message, Persist
 from swarm.core.errors import DecodeError
 from swarm.core.ids import NODE_ID_SIZE, NodeId
 from swarm.scheduler.validation.credit import Credit
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import Body, body_of, pack, unpack_untrusted
 from swarm.wire.messages import NODE_RECORDS
 
 TABLE: Final = "ledger"
@@ -63,7 +63,7 @@ class NodeRecord:
 
 def node_record_untrusted(row: object) -> tuple[NodeId, NodeRecord]:
     """Return the node and the record in a row; raises DecodeError."""
-    body = Body([row]).take_body()
+    body = body_of(row)
     node, record = body.take_id(NODE_ID_SIZE), NodeRecord()
     record.version, record.valid, record.invalid = body.take_int(), body.take_int(), body.take_int()
     record.streak, record.strikes = body.take_int(), body.take_index()

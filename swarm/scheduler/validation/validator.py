@@ -294,7 +294,7 @@ class Validator(Part):
             tally.lose(lost)
             if not gone:  # else it would be made there again and again
                 task.note_failed_on(lost)
-                failure = Failure(ERROR_NODE, "", "no node could fetch its result to compare it", "", b"")
+                failure = Failure(ERROR_NODE, "", "no node could fetch its result to compare it")
                 tally.add(Completion(task.index, task.attempts, lost, b"", 0.0, None, failure))
             self.due_at = now
             return False

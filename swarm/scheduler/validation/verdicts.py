@@ -23,13 +23,13 @@ def failure_of(tally: Tally, kind: int, names: dict[NodeId, str]) -> Failure:
     answers = who_answered(tally, names)
     if kind == NO_AGREEMENT:
         message = f"no {tally.rules.quorum} results agree, and no run is left (max_runs): {answers}"
-        return Failure(ERROR_RESULT, "NoQuorum", message, "", b"")
+        return Failure(ERROR_RESULT, "NoQuorum", message)
     failed = sorted(tally.errors or tally.faults, key=_order)
     last = failed[-1].failure if failed else None
     if last is None:
-        return Failure(ERROR_RESULT, "NoQuorum", f"too many invalid results (max_errors): {answers}", "", b"")
+        return Failure(ERROR_RESULT, "NoQuorum", f"too many invalid results (max_errors): {answers}")
     message = f"{last.message} (too many errors: {answers})"
-    return Failure(last.kind, last.type_name, message, last.traceback, last.pickled, last.status)
+    return last.with_message(message)
 
 
 def why_of(tally: Tally, running: list[str], names: dict[NodeId, str]) -> str:

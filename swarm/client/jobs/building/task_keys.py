@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any, Final, final
 from swarm.client.specs.options import changed
 from swarm.client.specs.parts import Data, Inputs, PendingTask, Sources
 from swarm.core.ids import DIGEST_SIZE
-from swarm.exec.ipc.environment import Description, described
+from swarm.exec.ipc.environment import described
 from swarm.exec.ipc.submitter import SUBMITTER_VARIABLE
 from swarm.exec.ipc.time_zones import RULE_VARIABLE
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, PASSES_FILES_VARIABLE
@@ -157,7 +157,7 @@ class TaskKeys:
 
     def _of_options(self, options: TaskOptions, has_own_workspace: bool) -> bytes:
         if options not in self._options:
-            given = described(options.environment) if options.environment else Description({}, b"", [], [])
+            given = described(options.environment)
             has_functions = self._is_graph and STEP_VARIABLE not in given.variables
             skipped = _OF_THE_NODE + _OF_THE_RELEASE if has_functions else _OF_THE_NODE
             variables = sorted([pair for pair in given.variables.items() if pair[0] not in skipped])

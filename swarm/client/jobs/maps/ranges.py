@@ -61,9 +61,7 @@ OVERDUE_S: Final = 0.15
 REPORT_WAIT_S: Final = 5.0
 """How long after it was sent a range is waited for by whoever passes one of its items to a task."""
 _FULL_LOOK_S: Final = 0.005
-_CANCELLED: Final = RangeReport(
-    [], b"", STOP_APART, Failure(ERROR_CANCELLED, "", "it was cancelled", "", b"")
-)
+_CANCELLED: Final = RangeReport([], b"", STOP_APART, Failure(ERROR_CANCELLED, "", "it was cancelled"))
 
 
 def fits_ranges(options: TaskOptions) -> bool:

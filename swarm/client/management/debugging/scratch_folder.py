@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from swarm.client.management.debugging.stored_task import ANNOUNCED_BYTES, StoredTask
 from swarm.client.management.queries import Say
-from swarm.exec.ipc.environment import Description, attached, described
+from swarm.exec.ipc.environment import attached, described
 from swarm.exec.ipc.variables import PASSES_FILES_VARIABLE
 from swarm.exec.runtime.data.packed_inputs import unpack_members
 from swarm.exec.runtime.data.task_data import TaskInput
@@ -50,7 +50,7 @@ def build_folder(task: StoredTask, root: Path, is_updated: bool, say: Say) -> Sc
     Raises:
         OSError: it cannot be written.
     """
-    description = described(task.environment) if task.environment else Description({}, b"", [], [])
+    description = described(task.environment)
     inputs = list(task.inputs)
     while inputs and inputs[-1].encoding == ENCODING_LAYER:
         inputs.pop()

@@ -87,7 +87,7 @@ class Reckoning:
             self.took_too_much_memory = True
             why = memory_offence(self._memory_bytes, had)
         if why:
-            raise AttemptFailed(Failure(ERROR_TASK, "", why, "", b""))
+            raise AttemptFailed(Failure(ERROR_TASK, "", why))
 
     def _convicting_bytes(self, program: resource.struct_rusage | None) -> int:
         """Return the peak of the task's own memory if that convicts it, else 0."""

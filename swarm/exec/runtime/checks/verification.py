@@ -6,7 +6,6 @@ The executor does it, not the daemon: it sees the very bytes that it will use, a
 from __future__ import annotations
 
 import functools
-import hashlib
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Final, final
@@ -15,13 +14,12 @@ from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 from swarm.core.errors import DecodeError
-from swarm.core.ids import DIGEST_SIZE
 from swarm.core.machines import key_id, why_refused
 from swarm.exec.runtime.attempt import Attempt
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.failures import AttemptFailed, missing_object
-from swarm.wire.codec import Body, unpack_untrusted
-from swarm.wire.facts import WORK_REFUSED, Failure, digest_of
+from swarm.wire.codec import unpack_body_untrusted
+from swarm.wire.facts import WORK_REFUSED, Failure, digest_of, digest_of_file
 from swarm.wire.messages import ENCODING_LAYER, ERROR_NODE, KIND_COMPARISON
 from swarm.wire.signed_work import Content, signature_untrusted, statement
 
@@ -56,7 +54,7 @@ class Verifier:
         output_count = attempt.output_count
         proof, submitted = signature.of_task, signature.submitted
         if attempt.kind == KIND_COMPARISON:
-            order = Body([unpack_untrusted(payload)]).take_body()
+            order = unpack_body_untrusted(payload)
             payload, output_count = order.take_bytes(), order.take_index()
             inputs = inputs[2 * output_count :]  # those in front are the two results
             proof, submitted = signature.of_comparison, submitted if attempt.environment else b""
@@ -77,7 +75,7 @@ class Verifier:
 
 
 def _refusal(reason: str) -> AttemptFailed:
-    return AttemptFailed(Failure(ERROR_NODE, WORK_REFUSED, reason, "", b""))
+    return AttemptFailed(Failure(ERROR_NODE, WORK_REFUSED, reason))
 
 
 def _content(given: TaskInput) -> Content:
@@ -98,4 +96,4 @@ def _content(given: TaskInput) -> Content:
 @functools.lru_cache(_FILES_MAX)
 def _file_digest(path: Path, _version: tuple[int, int, int]) -> bytes:
     with path.open("rb") as file:
-        return hashlib.file_digest(file, lambda: hashlib.blake2b(digest_size=DIGEST_SIZE)).digest()
+        return digest_of_file(file)

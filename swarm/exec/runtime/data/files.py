@@ -43,7 +43,7 @@ _BEFORE_NS: Final = 1_000_000_000
 
 def wrong(message: str) -> AttemptFailed:
     """Return the failure of a task whose description is wrong."""
-    return AttemptFailed(Failure(ERROR_TASK, "", message, "", b""))
+    return AttemptFailed(Failure(ERROR_TASK, "", message))
 
 
 def inside(folder: Path, path: str) -> Path:
@@ -253,9 +253,9 @@ def keep_place(
     """
     if not os.path.isfile(place) and not os.path.isdir(place):  # noqa: PTH112, PTH113 - a Path may raise
         message = f"{label} ended well and did not make its output {path!r}"
-        raise AttemptFailed(Failure(ERROR_RESULT, "", message, "", b""))
+        raise AttemptFailed(Failure(ERROR_RESULT, "", message))
     try:
         return writer.keep_path(index, place, comment, since)
     except ValueError as error:
         message = f"the output {path!r} of {label} cannot travel: {error}"
-        raise AttemptFailed(Failure(ERROR_RESULT, "", message, "", b"")) from None
+        raise AttemptFailed(Failure(ERROR_RESULT, "", message)) from None

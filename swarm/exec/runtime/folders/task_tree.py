@@ -247,9 +247,7 @@ class TaskTree(TaskFolder):
             )
             why = f"{CANNOT_FETCH} ({self._locked.reason})"
             text = f"the task has {name!r} outside its project, but {why}; move it into the project"
-            raise AttemptFailed(
-                Failure(ERROR_TASK, "FileUnavailable", sendable(text), "", b"", is_of_node=True)
-            )
+            raise AttemptFailed(Failure(ERROR_TASK, "FileUnavailable", sendable(text), is_of_node=True))
 
     def is_locked(self) -> bool:
         """Return whether hooks in Python stand in for a tracer that this node cannot have."""
@@ -418,7 +416,7 @@ class TaskTree(TaskFolder):
         if (self.unrelocated or self.doubts()) and POOL_VARIABLE in os.environ:  # it runs the call at home
             text = f"{[*self.unrelocated, *self.notes.edited][0]!r} would not return as it was written"
             remove_folder(self._returned)
-            raise AttemptFailed(Failure(ERROR_TASK, "FileUnavailable", sendable(text), "", b""))
+            raise AttemptFailed(Failure(ERROR_TASK, "FileUnavailable", sendable(text)))
         for path in [self._returned / one for one in without]:
             remove_folder(path) if path.is_dir() and not path.is_symlink() else path.unlink(missing_ok=True)
         originals = {
@@ -448,7 +446,7 @@ class TaskTree(TaskFolder):
             if not is_done or error.failure.type_name == NotAwaited.__name__:
                 progress_reporting.warn(text)
             else:
-                raise AttemptFailed(Failure(ERROR_TASK, "StorageError", sendable(text), "", b"")) from None
+                raise AttemptFailed(Failure(ERROR_TASK, "StorageError", sendable(text))) from None
         finally:
             remove_folder(self._returned)
 

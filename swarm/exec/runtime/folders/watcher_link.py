@@ -94,9 +94,7 @@ class WatcherLink:
             raise
         except SwarmError as error:
             is_of_node = isinstance(error, FileUnavailable) and error.is_of_node
-            failure = Failure(
-                ERROR_TASK, type(error).__name__, sendable(str(error)), "", b"", is_of_node=is_of_node
-            )
+            failure = Failure(ERROR_TASK, type(error).__name__, sendable(str(error)), is_of_node=is_of_node)
             raise AttemptFailed(failure) from None
 
     def _restart_if_function(self) -> None:

@@ -124,9 +124,7 @@ class LateImports:
         message = "; ".join(
             [failure.message, *[cure for words, cure in self._cures.items() if words in text]]
         )
-        return Failure(
-            failure.kind, failure.type_name, message, failure.traceback, failure.pickled, failure.status
-        )
+        return failure.with_message(message)
 
     def _is_exempt(self, module: str) -> bool:
         frames = [frame for frame, _ in traceback.walk_stack(sys._getframe())]  # noqa: SLF001 - documented

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import hashlib
 import os
 import sys
 import zipfile
@@ -12,13 +11,13 @@ from functools import partial
 from pathlib import Path
 from typing import IO, final
 
-from swarm.core.ids import DIGEST_SIZE
 from swarm.exec.ipc.store_quota import check_room
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.exec.runtime.packages.env_cache import EnvironmentFailed, MadeFolders, remove_unused
 from swarm.exec.runtime.packages.import_hook import SITE
 from swarm.packages.locks import Wheel
 from swarm.serialization.folders.archives import unpack_files
+from swarm.wire.facts import digest_of_file
 
 
 @final
@@ -66,8 +65,7 @@ class NodeWheels:
     def _opened(self, wheel: Wheel) -> Iterator[IO[bytes]]:
         path = self._store / wheel_file(wheel.digest)
         with path.open("rb") as file:
-            found = hashlib.file_digest(file, lambda: hashlib.blake2b(digest_size=DIGEST_SIZE))
-            if found.digest() != wheel.digest:  # a signature covers the lock, and so this digest
+            if digest_of_file(file) != wheel.digest:  # a signature covers the lock, and so this digest
                 with contextlib.suppress(OSError):
                     path.unlink()
                 raise EnvironmentFailed(

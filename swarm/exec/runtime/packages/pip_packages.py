@@ -148,7 +148,7 @@ def collect_wheels(requirements: Sequence[str]) -> bytes:
 
 def build_failure(error: EnvironmentFailed) -> AttemptFailed:
     """Return the failure for which the leader tries another node."""
-    return AttemptFailed(Failure(ERROR_TASK, "EnvironmentFailed", str(error), "", b""))
+    return AttemptFailed(Failure(ERROR_TASK, "EnvironmentFailed", str(error)))
 
 
 def _listed(requirements: Sequence[str]) -> str:

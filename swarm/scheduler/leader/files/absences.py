@@ -13,7 +13,7 @@ from typing import Final, final
 from swarm.core.effects import Effect, Erase, Persist
 from swarm.core.errors import DecodeError
 from swarm.core.ids import NodeId
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import pack, unpack_body_untrusted
 
 TABLE: Final = "seen"
 UP: Final = 0
@@ -47,7 +47,7 @@ class Absences:
         self.is_recent = True
         for _, node, value in [row for row in rows if row[0] == TABLE]:
             try:
-                body = Body([unpack_untrusted(value)]).take_body()
+                body = unpack_body_untrusted(value)
                 self._seen[node] = (body.take_text(), body.take_int(), body.take_int())
             except DecodeError:
                 continue

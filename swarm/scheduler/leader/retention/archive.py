@@ -22,7 +22,7 @@ from swarm.scheduler.jobs.task_states import CANCELLED, DONE, Task
 from swarm.scheduler.leader.resubmit import with_data
 from swarm.scheduler.records.job_facts import JobRecord
 from swarm.scheduler.records.job_log import log_rows
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import Body, body_of, pack, unpack_body_untrusted
 from swarm.wire.facts import failure_untrusted, outputs_untrusted
 from swarm.wire.job_part import job_part_untrusted
 from swarm.wire.orders import InputRef
@@ -75,7 +75,7 @@ def _row_of(job: Job, task: Task, record: JobRecord) -> list[object]:
 def read_page(job: Job, data: bytes) -> Iterator[int]:
     """Add a page of an archive to a job; yield how many tasks each step took. Raises DecodeError."""
     try:
-        body = Body([unpack_untrusted(zlib.decompress(data))]).take_body()
+        body = unpack_body_untrusted(zlib.decompress(data))
     except zlib.error as error:
         raise DecodeError(f"a page is damaged: {error}") from None
     return _read_rows(job, body.take_list(), body.take_list())
@@ -83,7 +83,7 @@ def read_page(job: Job, data: bytes) -> Iterator[int]:
 
 def read_head(job: Job, data: bytes, log: list[object]) -> Iterator[int]:
     """Complete a job, without holders, from the head of its archive, like `read_page`; fill in its log."""
-    body = Body([unpack_untrusted(data)]).take_body()
+    body = unpack_body_untrusted(data)
     if body.take_int() not in (WHOLE, PAGED):
         raise DecodeError("a later release of swarm wrote it")
     parts, parts_total, verdict, reason = (
@@ -105,7 +105,7 @@ def read_head(job: Job, data: bytes, log: list[object]) -> Iterator[int]:
 def _read_rows(job: Job, parts: list[object], tasks: list[object]) -> Iterator[int]:
     estimates = Estimates(1.0, 0.0)
     for row in parts:
-        part, count = Body([row]).take_body(), job.task_count
+        part, count = body_of(row), job.task_count
         job.add_part(part.take_index(), job_part_untrusted(part.take_bytes()), estimates, job.slice_tasks)
         apply_checkpoint(job, estimates)
         yield job.task_count - count
@@ -113,7 +113,7 @@ def _read_rows(job: Job, parts: list[object], tasks: list[object]) -> Iterator[i
             yield job.add_waiting(estimates, job.slice_tasks)
         job.ready = [[] for _ in job.ready]  # nothing of it will run
     for row in tasks:
-        fields, mark = Body([row]).take_body(), job.tasks.mark()
+        fields, mark = body_of(row), job.tasks.mark()
         task = job.tasks.get(fields.take_index())
         if task is not None:
             _restore(task, fields)
