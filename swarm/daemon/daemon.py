@@ -139,7 +139,8 @@ class Daemon:
     def __init__(
         self, assembly: Assembly, report: StartReport, lifeline: int, preload: Sequence[str], is_abrupt: bool
     ) -> None:
-        self._preload, self._is_abrupt = preload, is_abrupt
+        self._preload = preload
+        self._is_abrupt = is_abrupt
         self._assembly = assembly
         self._report = report
         self._lifeline = lifeline

@@ -152,7 +152,8 @@ class Driver:
             now = self._turn()
             due = min(self._node.next_deadline(), now + LONGEST_WAIT_S)
             if due != planned:
-                planned, timer.deadline = due, trio.current_time() + max(due - now, 0.0)
+                planned = due
+                timer.deadline = trio.current_time() + max(due - now, 0.0)
             await self._wait_for_input()
 
     def close(self) -> None:

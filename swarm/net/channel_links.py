@@ -53,7 +53,9 @@ class ChannelLinks:
         on_close: Callable[[int], None],
     ) -> None:
         self._switch: Final = Switch(node_id)
-        self._on_open, self._on_frame, self._on_close = on_open, on_frame, on_close
+        self._on_open = on_open
+        self._on_frame = on_frame
+        self._on_close = on_close
         self._links: Final[dict[int, _Link]] = {}
         self._next = FIRST_LINK_SESSION
         self._filled: list[_Link] = []

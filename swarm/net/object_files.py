@@ -49,7 +49,8 @@ class IncomingObject:
 
     def adopt(self, pid: int, size: int, digest: bytes) -> None:
         """Take the whole file that a process of this host has put at `placed_path`; raises OSError."""
-        self._draft, self._told_digest = placed_path(self._path, pid), digest
+        self._draft = placed_path(self._path, pid)
+        self._told_digest = digest
         self._file = open_in_store(self._draft)
         if os.fstat(self._file.fileno()).st_size != size:
             raise OSError(errno.EINVAL, f"the file does not have {size} bytes")

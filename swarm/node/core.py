@@ -222,7 +222,8 @@ class Node:
         self._are_addresses_stale = False
         self._refreshed_at = -math.inf
         self._is_scheduler_new = False
-        self._is_leaving, self._records_mib = False, 0
+        self._is_leaving = False
+        self._records_mib = 0
         self._reported_at = self._report_at = -math.inf
         self._out: list[Effect] = []
         self._inbox: list[tuple[int, list[object]]] = []

@@ -372,7 +372,8 @@ class Session:
     def on_disconnected(self) -> None:
         """The connection ended; nothing of what is unfinished is lost."""
         self._is_connected = False
-        self.node, self.node_name = b"", ""
+        self.node = b""
+        self.node_name = ""
         self._outgoing = []
 
     def is_waiting(self) -> bool:

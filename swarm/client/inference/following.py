@@ -68,14 +68,18 @@ class Following:
         access: Callable[[], tuple[Credentials, list[Address], str]],
         handlers: Callable[[], dict[str, Callable[[bytes], bytes]]],
     ) -> None:
-        self._handlers, self._installation = handlers, Installation()
+        self._handlers = handlers
+        self._installation = Installation()
         self._offer: Offer | None = None
-        self._stamp, self._offered, self._fresh_until_s = "", "", 0.0
+        self._stamp = ""
+        self._offered = ""
+        self._fresh_until_s = 0.0
         self._with_catalog: dict[object, bytes] = {}
         self.may_leave = False
         self.command_needs: set[str] = set()
         self.node_modules: set[str] = set()
-        self._session, self._access = session, access
+        self._session = session
+        self._access = access
         # A node downloads only in a task of its own, which obeys the owner's policy.
         self._is_on_node = NODE_VARIABLE in os.environ
         self._entered = entered_folder() or os.environ.get(INHERITED_VARIABLE, "")
@@ -152,7 +156,8 @@ class Following:
     def offered(self) -> str:
         """Return the stamp of this computer's packages if tasks may have to ask for them, else ""."""
         if self.infers and (began_s := time.monotonic()) > self._fresh_until_s:
-            self._stamp, session = self._installation.stamp(), self._session
+            self._stamp = self._installation.stamp()
+            session = self._session
             is_same = all([peer.packages == self._installation.fingerprint for peer in session.peers])
             self._offered = "" if is_same else self._stamp
             # The program may be filling a large folder on its path with results.

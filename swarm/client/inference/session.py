@@ -65,17 +65,20 @@ class SessionPackages:
         access: Callable[[], tuple[Credentials, list[Address], str]],
         state: Callable[[], tuple[str, bool]],
     ) -> None:
-        self._state, self._last_state = state, state()
+        self._state = state
+        self._last_state = state()
         self.named_locks: Final[set[str]] = set()
         self.script = _main_script()
-        self._session, self._access = session, access
+        self._session = session
+        self._access = access
         self._lock = threading.Lock()
         self._needs: set[str] = set()
         self._modules: dict[Path, tuple[object, Data]] = {}
         self._complete: dict[bytes, bytes] = {}
         self._last: dict[bytes, bytes] = {}
         self._locks: dict[object, Lock | None] = {}
-        self._peers, self._members = session.peers, {peer.node for peer in session.peers}
+        self._peers = session.peers
+        self._members = {peer.node for peer in session.peers}
         self._fresh_until_s = 0.0
         self._leaves_out = False
         self.has_sent = False
@@ -132,11 +135,14 @@ class SessionPackages:
         """Send something ahead from now on."""
         with self._lock:
             if need not in self._needs:
-                self._needs, self._complete = self._needs | {need}, {}
+                self._needs = self._needs | {need}
+                self._complete = {}
 
     def _refresh(self) -> None:
         if (state := self._state()) != self._last_state:
-            self._last_state, self._complete, self._locks = state, {}, {}
+            self._last_state = state
+            self._complete = {}
+            self._locks = {}
             importlib.invalidate_caches()
         if time.monotonic() > self._fresh_until_s and self._has_changed():
             self._complete = {}
@@ -146,9 +152,12 @@ class SessionPackages:
         peers = self._session.peers
         members = {peer.node for peer in peers}
         has_new_nodes = not members <= self._members or (self._leaves_out and peers is not self._peers)
-        self._peers, self._members = peers, members
+        self._peers = peers
+        self._members = members
         if has_new_nodes:
-            self._locks, self._uniform, self._leaves_out = {}, {}, False
+            self._locks = {}
+            self._uniform = {}
+            self._leaves_out = False
         edited = [path for path, (stamp, _) in self._modules.items() if _stamp_of(path) != stamp]
         for path in edited:
             del self._modules[path]

@@ -85,7 +85,9 @@ class CallFuture(Future[Any]):
 
     def __init__(self, calls: ActorCalls, number: int, name: str, retries: int) -> None:
         super().__init__(calls, number)
-        self.calls, self.name, self.retries = calls, name, retries
+        self.calls = calls
+        self.name = name
+        self.retries = retries
         self.message: tuple[int, list[Bytes]] | None = None
 
     def task_name(self) -> str:
@@ -145,7 +147,9 @@ class ActorCalls(FutureSource):
         self.post: Final = caller.post
         self.offer: Final = caller.offer
         self.open: Final[dict[int, CallFuture]] = {}
-        self._caller, self._label, self._concurrency = caller, label, concurrency
+        self._caller = caller
+        self._label = label
+        self._concurrency = concurrency
         self._unretrieved = UnretrievedErrors()
         self._held: deque[tuple[CallFuture, bytes, list[Input]]] = deque()
 
@@ -318,7 +322,8 @@ class ActorCalls(FutureSource):
         what = f"{failure.type_name}: {failure.message}" if failure.type_name else failure.message
         where = f" on {row['node']}" if row["node"] else ""
         error = self._death(future, f"has failed{where}: {what}")
-        error.node, error.remote_traceback = row["node"] or "", failure.traceback
+        error.node = row["node"] or ""
+        error.remote_traceback = failure.traceback
         error.__cause__ = load_exception(failure.pickled)
         return error
 

@@ -86,7 +86,9 @@ class Post:
         self.rows: Final[dict[bytes, dict[str, Any]]] = {}
         self.error: SwarmError | None = None
         self.is_program: Final = is_program
-        self._reach, self._addresses, self._is_attached = reach, addresses, is_program
+        self._reach = reach
+        self._addresses = addresses
+        self._is_attached = is_program
         self._context = reach.credentials.client_context(ALPN_CHANNEL)
         self._links: dict[NodeId, FramedStream] = {}
         self._silences: dict[NodeId, Silence] = {}
@@ -96,7 +98,8 @@ class Post:
         self._announced: tuple[Peer, int] | None = None
         self._requests = itertools.count(1)
         self._questions: dict[int, tuple[float, Answer]] = {}
-        self._announce_at, self._sleep_until = math.inf, 0.0
+        self._announce_at = math.inf
+        self._sleep_until = 0.0
         first = dial_any(addresses, self._context)
         self._selector = selectors.DefaultSelector()
         self._bell, self._ringer = socket.socketpair()

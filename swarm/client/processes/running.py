@@ -72,7 +72,8 @@ def _begin(parent: Pid) -> Callable[[bool], None]:
     reach, pid = find_reach(), parse_short(this_task().job, JOB_ID_SIZE)
     mailbox = Mailbox(reach, reach.addresses[:1], pid)  # its own node comes first
     start = _count_start(mailbox.post.ask)
-    mailbox.parent, mailbox.restarts = parent, start - 1
+    mailbox.parent = parent
+    mailbox.restarts = start - 1
     mailbox.post.begin(start)
     process_box.append(mailbox)
 

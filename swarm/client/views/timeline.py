@@ -89,7 +89,8 @@ def _bunches(runs: list[Run], least_s: float) -> Iterator[tuple[Run, int, float,
 @final
 class _Timeline:
     def __init__(self, model: JobModel, nodes: list[NodeRuns], width: int) -> None:
-        self._model, self._width = model, width
+        self._model = model
+        self._width = width
         self._bands = [(node, node.unfinished_by_slot()) for node in nodes]
         self._left = svg.MARGIN + 10 + min(width / 5, max([svg.text_width(node.name) for node in nodes]))
         self._right = width - svg.MARGIN

@@ -129,9 +129,12 @@ class Owner:
             limit_rates: lets only so many of them leave, and come, per second; 0 for any number.
             meter: ends and refuses transfers with other hosts and sessions of their clients, or no longer.
         """
-        self._throttle, self._bound_memory = throttle, bound_memory
-        self._server_pid, self._bytes_copied = server_pid, bytes_copied
-        self._limit_rates, self._meter = limit_rates, meter
+        self._throttle = throttle
+        self._bound_memory = bound_memory
+        self._server_pid = server_pid
+        self._bytes_copied = bytes_copied
+        self._limit_rates = limit_rates
+        self._meter = meter
 
     def by_name(self) -> dict[str, Operation]:
         """Return the operations as the local API wants them."""

@@ -32,7 +32,8 @@ class DiskFaults:
 
     def __init__(self, rows: list[Row], driver: Outlet, is_damaged: bool) -> None:
         self._driver = driver
-        self._count, self._last_s = 0, 0
+        self._count = 0
+        self._last_s = 0
         with contextlib.suppress(DecodeError):
             body = unpack_body_untrusted(stored_row(rows, _KEY))
             self._count, self._last_s = body.take_int(), body.take_int()

@@ -289,7 +289,8 @@ class ExecutorPool:
                 self._nursery.start_soon(self._tell_exit_soon, executor, reason)
         if link is None or link.kill_reason:
             return
-        link.kill_reason, link.is_hibernating = reason, False
+        link.kill_reason = reason
+        link.is_hibernating = False
         self._counts["killed"] += 1
         if with_grace and link.wants_grace and self._nursery is not None:
             self._nursery.start_soon(self._kill_when_stopped, link)
@@ -326,7 +327,8 @@ class ExecutorPool:
         self._order_kill(link)
 
     async def _stop_program(self, link: ExecutorLink) -> None:
-        link.is_terminated, began = True, trio.current_time()
+        link.is_terminated = True
+        began = trio.current_time()
         announce_stop(link.home)
         self._order([TERMINATE, link.generation])
         while link.program() and trio.current_time() - began < (STORE_S if link.wants_grace else STOP_S):  # noqa: ASYNC110 - it is rare
@@ -640,7 +642,8 @@ class ExecutorPool:
 
     def _dismiss(self, link: ExecutorLink) -> None:
         """End the executor of a process that hibernates."""
-        link.is_hibernating, link.wants_grace = True, False
+        link.is_hibernating = True
+        link.wants_grace = False
         self._order_kill(link)
 
     async def _wake_later(self, executor: int, hibernation: Hibernation, members: object) -> None:

@@ -33,7 +33,8 @@ class AttemptFailed(Exception):
 
     def __init__(self, failure: Failure) -> None:
         super().__init__(failure.message)
-        self.failure, self.records = failure, b""
+        self.failure = failure
+        self.records = b""
 
 
 def failure_of(

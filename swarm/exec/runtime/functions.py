@@ -160,7 +160,8 @@ class PythonRunner:
     def _enter_job(self, job: str) -> None:
         self._functions.enter(job)
         current.untraced(self._lookups.enter_job, self._functions.project)
-        self._job, self._log_levels = f"{job}.", None
+        self._job = f"{job}."
+        self._log_levels = None
 
     def _load_function(self, name: str, function: TaskInput) -> LoadedFunction:
         lookups = self._lookups
@@ -374,8 +375,10 @@ class _Sliced:
     """Writes the outputs of a call into one indexed object, each as soon as the function has made it."""
 
     def __init__(self, name: str, payload: bytes, writer: OutputWriter) -> None:
-        self._name, self._writer = name, writer
-        self._count, self._is_asked_for = slices_asked(payload), payload[-1:] == b"\1"
+        self._name = name
+        self._writer = writer
+        self._count = slices_asked(payload)
+        self._is_asked_for = payload[-1:] == b"\1"
         self.has_staged = False
 
     def write(self, result: object) -> Output:

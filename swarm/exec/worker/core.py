@@ -214,7 +214,8 @@ class ExecCore:
                 continue
             executor = self._slots.executors[run.executor]
             if len(executor.queue) == 1:  # a task behind it would be barred too
-                executor.is_tiny, run.may_race = False, may_race
+                executor.is_tiny = False
+                run.may_race = may_race
                 self._effects.append(RecallTasks(run.executor, [run.handle], True))
 
     def withdraw_starting(self, attempts: list[AttemptKey], now: float) -> None:
@@ -600,8 +601,10 @@ class ExecCore:
         table = self._table
         told, returned, beside = self.lifecycle.completions, self.lifecycle.returned, self.beside.take_fresh()
         reports = Reports(told, self.printed.take(), table.lost, table.copied, returned, beside)
-        self.lifecycle.completions, self.lifecycle.returned = [], []
-        table.lost, table.copied = [], []
+        self.lifecycle.completions = []
+        self.lifecycle.returned = []
+        table.lost = []
+        table.copied = []
         return reports
 
     def _advance_clock(self, now: float) -> None:

@@ -70,9 +70,11 @@ def completion_of(
 
 def add_times(completion: Completion, run: Run, now: float, wall_offset_s: float) -> None:
     """Let the completion of a run that ends now tell when and where that was."""
-    completion.ended_at, completion.slot = now + wall_offset_s, run.slot
+    completion.ended_at = now + wall_offset_s
+    completion.slot = run.slot
     if run.fetch_began and run.fetch_ended:
-        completion.fetch_began_s, completion.fetch_ended_s = now - run.fetch_began, now - run.fetch_ended
+        completion.fetch_began_s = now - run.fetch_began
+        completion.fetch_ended_s = now - run.fetch_ended
 
 
 def failure_of_timeout(timeout_s: float) -> Failure:

@@ -93,19 +93,24 @@ class Scheduler:
         self.effects: list[tuple[int, Any]] = []
         self.open_count = self.added_count = self.done_count = 0
         self.is_offloading = self.is_limited = self.is_serial = False
-        self.wake_at, self.pieces_max = math.inf, 1024
+        self.wake_at = math.inf
+        self.pieces_max = 1024
         self.is_matching = False
         self._stale_count = (
             0  # records that have failed in a row; if all do, their calls must not run one by one
         )
         self.unmatched: Final[dict[Chunk, list[Piece]]] = {}
         self.replays: dict[Piece, Batch] = {}
-        self._account, self._is_remote, self._is_checked = account, is_remote, is_checked
+        self._account = account
+        self._is_remote = is_remote
+        self._is_checked = is_checked
         self._tallies: defaultdict[str, Tally] = defaultdict(Tally)
         self._chunk_count = self._round_start = self._batch_count = self._split_count = self._dead_count = 0
         self._busy_s = self._counted_at = 0.0
         self._knows_nodes = self._is_recalled = self._must_recall = False
-        self._woke_at, self._source_count, self._refill_count = -math.inf, 0, math.inf
+        self._woke_at = -math.inf
+        self._source_count = 0
+        self._refill_count = math.inf
 
     # The program and its real pool
 
@@ -123,7 +128,8 @@ class Scheduler:
         """Add chunks of a function."""
         function = self.function(name)
         if not self.open_count:
-            self.backlog.round_at, self._round_start = now, self._chunk_count
+            self.backlog.round_at = now
+            self._round_start = self._chunk_count
             self.wake_at = min(self.wake_at, now + TICK_S)
         for chunk in chunks:
             chunk.number = self._chunk_count = self._chunk_count + 1
@@ -162,7 +168,8 @@ class Scheduler:
     def on_timeout(self, wait: Wait, now: float) -> None:
         """Set when a wait really ends, and let the next free local worker take its calls back."""
         backlog, pieces = self.backlog, self.backlog.pieces_for(wait)
-        wait.until, wait.expired_at = 0.0, min(wait.expired_at, now)
+        wait.until = 0.0
+        wait.expired_at = min(wait.expired_at, now)
         holders = {held: one for one in backlog.batches.values() for held in one.pieces}
         for piece in pieces if self.policy.could_end_within(pieces, wait.timeout_s) else []:
             function, batch, until = piece.function, holders.get(piece), wait.expired_at + _OVERTIME_MAX_S
@@ -180,10 +187,8 @@ class Scheduler:
                 if piece in function.queue.pieces:
                     backlog.home.insert(function.queue.take(piece, piece.count))
             if piece.chunk.has_left:
-                wait.until, function.timeout_s = (
-                    max(wait.until, until),
-                    min(function.timeout_s, wait.timeout_s),
-                )
+                wait.until = max(wait.until, until)
+                function.timeout_s = min(function.timeout_s, wait.timeout_s)
         if len(backlog.local) < backlog.workers + self._dead_count:
             self._take_back_awaited(now)
             self._fill_local(now)
@@ -226,7 +231,8 @@ class Scheduler:
         self._end_local(piece, now)
         self._abandon_check(piece, now)
         if is_lack and piece.error is None:
-            piece.function, piece.error = self.function(piece.function.name, True), error
+            piece.function = self.function(piece.function.name, True)
+            piece.error = error
             self.wake_at = now
             self._requeue(piece)
         else:
@@ -251,7 +257,8 @@ class Scheduler:
     def stop(self, now: float) -> None:
         """Drop all calls. Batches may go on for a while, since they warm workers for later pools."""
         for batch in list(self.backlog.batches.values()):
-            batch.pieces, batch.is_trial = [], not batch.count
+            batch.pieces = []
+            batch.is_trial = not batch.count
             if batch.state == HELD or batch.function.is_remote or not self._is_checked:
                 self._drop(batch, now)
         self._end_round(now)
@@ -268,12 +275,14 @@ class Scheduler:
     def connect(self, now: float) -> None:
         """Ask for the nodes, once."""
         if not self.is_offloading:
-            self.is_offloading, self.wake_at = True, min(self.wake_at, now + TICK_S)
+            self.is_offloading = True
+            self.wake_at = min(self.wake_at, now + TICK_S)
             self.effects.append((CONNECT, None))
 
     def on_nodes(self, rows: list[tuple[str, str, int]], now: float) -> None:
         """Handle the name, kind and slots of each node that takes calls; none if the mesh is out of reach."""
-        before, self._knows_nodes = dict(self.backlog.nodes), True
+        before = dict(self.backlog.nodes)
+        self._knows_nodes = True
         self.backlog.nodes.clear()
         for name, kind, slots in rows:
             node = before[name] if name in before and before[name].kind == kind else Node(name, kind, slots)
@@ -287,7 +296,9 @@ class Scheduler:
         if batch.state != RUNNING:
             return
         self._measure(batch, sum(counts), run_s, now)
-        batch.state, batch.previous, batch.run_s = HELD, previous, run_s
+        batch.state = HELD
+        batch.previous = previous
+        batch.run_s = run_s
         self._free_slot(batch, now)
         batch.due_at = now
         batch.function.warm.add(batch.node.name)
@@ -295,7 +306,8 @@ class Scheduler:
         for piece, count in zip(batch.pieces, counts + [0] * len(batch.pieces), strict=False):
             if count < piece.count:
                 rest = Piece(piece.function, piece.chunk, piece.start + count, piece.count - count)
-                rest.error, piece.count = piece.error, count
+                rest.error = piece.error
+                piece.count = count
                 self._requeue(rest)
         del batch.pieces[len(counts) :]
         if batch.is_check():
@@ -362,16 +374,19 @@ class Scheduler:
         """Handle, in place of its commit, a batch that waits for a check or else becomes one."""
         if batch.state != COMMITTING:
             return
-        batch.state, batch.awaited_check = HELD, check
+        batch.state = HELD
+        batch.awaited_check = check
         if not (batch.pieces and batch.function.suits(batch.node, math.inf)):
             self._drop(batch, now)
         elif check is None:
             batch.calls = [(one.chunk, one.start, one.count) for one in batch.pieces]
-            batch.count, batch.pending_count = sum([one.count for one in batch.pieces]), len(batch.pieces)
+            batch.count = sum([one.count for one in batch.pieces])
+            batch.pending_count = len(batch.pieces)
             batch.is_trial, batch.check_key, batch.sample = True, str(batch.number), batch.pieces[-1]
             batch.function.checks[batch.check_key] = batch
             for piece in batch.pieces:
-                piece.check, piece.failure_count = batch, _FAILURES_MAX
+                piece.check = batch
+                piece.failure_count = _FAILURES_MAX
             self._disown(batch)
 
     def repeat(self, batch: Batch, now: float) -> None:
@@ -443,7 +458,9 @@ class Scheduler:
             )
             if len(pieces) == len(calls) and is_in_order:
                 batch = self._new_batch(pieces[0].function, Node("", "", 0), calls)
-                batch.pieces, batch.record, batch.run_s = pieces, record, run_s
+                batch.pieces = pieces
+                batch.record = record
+                batch.run_s = run_s
                 self._shelve(batch)
             else:
                 for piece in pieces:
@@ -733,7 +750,8 @@ class Scheduler:
 
     def _send(self, batch: Batch, now: float) -> None:
         node = batch.node
-        batch.state, batch.is_overlapped = RUNNING, len(node.running) >= node.slots
+        batch.state = RUNNING
+        batch.is_overlapped = len(node.running) >= node.slots
         batch.started_at = self.policy.free_at(node, now)
         batch.due_at = batch.started_at + batch.function.costs.batch_s(node.name, batch.count)
         node.running.append(batch)

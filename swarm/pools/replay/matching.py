@@ -79,7 +79,9 @@ class Index:
     """
 
     def __init__(self) -> None:
-        self.lock, self.left, self.awaited = threading.Lock(), Counter[str](), set[bytes]()
+        self.lock = threading.Lock()
+        self.left: Counter[str] = Counter()
+        self.awaited: set[bytes] = set()
         self.by_key: dict[bytes, dict[int, list[Entry]]] = {}
         self._shared: dict[Any, Any] = {}
 
@@ -123,13 +125,11 @@ class Matching:
         suits: Callable[[Entry, bool], bool],
         may_wait: bool,
     ) -> None:
-        self._index, self._keys, self._taken, self._suits, self._may_wait = (
-            index,
-            keys,
-            taken,
-            suits,
-            may_wait,
-        )
+        self._index = index
+        self._keys = keys
+        self._taken = taken
+        self._suits = suits
+        self._may_wait = may_wait
         self._chunks = sorted(keys, key=_place)
         self._by_key: defaultdict[bytes, deque[Call]] = defaultdict(deque)
         self.is_incomplete = False

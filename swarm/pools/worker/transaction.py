@@ -76,7 +76,8 @@ class Transaction:
         self.root: Final = os.path.normpath(os.path.join(root, confinement.path_to_top()))
         self._has_folders = self.root != root
         self._is_on = self._is_checked = self._forbids_effects = self._has_other_bits = False
-        self._is_traced, self._pid = confinement.can_trace(), os.getpid()
+        self._is_traced = confinement.can_trace()
+        self._pid = os.getpid()
         self._others = {thread.ident for thread in threading.enumerate()} - {threading.get_ident()}
         self._verdict: NeedsClient | None = None
         self._ensured: dict[str, int] = {}  # how often `makedirs` itself has looked for each
@@ -95,13 +96,17 @@ class Transaction:
         Raises:
             NeedsClient, UnfitNode, Conflict: the block does not count, even if it has caught that.
         """
-        self._is_checked, self._has_other_bits = is_checked, is_checked and client_bits != _BITS
-        self._verdict, self._ensured, self._compiled = None, {}, set()
+        self._is_checked = is_checked
+        self._has_other_bits = is_checked and client_bits != _BITS
+        self._verdict = None
+        self._ensured = {}
+        self._compiled = set()
         if self._has_folders and not self._is_traced:
             raise UnfitNode("it has folders outside the project, and the node cannot observe files")
         self._check_word_size()
         confinement.begin(allows_network=not is_checked)
-        self._is_on, self._began_ns = True, time.time_ns() - _TICK_NS
+        self._is_on = True
+        self._began_ns = time.time_ns() - _TICK_NS
         try:
             yield
         finally:

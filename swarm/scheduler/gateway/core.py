@@ -178,7 +178,9 @@ class Gateway:
         if has_zones:
             told.append(1)
         if peers != self._peers or memory_free != self._memory_free or told != self._levels:
-            self._peers, self._memory_free, self._levels = peers, memory_free, told
+            self._peers = peers
+            self._memory_free = memory_free
+            self._levels = told
             for session in self._sessions:
                 self._welcome(session)
 

@@ -101,7 +101,8 @@ class Question(Effect):
         self.args: Final = args
         self.page: list[object] = []
         self.gaps: dict[str, object] = {}
-        self.key, self.row_count = "", 0
+        self.key = ""
+        self.row_count = 0
         self.rows: list[bytes] = []
 
     def reply(self, ok: bool, value: object) -> list[object]:

@@ -68,7 +68,9 @@ class _Plan:
         self.needed: Final[dict[int, bool]] = {}
         self.open: Final[dict[int, bool]] = {}
         self._tainted: Final[dict[int, bool]] = {}
-        self.kept_bytes, self.rows_bytes, self.brought_bytes = 0, 0, 0
+        self.kept_bytes = 0
+        self.rows_bytes = 0
+        self.brought_bytes = 0
         self._mark([job.tasks[index] for index in job.tasks.find(_KEPT_OR_UNFINISHED)])
         self._weigh()
 

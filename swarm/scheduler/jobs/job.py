@@ -360,7 +360,8 @@ class Job:
         for index in part.lent_tasks():
             self.lent[index] = False
         if part.checkpoint is not None and number > self.next_checkpoint_part:
-            self.next_checkpoint, self.next_checkpoint_part = part.checkpoint, number
+            self.next_checkpoint = part.checkpoint
+            self.next_checkpoint_part = number
         self.add_waiting(estimates, most)
 
     def skip_to(self, checkpoint: Checkpoint, estimates: Estimates) -> None:
@@ -373,7 +374,8 @@ class Job:
             tasks = [Task(first + at, spec) for at, spec in enumerate(part.tasks) if first + at in scope.open]
             self._add_tasks(number, tasks, estimates)
         self.parts_added = max(self.parts_added, scope.parts)
-        self.task_count, self.work_count = max(self.task_count, scope.tasks), work_count
+        self.task_count = max(self.task_count, scope.tasks)
+        self.work_count = work_count
         self._rebuild_table(self.tasks.values())
         covered = [task for task in self.tasks.values() if scope.covers(task.index)]
         for task, shown in zip(covered, checkpoint.numbers, strict=False):
@@ -461,7 +463,8 @@ class Job:
         for task in self.tasks.take_finished(self._spared(), most):
             if task.holders or task.copies:
                 evicted.append((task, list({**task.holders, **dict.fromkeys(task.copies, True)})))
-                task.holders, task.copies = {}, {}
+                task.holders = {}
+                task.copies = {}
             self.tasks.pack(task)
         return evicted
 
@@ -469,12 +472,14 @@ class Job:
         """Let the job have these tasks, and hold no part of which a checkpoint has left none."""
         numbers = {task.part: True for task in tasks if not task.is_settled}
         self._parts = {number: part for number, part in self._parts.items() if number in numbers}
-        self.tasks, self._heavy_bytes = TaskTable(tasks, self._parts, self.job), 0
+        self.tasks = TaskTable(tasks, self._parts, self.job)
+        self._heavy_bytes = 0
 
     def _add_tasks(self, number: int, tasks: list[Task], estimates: Estimates) -> None:
         for task in tasks:
             self.work_count += 0 if task.is_data else 1
-            task.number, task.part = self.work_count - 1, number
+            task.number = self.work_count - 1
+            task.part = number
             self._link(task)
         if not self.is_in_order:
             rank_new_tasks(self.tasks, tasks, estimates)
@@ -520,15 +525,24 @@ class Job:
         for task in tasks:
             is_renewed = task.spec.kind == KIND_GROUP and task.is_consuming()
             if is_renewed:  # the checkpoint may have other winners
-                task.outputs, task.copies = None, {}
+                task.outputs = None
+                task.copies = {}
             if task.state == READY or (is_renewed and task.state == DONE):
                 self.transition(task, WAITING)
-        self.classes, self.ready, self.checkpointed, self.groups = {}, [], [], {}
+        self.classes = {}
+        self.ready = []
+        self.checkpointed = []
+        self.groups = {}
         self.backlog = [fanout for fanout in self.backlog if fanout.failure is not None]
-        self.done, self.failed, self.cancelled, self.data, self.ready_count = 0, 0, 0, 0, 0
+        self.done = 0
+        self.failed = 0
+        self.cancelled = 0
+        self.data = 0
+        self.ready_count = 0
         self.attempts, self.has_brought, self.details = self.forgotten[2], False, FailureDetails()
         for task in tasks:
-            task.dependents, task.consumers_left = array("I"), 0
+            task.dependents = array("I")
+            task.consumers_left = 0
             self._link(task)
             task.waiting_count = len([one for one in producers_of(task) if self.tasks[one].state != DONE])
             self._count(task)
@@ -558,7 +572,8 @@ class Job:
         if self.classes and self._last_options is options:
             return self._last_class
         klass = self.classes.setdefault(options, len(self.classes))
-        self._last_options, self._last_class = options, klass
+        self._last_options = options
+        self._last_class = klass
         if klass == len(self.ready):
             self.ready.append([])
             self.has_pinned = self.has_pinned or len(options.pin) > 0
@@ -573,7 +588,8 @@ class Job:
         self.name = name[:200] if isinstance(name, str) else ""
         self.submitter = submitter[:200] if isinstance(submitter, str) else ""
         self.account, self.parent = account_of(self.submitter), parent_of(meta)
-        self.is_session, self.script = meta.get("session") is True, self.parent
+        self.is_session = meta.get("session") is True
+        self.script = self.parent
         self.is_in_order, self.has_steps = meta.get("in_order") is True, meta.get(STEPS) is True
         self.life, self.caller, self.script_attempt = life_of(meta), caller_of(meta), attempt_of(meta)
         self.fails_whole = meta.get("on_error", "continue" if self.is_session else "fail") == "fail"
@@ -583,7 +599,8 @@ class Job:
         self.owner = owner if isinstance(owner, bytes) and owner != self.job else b""
         retry_of, shift = meta.get("retry_of"), meta.get("shift")
         if isinstance(retry_of, bytes) and isinstance(shift, int):
-            self.retry_of, self.shift = retry_of, shift
+            self.retry_of = retry_of
+            self.shift = shift
         priority = meta.get("priority", 0)
         self.priority = priority if isinstance(priority, int) else 0
 
@@ -591,7 +608,8 @@ class Job:
         """Take the account and the priority of the job whose task submitted this one, once that is known."""
         parent = jobs.get(self.parent)
         if parent is not None and parent.meta:
-            self.account, self.parent_priority = parent.account, parent.priority + parent.parent_priority
+            self.account = parent.account
+            self.parent_priority = parent.priority + parent.parent_priority
             if parent.is_attached and self.is_session:
                 self.home = parent.home
             if not parent.parent:
@@ -734,7 +752,8 @@ class Job:
             digest = expected_inputs_digest(self.tasks, group) if group.state == READY else None
             if digest is not None:
                 self.transition(group, DONE)
-                group.is_released, group.lost = False, None
+                group.is_released = False
+                group.lost = None
                 group.outputs = [Output(digest, 0, ENCODING_GROUP, b"")] * group.spec.output_count
                 self.groups[group.index] = {}
                 self._tell_dependents(group)
@@ -783,7 +802,8 @@ class Job:
             fanout = self.backlog.pop()
             stop = min(fanout.position + room, len(fanout.dependents))
             indexes, room = fanout.dependents[fanout.position : stop], room - (stop - fanout.position)
-            fanout.position, self.changed = stop, True
+            fanout.position = stop
+            self.changed = True
             if stop < len(fanout.dependents):
                 self.backlog.append(fanout)
             for index in indexes:
@@ -813,11 +833,13 @@ class Job:
             if not task.is_final():
                 self._stop_all(task)
                 self.transition(task, CANCELLED)
-                task.ahead, task.failure = False, None
+                task.ahead = False
+                task.failure = None
             if task.consumers_left:
                 task.consumers_left = 0
                 self.release_if_idle(task)
-        self.cancelled, self.ready_count = self.cancelled + self._unfinished(), 0
+        self.cancelled = self.cancelled + self._unfinished()
+        self.ready_count = 0
 
     def _end(self, task: Task, state: int, failure: Failure | None) -> None:
         self._stop_all(task)
@@ -859,7 +881,8 @@ class Job:
             self.history.run_s.setdefault(node, 0.0)
         self.note_attempt(task, attempt)
         self.transition(task, ASSIGNED)
-        task.ahead, task.is_outdated = is_ahead, False
+        task.ahead = is_ahead
+        task.is_outdated = False
         self.changed = True
 
     def note_attempt(self, task: Task, attempt: int) -> None:

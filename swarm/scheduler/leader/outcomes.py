@@ -126,7 +126,8 @@ def take_failure(
         task.failures += 1
         is_over = task.failures > task.spec.options.retries
         task.not_before = now + _pause_s(task.failures, config)
-    task.ran_on, task.duration_s = completion.node, completion.duration_s
+    task.ran_on = completion.node
+    task.duration_s = completion.duration_s
     dispatcher.recall_ahead(job, task)
     if is_over and not _goes_on_elsewhere(task, failure):
         job.history.note_accepted(task)

@@ -656,7 +656,8 @@ class JobRecords:
         """Take the copy of a record off the disk; it stays known, so that each leader hears of that."""
         record = self._records[job]
         record.is_kept = False
-        record.kept, record.written = {}, {}
+        record.kept = {}
+        record.written = {}
         self.counts["given_up"] += 1
         self._effects.extend([Erase(table, job) for table in (TABLE_PARTS, TABLE_INTENTS, TABLE_CHUNKS)])
         self._erase_log(job, record)
@@ -985,7 +986,8 @@ class JobRecords:
             self._effects.append(Message(self._leader, LENT_CALLS, [job, rows]))
         if record is None or not self._has_room(job):
             return
-        record.calls.entry, before = entry, record.part_bytes
+        record.calls.entry = entry
+        before = record.part_bytes
         for call in calls:
             is_trimmed = record.trimmed is not None and not record.trimmed.may_run(call.task)
             if is_trimmed or call.task in record.calls.held:

@@ -98,7 +98,8 @@ class FactTable:
         if page is None or page.tasks.find(task & _LOW) < 0:
             return []
         if number != self._cached_page:
-            self._cached_page, self._cache = number, {}
+            self._cached_page = number
+            self._cache = {}
             for completion in self.read(number):
                 self._cache.setdefault(completion.task, []).append(completion)
         return self._cache.get(task, [])
@@ -195,7 +196,10 @@ class FactTable:
         rows = self.rows()
         running = {task >> PAGE_BITS: True for tasks in scope.open.lists() for task in tasks}
         self._pages.clear()
-        self.digest, self._count, self._last_page, self._cached_page = 0, 0, -1, -1
+        self.digest = 0
+        self._count = 0
+        self._last_page = -1
+        self._cached_page = -1
         self.memory_bytes = 0
         self._details = FailureDetails()
         for key, before in rows:

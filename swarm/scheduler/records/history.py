@@ -73,7 +73,8 @@ class History:
                 self._asked.setdefault(node, []).append(job)
         for node, jobs in self._asked.items():
             self._effects.append(Message(node, RECORD_HISTORY, [WANTED, jobs]))
-        self._asked_at, self.due_at = now, now + PATIENCE_S if self._asked else math.inf
+        self._asked_at = now
+        self.due_at = now + PATIENCE_S if self._asked else math.inf
 
     def on_reported(self, node: NodeId, jobs: list[JobId], now: float) -> None:
         """Take that nothing more of some jobs is to come from a node."""

@@ -65,7 +65,8 @@ class JobRecord:
 
     def __init__(self) -> None:
         self.parts: dict[int, bytes] = {}
-        self.part_bytes, self.is_oversized = 0, False
+        self.part_bytes = 0
+        self.is_oversized = False
         self.parts_total = 0
         self.is_cancelled = False
         self.ended = 0
@@ -80,7 +81,8 @@ class JobRecord:
         self.passed_by: Final[dict[int, list[NodeId]]] = {}
         self.first_keeper: NodeId = b""
         self.is_kept = False
-        self.submitted_at, self.ended_at = -1.0, -1.0
+        self.submitted_at = -1.0
+        self.ended_at = -1.0
         self.scope: Scope | None = None
         self.checkpoint_part = -1
         self.trimmed: Scope | None = None
@@ -107,7 +109,8 @@ class JobRecord:
     def note_checkpoint(self, number: int, scope: Scope) -> None:
         """Take that a part holds a checkpoint."""
         if number > self.checkpoint_part:
-            self.checkpoint_part, self.scope = number, scope
+            self.checkpoint_part = number
+            self.scope = scope
 
     def needs_part(self, number: int) -> bool:
         """Return whether a part is not one of those that were dropped for a checkpoint."""

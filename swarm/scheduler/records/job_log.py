@@ -43,7 +43,8 @@ class JobLog:
         self._saved = 0  # position of the first row that is not on disk
         self._segments: list[tuple[bytes, int]] = []  # key, and the position after its last row
         self._needs_rewrite = False
-        self._first_saved_at, self._saved_at = -1.0, -1.0
+        self._first_saved_at = -1.0
+        self._saved_at = -1.0
 
     def is_empty(self) -> bool:
         """Return whether nothing is known to have been printed."""
@@ -163,7 +164,9 @@ class JobLog:
     def erase(self, job: JobId) -> list[Effect]:
         """Return the effects that take the log off the disk."""
         effects: list[Effect] = [Erase(TABLE_LOGS, job)] if self._segments else []
-        self._segments, self._saved, self._needs_rewrite = [], 0, False
+        self._segments = []
+        self._saved = 0
+        self._needs_rewrite = False
         return effects
 
     def restore(self, key: bytes, value: bytes, bytes_max: int) -> None:

@@ -94,7 +94,8 @@ class Pulls:
         source = self._sources[node]
         del source.asked[(job, item)]
         source.window = max(1, min(WINDOW_BYTES // (size + 1), 4 * source.window, ITEMS_MAX))
-        source.until, source.is_silent = now + PATIENCE_S, False
+        source.until = now + PATIENCE_S
+        source.is_silent = False
         self._finish(source, job, [item])
 
     def ask(self, now: float) -> None:

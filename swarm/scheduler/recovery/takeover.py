@@ -198,7 +198,8 @@ class Takeover:
 
     def begin_load(self, job: Job, record: JobRecord, now: float) -> None:
         """Start reading the record of a job in the background."""
-        job.is_loading, job.stall = True, READING
+        job.is_loading = True
+        job.stall = READING
         self.loads[job.job] = Load()
         self._background.add(job.job, self._load(job, record, self.loads[job.job]), now)
 
@@ -263,7 +264,8 @@ class Takeover:
 
     def _end_load(self, job: Job, now: float) -> None:
         del self.loads[job.job]
-        job.is_loading, job.stall = False, ""
+        job.is_loading = False
+        job.stall = ""
         self._deaths.note_inherited(job)
         self._touched[job.job] = True
         self._leader.on_loaded(job, now)

@@ -81,7 +81,9 @@ class _Folder:
         self.heads: list[tuple[bytes, bool]] = []
         self.live: dict[ObjectName, bool] = {}
         self.dead: Final[dict[ObjectName, float]] = {}
-        self.heard_at, self.done_at, self.lost_at = 0.0, math.inf, math.inf
+        self.heard_at = 0.0
+        self.done_at = math.inf
+        self.lost_at = math.inf
         self.is_restoring = False
         self.keepers: list[NodeId] = []
         self.sent: Final[dict[NodeId, int]] = {}
@@ -180,7 +182,8 @@ class Snapshots(Owner):
         while told and told.checkpoint and told.checkpoint.data != self._committed(job, task):
             is_urgent = not task.running and task.state != DONE
             if (folder.candidate is None or is_urgent) and self._is_whole(job, told.checkpoint):
-                folder.candidate, folder.heard_at = told.checkpoint, now
+                folder.candidate = told.checkpoint
+                folder.heard_at = now
             head = folder.candidate
             if head is None or not self._is_whole(job, head):
                 break
@@ -218,11 +221,14 @@ class Snapshots(Owner):
             other = _head_in(fact.outputs)
             if other is not None and self._is_whole(job, other):
                 task.win(fact, fact.outputs or [], False)
-                folder.lost_at, folder.heard_at = math.inf, now
+                folder.lost_at = math.inf
+                folder.heard_at = now
                 return
         folder.lost_at = min(folder.lost_at, now)
         if now >= folder.lost_at + LOST_S and not self._has_ended(job):
-            folder.done_at, folder.lost_at, job.is_safekeeping = math.inf, math.inf, False
+            folder.done_at = math.inf
+            folder.lost_at = math.inf
+            job.is_safekeeping = False
             job.revive(task)
 
     def _track(self, job: Job, task: Task, folder: _Folder, now: float) -> None:
@@ -265,7 +271,8 @@ class Snapshots(Owner):
 
     def _restore(self, job: Job, task: Task, folder: _Folder, now: float) -> None:
         """Maintain N4."""
-        told, folder.is_restoring = folder.current, False
+        told = folder.current
+        folder.is_restoring = False
         if told is not None and task.running:
             worker, replicator = self.term.workers.get(told.node), self._replicator
             entries = [

@@ -42,7 +42,10 @@ class NodeRecord:
 
     def __init__(self) -> None:
         self.version = 0
-        self.valid, self.invalid, self.streak, self.strikes = 0, 0, 0, 0
+        self.valid = 0
+        self.invalid = 0
+        self.streak = 0
+        self.strikes = 0
         self.credit: Final = Credit()
 
     def is_trusted(self) -> bool:

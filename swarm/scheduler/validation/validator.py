@@ -123,7 +123,8 @@ class Validator(Part):
             del tasks[index]
         if not tasks:
             self.forget_job(job.job)
-            job.disagreement, job.wanted_runs = "", {}
+            job.disagreement = ""
+            job.wanted_runs = {}
         return [tasks[index] for index in sorted(tasks)]
 
     def give_up(self, job: Job, task: Task) -> None:
@@ -132,7 +133,8 @@ class Validator(Part):
         step = None if tally is None or task.is_final() else self._step(job, task, tally)
         if tally is not None and step is not None and step.kind in (TOO_MANY_ERRORS, NO_AGREEMENT):
             last = (tally.errors or tally.faults or [vote.completion for vote in tally.votes])[-1]
-            task.ran_on, task.duration_s = last.node, last.duration_s
+            task.ran_on = last.node
+            task.duration_s = last.duration_s
             job.fail(task, job.details.fitted(failure_of(tally, step.kind, self._names)))
 
     def choose_winner(self, job: Job, task: Task, now: float) -> Vote | None:
@@ -202,7 +204,8 @@ class Validator(Part):
         redundancy = self._redundancy
         for job_id in list(redundancy.open):
             job = jobs[job_id]
-            job.disagreement, job.wanted_runs = "", {}
+            job.disagreement = ""
+            job.wanted_runs = {}
             tasks = self.open_tasks(job)
             if not tasks:
                 continue

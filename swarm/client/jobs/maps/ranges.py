@@ -142,7 +142,8 @@ class _Range:
     """
 
     def __init__(self, items: list[Item]) -> None:
-        self.items, self.sent_at = items, time.monotonic()
+        self.items = items
+        self.sent_at = time.monotonic()
         self.future: Future[Any]
 
 
@@ -156,8 +157,11 @@ class ArrayTask:
     """
 
     def __init__(self, job: ClientJob, mesh: Owner, function: Data, name: str, options: TaskOptions) -> None:
-        self.job, self.name = job, name
-        self._mesh, self._function, self._options = mesh, function, options
+        self.job = job
+        self.name = name
+        self._mesh = mesh
+        self._function = function
+        self._options = options
         self._lock = threading.Condition(threading.Lock())
         self._paused_until = 0.0
         self._held: deque[Item] = deque()  # those that are done or have a task are skipped
@@ -168,7 +172,8 @@ class ArrayTask:
         self._slots = 0
         self._work = trio.Event()
         self._error: SwarmError | None = None
-        self._is_open, self._is_plain = True, False
+        self._is_open = True
+        self._is_plain = False
         self._is_waking = self._is_hungry = self._has_progress = False
 
     # The user's thread
@@ -201,7 +206,10 @@ class ArrayTask:
                     futures.append(start(args))
                     continue
                 item = Item(job, -1)
-                item.array, item.call, item.range, item.is_reported = self, call, None, False
+                item.array = self
+                item.call = call
+                item.range = None
+                item.is_reported = False
                 held.append(item)
                 futures.append(item)
                 if self._is_hungry:
@@ -224,7 +232,8 @@ class ArrayTask:
     def end(self, error: SwarmError) -> None:
         """Settle every item that is left with an error: the job has ended."""
         with self._lock:
-            self._error, self._is_open = error, False
+            self._error = error
+            self._is_open = False
             left = self.unsettled()
         for item in left:
             item.settle(error)
@@ -247,7 +256,8 @@ class ArrayTask:
     def wake(self) -> None:
         """Have the items looked at soon."""
         if not self._is_waking:
-            self._is_waking, self._is_hungry = True, False
+            self._is_waking = True
+            self._is_hungry = False
             self._mesh.in_session(lambda: self._work.set())  # noqa: PLW0108 - the event of that moment
 
     def wait_for_report(self, item: Item) -> None:
@@ -326,7 +336,8 @@ class ArrayTask:
     async def _send_all(self, nursery: trio.Nursery) -> None:
         tick_at, burst = trio.current_time() + TICK_S, BURST_MIN
         while self._error is None and (self._is_open or self._held or self._ranges):
-            self._work, self._is_waking = trio.Event(), False
+            self._work = trio.Event()
+            self._is_waking = False
             while self._durations:
                 self._sizes.take_calls(1, self._durations.popleft())
                 self._has_progress = self._sizes.size() > 1
@@ -338,7 +349,8 @@ class ArrayTask:
                 is_stuck = bool(self._held) and not self._has_progress
                 self._send_singles(burst if is_stuck else 0)
                 burst = min(2 * burst, BURST_MAX) if is_stuck else BURST_MIN
-                tick_at, self._has_progress = trio.current_time() + TICK_S, False
+                tick_at = trio.current_time() + TICK_S
+                self._has_progress = False
             if self._is_open or self._held or self._ranges:
                 with trio.move_on_at(tick_at):
                     await self._work.wait()
@@ -374,7 +386,8 @@ class ArrayTask:
             while held and len(items) < size and room > 0:
                 item = held.popleft()
                 if item.index < 0 and not item.done():
-                    item.range, item.position = one, len(items)
+                    item.range = one
+                    item.position = len(items)
                     items.append(item)
                     room -= len(item.call) + 3
             if not items:
@@ -431,7 +444,9 @@ class ArrayTask:
             ran = (report.node, report.elapsed_s / max(len(report.values), 1))
             watched = settle_quietly(made, outputs, ran)
             for item in made:
-                item.call, item.range, item.is_reported = b"", None, True
+                item.call = b""
+                item.range = None
+                item.is_reported = True
             if made and report.stop == STOP_OWN:
                 made[-1].host = one.future
             last = rest.pop(0) if rest and (is_stalled or report.stop == STOP_APART) else None
@@ -462,7 +477,8 @@ class ArrayTask:
         for item in reversed(items):
             item.range = None
             if has_died or item.host:
-                item.has_died, item.host = has_died, None
+                item.has_died = has_died
+                item.host = None
             if is_split and not item.done():
                 self._adopt(item)
             else:

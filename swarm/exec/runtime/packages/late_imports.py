@@ -78,7 +78,10 @@ class LateImports:
     """
 
     def __init__(self, prefix: Path, recipe: Recipe, wheels: NodeWheels, folder: Path) -> None:
-        self._prefix, self._own, self._wheels, self._folder = prefix, recipe.own, wheels, folder
+        self._prefix = prefix
+        self._own = recipe.own
+        self._wheels = wheels
+        self._folder = folder
         self._node = os.environ.get(NODE_VARIABLE, "this node")
         self._answers: dict[str, str] = {}
         self._unfit: dict[str, str] = {}
@@ -86,7 +89,8 @@ class LateImports:
         self._kept: dict[str, str] = {}
         self._said: set[str] = set()
         self._lasting: list[str] = []
-        self._is_own_request, self.is_tied = True, False
+        self._is_own_request = True
+        self.is_tied = False
         self._thread = threading.Thread(
             target=self._serve, args=(self._open(),), name="swarm-imports", daemon=True
         )
@@ -109,7 +113,8 @@ class LateImports:
 
     def begin_job(self) -> None:
         """Let the next job ask again, and tell it what the modules that are loaded have done without."""
-        self._answers, self._said = {}, set(self._lasting)
+        self._answers = {}
+        self._said = set(self._lasting)
         for text in self._lasting:
             note(WARNING + text)
 

@@ -31,7 +31,9 @@ class NodeWheels:
     """
 
     def __init__(self, made: MadeFolders, store: Path, fetch: Callable[[list[object]], str]) -> None:
-        self.made, self._store, self._fetch = made, store, fetch
+        self.made = made
+        self._store = store
+        self._fetch = fetch
 
     def unpacked(self, wheels: Sequence[Wheel]) -> list[Path]:
         """Return a folder for each wheel, laid out like a prefix; other archives are only extracted."""

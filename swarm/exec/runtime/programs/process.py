@@ -283,7 +283,8 @@ class ProgramProcess:
             except ChildProcessError:  # an earlier task has had SIGCHLD ignored
                 return True
             if pid:
-                process.returncode, self._used = os.waitstatus_to_exitcode(status), used
+                process.returncode = os.waitstatus_to_exitcode(status)
+                self._used = used
                 if self.cpu_share is not None:
                     self.cpu_share.count(used.ru_utime + used.ru_stime)
         return process.returncode is not None

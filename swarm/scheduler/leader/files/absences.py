@@ -79,7 +79,8 @@ class Absences:
     def age(self, effects: list[Effect], now: float) -> float:
         """Count the hours of those that are absent; return the seconds until that is due again."""
         if now >= self._age_at:
-            self.is_recent, self._age_at = False, math.inf
+            self.is_recent = False
+            self._age_at = math.inf
             for node, (name, state, hours) in list(self._seen.items()):
                 if hours >= HOURS_MAX:
                     effects.extend(self.forget(node))

@@ -94,7 +94,9 @@ def read_head(job: Job, data: bytes, log: list[object]) -> Iterator[int]:
     )
     counters = body.take_body()
     yield from _read_rows(job, parts, body.take_list())
-    job.parts_total, job.verdict, job.reason = parts_total, verdict, reason
+    job.parts_total = parts_total
+    job.verdict = verdict
+    job.reason = reason
     job.done, job.failed, job.cancelled = counters.take_int(), counters.take_int(), counters.take_int()
     job.attempts, job.duplicates, job.unsure = counters.take_int(), counters.take_int(), counters.take_int()
     log.extend(log_rows(body.take_bytes()))
