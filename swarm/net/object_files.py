@@ -22,8 +22,8 @@ from swarm.core.errors import StorageError
 from swarm.core.ids import DIGEST_SIZE, OBJECT_MODE
 from swarm.net.fsync import full_fsync, sync_folder
 from swarm.trees.hard_links import name_new_file
-from swarm.wire.facts import digest_of_file
 
+READ_SIZE: Final = 1024 * 1024
 PLAIN_FILES_ONLY: Final[int] = sum(
     [getattr(os, name, 0) for name in ("O_NOFOLLOW", "O_NONBLOCK", "O_BINARY")]
 )
@@ -49,8 +49,7 @@ class IncomingObject:
 
     def adopt(self, pid: int, size: int, digest: bytes) -> None:
         """Take the whole file that a process of this host has put at `placed_path`; raises OSError."""
-        self._draft = placed_path(self._path, pid)
-        self._told_digest = digest
+        self._draft, self._told_digest = placed_path(self._path, pid), digest
         self._file = open_in_store(self._draft)
         if os.fstat(self._file.fileno()).st_size != size:
             raise OSError(errno.EINVAL, f"the file does not have {size} bytes")
@@ -149,8 +148,11 @@ def sync_file(path: Path) -> None:
 
 def digest_file(path: Path) -> bytes:
     """Return the digest of a file."""
+    digest = blake2b(digest_size=DIGEST_SIZE)
     with open_in_store(path) as file:
-        return digest_of_file(file)
+        while data := file.read(READ_SIZE):
+            digest.update(data)
+    return digest.digest()
 
 
 def is_disk_full(error: OSError) -> bool:

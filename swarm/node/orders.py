@@ -156,7 +156,7 @@ def _keep_or_push(
 def _find_payload(core: ExecCore, records: JobRecords, row: list[object]) -> bytes | None:
     """Return the payload that an assignment refers to; if it is not here, give the attempt back."""
     body, place = Body(row), body_of(row[PAYLOAD_AT])
-    job, task, attempt = body.take_id(JOB_ID_SIZE), body.take_index(), body.take_index()
+    job, task, attempt = body.take_key()
     record = records.record(job)
     payload = None if record is None else record.payload_of(task, place.take_index(), place.take_bytes())
     if payload is None:

@@ -13,7 +13,7 @@ from typing import Any, Final, final
 import msgpack
 
 from swarm.core.errors import DecodeError
-from swarm.core.ids import INDEX_MAX, NO_BALLOT, NO_NODE, NODE_ID_SIZE, Ballot, NodeId
+from swarm.core.ids import INDEX_MAX, JOB_ID_SIZE, NO_BALLOT, NO_NODE, NODE_ID_SIZE, Ballot, NodeId
 from swarm.core.records import Record
 
 COUNTER_MAX: Final = 2**62
@@ -236,6 +236,10 @@ class Body:
     def take_ids(self, size: int) -> list[bytes]:
         """Return a list of ids of this size."""
         return [Body([item]).take_id(size) for item in self.take_list()]
+
+    def take_key(self) -> tuple[bytes, int, int]:
+        """Return the next three fields, a job's id and two indexes: they name an object, attempt or part."""
+        return (self.take_id(JOB_ID_SIZE), self.take_index(), self.take_index())
 
     def take_text(self) -> str:
         """Return the next field, a str."""

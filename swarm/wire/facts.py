@@ -272,8 +272,11 @@ class Completion(Record):
 
     def timed_like(self, other: Completion) -> Completion:
         """Take the times, the slot and the evidence of another one, and return this."""
-        self.ended_at, self.slot, self.evidence = other.ended_at, other.slot, other.evidence
-        self.fetch_began_s, self.fetch_ended_s = other.fetch_began_s, other.fetch_ended_s
+        self.ended_at = other.ended_at
+        self.slot = other.slot
+        self.evidence = other.evidence
+        self.fetch_began_s = other.fetch_began_s
+        self.fetch_ended_s = other.fetch_ended_s
         return self
 
     def fields(self) -> tuple[object, ...]:

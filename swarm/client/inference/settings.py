@@ -66,8 +66,7 @@ class Settings:
             ConfigError: it calls a function of the shell that may not leave this computer.
         """
         if len(os.environ) != len(self._names) or len(self._seen) > _SEEN_MAX:
-            self._names = list(os.environ)
-            self._seen = set()
+            self._names, self._seen = list(os.environ), set()
             self._words = {name: os.fsencode(word_for(name)) for name in self._names if _is_portable(name)}
         texts = list(texts)
         for value in values:

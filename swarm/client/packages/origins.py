@@ -74,7 +74,9 @@ class Origins:
         """Return uv's further settings as lines for pip."""
         settings = subtable(self._tables[0][0], "tool.uv")
         links = [f"--find-links {one}" for one in _as_list(settings.get("find-links", []))]
-        return links + ["--no-index"] * bool(settings.get("no-index"))
+        if settings.get("no-index"):
+            links.append("--no-index")
+        return links
 
     def _listed_indexes(self) -> list[dict[str, Any]]:
         found: list[dict[str, Any]] = []

@@ -54,10 +54,9 @@ def timeline_svg(model: JobModel, width: int = 960, standalone: bool = False) ->
     if nodes:
         elements, height = _Timeline(model, sorted(nodes, key=_natural_order), width).draw()
     else:
-        elements, height = (
-            [svg.text(svg.MARGIN, 30, "No task has run yet." * (not model.undrawn), "muted")],
-            40,
-        )
+        words = "" if model.undrawn else "No task has run yet."
+        elements = [svg.text(svg.MARGIN, 30, words, "muted")]
+        height = 40
     if model.undrawn:
         note = f"{model.undrawn:,} runs are not shown: the oldest, or those of nodes with an older release."
         elements, height = [*elements, svg.text(svg.MARGIN, height + 12, note, "muted")], height + 18

@@ -182,7 +182,8 @@ class Owner:
 
     def _decide(self) -> None:
         now, rules = self._clock(), self._policy.rules
-        self._computing, self._copying = self._computing.at(now), self._copying.at(now)
+        self._computing = self._computing.at(now)
+        self._copying = self._copying.at(now)
         self._traffic.note(self._bytes_copied(), rules.transfer_max_mb > 0)
         moment = time.localtime(now)
         readings, use = self._readings, self._use

@@ -54,5 +54,6 @@ class DiskFaults:
         return self._count if time.time() < self._last_s + FORGIVEN_S else 0
 
     def _count_one(self) -> None:
-        self._count, self._last_s = self._recent() + 1, max(int(time.time()), 0)
+        self._count = self._recent() + 1
+        self._last_s = max(int(time.time()), 0)
         self._driver.persist(Persist("node", _KEY, pack([self._count, self._last_s]), False))

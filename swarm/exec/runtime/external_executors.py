@@ -22,12 +22,12 @@ from swarm.exec.ipc.variables import COMMANDS_VARIABLE
 from swarm.exec.runtime.data.files import InputFiles, inside, keep_place, wrong
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
 from swarm.exec.runtime.external_process import ExternalProcess
-from swarm.exec.runtime.failures import AttemptFailed
+from swarm.exec.runtime.failures import AttemptFailed, wrong_result
 from swarm.exec.runtime.programs.context import Stream
 from swarm.exec.runtime.programs.orders import map_of
 from swarm.exec.runtime.start_errors import is_shortage, why_not_started
 from swarm.wire.facts import Failure, Output
-from swarm.wire.messages import ENCODING_RAW, ERROR_RESULT, ERROR_TASK
+from swarm.wire.messages import ENCODING_RAW, ERROR_TASK
 
 READ_VARIABLE: Final = "SWARM_TASK_READ"
 WRITE_VARIABLE: Final = "SWARM_TASK_WRITE"
@@ -102,7 +102,7 @@ class OwnExecutors:
         label = f"method {method!r} of {child.label}"
         if len(answer) != output_count:
             message = f"{label} should make {output_count} outputs and made {len(answer)}"
-            raise AttemptFailed(Failure(ERROR_RESULT, "", message))
+            raise wrong_result(message)
         paths = [os.fsdecode(item[1:]) for item in answer if item[:1] == b"p" and 0 not in item]
         writer.expect([folder / path for path in paths])
         return [_output(item, index, label, folder, writer) for index, item in enumerate(answer)]
@@ -177,7 +177,7 @@ def _output(item: bytes, index: int, label: str, folder: Path, writer: OutputWri
         return writer.keep(index, ENCODING_RAW, item[1:])
     if item[:1] != b"p":
         message = f"output {index} of {label} begins with {item[:1]!r}, and neither with b'd' nor with b'p'"
-        raise AttemptFailed(Failure(ERROR_RESULT, "", message))
+        raise wrong_result(message)
     path = os.fsdecode(item[1:])
     relative = path.removeprefix(f"{folder}/")
     return keep_place(inside(folder, relative), index, label, relative, writer)

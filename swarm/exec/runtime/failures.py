@@ -16,7 +16,7 @@ from swarm.serialization.modules.package_versions import with_versions
 from swarm.serialization.pickle_errors import type_name_of
 from swarm.serialization.serialize import dump_value
 from swarm.wire.facts import Failure
-from swarm.wire.messages import ERROR_FUNCTION, ERROR_NODE, ERROR_TASK
+from swarm.wire.messages import ERROR_FUNCTION, ERROR_NODE, ERROR_RESULT, ERROR_TASK
 
 MESSAGE_SIZE_MAX: Final = 2000
 TRACEBACK_SIZE_MAX: Final = 32_768
@@ -66,6 +66,11 @@ def sendable(text: str) -> str:
 def missing_object(path: Path) -> Failure:
     """Return that the node's store lost a file: not the task's fault."""
     return node_failure(f"object {path.name} is not in the node's store")
+
+
+def wrong_result(message: str) -> AttemptFailed:
+    """Return the error of an attempt that has run, and whose outputs are not what its task asks for."""
+    return AttemptFailed(Failure(ERROR_RESULT, "", message))
 
 
 def node_failure(message: str) -> Failure:

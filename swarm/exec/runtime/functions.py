@@ -34,7 +34,7 @@ from swarm.exec.runtime.data.files import InputFiles, is_plain_bytes
 from swarm.exec.runtime.data.group_inputs import GroupValues, Records
 from swarm.exec.runtime.data.indexed_output import Encoded, encode_path, encode_records, write_indexed
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
-from swarm.exec.runtime.failures import MESSAGE_SIZE_MAX, AttemptFailed, failure_of, sendable
+from swarm.exec.runtime.failures import MESSAGE_SIZE_MAX, AttemptFailed, failure_of, sendable, wrong_result
 from swarm.exec.runtime.folders.task_folder import CallFolder
 from swarm.exec.runtime.resolve_result import FOLDED, TellItem, unfold
 from swarm.exec.runtime.staging import Staged
@@ -266,7 +266,7 @@ class PythonRunner:
         name = task_name if call is operator.call else function_name(call)
         if IN_PLACE_VARIABLE in os.environ:
             message = f"{name!r} wrote {path!r}, which would be lost; use swarm.connect(workspace=True)"
-            raise AttemptFailed(Failure(ERROR_RESULT, "", sendable(message)))
+            raise wrong_result(sendable(message))
         if name not in self._functions.job.warned:
             self._functions.job.warned.add(name)
             self._teller.tell_note(
@@ -408,7 +408,7 @@ class _Sliced:
     def _miscounted(self, got: str) -> AttemptFailed:
         what = "slices" if self._is_asked_for else "outputs"
         message = f"{self._name!r} should return {self._count} {what}, got {got}"
-        return AttemptFailed(Failure(ERROR_RESULT, "", sendable(message)))
+        return wrong_result(sendable(message))
 
 
 def _keep_all(
@@ -425,7 +425,7 @@ def _keep_all(
     if parts is None or len(parts) != output_count:
         names = f" ({', '.join(labels)})" if labels else ""
         message = f"{name!r} should return {output_count} outputs{names}, got {_got(result, parts, labels)}"
-        raise AttemptFailed(Failure(ERROR_RESULT, "", sendable(message)))
+        raise wrong_result(sendable(message))
     staged = [part.path for part in parts if isinstance(part, Staged)]
     writer.expect(staged)
     outputs = [_keep(name, f" {labels[i] if labels else i}", part, i, writer) for i, part in enumerate(parts)]

@@ -571,7 +571,8 @@ class ExecCore:
     def take_effects(self) -> list[Effect]:
         """Return what is to be done, oldest first, and dispatch before when anything happened."""
         if self.is_dirty:
-            self.is_dirty, self.may_report = False, True  # reports may have been taken since the input
+            self.is_dirty = False
+            self.may_report = True  # reports may have been taken since the input
             if self._dispatcher.interrupted:
                 self.lifecycle.fail_interrupted(self._now)
             if self.holding.is_on():

@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from swarm.core.errors import DecodeError, RemoteProtocolError, TransportError
-from swarm.core.ids import DIGEST_SIZE, JOB_ID_SIZE, NODE_ID_SIZE, Address, NodeId, object_path
+from swarm.core.ids import DIGEST_SIZE, NODE_ID_SIZE, Address, NodeId, object_path
 from swarm.net.streams.http_stream import ACCEPTS_DEFLATE
 from swarm.net.transfer.object_client import ObjectClient
 from swarm.wire.codec import Body, unpack_body_untrusted
@@ -28,7 +28,7 @@ async def fetch_range(
         asked = Body(fields)
         start, size = asked.take_int(), asked.take_int()
         place = unpack_body_untrusted(asked.take_bytes())
-        total, name = place.take_int(), (place.take_id(JOB_ID_SIZE), place.take_index(), place.take_index())
+        total, name = place.take_int(), place.take_key()
         digest = place.take_id(DIGEST_SIZE).hex().encode()
         holders = place.take_ids(NODE_ID_SIZE)
     except DecodeError as error:

@@ -380,7 +380,7 @@ class Scheduler:
             self._drop(batch, now)
         elif check is None:
             batch.calls = [(one.chunk, one.start, one.count) for one in batch.pieces]
-            batch.count = sum([one.count for one in batch.pieces])
+            batch.count = sum([piece.count for piece in batch.pieces])
             batch.pending_count = len(batch.pieces)
             batch.is_trial, batch.check_key, batch.sample = True, str(batch.number), batch.pieces[-1]
             batch.function.checks[batch.check_key] = batch

@@ -187,9 +187,8 @@ class Transaction:
                 self._note_folder(args[0], sys._getframe(1))
             elif event == "os.rename" and _is_below(sys._getframe(1), ("py_compile",)):
                 path = os.path.abspath(os.fsdecode(args[1]))
-                self._compiled.update(
-                    [path] * (Path(path).is_relative_to(self.root) and "/__pycache__/" in path)
-                )
+                if Path(path).is_relative_to(self.root) and "/__pycache__/" in path:
+                    self._compiled.add(path)
             elif event == "import" and self._has_other_bits:
                 self._check_module(*args[:2])
             if not self._is_traced and (event in confinement.EVENTS or event in _PROGRAMS):

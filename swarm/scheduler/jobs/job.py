@@ -539,7 +539,9 @@ class Job:
         self.cancelled = 0
         self.data = 0
         self.ready_count = 0
-        self.attempts, self.has_brought, self.details = self.forgotten[2], False, FailureDetails()
+        self.attempts = self.forgotten[2]
+        self.has_brought = False
+        self.details = FailureDetails()
         for task in tasks:
             task.dependents = array("I")
             task.consumers_left = 0
@@ -587,11 +589,15 @@ class Job:
         name, submitter = meta.get("name"), meta.get("submitter")
         self.name = name[:200] if isinstance(name, str) else ""
         self.submitter = submitter[:200] if isinstance(submitter, str) else ""
-        self.account, self.parent = account_of(self.submitter), parent_of(meta)
+        self.account = account_of(self.submitter)
+        self.parent = parent_of(meta)
         self.is_session = meta.get("session") is True
         self.script = self.parent
-        self.is_in_order, self.has_steps = meta.get("in_order") is True, meta.get(STEPS) is True
-        self.life, self.caller, self.script_attempt = life_of(meta), caller_of(meta), attempt_of(meta)
+        self.is_in_order = meta.get("in_order") is True
+        self.has_steps = meta.get(STEPS) is True
+        self.life = life_of(meta)
+        self.caller = caller_of(meta)
+        self.script_attempt = attempt_of(meta)
         self.fails_whole = meta.get("on_error", "continue" if self.is_session else "fail") == "fail"
         owner, home = meta.get("owner"), meta.get(HOME)
         if isinstance(home, list):

@@ -21,7 +21,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import JOB_ID_SIZE, NO_NODE, NodeId, short
 from swarm.scheduler.jobs.job import VERDICT_CANCELLED, VERDICT_DONE, Job
 from swarm.scheduler.jobs.task_states import DONE, FAILED, READY, Task
-from swarm.scheduler.leader.queries import CODE_NO_MESH, CODE_USAGE, find_job
+from swarm.scheduler.leader.queries import CODE_NO_MESH, CODE_USAGE, find_job, refused
 from swarm.scheduler.term import Term
 from swarm.scheduler.workers import RUNS_NOTHING, Worker
 from swarm.wire import processes as words
@@ -72,7 +72,7 @@ class Directory:
         if op == words.LIST:
             return True, [self._row(job, now) for job in self._jobs.values() if task_of(job) is not None]
         if not self._is_sure and args.get("name"):
-            return False, {"code": CODE_NO_MESH, "message": "a new leader does not know all names yet"}
+            return refused("a new leader does not know all names yet", CODE_NO_MESH)
         try:
             if op == words.FIND:
                 return True, self._find(args, now)
@@ -82,7 +82,7 @@ class Directory:
             if op == words.BEGIN:
                 return True, self._begin(self._jobs.get(pid), sender, Body([args.get("token")]).take_index())
         except DecodeError as error:
-            return False, {"code": CODE_USAGE, "message": f"the request {op!r} is malformed: {error}"}
+            return refused(f"the request {op!r} is malformed: {error}", CODE_USAGE)
         self._note_program(pid, sender, op, args.get("is_closing") is True, now)
         return True, None
 

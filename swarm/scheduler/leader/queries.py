@@ -27,6 +27,11 @@ CODE_NO_MESH = 3
 """Not at present: whoever asks again later may get an answer."""
 
 
+def refused(message: str, code: int = CODE_FAILED) -> tuple[bool, object]:
+    """Return the answer to a request that has failed; `code` is the exit code of the command that asked."""
+    return (False, {"code": code, "message": message})
+
+
 def answer_question(
     jobs: dict[JobId, Job],
     records: JobRecords,
@@ -65,12 +70,12 @@ def answer_question(
         return (False, {"code": code, "message": forgotten or found, "has_ended": forgotten != ""})
     if op in SUSPENDING_OPS and found.verdict:
         message = f"job {short(found.job)} has ended ({found.verdict}): nothing of it can be suspended"
-        return (False, {"code": CODE_FAILED, "message": message})
+        return refused(message)
     if op == "cancel" or op in SUSPENDING_OPS:
         return (True, row_of(found, records, now))
     if not found.parts_added and not found.verdict:
         message = f"what job {short(found.job)} consists of is on its way to a new leader; try again"
-        return (False, {"code": CODE_NO_MESH, "message": message})
+        return refused(message, CODE_NO_MESH)
     if op == "logs" and args.get("missed") is True:
         return (True, _misses_of(found, jobs, records, watches))
     if op in ("job", "logs"):
@@ -87,7 +92,7 @@ def _tell_results(
 ) -> tuple[bool, object]:
     cursor, record = Cursor(args.get("page")), records.record(job.job)
     if record is not None and record.is_oversized:
-        return (False, {"code": CODE_FAILED, "message": records.budget.why_oversized(job.job)})
+        return refused(records.budget.why_oversized(job.job))
     only = args.get("task")
     if op == "again" and isinstance(only, int) and only in job.tasks:
         return (True, task_with_inputs(job, records, job.tasks[only]))
@@ -102,7 +107,7 @@ def _tell_results(
             and ("keeps_stdout" in results or "reused" in results)
         ):
             message = f"the results of job {short(job.job)} need swarm 0.7 or later; upgrade swarm here"
-            return (False, {"code": CODE_FAILED, "message": message})
+            return refused(message)
         return (True, cursor.finish(results, op))
     if op == "outcomes" and args.get("steps") is True:
         return (True, cursor.finish(step_rows(job, cursor), LIST))
@@ -114,8 +119,8 @@ def _tell_results(
         first = args.get("first")
         first = first if isinstance(first, int) and first >= 0 else 0
         value = again(job, records, cursor, first, args.get("split") is True)
-        return (False, {"code": CODE_FAILED, "message": value}) if isinstance(value, str) else (True, value)
-    return (False, {"code": CODE_USAGE, "message": f"unknown request {op!r}"})
+        return refused(value) if isinstance(value, str) else (True, value)
+    return refused(f"unknown request {op!r}", CODE_USAGE)
 
 
 def find_job(jobs: dict[JobId, Job], wanted: object) -> Job | str:
@@ -191,7 +196,7 @@ def _tell_tasks(
     task, cursor = args.get("task"), Cursor(args.get("page"))
     has_log = op == "logs" and isinstance(task, int) and 0 <= task < job.task_count
     if task is not None and not has_log and why_no_task(job, task):
-        return (False, {"code": CODE_FAILED, "message": why_no_task(job, task)})
+        return refused(why_no_task(job, task))
     if op == "logs":
         stored = records.with_log(job.job, watches.output_rows(job.job)) if cursor.is_new else []
         rows = _logs([row for row in stored if not is_miss(row)], task)
@@ -233,27 +238,27 @@ def _locate(job: Job, records: JobRecords, args: dict[str, object], is_sure: boo
         wanted = f" {index}" if isinstance(index, int) else " of that kind of number"
         is_to_come = isinstance(index, int) and index >= 0 and not job.has_all_parts() and not job.verdict
         code = CODE_NO_MESH if is_to_come else CODE_USAGE
-        return (False, {"code": code, "message": f"job {short(job.job)} has no task{wanted}"})
+        return refused(f"job {short(job.job)} has no task{wanted}", code)
     task = job.tasks.get(index)
     if task is None:
-        return (False, {"code": CODE_FAILED, "message": why_no_task(job, index)})
+        return refused(why_no_task(job, index))
     if not task.is_final() and not job.verdict:
         message = f"task {index} has no output {number} at present: it runs, or is to run; wait for it"
-        return (False, {"code": CODE_NO_MESH, "message": message})
+        return refused(message, CODE_NO_MESH)
     if task.state != DONE or task.outputs is None or not 0 <= number < len(task.outputs):
-        return (False, {"code": CODE_FAILED, "message": f"task {index} has no output {number} at present"})
+        return refused(f"task {index} has no output {number} at present")
     output = task.outputs[number]
     if output.data is None and task.is_released:  # a small output is freed with the large ones beside it
         output = with_data(output, number, records.facts_of(job.job).of_task(index))
     holders = list(task.holders)
     if output.data is None and not holders and not task.is_released and not (job.verdict and is_sure):
         message = f"no node is known to hold the result of task {index} at present; try again"
-        return (False, {"code": CODE_NO_MESH, "message": message})
+        return refused(message, CODE_NO_MESH)
     if output.data is None and not holders and not (task.is_released and args.get("cached") is True):
         message = f"the result of task {index} is lost: no node holds it any more"
         if task.is_released and not job.is_session:
             message = "the result was freed after its use; to store it, list the task in run_graph's `keep`"
-        return (False, {"code": CODE_FAILED, "message": message})
+        return refused(message)
     value: dict[str, object] = {
         "job": job.job,
         "digest": output.digest,

@@ -201,7 +201,7 @@ def take_cpu_shares(dispatcher: Dispatcher, sender: NodeId, body: Body, now: flo
     worker = dispatcher.workers.get(sender)
     for row in body.take_list():
         entry = body_of(row)
-        key = (entry.take_id(JOB_ID_SIZE), entry.take_index(), entry.take_index())
+        key = entry.take_key()
         if worker is not None:
             dispatcher.maps.note_cpu_share(worker, key, entry.take_number(), entry.take_number(), now)
     if worker is not None and body.has_more():

@@ -20,7 +20,13 @@ from swarm.scheduler.jobs.parentage import attempt_of
 from swarm.scheduler.leader.components import Components
 from swarm.scheduler.leader.job_rows import submission_time
 from swarm.scheduler.leader.listings import LISTS
-from swarm.scheduler.leader.queries import CODE_FAILED, CODE_NO_MESH, answer_question, find_job, why_no_task
+from swarm.scheduler.leader.queries import (
+    CODE_NO_MESH,
+    answer_question,
+    find_job,
+    refused,
+    why_no_task,
+)
 from swarm.scheduler.leader.retention.archive_reader import Request
 from swarm.scheduler.leader.suspension import SUSPENDING_OPS, mode_asked, suspend
 from swarm.scheduler.leader.task_intents import cancellation_of, heed_task_intents, intend_for_task, is_needed
@@ -153,9 +159,7 @@ class Requests:
     def answer_intent(self, asked: Request, now: float) -> Answer:
         """Cancel, suspend or continue a job or a task, and answer with its state."""
         refusal = self._record_intent(asked.op, asked.args, now)
-        return (
-            (False, {"code": CODE_FAILED, "message": refusal}) if refusal else self.answer_query(asked, now)
-        )
+        return refused(refusal) if refusal else self.answer_query(asked, now)
 
     def answer_items(self, asked: Request, now: float) -> Answer:
         """Take how many items of a job its client counts as done, and in all; or the calls of a script."""
@@ -205,12 +209,12 @@ class Requests:
         """Answer which lent data of a job its client has to upload again."""
         job = find_job(self._jobs, asked.args.get("job"))
         if not isinstance(job, Job):
-            return (False, {"code": CODE_FAILED, "message": job})
+            return refused(job)
         self._loans.renew(job, now)
         try:
             lost = lost_inputs_untrusted(asked.args.get("lost", []))
         except DecodeError as error:
-            return (False, {"code": CODE_FAILED, "message": f"the list of lost inputs: {error}"})
+            return refused(f"the list of lost inputs: {error}")
         for completion in failures_for(job, lost):
             self._records.add_completion(job.job, completion)
             self._takeover.on_completion(job.job, completion, False, now)

@@ -562,7 +562,7 @@ class JobRecords:
         elif kind == RECORD_WANT:
             self._on_want(sender, body)
         elif kind == RECORD_GIVE:
-            job, number, parts_total = body.take_id(JOB_ID_SIZE), body.take_index(), body.take_index()
+            job, number, parts_total = body.take_key()
             blob = body.take_bytes()
             self.pulls.on_answer(job, number, len(blob), now)
             self._on_give(job, number, parts_total, blob)

@@ -70,7 +70,7 @@ class Found(Record):
     def copy_untrusted(node: NodeId, row: object) -> Found:
         """Return the row [job, task, output, digest] of a node; raises DecodeError."""
         body = body_of(row)
-        job, task, output = body.take_id(JOB_ID_SIZE), body.take_index(), body.take_index()
+        job, task, output = body.take_key()
         return Found(node, job, task, 0, output, body.take_id(DIGEST_SIZE))
 
 

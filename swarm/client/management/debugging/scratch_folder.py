@@ -75,7 +75,8 @@ def build_folder(task: StoredTask, root: Path, is_updated: bool, say: Say) -> Sc
     own_count = len(inputs) - description.archive_count()
     archives = iter(inputs[own_count:])
     modules = root / "modules"
-    for place in [folder] * bool(description.working_dir) + [modules] * len(description.modules):
+    places = [folder] if description.working_dir else []
+    for place in places + [modules] * len(description.modules):
         with next(archives).open() as archive:
             unpack_files(archive, place)
     is_stack = bool(description.variables.get(PASSES_FILES_VARIABLE))

@@ -18,13 +18,12 @@ from typing import IO, Final, TypeAlias
 
 from swarm.core.ids import DIGEST_ATTRIBUTE
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
-from swarm.exec.runtime.failures import AttemptFailed
+from swarm.exec.runtime.failures import AttemptFailed, wrong_result
 from swarm.serialization.folders.directories import open_files, unpack_directory, write_mapping
 from swarm.wire.facts import Failure, Output
 from swarm.wire.messages import (
     ENCODING_DIRECTORY,
     ENCODING_RAW,
-    ERROR_RESULT,
     ERROR_TASK,
 )
 
@@ -253,9 +252,9 @@ def keep_place(
     """
     if not os.path.isfile(place) and not os.path.isdir(place):  # noqa: PTH112, PTH113 - a Path may raise
         message = f"{label} ended well and did not make its output {path!r}"
-        raise AttemptFailed(Failure(ERROR_RESULT, "", message))
+        raise wrong_result(message)
     try:
         return writer.keep_path(index, place, comment, since)
     except ValueError as error:
         message = f"the output {path!r} of {label} cannot travel: {error}"
-        raise AttemptFailed(Failure(ERROR_RESULT, "", message)) from None
+        raise wrong_result(message) from None

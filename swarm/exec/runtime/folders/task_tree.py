@@ -417,7 +417,7 @@ class TaskTree(TaskFolder):
             text = f"{[*self.unrelocated, *self.notes.edited][0]!r} would not return as it was written"
             remove_folder(self._returned)
             raise AttemptFailed(Failure(ERROR_TASK, "FileUnavailable", sendable(text)))
-        for path in [self._returned / one for one in without]:
+        for path in [self._returned / name for name in without]:
             remove_folder(path) if path.is_dir() and not path.is_symlink() else path.unlink(missing_ok=True)
         originals = {
             name: one for name, one in originals.items() if not any([is_within(name, at) for at in without])
@@ -441,7 +441,7 @@ class TaskTree(TaskFolder):
             ]
             self.watcher.transfers.upload(self._returned, originals, about)
         except AttemptFailed as error:
-            names = [one.name for one in walk(self._returned) if not one.is_folder] or [*originals]
+            names = [entry.name for entry in walk(self._returned) if not entry.is_folder] or [*originals]
             text = f"the changes to {listed(names) or 'folders'} are not saved: {error.failure.message}"
             if not is_done or error.failure.type_name == NotAwaited.__name__:
                 progress_reporting.warn(text)

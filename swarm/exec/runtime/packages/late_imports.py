@@ -113,8 +113,8 @@ class LateImports:
 
     def begin_job(self) -> None:
         """Let the next job ask again, and tell it what the modules that are loaded have done without."""
-        self._answers = {}
         self._said = set(self._lasting)
+        self._answers = {}
         for text in self._lasting:
             note(WARNING + text)
 
