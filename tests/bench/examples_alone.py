@@ -51,11 +51,12 @@ LINES = {
     "storm": "cd storm; swarm storm submit --detach topologies/wordcount.py >&2; "
     "trap 'swarm storm kill wordcount >&2' EXIT; "
     + _UNTIL.format("swarm storm logs wordcount | grep -q 'most common'"),
-    "mpi": "cd mpi; mpicc pi.c -o pi; swarm mpirun -n 2 ./pi; swarm mpirun -n 2 python3 ring.py",
+    "mpi/pi.c": "cd mpi; mpicc pi.c -o pi; swarm mpirun -n 2 ./pi",
+    "mpi/ring.py": "cd mpi; swarm mpirun -n 2 python3 ring.py >&2; cut -d ' ' -f 1 ring.txt",
     "distcc": "cd distcc; swarm cc make -sj4; ./primes",
     "blink.py": "GPIOZERO_PIN_FACTORY=swarm SWARM_GPIO_NODE=alone python blink.py",
     "rain_wordcount.py": "python rain_wordcount.py 7117",
-    "constellation_fibonacci.py": "swarm deploy constellation_fibonacci.py 4",
+    "constellation_fibonacci.py": "swarm deploy constellation_fibonacci.py 4 | cut -d : -f 2",
 }
 
 
@@ -63,7 +64,9 @@ def _run_here(report: str, *names: str) -> None:
     """Start a node, run some examples, and write their exit codes, outputs and errors to a file."""
     os.environ["PATH"] = os.pathsep.join([str(Path(sys.executable).parent), os.environ["PATH"]])
     os.chdir(shutil.copytree(EXAMPLES, Path.home() / "examples"))
-    subprocess.run(["swarm", "join", "--new", "--name=alone", "--cores=4"], check=True, capture_output=True)
+    os.environ["GPIOZERO_PIN_FACTORY"] = "mock"
+    join = ["swarm", "join", "--new", "--name=alone", "--cores=4", "--resource=gpio:2..27"]
+    subprocess.run(join, check=True, capture_output=True)
     ended = {}
     for name in names:
         with tempfile.TemporaryFile("w+") as output, tempfile.TemporaryFile("w+") as errors:
