@@ -211,6 +211,13 @@ def test_functions_that_use_other_files_run_side_by_side(house):
     assert "one at a time" not in errors
 
 
+def test_a_function_is_told_of_the_files_that_it_misses(house):
+    house.sh("mkdir data raw; touch data/other raw/sought; echo raw/ > .swarmignore")
+    house.write("graph.py", GRAPH.replace("READ", 'os.path.exists("thguos/war"[::-1])'))
+    _, errors = house.sh("swarm submit graph.py || true")
+    assert "raw/sought" in errors
+
+
 @pytest.mark.gate
 def test_functions_that_start_programs_give_the_answer_of_a_script(house):
     house.sh("mkdir data; echo old > data/notes.txt")

@@ -83,16 +83,15 @@ class Steps:
         earlier_runs: EarlierRuns | None = None,
         is_checked: bool = True,
     ) -> None:
-        self._job, self._builder, self._workspace, self._earlier_runs = (
-            job,
-            job.builder,
-            workspace,
-            earlier_runs,
-        )
+        self._job = job
+        self._builder = job.builder
+        self._workspace = workspace
+        self._earlier_runs = earlier_runs
         self._variables = {AS_SUBMITTED_VARIABLE: "1", STEP_VARIABLE: "1", **(variables or {})}
         self._nodes: dict[Hashable, _Node] = {}
         self._works: dict[Call | Program, Hashable] = {}
-        self._children, self._used = Counter[Hashable](), set[Hashable]()
+        self._children = Counter[Hashable]()
+        self._used = set[Hashable]()
         self._merged: dict[Sources, Sources] = {}
         self._records: list[tuple[int, int]] = []
         self._inside = functools.cache(self._options_for)

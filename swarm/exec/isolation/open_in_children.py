@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import contextlib
-import itertools
 import os
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 
 from swarm.exec.isolation.usage import PROC, process_tree
@@ -18,7 +18,7 @@ def open_in_children(paths: list[Path]) -> set[Inode]:
     if IS_WINDOWS:
         return {inode_of(path.stat()) for path in paths if _is_in_use(path)}
     if not (PROC / "self/fd").is_dir():
-        return _by_lsof()
+        return set(dict(open_in_group("-p", f"^{os.getpid()}")))
     found: set[Inode] = set()
     for pid in process_tree(os.getpid())[1:]:
         with contextlib.suppress(OSError), os.scandir(PROC / f"{pid}/fd") as links:  # it may have ended
@@ -36,12 +36,15 @@ def _is_in_use(path: Path) -> bool:
     return False
 
 
-def _by_lsof() -> set[Inode]:
-    """Ask for the other processes of this one's group, as on macOS."""
-    command = ["lsof", "-nPw", "-g", str(os.getpgrp()), "-p", f"^{os.getpid()}", "-F", "Di"]
+def open_in_group(*options: str) -> Iterator[tuple[Inode, dict[str, str]]]:
+    """Yield the files of this process group and their fields, by `lsof`: macOS has that, and no /proc.
+
+    It takes a while, and raises OSError.
+    """
+    command = ["lsof", "-nPw", "-g", str(os.getpgrp()), *options, "-F", "faGDi"]
     variables = {"PATH": os.pathsep.join([*os.get_exec_path(), "/usr/sbin"])}
-    fields = subprocess.run(
-        command, capture_output=True, text=True, check=False, env=variables
-    ).stdout.split()
-    pairs = itertools.pairwise(fields)
-    return {(int(one[1:], 16), int(other[1:])) for one, other in pairs if one[0] + other[0] == "Di"}
+    text = subprocess.run(command, capture_output=True, text=True, check=False, env=variables).stdout
+    for lines in text.split("\nf"):  # that field begins each file
+        fields = {line[0]: line[1:] for line in lines.split()}
+        if fields.keys() >= {"D", "i"}:
+            yield (int(fields["D"], 16), int(fields["i"])), fields

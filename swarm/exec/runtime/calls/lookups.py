@@ -23,6 +23,7 @@ from swarm.exec.ipc.variables import LIBRARIES_VARIABLE, NODE_VARIABLE
 from swarm.exec.runtime.calls.named_paths import texts_in
 from swarm.exec.runtime.current import current
 from swarm.exec.runtime.listing_order import audited_caller
+from swarm.exec.runtime.workspace.locked_opens import LISTS, listen, unheard
 from swarm.trees.changes import SELECTION_VARIABLE
 from swarm.workspace.paths import is_filled
 
@@ -31,7 +32,7 @@ _OPENS: Final = re.compile(r"\b(?:open|read_\w+|load|loadtxt)\(")
 _CATCHES: Final = re.compile(r"\b(?:except|suppress)\b")
 _TESTS: Final = re.compile(r"\b(?:l?exists|is_?file|is_?dir|imread)\b")
 _GLOBS: Final = ("glob.glob", "pathlib.Path.glob", "pathlib.Path.rglob")
-_EVENTS: Final = frozenset(["open", "os.listdir", "os.scandir", *_GLOBS])
+_EVENTS: Final = frozenset(["open", *LISTS, *_GLOBS])
 _NOT_USERS: Final = re.compile(
     r"/(?:bin|dev|etc|lib\w*|opt|proc|run|sbin|sys|usr|var)(?:/|$)|/(?:.*/)?\.|.*(?:\.pyc?|__pycache__.*)$"
 )
@@ -58,7 +59,7 @@ class Lookups:
     def __init__(self, own: Path) -> None:
         self.is_active = self.tests_paths = False
         self._own = (f"{own}/", f"{sys.prefix}/")
-        self._is_hooked = self._is_busy = False
+        self._is_hooked = False
         self._project: list[Path] = []
         self._folder = ""
         self._looked: set[str] = set()
@@ -67,7 +68,7 @@ class Lookups:
 
     def note_code(self, text: str) -> None:
         """Take the source or the names of code that a task is going to run."""
-        if current.is_traced:  # the watcher sees all that this would guess
+        if current.sees_misses:  # then nothing has to be guessed
             return
         needs_hook, tests_paths = _kinds_of(text)
         self.tests_paths |= tests_paths
@@ -76,14 +77,14 @@ class Lookups:
             self.begin()
         if needs_hook and not self._is_hooked:
             self._is_hooked = True
-            look, events = self._on_event, _EVENTS
-            sys.addaudithook(lambda event, args: event in events and look(event, args))
+            listen(_EVENTS, self._on_event)
 
     def enter_job(self, project: list[Path]) -> None:
         """Begin the tasks of another job, which import from the folders of `working_dir` and `py_modules`."""
         self._told.clear()
-        if project != self._project and not current.is_traced:
-            self._project, self.tests_paths = list(project), False
+        if project != self._project and not current.sees_misses:
+            self._project = list(project)
+            self.tests_paths = False
             libraries = os.environ.get(LIBRARIES_VARIABLE, "").split()
             own = (
                 one
@@ -98,7 +99,9 @@ class Lookups:
     def begin(self) -> None:
         """Begin a task in the current directory."""
         with contextlib.suppress(OSError):
-            self._folder, self._looked, self._missed = os.getcwd(), set(), []  # noqa: PTH109 - quicker
+            self._folder = os.getcwd()  # noqa: PTH109 - quicker
+            self._looked = set()
+            self._missed = []
 
     def end(self, held: object) -> str:
         """Return the note about what a task has missed, "" for none; `held` is its function and arguments."""
@@ -116,11 +119,11 @@ class Lookups:
         return missed_note(self._missed, os.environ.get(NODE_VARIABLE, "a node"), cure)
 
     def _on_event(self, event: str, args: tuple[Any, ...]) -> None:
-        if self._is_busy or len(self._looked) >= _LOOKS_MAX:
+        if len(self._looked) >= _LOOKS_MAX:
             return
         with contextlib.suppress(Exception):  # a descriptor for a path; an error here would be the task's
             path = os.fsdecode("." if args[0] is None else args[0])
-            caller = audited_caller(event, sys._getframe(2))  # noqa: SLF001 - `inspect` is large
+            caller = audited_caller(event, sys._getframe(3))  # noqa: SLF001 - `inspect` is large
             module = caller.f_globals.get("__name__", "").partition(".")[0]
             if event == "open":
                 if not args[2] & os.O_CREAT:
@@ -140,17 +143,12 @@ class Lookups:
         if pattern in self._looked or len(pattern) > _LENGTH_MAX or len(self._missed) >= _MISSED_MAX:
             return
         self._looked.add(pattern)
-        self._is_busy = True
-        try:
+        with contextlib.suppress(OSError):  # the current directory is gone
             whole = os.path.abspath(pattern)  # noqa: PTH100 - a Path may raise
             name = whole.removeprefix(f"{self._folder}/")
             if not (name in self._told or name.startswith(self._own) or _NOT_USERS.match(name)):
-                if not (name in self._missed or current.untraced(has_match, pattern)):
+                if not (name in self._missed or unheard(has_match, pattern)):
                     self._missed.append(name)
-        except OSError:  # the current directory is gone
-            return
-        finally:
-            self._is_busy = False
 
 
 @functools.lru_cache(maxsize=256)

@@ -225,7 +225,7 @@ class TaskTree(TaskFolder):
             self.link.trace_this_thread()
             more = opens.VIEW_ACTIONS if can_have_client_paths(self.header) else ()
             opens.install_filter((*opens.TREE_ACTIONS, *more), self.header.is_watched or bool(more))
-            current.is_traced = True
+            current.is_traced = current.sees_misses = True
             (self.home / ORDERS).with_name(sitecustomize.TRACED).touch()
             self._threads = threads
         except OSError as error:
@@ -278,6 +278,7 @@ class TaskTree(TaskFolder):
     def _lock(self, reason: str, is_of_task: bool) -> None:
         if self._threads:
             self._threads.is_tracing = False
+        current.sees_misses |= self.passes_files
         self._locked = LockedTree(reason, self.root, self.watcher, is_of_task)
         self._locked.lock(self.header)
 

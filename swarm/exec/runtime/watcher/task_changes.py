@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple, final
 from swarm.exec.isolation.usage import process_tree
 from swarm.exec.runtime.watcher.workspace_files import WorkspaceFiles
 from swarm.exec.runtime.workspace import locked_opens
-from swarm.exec.runtime.workspace.open_files import OpenFiles, has_proc, held_among, open_in, open_in_group
+from swarm.exec.runtime.workspace.open_files import OpenFiles, has_proc, held_among, open_in, written_in_group
 from swarm.trees.changes import Written
 from swarm.trees.layout import Layout
 from swarm.trees.originals import CLAIMED, Original
@@ -109,7 +109,7 @@ class TaskChanges:
             and (scratch_of(self._tree.root) / locked_opens.FOLDER / locked_opens.STARTED).exists()
         )
         if has_children and not has_proc():
-            return open_in_group(files)
+            return written_in_group(files)
         return open_in({*process_tree(os.getppid())} - {os.getpid()}, files)
 
     def _take_untraced_appends(self) -> dict[str, bool]:

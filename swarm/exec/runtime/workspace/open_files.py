@@ -8,14 +8,14 @@ import fcntl
 import os
 import socket
 import stat
-import subprocess
 from collections.abc import Iterable
 from pathlib import Path
 from typing import TypeAlias
 
-from swarm.trees.descriptors import open_descriptors
+from swarm.exec.isolation.open_in_children import open_in_group
+from swarm.trees.descriptors import Inode, inode_of, open_descriptors
 
-OpenFiles: TypeAlias = dict[tuple[int, int], bool]
+OpenFiles: TypeAlias = dict[Inode, bool]
 """Whether each is open only to append, by device and inode."""
 
 
@@ -26,7 +26,7 @@ def open_to_write() -> OpenFiles:
         with contextlib.suppress(OSError):
             flags = fcntl.fcntl(descriptor, fcntl.F_GETFL)
             if flags & os.O_ACCMODE and stat.S_ISREG((status := os.fstat(descriptor)).st_mode):
-                _add(found, status, flags)
+                _add(found, inode_of(status), flags)
     return found
 
 
@@ -39,24 +39,17 @@ def open_in(processes: Iterable[int], known: OpenFiles) -> OpenFiles:
                 with contextlib.suppress(OSError):
                     if link.lstat().st_mode & stat.S_IWUSR and stat.S_ISREG((status := link.stat()).st_mode):
                         words = Path(f"/proc/{pid}/fdinfo/{link.name}").read_bytes().split()
-                        _add(found, status, int(words[words.index(b"flags:") + 1], 8))
+                        _add(found, inode_of(status), int(words[words.index(b"flags:") + 1], 8))
     return found
 
 
-def open_in_group(known: OpenFiles) -> OpenFiles:
-    """Do the same for this process's group, by `lsof`: macOS has that, and no /proc. It takes a while."""
-    found, fields, text = dict(known), dict[str, str](), ""
+def written_in_group(known: OpenFiles) -> OpenFiles:
+    """Do the same for this process's group, without /proc."""
+    found = dict(known)
     with contextlib.suppress(OSError):
-        command = ["lsof", "-nPw", "-g", str(os.getpgrp()), "-F", "faGDi"]
-        variables = {"PATH": os.pathsep.join([*os.get_exec_path(), "/usr/sbin"])}
-        text = subprocess.run(command, capture_output=True, text=True, check=False, env=variables).stdout
-    for line in [*text.split(), "f"]:
-        if line[0] == "f":  # it begins the next file
-            if fields.get("a") in ("w", "u") and fields.keys() >= {"D", "i"}:
-                key, flags = (int(fields["D"], 16), int(fields["i"])), fields.get("G", "0").partition(";")[0]
-                found[key] = bool(int(flags, 16) & os.O_APPEND) and found.get(key, True)
-            fields = {}
-        fields[line[0]] = line[1:]
+        for inode, fields in open_in_group():
+            if fields.get("a") in ("w", "u"):
+                _add(found, inode, int(fields.get("G", "0").partition(";")[0], 16))
     return found
 
 
@@ -68,9 +61,8 @@ def has_proc() -> bool:
         return False
 
 
-def _add(files: OpenFiles, status: os.stat_result, flags: int) -> None:
-    key = (status.st_dev, status.st_ino)
-    files[key] = bool(flags & os.O_APPEND) and files.get(key, True)
+def _add(files: OpenFiles, inode: Inode, flags: int) -> None:
+    files[inode] = bool(flags & os.O_APPEND) and files.get(inode, True)
 
 
 def held_among(root: str, names: Iterable[str], files: OpenFiles) -> dict[str, bool]:
@@ -78,8 +70,7 @@ def held_among(root: str, names: Iterable[str], files: OpenFiles) -> dict[str, b
     held: dict[str, bool] = {}
     for name in names if files else ():
         with contextlib.suppress(OSError, KeyError):
-            status = Path(root, name).lstat()
-            held[name] = files[status.st_dev, status.st_ino]
+            held[name] = files[inode_of(Path(root, name).lstat())]
     return held
 
 
