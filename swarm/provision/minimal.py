@@ -162,7 +162,7 @@ def build_image(recipe: Recipe, wheels: Wheelhouse, archive: debian.Archive, out
         OSError: a disk is full or read-only.
     """
     if shutil.which("mksquashfs") is None:
-        raise ConfigError("a minimal image needs mksquashfs: `sudo apt install squashfs-tools`")
+        raise ConfigError("a minimal image needs mksquashfs: apt's squashfs-tools, or Homebrew's squashfs")
     with tempfile.TemporaryDirectory(prefix="swarm-image-") as scratch:
         root, kernel, boot = Path(scratch, "root"), Path(scratch, "kernel"), Path(scratch, "boot")
         linux, *others = download_system(archive, recipe.arch)

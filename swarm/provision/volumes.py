@@ -59,7 +59,7 @@ def open_volume(path: Path) -> Volume:
     elif path.is_file():
         volumes = [_Image(path, offset) for offset in _fat_offsets(path)]
         if volumes and shutil.which("mcopy") is None:
-            raise ConfigError(f"writing into {path} needs mtools: `sudo apt install mtools`, or mount it")
+            raise ConfigError(f"writing into {path} needs mtools; get it from apt or Homebrew, or mount it")
     elif path.exists():
         raise ConfigError(f"{path} is neither a folder nor an image file; mount it and name the folder")
     else:

@@ -35,7 +35,7 @@ from swarm.tools.agents import in_thread
 from swarm.tools.commands import write_all
 from swarm.tools.compilers import SOCKET_VARIABLE, Compiler, find_equal, identify, wrapped_path
 from swarm.tools.distccd import Request, compile_file, has_succeeded, read_request
-from swarm.tools.programs import write_script
+from swarm.tools.programs import install_line, write_script
 from swarm.wire.levels import LEVEL_0_3
 
 HERE: Final = ""
@@ -269,7 +269,7 @@ def run_build(gateway: Gateway, words: Sequence[str], cache: Path, is_pumping: b
     distcc = shutil.which("distcc")
     if not distcc or (is_pumping and not pump):
         package = "distcc-pump" if is_pumping else "distcc"
-        raise ConfigError(f"{package} is not installed on this computer; run `apt install {package}`")
+        raise ConfigError(f"{package} is not installed on this computer; run `{install_line(package)}`")
     if not shutil.which(words[0]):
         raise ConfigError(f"{words[0]!r} is no command; try `swarm cc make -j16`")
     with tempfile.TemporaryDirectory(prefix="swarm-cc") as folder, socket.socket(socket.AF_UNIX) as server:

@@ -9,7 +9,7 @@ import shlex
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from swarm.tools.programs import find_program, output_of, write_script
+from swarm.tools.programs import find_program, install_line, output_of, write_script
 
 SOCKET_VARIABLE: Final = "SWARM_CC_SOCKET"
 _NAMES: Final = re.compile(r"(\w+(-\w+){1,3}-)?(cc|c\+\+|gcc|g\+\+|clang|clang\+\+)(-[\d.]+)?")
@@ -56,7 +56,7 @@ def identify(program: str) -> Compiler | None:
 def find_equal(wanted: Compiler, name: str) -> tuple[str | None, str]:
     """On a node: return the path of a compiler like the client's `name`, or None and why there is none."""
     if not find_program("distccd"):
-        return None, "distcc is not installed; run `apt install distcc` there"
+        return None, f"distcc is not installed; run `{install_line('distcc')}` there"
     major = "".join(re.findall(r"\d+", wanted.version)[:1])
     stems = (f"{wanted.target}-{wanted.driver}", wanted.driver)
     other = None

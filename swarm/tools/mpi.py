@@ -32,7 +32,7 @@ from swarm.tools.mpi_layout import Layout, lay_out
 from swarm.tools.mpi_programs import Examined, Needs, examine, exports, own_search_paths
 from swarm.tools.mpi_request import MPICH, OPEN_MPI, Request
 from swarm.tools.mpich_finalize import build_library
-from swarm.tools.programs import find_program, output_of, search_path, write_script
+from swarm.tools.programs import find_program, install_line, output_of, search_path, write_script
 from swarm.tools.survey import Site, Unfit, cores_of, describe, survey
 
 _VERSIONS: Final = {
@@ -201,7 +201,7 @@ def _probe(vendor: str, machine: str, program: str, needs_mpi4py: bool) -> tuple
                 facts = {"vendor": name, "version": found[1], "launcher": launcher, "host": host}
                 return f"{name} {found[1]} on {own}", {**facts, "has_ucx": "ch4:ucx" in text, "path": path}
     raise Unfit(
-        f"{vendor or 'MPI'} is not installed; run `apt install {_PACKAGES[vendor or OPEN_MPI]}` there"
+        f"{vendor or 'MPI'} is not installed; run `{install_line(_PACKAGES[vendor or OPEN_MPI])}` there"
     )
 
 

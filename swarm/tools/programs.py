@@ -10,6 +10,12 @@ from pathlib import Path
 from typing import Final
 
 VERSION_S: Final = 60.0
+_IS_MAC: Final = sys.platform == "darwin"
+_FORMULAS: Final = {
+    "openjdk-17-jre-headless": "openjdk@17",
+    "openmpi-bin": "open-mpi",
+    "distcc-pump": "distcc",
+}
 
 
 def search_path() -> str:
@@ -20,6 +26,11 @@ def search_path() -> str:
 def find_program(name: str) -> str | None:
     """Return the path of a program on this node."""
     return shutil.which(name, path=search_path())
+
+
+def install_line(package: str) -> str:
+    """Return the command that installs a program on this host, given the name of Debian's package."""
+    return f"brew install {_FORMULAS.get(package, package)}" if _IS_MAC else f"apt install {package}"
 
 
 def system_shell() -> str:

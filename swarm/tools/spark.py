@@ -25,7 +25,7 @@ from swarm.reservations import unreserved
 from swarm.tools.agents import NodeLost, Stream
 from swarm.tools.allocation import Allocation, Input, Untraceable, allocate
 from swarm.tools.commands import run_command
-from swarm.tools.programs import find_program, output_of, write_script
+from swarm.tools.programs import find_program, install_line, output_of, write_script
 from swarm.tools.spark_tables import LOG_SETTING, Tables, logging_of_commits
 from swarm.tools.survey import Site, Unfit, describe, survey
 
@@ -147,7 +147,7 @@ def _probe() -> tuple[str, dict[str, Any]]:
     needed = 17 if int(version.partition(".")[0]) >= 4 else 8
     if not found or int(found[1]) < needed:
         has = f"Java {found[1]} is too old" if found else "Java is not installed"
-        raise Unfit(f"{has}; run `apt install openjdk-17-jre-headless` there")
+        raise Unfit(f"{has}; run `{install_line('openjdk-17-jre-headless')}` there")
     memory_mib = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") // MIB
     if memory_mib < MEMORY_MIN_MIB:
         raise Unfit(

@@ -58,6 +58,10 @@ def test_the_calls_of_a_pool_may_use_files(house):
     assert "Error" not in errors
 
 
+def test_a_missing_tool_is_to_come_from_homebrew(house):
+    assert "`brew install distcc`" in house.sh("PATH=$(dirname $(which swarm)) swarm cc true", code=2)[1]
+
+
 def test_the_doctor_finds_no_failure(house):
     told = json.loads(house.sh("swarm doctor --work --on laptop --json")[0])
     assert told["problems"] == 0

@@ -307,7 +307,7 @@ async def harness(
         pids = [h.pool.server_pid(), *h.ready.values()]
         yield h
         await h.pool.aclose()
-        assert all(map(has_ended, pids))
+        assert all(map(has_ended, filter(None, pids)))  # without executors, it had no server yet
         assert list(h.scratch.iterdir()) == []
 
 
