@@ -20,6 +20,7 @@ import sys
 import termios
 import time
 import types
+from pathlib import Path
 
 DECEIVED = ("swarm", "sims", "tests", "test_", "conftest", "build_", "_pytest.monkeypatch")
 """The last restores the value that it has read."""
@@ -88,7 +89,9 @@ def _replace(owner, name, is_for_all=True):
 sys.__class__ = _Sys
 sys.platform = "darwin"
 importlib._bootstrap._new_module = types.ModuleType  # it would take the class of `sys`
-if "pytest" not in sys.orig_argv:  # tests import it even if they are skipped
+if "pytest" in sys.orig_argv:  # tests and Dask import it, and the Mac's own asks the kernel
+    importlib.import_module("psutil").PROCFS_PATH = str(Path("/dev/fd").readlink().parents[1])
+else:
     sys.modules["psutil"] = None  # this one would read /proc, and the Mac's own is optional
 copyreg.pickle(_Sys, lambda _: (importlib.import_module, ("sys",)))
 for owner, names in LACKING.items():

@@ -312,6 +312,7 @@ def test_who_asks_for_the_load_is_no_program_that_needs_the_machine(
     assert shares == [None, 1.0, 1.0, 2.0]
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="a Mac has no /proc to hide them in")
 def test_programs_of_others_that_may_not_be_seen_are_unknown(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
