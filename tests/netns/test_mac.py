@@ -216,10 +216,10 @@ def test_functions_that_use_other_files_run_side_by_side(house):
 
 
 def test_a_function_is_told_of_the_files_that_it_misses(house):
-    house.sh("mkdir data raw; touch data/other raw/sought; echo raw/ > .swarmignore")
-    house.write("graph.py", GRAPH.replace("READ", 'os.path.exists("thguos/war"[::-1])'))
+    house.sh("mkdir data; touch data/other ../sought")
+    house.write("graph.py", GRAPH.replace("READ", 'os.path.exists("thguos/.."[::-1])'))
     _, errors = house.sh("swarm submit graph.py || true")
-    assert "raw/sought" in errors
+    assert "sought" in errors
 
 
 @pytest.mark.gate
@@ -279,6 +279,7 @@ def test_steps_avoid_a_mac_that_only_helps_until_it_is_alone():
         house.write("named.json", (house.work / "flow.json").read_text().replace("made", "named"))
         first = json.loads(house.sh("swarm submit --workspace --json --id once named.json")[0])["job"]
         assert house[-1].tasks_done() == 0
+        house.sh("rm *.named")  # files that a command names are part of its id
         house[-1].kill()
         wait_for(lambda: house[0].node.ask("status")["members"]["alive"] == 1)
         assert json.loads(house.sh("swarm submit --workspace --json --id once named.json")[0])["job"] == first
