@@ -278,6 +278,7 @@ def test_steps_avoid_a_mac_that_only_helps_until_it_is_alone():
         assert "one at a time" not in house.sh("swarm submit --workspace --tag os=linux tagged.json")[1]
         house.write("named.json", (house.work / "flow.json").read_text().replace("made", "named"))
         first = json.loads(house.sh("swarm submit --workspace --json --id once named.json")[0])["job"]
+        house.sh("swarm map --workspace --range 1-8 -- sleep 0.2")
         assert house[-1].tasks_done() == 0
         house.sh("rm *.named")  # files that a command names are part of its id
         house[-1].kill()

@@ -180,6 +180,10 @@ def _fill(opened: Mesh, job: ClientJob, work: Work, args: JobArguments) -> tuple
             update.find_steps(opened, current_submission(opened, work.workspace, args.shared), args)
     with opened.engine.bunch():  # else each task wakes the session's thread
         kept = work.fill(job)
+    if work.workspace is not None and not args.unchecked:
+        from swarm.client.jobs.tracing import avoid_untraced_helpers
+
+        avoid_untraced_helpers(job)
     submission = current_submission(opened, work.workspace, args.shared)
     if update and not work.has_steps:
         update.reuse(opened, job, submission, args)

@@ -10,7 +10,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from swarm.client.console.stderr import say_once
 from swarm.client.jobs.building.node_options import machines_of, meets
@@ -23,8 +23,10 @@ from swarm.exec.ipc.variables import UNCHECKED_VARIABLE
 from swarm.wire.levels import LEVEL_0_9
 
 if TYPE_CHECKING:
+    from swarm.client.connection.engine import Engine
     from swarm.client.jobs.graph_import import GraphTask
     from swarm.client.jobs.job import ClientJob
+    from swarm.wire.job_part import TaskOptions
 
 ANYWHERE: Final = "anywhere"
 ON_TRACING_NODES: Final = "on tracing nodes"
@@ -56,9 +58,9 @@ def choose_mode(job: ClientJob, tasks: list[GraphTask], works: list[Call | Progr
         if names:
             raise ConfigError(f"unordered steps need swarm 0.9 on all nodes, as {why}; run `swarm upgrade`")
         return ANYWHERE
-    usable = {short(peer.node) for peer in session.peers if peer.cores} - untraced
+    tracing = _tracing_among(machines, engine)
     fits = all(
-        options.validation is None and any(node["id"] in usable and meets(node, options) for node in machines)
+        options.validation is None and any(meets(node, options) for node in tracing)
         for options in {work.options for work in works}
     )
     if fits and not (has_home and untraced.intersection(map(short, engine.local_nodes()))):
@@ -71,11 +73,33 @@ def choose_mode(job: ClientJob, tasks: list[GraphTask], works: list[Call | Progr
 
 
 def restrict_nodes(job: ClientJob, mode: str) -> None:
-    """Keep the tasks of a built job to the nodes of its mode."""
-    if mode == ON_TRACING_NODES:
-        job.builder.change_options(
-            lambda options: options if options.pin else changed(options, tags=(*options.tags, TRACES_TAG))
-        )
+    """In the mode `ON_TRACING_NODES`, let each task of a built job that fits such a node run only there."""
+    if mode != ON_TRACING_NODES or job.engine is None:
+        return
+    tracing = _tracing_among(machines_of(job.builder.list_nodes), job.engine)
+
+    def restricted(options: TaskOptions) -> TaskOptions:
+        if options.pin or TRACES_TAG in options.tags or not any(meets(node, options) for node in tracing):
+            return options
+        return changed(options, tags=(*options.tags, TRACES_TAG))
+
+    job.builder.change_options(restricted)
+
+
+def avoid_untraced_helpers(job: ClientJob) -> None:
+    """Do that for programs in a workspace, unless this computer cannot trace either.
+
+    Without a tracer they would see the folder at another path, and nothing would show what they lack.
+    """
+    if (engine := job.engine) is not None and engine.session.mesh_level >= LEVEL_0_9:
+        untraced = {peer.node for peer in engine.session.peers if peer.is_untraced}
+        if untraced and untraced.isdisjoint(engine.local_nodes()):
+            restrict_nodes(job, ON_TRACING_NODES)
+
+
+def _tracing_among(machines: list[dict[str, Any]], engine: Engine) -> list[dict[str, Any]]:
+    usable = {short(peer.node) for peer in engine.session.peers if peer.cores and not peer.is_untraced}
+    return [node for node in machines if node["id"] in usable]
 
 
 def in_turns(tasks: list[GraphTask], works: Iterable[Call | Program]) -> list[GraphTask]:

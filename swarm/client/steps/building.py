@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeAlias, final
 from swarm.client.jobs.building.groups import MEMBERS_MIN
 from swarm.client.jobs.building.nested_tasks import inner_tasks
 from swarm.client.jobs.graphs import naming_task, nodes_used
-from swarm.client.jobs.tracing import ANYWHERE, SERIAL, choose_mode, restrict_nodes
+from swarm.client.jobs.tracing import ANYWHERE, SERIAL, avoid_untraced_helpers, choose_mode
 from swarm.client.specs.environments import on_top_of, with_variables
 from swarm.client.specs.local_inputs import read_input
 from swarm.client.specs.options import at_level, changed, make_options
@@ -140,7 +140,8 @@ class Steps:
             others = packed_records(left_out_writers(self._job.mesh, self.whole_graph, numbers))
         if others or len(self._records) > 1:
             _ = self._add_own(CHECK, CHECK_NAME, tuple(self._records), others or None)
-        restrict_nodes(self._job, self._mode)
+        if self._is_checked:
+            avoid_untraced_helpers(self._job)
 
     def _add_node(
         self,
