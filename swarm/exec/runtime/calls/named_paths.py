@@ -14,7 +14,13 @@ _ITEMS_MAX: Final = 64
 _BYTES_MAX: Final = 64 * 1024
 _PICKLED_PATH: Final = re.compile(rb"\x8c(.)(?=~?/)", re.DOTALL)
 """The opcode and the length of a short text in a pickle."""
-_WRITE_ON_PURPOSE: Final = ("swarm.deploy.", "swarm.fleet.", "swarm.tools.", "swarm.builtins")
+_WRITE_ON_PURPOSE: Final = (
+    "swarm.exec.runtime.reuse.node_files",
+    "swarm.deploy.",
+    "swarm.fleet.",
+    "swarm.tools.",
+    "swarm.builtins",
+)
 
 
 def has_paths(pickled: bytes) -> bool:

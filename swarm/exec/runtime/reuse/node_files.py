@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from swarm.exec.runtime.packages.import_hook import SETTINGS
+from swarm.exec.runtime.workspace.locked_opens import unheard
 from swarm.workspace.tracing.builds import build_of
 from swarm.workspace.tracing.trace import Program, Trace
 
@@ -72,12 +73,13 @@ def present_versions(files: list[tuple[str, str]]) -> tuple[list[tuple[str, str]
 
     Each gets two versions: where the work has looked, and where work on this node would look.
     """
-    return [
+    versions = (
         (_build_in(name, search), _build_in(name, None if os.pathsep in search else search))
         if search
         else (version_at(name), version_at(name))
         for name, search in files
-    ], ""
+    )
+    return unheard(list, versions), ""  # what is not here is no miss of the user's work
 
 
 def _build_in(name: str, search: str | None) -> str:
