@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TypeVar, final
 
 from swarm.exec.runtime import import_probes, progress_reporting
-from swarm.exec.runtime.this_task import this_task
+from swarm.exec.runtime.current import current
 from swarm.exec.runtime.workspace.trace_server import SITE_PROBE, TraceServer
 from swarm.workspace import opens
 from swarm.workspace.errors import NeedsPrivileges
@@ -46,7 +46,7 @@ class PlainCommands:
 
     def is_tracing(self) -> bool:
         """Return whether the command of the task in progress can be traced."""
-        return self._has_filter and this_task().job != self._untraced_job
+        return self._has_filter and _job() != self._untraced_job
 
     def with_probes(self, variables: dict[str, str] | None) -> dict[str, str]:
         """Return a command's variables, with the path of the import probes."""
@@ -64,10 +64,10 @@ class PlainCommands:
             NeedsPrivileges: it was killed, and has to start again. Its job is not traced any more.
         """
         try:
-            if note := self.watcher.check_command(this_task().job):
+            if note := self.watcher.check_command(_job()):
                 progress_reporting.note(note)
         except NeedsPrivileges:
-            self._untraced_job = this_task().job
+            self._untraced_job = _job()
             raise
 
     def _install_filter(self) -> None:
@@ -89,3 +89,8 @@ def _probe_library() -> None:
     library.fopen(start + b"fopen", b"re")
     library.open(start + b"open", os.O_CLOEXEC)
     library.openat(0, start + b"openat", os.O_CLOEXEC)
+
+
+def _job() -> str:
+    assert current.attempt is not None, "a command is a task"
+    return current.attempt.job
