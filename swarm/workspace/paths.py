@@ -21,6 +21,8 @@ TREE_PREFIX: Final = "workspace-"
 """Begins the name of the folder that holds a tree, which itself has the name of the client's folder."""
 UNOBSERVED: Final = "/././."
 """Ends the path of a folder that Python's importer or swarm lists, and not the task."""
+OPTIONAL: Final = "/././././"
+"""Stands before the name of a file that swarm opens in a task's process, and can do without."""
 OWN_USE: Final = 0x53574D31
 """A `dir_fd` that no process has. The kernel ignores it beside an absolute path, and the tracer's filter
 lets such a call pass: so swarm uses its own files without a stop."""
@@ -72,6 +74,16 @@ def is_filled(path: Path) -> bool:
     with contextlib.suppress(OSError, ValueError):
         is_on_node = TREE_PREFIX in str(path) or FOLDERS_VARIABLE in os.environ
         return path.is_file() and (not is_on_node or _has_content(path.stat()))
+    return False
+
+
+def is_withheld(path: Path) -> bool:
+    """Return whether a file is a placeholder that cannot be filled. Asking does not fail a traced task."""
+    try:
+        if path.is_file() and not is_filled(path):
+            os.close(os.open(f"{path.parent}{OPTIONAL}{path.name}", os.O_RDONLY))
+    except OSError:
+        return True
     return False
 
 

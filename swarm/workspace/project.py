@@ -51,7 +51,7 @@ from swarm.workspace.manifest import (
     smallest_first,
 )
 from swarm.workspace.packs import chunks_in
-from swarm.workspace.paths import TREE_PREFIX, is_filled
+from swarm.workspace.paths import TREE_PREFIX, is_filled, is_withheld
 from swarm.workspace.source import ContentSource
 
 AHEAD_BYTES_MAX: Final = 256 * 1024 * 1024
@@ -633,6 +633,8 @@ class Workspace:
         name = self.header.layout.own_name(name)
         entry, recipe = self.entries().get(name), self.source.recipes.get((name, size, mtime_ns, stamp))
         if entry is not None and entry.is_file and not recipe:
+            if is_withheld(Path(self._path_of(name))):  # this is a task's tree
+                return "kept from the script"
             if state := self._why_kept(name, entry):
                 return WITHHELD[state]
             recipe = self.source.recipe(name, self._path_of(name), size, mtime_ns, stamp)

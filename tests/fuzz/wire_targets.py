@@ -34,7 +34,15 @@ from swarm.scheduler.validation.ledger import node_record_untrusted
 from swarm.wire import files
 from swarm.wire.channel_frames import ABSENT, ATTACH, header_untrusted, is_channel_frame, pack_header
 from swarm.wire.checkpoint import checkpoint_untrusted, scope_untrusted
-from swarm.wire.codec import Body, Stamp, pack, pack_frame, unpack_frame_untrusted, unpack_untrusted
+from swarm.wire.codec import (
+    Body,
+    Stamp,
+    pack,
+    pack_frame,
+    unpack_body_untrusted,
+    unpack_frame_untrusted,
+    unpack_untrusted,
+)
 from swarm.wire.evidence import Doubt, Evidence, evidence_untrusted
 from swarm.wire.executor_frames import DONE, FAILED, OUTPUT, READY, ExecutorFrameReader, pack_executor_frame
 from swarm.wire.facts import Failure, completion_untrusted, failure_untrusted, outputs_untrusted
@@ -376,6 +384,7 @@ EVIDENCE = Evidence((ME,), True, True, True, "linux", (("sh", "1"),), (Doubt("x"
 
 WIRE_TARGETS = [
     Target("evidence", plain(evidence_untrusted), lambda _: [EVIDENCE.packed()], MSGPACK, (DecodeError,)),
+    Target("body", plain(unpack_body_untrusted), lambda _: [pack([1, "a", [b"b"]])], MSGPACK, (DecodeError,)),
     Target("frame", plain(unpack_frame_untrusted), _frames, MSGPACK, (DecodeError,)),
     Target(
         "rumour",

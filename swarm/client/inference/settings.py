@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
+import pickle
 import re
 from collections.abc import Callable, Iterable
 from typing import Final, final
@@ -72,7 +74,9 @@ class Settings:
         for value in values:
             if isinstance(value, Data) and value.key not in self._seen and _is_code(value):
                 self._seen.add(value.key)
-                texts.append(value.data)
+                is_short = len(value.data) < _END_BYTES
+                has_word = is_short and any([word in value.data for word in self._words.values()])
+                texts.append(_without_opcodes(value.data) if has_word else value.data)
         if environment and environment not in self._seen:
             self._seen.add(environment)
             texts += sources_of(environment).values()
@@ -141,6 +145,18 @@ def _is_portable(name: str) -> bool:
 
 def _is_code(value: Data) -> bool:
     return value.encoding in (ENCODING_PICKLE, ENCODING_BUFFERS) or value.data.startswith(b"#!")
+
+
+def _without_opcodes(data: bytes) -> bytes:
+    """Return the texts and bytes in a pickle, whose opcodes may spell a short name; other data as it is."""
+    import pickletools  # most programs name no variable
+
+    with contextlib.suppress(ValueError):
+        found = [argument for _, argument, _ in pickletools.genops(data)] if data[:1] == pickle.PROTO else []
+        texts = [text.encode(errors="surrogatepass") for text in found if isinstance(text, str)]
+        texts += [_without_opcodes(inner) for inner in found if isinstance(inner, bytes)]
+        return b"\0".join(texts) or data
+    return data
 
 
 def _is_named(word: bytes, text: bytes) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import pickle
 import time
 
 import pytest
@@ -10,8 +11,10 @@ import pytest
 from swarm.client.inference.settings import Settings
 from swarm.client.inference.variables import is_plain_setting
 from swarm.client.specs.environments import packed_environment
+from swarm.client.specs.parts import Data
 from swarm.exec.ipc.environment import described
 from swarm.exec.ipc.time_zones import RULE_VARIABLE, enter_zone, zone_variables
+from swarm.wire.messages import ENCODING_PICKLE
 
 
 @pytest.fixture(autouse=True)
@@ -93,3 +96,14 @@ def test_plain_settings(value):
 )
 def test_values_that_may_be_keys(value):
     assert not is_plain_setting(value)
+
+
+@pytest.mark.parametrize(
+    ("value", "sent"), [(b"-" * ord("I"), {}), ("echo $CI", {"CI": "1"}), ("CI", {"CI": "1"})]
+)
+def test_the_opcodes_of_a_pickle_name_no_variable(setenv, value, sent):
+    setenv(CI="1")
+    for data in (pickle.dumps(["a", value]), pickle.dumps(pickle.dumps(["a", value]))):
+        settings = Settings(lambda: True)
+        settings.note(b"", [], [Data(data, ENCODING_PICKLE, "function")])
+        assert settings.current() == sent

@@ -25,7 +25,7 @@ def logged(*call):
 
 stops, tracer.given_path = Path("stops").absolute(), logged
 opens.may_gain_privileges = lambda: True  # as for a user other than root
-plain_commands.this_task = lambda: types.SimpleNamespace(job="job")
+plain_commands.current.attempt = types.SimpleNamespace(job="job")
 plain_commands.progress_reporting.note = len
 traced = plain_commands.PlainCommands(Path("node"))
 traced.watcher.begin_command(os.getcwd(), os.getcwd(), os.get_exec_path(), [])

@@ -9,6 +9,7 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
+from swarm.exec.runtime.current import current
 from swarm.exec.runtime.packages.import_hook import SETTINGS
 from swarm.exec.runtime.workspace.locked_opens import unheard
 from swarm.workspace.tracing.builds import build_of
@@ -79,7 +80,7 @@ def present_versions(files: list[tuple[str, str]]) -> tuple[list[tuple[str, str]
         else (version_at(name), version_at(name))
         for name, search in files
     )
-    return unheard(list, versions), ""  # what is not here is no miss of the user's work
+    return current.untraced(unheard, list, versions), ""  # what is not here is no miss of the user's work
 
 
 def _build_in(name: str, search: str | None) -> str:

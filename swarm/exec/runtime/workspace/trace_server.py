@@ -29,6 +29,7 @@ from swarm.workspace.manifest import Entry
 from swarm.workspace.observations import Observations
 from swarm.workspace.observer import TaskObserver
 from swarm.workspace.opens import RUN, UNKNOWN, VIEW_ACTIONS, Request
+from swarm.workspace.paths import OPTIONAL
 from swarm.workspace.surroundings import Surroundings
 from swarm.workspace.tracer import Tracer
 from swarm.workspace.tracer_process import MethodCall, receive, send
@@ -200,6 +201,8 @@ class TraceServer:
             if request is None or request.action not in VIEW_ACTIONS:
                 self._note(request)
         except (SwarmError, OSError, Withdrawn) as error:
+            if request is not None and OPTIONAL in request.given:
+                return -errno.EIO
             if not isinstance(error, Withdrawn):
                 self._fail(error)
             kill_descendants(os.getppid(), self._spared)
