@@ -13,6 +13,8 @@ from typing import TYPE_CHECKING, Final
 import cloudpickle
 
 from swarm.client.specs.tasks import Program
+from swarm.serialization.by_value import name_class
+from swarm.serialization.caching.fingerprint import is_importable, script_objects
 from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.workspace.tracing.libraries import has_hidden_code
 
@@ -34,6 +36,9 @@ def may_need_trace(tasks: list[GraphTask]) -> bool:
     words = [path.read_text("utf-8", "replace") for path in loaded_modules().values()]
     for function in {id(getattr(item, "__code__", item)): item for item in functions}.values():
         with contextlib.suppress(Exception):  # the builder reports what cannot travel
+            for _, item in script_objects(function).values():
+                if isinstance(item, type) and not is_importable(item):
+                    name_class(item, is_of_script=False)  # cloudpickle would give it a random key for good
             steps = pickletools.genops(cloudpickle.dumps(function, 5, buffer_callback=lambda _: False))
             words += [text for _, text, _ in steps if isinstance(text, str) and text.isidentifier()]
     names = ".".join(words)
