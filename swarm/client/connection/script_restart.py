@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import time
 from collections.abc import Mapping
-from typing import Any, Final, Protocol
+from typing import Any, Final, Protocol, final
 
 from swarm.client.console.stderr import say
 from swarm.client.errors import CODE_NO_MESH, Refused
@@ -31,7 +32,7 @@ class Caller(Protocol):
         """Wait until a job is kept."""
 
 
-def ask_patiently(mesh: Caller, op: str, args: Mapping[str, object]) -> Any:
+def ask_patiently(mesh: Caller, op: str, args: Mapping[str, object], timeout: float | None = None) -> Any:
     """Return the answer to a question, asked again while there is no leader.
 
     Raises:
@@ -40,10 +41,22 @@ def ask_patiently(mesh: Caller, op: str, args: Mapping[str, object]) -> Any:
     give_up_at = time.monotonic() + PATIENCE_S
     while True:
         try:
-            return mesh.call(op, args)  # which waits itself before it says that there is no leader
+            return mesh.call(op, args, timeout)  # which waits itself before it says that there is no leader
         except Refused as error:
             if error.code != CODE_NO_MESH or time.monotonic() > give_up_at:
                 raise
+
+
+@final
+class Patient:
+    """Stands for a mesh, and asks all its questions by :func:`ask_patiently`."""
+
+    def __init__(self, mesh: Any) -> None:
+        self._mesh = mesh
+        self.call: Final = functools.partial(ask_patiently, mesh)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._mesh, name)
 
 
 def pick_up_graph(mesh: Caller, job: ClientJob, parent: str, kept: list[int]) -> list[bytes]:

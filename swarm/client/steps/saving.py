@@ -6,6 +6,7 @@ import os
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol, final
 
+from swarm.client.connection.script_restart import Patient
 from swarm.client.console.stderr import say, say_once
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.management.kept_originals import KeptOriginals
@@ -63,14 +64,14 @@ class FileSaver:
     def __init__(
         self, mesh: Session, job: ClientJob, folder: Workspace | Path, left_out: list[StepRecord]
     ) -> None:
-        self._mesh = mesh
+        self._mesh: Any = Patient(mesh)  # a graph outlives the loss of its leader
         self._job = job.job
         self._is_stacked = STEPS not in job.meta
         self._is_of_task = "caller" in job.meta
         self._left_out = left_out
         self._folder = folder
         self._root = folder if isinstance(folder, Path) else folder.root
-        self._results = StepResults(mesh)
+        self._results = StepResults(self._mesh)
         self._saved_tasks: set[int] = set()
         self._saved: dict[str, tuple[int, int]] = {}  # the order of the last change of each name
 

@@ -18,6 +18,7 @@ from swarm.client.jobs.graphs import add_graph
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.reruns import Rerun, script_job
 from swarm.client.specs.options import make_options
+from swarm.client.steps.saving import FileSaver
 from swarm.core.errors import DecodeError, TaskCancelled
 from swarm.core.ids import DIGEST_SIZE, JOB_ID_SIZE, short
 from swarm.serialization import serialize
@@ -199,6 +200,13 @@ def test_while_there_is_no_leader_a_script_asks_again() -> None:
     assert ask_patiently(mesh, "submitted", {}) == ["here"]
     with pytest.raises(Refused, match="no such"):
         ask_patiently(FakeMesh(Refused("no such job", 1)), "job", {})
+
+
+def test_the_files_of_a_graph_wait_for_a_leader(tmp_path) -> None:
+    mesh = FakeMesh(Refused("no leader", 3), Refused("no such job", 1))
+    saver = FileSaver(mesh, ClientJob(NEW, {}, FakeOwner()), tmp_path, [])
+    with pytest.raises(Refused, match="no such"):
+        saver.save("done")
 
 
 def graph_job(*words: str) -> tuple[ClientJob, dict[Any, Any], list[int]]:
