@@ -311,9 +311,9 @@ class Runner:
                         self.engine.abandon(wait.tasks[index])
 
 
-def describe(node: Node, indent: str = "") -> Iterator[str]:
+def describe(node: Node) -> Iterator[str]:
     """Yield a line for each step of a lineage, last step first; the stages that it reads are indented."""
-    pending, seen = [(node, indent, "")], set()
+    pending, seen = [(node, "", "")], set()
     while pending:
         node, indent, mark = pending.pop()
         note = " (see above)" if node in seen else " (cached)" if node.cache else ""

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from swarm.datasets import stable_hash
 from swarm.pregel.driver import Result, Step, run
-from swarm.pregel.errors import PregelError, check_count
+from swarm.pregel.errors import PregelError, check_count, check_optional_count
 from swarm.pregel.vertex import Aggregator, Vertex
 
 UNREACHABLE: Final = 2**63 - 1
@@ -144,7 +144,7 @@ def pagerank(
         tolerance: stop once a round has changed the ranks by less than this, summed over all vertices.
         options: of :func:`run`.
     """
-    check_count("rounds", 0 if rounds is None else rounds, 0)
+    check_optional_count("rounds", rounds, 0)
     if not _is_number(damping) or not 0 <= damping <= 1 or (damping == 1 and rounds is None):
         raise PregelError(f"damping is a number from 0 to below 1, not {damping!r}")
     if not _is_number(tolerance) or not 0 < tolerance < math.inf:

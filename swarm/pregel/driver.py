@@ -14,7 +14,7 @@ from typing import Any, Final, Literal, final
 
 import swarm.adapter
 from swarm.datasets import Context, Dataset
-from swarm.pregel.errors import PregelError, check_count, check_function
+from swarm.pregel.errors import PregelError, check_count, check_function, check_optional_count
 from swarm.pregel.graphs import Source, open_graph
 from swarm.pregel.homes import Homes
 from swarm.pregel.partition import Builder, Compute, Delivery, Report, Superstep, distribute, kept, routed
@@ -116,8 +116,8 @@ def run(
     check_function("compute", compute)
     for name, function in [("combiner", combiner), ("master", master)]:
         check_function(name, compute if function is None else function)
-    check_count("max_supersteps", 0 if max_supersteps is None else max_supersteps, 0)
-    check_count("partitions", 1 if partitions is None else partitions, 1)
+    check_optional_count("max_supersteps", max_supersteps, 0)
+    check_optional_count("partitions", partitions, 1)
     check_count("checkpoint_every", checkpoint_every, 1)
     if missing not in ("error", "ignore", "create"):
         raise PregelError(f'missing is "error", "ignore" or "create", not {missing!r}')

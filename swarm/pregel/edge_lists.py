@@ -17,6 +17,7 @@ from collections.abc import Generator, Iterator
 from typing import Any, Final, final
 
 from swarm.datasets import Block
+from swarm.datasets.files import is_compressed
 from swarm.datasets.lines import CHUNK_BYTES
 from swarm.pregel.columns import NUMBER, Reading, Table, are_names, header_position, may_be_header
 from swarm.pregel.errors import PregelError
@@ -196,7 +197,7 @@ def survey(how: Reading, block: Block) -> Iterator[tuple[str, Form]]:
     """Yield the path and the form of a file for its first block, unless it has no rows."""
     if block.start:
         return
-    whole = dataclasses.replace(block, end=block.file_size)
+    whole = _whole_file(block)
     encoding = _encoding(whole)
     sample, comments = _first_lines(whole, encoding, how)
     if comments and BANNER.match(comments[0][1]):
@@ -238,7 +239,7 @@ def _layout(block: Block, sample: Numbered, comments: Numbered, how: Reading) ->
     remarks = [line for _, line in comments]
     remarks += [f"column {name}: {cell}" for name, cell in table.first_cells() if name.lower() == "directed"]
     is_undirected = _says_undirected(block.path, remarks, how, doubts)
-    size = block.file_size * (_COMPRESSION if block.path.endswith((".gz", ".bz2", ".xz")) else 1)
+    size = block.file_size * (_COMPRESSION if is_compressed(block) else 1)
     return Layout(
         delimiter,
         skipped=heading[0] + 1 if heading else 0,
@@ -283,7 +284,7 @@ def read(forms: dict[str, Form], ids: type, block: Block) -> Iterator[Piece]:
     encoding, layout = forms[block.path]
     if isinstance(layout, Matrix):
         if not block.start:  # one task reads it, which can count the entries
-            chunks = _chunks(dataclasses.replace(block, end=block.file_size), encoding)
+            chunks = _chunks(_whole_file(block), encoding)
             yield from layout.pieces(block.path, (one for chunk in chunks for one in chunk.splitlines()), ids)
         return
     done = 0
@@ -292,7 +293,7 @@ def read(forms: dict[str, Form], ids: type, block: Block) -> Iterator[Piece]:
             columns = _columns(block, chunk, done, layout, ids)
         except _FirstComma:
             layout = dataclasses.replace(layout, has_commas=True)
-            _refuse_grouped(dataclasses.replace(block, start=0, end=block.file_size), encoding, layout, ids)
+            _refuse_grouped(_whole_file(block), encoding, layout, ids)
             columns = _columns(block, chunk, done, layout, ids)
         done += chunk.count(b"\n")
         if len(layout.ends) == 2:
@@ -469,3 +470,7 @@ def _malformed(block: Block, number: int, line: bytes, error: Exception) -> Preg
     return PregelError(
         f"{block.path}, line {number + 1}: cannot read {line[:320].decode(errors='replace')[:80]!r}: {why}"
     )
+
+
+def _whole_file(block: Block) -> Block:
+    return dataclasses.replace(block, start=0, end=block.file_size)

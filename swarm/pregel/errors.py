@@ -15,6 +15,12 @@ def check_count(name: str, value: object, least: int) -> None:
         raise PregelError(f"{name} is a whole number from {least}, not {value!r}")
 
 
+def check_optional_count(name: str, value: object, least: int) -> None:
+    """Raise PregelError unless `value` is None or a whole number from `least`."""
+    if value is not None:
+        check_count(name, value, least)
+
+
 def check_function(name: str, value: object) -> None:
     """Raise PregelError unless the value can be called."""
     if not callable(value):

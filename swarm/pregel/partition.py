@@ -20,6 +20,7 @@ from typing import Any, Final, NamedTuple, final
 
 import swarm
 from swarm.datasets import Counter, HashPartitioner
+from swarm.datasets.steps import Routed
 from swarm.pregel.errors import PregelError
 from swarm.pregel.vertex import (
     ADD_EDGE,
@@ -41,7 +42,6 @@ _OUTBOX_TARGETS_MAX: Final = 100_000
 _OUTGOING, _INCOMING, _TARGETS, _VALUES = range(4)
 """The kinds of rows that a partition is built from."""
 
-Routed = Iterator[tuple[int, list[Any]]]
 Compute = Callable[[Vertex, list[Any]], object]
 
 

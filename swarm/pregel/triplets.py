@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 
 from swarm.pregel.driver import Result, Step, run
-from swarm.pregel.errors import check_count, check_function
+from swarm.pregel.errors import check_function, check_optional_count
 from swarm.pregel.vertex import Merge, Vertex
 
 
@@ -49,7 +49,7 @@ def run_triplets(
     """
     for name, function in [("update", update), ("send", send), ("merge", merge)]:
         check_function(name, function)
-    check_count("max_rounds", 0 if max_rounds is None else max_rounds, 0)
+    check_optional_count("max_rounds", max_rounds, 0)
     last, master = None if max_rounds is None else 2 * max_rounds + 1, options.pop("master", None)
 
     def alternate(step: Step) -> None:

@@ -24,6 +24,7 @@ from swarm.compat.bigflow.error import (
 )
 from swarm.compat.bigflow.pipes import encoded
 from swarm.compat.bigflow.plan import Function
+from swarm.compat.bigflow.schema import names_of
 from swarm.compat.bigflow.serde import FieldsDictSerde
 from swarm.datasets import Dataset
 
@@ -188,7 +189,7 @@ class SchemaTextFile(TextFile):
         """Have the next run write the rows; raises ValueError if they are dicts and `columns` is missing."""
         rows, columns = transforms.flatten_values(pvalue), self._options.get("columns")
         if isinstance(columns, str):
-            columns = "".join(columns.split()).split(",")
+            columns = names_of(columns)
         if isinstance(rows.serde(), FieldsDictSerde):
             _check_names(columns)
         super().schedule(transforms.map(rows, partial(_line, columns, self._options.get("separator", "\t"))))

@@ -74,10 +74,17 @@ def _own(record: Any) -> Any:
 # Record by record
 
 
+def _streamed(
+    pvalue: Any, step: Function, fn: Function, side_inputs: Any, name: str, keeps_full: bool = False
+) -> Node:
+    """Return the node in which `step` applies the user's `fn` to each record."""
+    work = partial(step, _checked(fn, name))
+    return plan.stream(_node(pvalue, name), _sides(side_inputs), work, name, keeps_full)
+
+
 def map(pvalue: Any, fn: Function, *side_inputs: Any, **options: Any) -> Any:
     """Replace each record, or the value of a PObject, by ``fn(record, *side_inputs)``."""
-    work = partial(_mapped, _checked(fn, "map"))
-    node = plan.stream(_node(pvalue, "map"), _sides(side_inputs), work, "map", keeps_full=True)
+    node = _streamed(pvalue, _mapped, fn, side_inputs, "map", keeps_full=True)
     return (PObject if isinstance(pvalue, PObject) else PCollection)(node, options.get("serde"))
 
 
@@ -88,8 +95,7 @@ def _mapped(fn: Function, pairs: Pairs, *sides: Any) -> Pairs:
 
 def flat_map(pvalue: Any, fn: Function, *side_inputs: Any, **options: Any) -> PCollection:
     """Replace each record by the items of ``fn(record, *side_inputs)``."""
-    work = partial(_flat_mapped, _checked(fn, "flat_map"))
-    node = plan.stream(_node(pvalue, "flat_map"), _sides(side_inputs), work, "flat_map")
+    node = _streamed(pvalue, _flat_mapped, fn, side_inputs, "flat_map")
     return PCollection(node, options.get("serde"))
 
 
@@ -100,8 +106,7 @@ def _flat_mapped(fn: Function, pairs: Pairs, *sides: Any) -> Pairs:
 
 def filter(pcollection: Any, fn: Function, *side_inputs: Any, **options: Any) -> PCollection:
     """Keep the records for which ``fn(record, *side_inputs)`` is true."""
-    work = partial(_filtered, _checked(fn, "filter"))
-    node = plan.stream(_node(pcollection, "filter"), _sides(side_inputs), work, "filter")
+    node = _streamed(pcollection, _filtered, fn, side_inputs, "filter")
     return PCollection(node, options.get("serde", pcollection.serde()))
 
 
@@ -270,9 +275,14 @@ def _counted(pairs: Pairs) -> Pairs:
     yield from counts.items()
 
 
+def _reduced(pcollection: Any, fn: Function, name: str) -> PObject:
+    """Reduce by a function that changes no record, so that none is copied."""
+    return PObject(_fold(pcollection, _same, fn, fn, (), name), pcollection.serde())
+
+
 def sum(pcollection: Any, **options: Any) -> PObject:
     """Add the records with ``+``; none give no value."""
-    return PObject(_fold(pcollection, _same, operator.add, operator.add, (), "sum"), pcollection.serde())
+    return _reduced(pcollection, operator.add, "sum")
 
 
 def is_empty(pcollection: Any) -> Any:
@@ -282,19 +292,17 @@ def is_empty(pcollection: Any) -> Any:
 
 def first(pcollection: Any, **options: Any) -> PObject:
     """Return the first record; none give no value."""
-    return PObject(_fold(pcollection, _same, _first_of, _first_of, (), "first"), pcollection.serde())
+    return _reduced(pcollection, _first_of, "first")
 
 
 def max(pcollection: Any, key: Function | None = None, **options: Any) -> PObject:
     """Return the largest record; none give no value."""
-    larger = partial(builtins.max, key=key)
-    return PObject(_fold(pcollection, _same, larger, larger, (), "max"), pcollection.serde())
+    return _reduced(pcollection, partial(builtins.max, key=key), "max")
 
 
 def min(pcollection: Any, key: Function | None = None, **options: Any) -> PObject:
     """Return the smallest record; none give no value."""
-    smaller = partial(builtins.min, key=key)
-    return PObject(_fold(pcollection, _same, smaller, smaller, (), "min"), pcollection.serde())
+    return _reduced(pcollection, partial(builtins.min, key=key), "min")
 
 
 def _buffered(pvalue: Any, shrink: Function, limit: int, name: str) -> Node:

@@ -16,6 +16,7 @@ from dask._task_spec import (
     convert_legacy_graph,
     cull,
 )
+from dask.core import reverse_dict
 from dask.utils import key_split
 
 Graph: TypeAlias = dict[Hashable, Any]
@@ -38,6 +39,14 @@ def needed(dsk: Any, wanted: set[Hashable]) -> Graph:
             if dependency not in graph:
                 raise ValueError(f"Missing dependency {dependency!r} for dependent {key!r}")
     return graph
+
+
+def dependents_in(graph: Graph) -> dict[Hashable, set[Hashable]]:
+    """Return the keys that use each key of a graph."""
+    dependents: dict[Hashable, set[Hashable]] = reverse_dict(
+        {key: node.dependencies for key, node in graph.items()}
+    )
+    return dependents
 
 
 def has_prefix(key: Hashable, prefix: str | tuple[str, ...]) -> bool:

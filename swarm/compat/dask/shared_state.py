@@ -16,11 +16,10 @@ from types import CodeType, FunctionType, MappingProxyType, MethodType, ModuleTy
 from typing import Any, Final, NamedTuple, final
 
 from dask._task_spec import Alias, DataNode, Task, TaskRef, _execute_subgraph
-from dask.core import reverse_dict
 from dask.utils import apply, key_split, methodcaller
 
 from swarm.adapter.workers import own_modules
-from swarm.compat.dask.graphs import Graph
+from swarm.compat.dask.graphs import Graph, dependents_in
 from swarm.errors import SwarmError
 from swarm.pools.sharing import digest_of, is_immutable, is_stateless
 
@@ -125,9 +124,7 @@ class SharedState:
     def __init__(self, graph: Graph, wanted: set[Hashable]) -> None:
         self.graph, self._modules = graph, frozenset(["__main__", *own_modules()])
         self._functions = {key: found for key, node in graph.items() if (found := self._called(key, node))}
-        users = reverse_dict(
-            {key: node.dependencies for key, node in graph.items()} if self._functions else {}
-        )
+        users = dependents_in(graph) if self._functions else {}
         shared = [key for key in users if key in wanted or len(users[key]) > 1 or _is_given(graph, key)]
         for key in shared:
             shared += [one for one in users[key] if isinstance(graph[one], Alias)]

@@ -11,9 +11,8 @@ from collections.abc import Hashable
 from typing import Any, Final
 
 from dask._task_spec import Task
-from dask.core import reverse_dict
 
-from swarm.compat.dask.graphs import Graph, expose_calls, source_of
+from swarm.compat.dask.graphs import Graph, dependents_in, expose_calls, source_of
 
 _LOCAL_PROTOCOLS: Final = frozenset(["file", "local", "memory"])
 _WRITES: Final = (
@@ -31,7 +30,7 @@ def local_keys(graph: Graph) -> set[Hashable]:
     exposed = expose_calls(graph, functions) if functions else []
     waiting = [key for key in exposed if _is_local_write(graph, graph[key], functions)]
     found = set(waiting)
-    dependents = reverse_dict({key: node.dependencies for key, node in graph.items()}) if found else {}
+    dependents = dependents_in(graph) if found else {}
     for key in waiting:
         following = dependents[key] - found
         found |= following

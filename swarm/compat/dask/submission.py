@@ -10,13 +10,12 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 import toolz
 from dask._task_spec import Alias, DataNode, List
-from dask.core import reverse_dict
 from dask.order import order
 from dask.utils import key_split
 
 import swarm
 from swarm.adapter import OpenJob, task_of
-from swarm.compat.dask.graphs import Graph, has_prefix
+from swarm.compat.dask.graphs import Graph, dependents_in, has_prefix
 from swarm.compat.dask.locality import handles_of
 from swarm.compat.dask.partitions import SUBMITTING, Partition
 from swarm.compat.dask.runner import make_runner
@@ -65,7 +64,7 @@ def _in_order(graph: Graph, dependents: Mapping[Hashable, set[Hashable]]) -> Ite
 
 def _fuse(graph: Graph, wanted: set[Hashable]) -> list[_Fused]:
     """Return the tasks that compute a graph, in the order in which they should start."""
-    dependents = reverse_dict({key: node.dependencies for key, node in graph.items()})
+    dependents = dependents_in(graph)
     tasks: list[_Fused] = []
     taken: set[Hashable] = set()
     for first in _in_order(graph, dependents):
