@@ -442,8 +442,8 @@ class Node:
         output = self.records.on_object_fetched(name, now) if is_kept else None
         if output is not None:
             self._own.extend(self._brought.take(self.exec, name, output, self.election.leader(), now))
-        elif self.exec.find_object(name) is None:
-            self._out.append(DropObject(name))  # given up on its way: nobody else would delete it
+        else:
+            self._drop_unless_held(name)  # given up on its way: nobody else would delete it
         self.gateway.on_object_here(name)
 
     def on_object_missing(self, name: ObjectName, failed: list[NodeId], now: float) -> None:
@@ -457,7 +457,11 @@ class Node:
             self._answer_order(OBJECT_LOST, [[[*name, self._me]]])
             if damaged := copy_rows(self.exec, [name]):
                 self._answer_order(OBJECT_COPIED, [damaged])
-        if self.records.keeping.take_spared(name) and self.exec.find_object(name) is None:
+        if self.records.keeping.take_spared(name):
+            self._drop_unless_held(name)
+
+    def _drop_unless_held(self, name: ObjectName) -> None:
+        if self.exec.find_object(name) is None:
             self._out.append(DropObject(name))
 
     def on_object_damaged(self, name: ObjectName, digest: bytes, size: int, now: float) -> None:
@@ -552,8 +556,7 @@ class Node:
                 self.gossip.leave(now)
             elif due[0] == TIMER_PUSHED:
                 name = parse_object_path(due[1].decode())
-                if self.exec.find_object(name) is None:
-                    self._out.append(DropObject(name))
+                self._drop_unless_held(name)
             elif due[0] != TIMER_REPORT:
                 self._members_changed = True
             due = self._timers.pop_due(now)

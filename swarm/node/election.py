@@ -23,6 +23,7 @@ from swarm.election.voters.ledger import LEDGER_KEY, Ledger
 from swarm.gossip.core import Gossip
 from swarm.gossip.table.members import Member
 from swarm.node.config import NodeConfig
+from swarm.node.members import PRESENT
 from swarm.node.restore import stored_ballot, stored_row
 from swarm.node.staying import is_sleeper
 
@@ -92,7 +93,7 @@ def quorum_status(
 
 def count_reachable(voters: list[NodeId], members: list[Member]) -> int:
     """Return how many voters are there, as far as gossip knows."""
-    present = [member.node_id for member in members if member.state in ("alive", "suspect")]
+    present = [member.node_id for member in members if member.state in PRESENT]
     return len([voter for voter in voters if voter in present])
 
 

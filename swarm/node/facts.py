@@ -133,10 +133,10 @@ def _without_surplus(
 ) -> dict[str, object]:
     """Return the facts without those of `giving_way` for which there is no room, the last ones first."""
     result = facts
-    for index in range(len(giving_way)):
+    for name in reversed(giving_way):
         if len(pack(result)) <= size_max:
             break
-        result = merged(result, {giving_way[len(giving_way) - 1 - index]: None})
+        result = merged(result, {name: None})
     return result
 
 

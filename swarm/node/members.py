@@ -109,10 +109,7 @@ def _open_cores(facts: dict[str, object]) -> float:
 
 def addresses_of(members: list[Member]) -> dict[NodeId, list[Address]]:
     """Return where each member can be reached, best first."""
-    addresses: dict[NodeId, list[Address]] = {}
-    for member in members:
-        addresses[member.node_id] = member.addresses
-    return addresses
+    return {member.node_id: member.addresses for member in members}
 
 
 def reachable(gossip: Gossip, me: NodeId, foreign: dict[NodeId, bool]) -> list[tuple[NodeId, Address]]:
@@ -141,8 +138,9 @@ def tell_election(
     """
     for node_id in touched:
         entry = gossip.entry(node_id)
-        is_candidate = entry is not None and node_id not in foreign
-        roster.take(node_id, _candidate(entry, now) if entry is not None and is_candidate else None, now)
+        roster.take(
+            node_id, _candidate(entry, now) if entry is not None and node_id not in foreign else None, now
+        )
     leader = election.leader()
     roster.favour(election.voters())
     if roster.needs_everybody(leader, now):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Final
 
 from swarm.core.hosts import address_for_others, address_text
@@ -26,6 +27,7 @@ from swarm.node.capacity import (
 )
 from swarm.node.config import NodeConfig
 from swarm.node.election import QUORUM
+from swarm.node.members import PRESENT
 from swarm.scheduler.leader.core import Scheduler
 from swarm.scheduler.leader.subscriptions import shown_state
 from swarm.scheduler.records.core import JobRecords
@@ -115,10 +117,7 @@ def mesh_status(me: NodeId, members: list[Member], election: ElectionBase) -> di
 def work_status(scheduler: Scheduler, records: JobRecords, core: ExecCore) -> dict[str, object]:
     """Return what this node knows of jobs and what it runs."""
     running = len(core.attempts)
-    jobs: dict[str, int] = {}
-    for job in scheduler.jobs.values():
-        state = shown_state(job)
-        jobs[state] = jobs.get(state, 0) + 1
+    jobs = dict(Counter(map(shown_state, scheduler.jobs.values())))
     known = jobs if scheduler.is_leading else {"known": len(records.jobs())}
     return {"jobs": known, "running": running, "is_idle": not running}
 
@@ -164,7 +163,7 @@ def node_row(
     """Return one object of `swarm nodes --json`; facts that the member did not tell are None."""
     facts = member.facts
     address = address_text(address_for_others(member.addresses)) if member.addresses else ""
-    is_there = member.state in ("alive", "suspect")
+    is_there = member.state in PRESENT
     record = record or NodeRecord()
     return {
         "id": short(member.node_id),
