@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import math
-import os
 import secrets
 import sys
 import time
@@ -24,7 +23,12 @@ from swarm.core.quorums import STRICT
 from swarm.core.resources import plain_counts
 from swarm.core.rng import Rng
 from swarm.daemon.api.services import make_registry, service_facts
-from swarm.daemon.config.config_file import Settings, daemon_environment, load_settings, signing_environment
+from swarm.daemon.config.config_file import (
+    Settings,
+    daemon_environment,
+    settings_in,
+    signing_environment,
+)
 from swarm.daemon.discovery.key_service import KeyService
 from swarm.daemon.discovery.statistics import Hearing
 from swarm.daemon.driver import Driver
@@ -61,7 +65,7 @@ from swarm.exec.pool.executors import ExecutorPool
 from swarm.exec.worker.config import ExecConfig
 from swarm.gossip.config import GossipConfig
 from swarm.home.clock import SystemClock, Watch
-from swarm.home.directory import Home, HomeLock, default_home
+from swarm.home.directory import Home, HomeLock
 from swarm.home.json_text import to_json
 from swarm.home.logs import Log
 from swarm.home.members_file import MembersFile
@@ -77,6 +81,7 @@ from swarm.node.capacity import IDLE
 from swarm.node.claims import claim_row
 from swarm.node.config import NodeConfig
 from swarm.node.facts import merged
+from swarm.node.members import PRESENT
 from swarm.node.restore import stored_row
 from swarm.node.views import own_facts
 from swarm.registry.registry import Registry
@@ -104,7 +109,7 @@ class Assembly:
 
     def __init__(self, options: DaemonOptions, invitation_text: str) -> None:
         self.options: Final = options
-        self.home: Final = Home(options.home or default_home())
+        self.home: Final = Home(options.home)
         self._exit = contextlib.ExitStack()
         self._started = time.monotonic()
         with contextlib.ExitStack() as undo:
@@ -124,7 +129,7 @@ class Assembly:
         lock.acquire()
         self._exit.callback(lock.release)
         self.home.ready.unlink(missing_ok=True)
-        self.settings: Settings = self._load_settings()
+        self.settings: Settings = settings_in(self.home, self.options)
         self.mesh: MeshChoice = choose_mesh(
             self.home, invitation_text, self.options.new, self.settings.quorum
         )
@@ -158,10 +163,6 @@ class Assembly:
             self.log.event("journal_damaged", {"damage": self.damage, "lost": loaded.lost_count})
         self._make_node(journal, rows)
         self._make_store(rows, DiskFaults(rows, self.driver, bool(loaded.damage)))
-
-    def _load_settings(self) -> Settings:
-        home = self.home
-        return load_settings(self.options, os.environ, home.config, home.store, home.options)
 
     def _first_ledger(self, rows: list[Row]) -> list[Persist]:
         """Return the ledger of whoever founds a strict mesh, and a void one in place of another mesh's."""
@@ -229,8 +230,7 @@ class Assembly:
         self._traits = _traits(config)
         recorder = None
         if self.settings.record:
-            about = _recorded(config)
-            recorder = Recorder(self.home.recording, [seed, [list(row) for row in rows], about])
+            recorder = Recorder(self.home.recording, [seed, rows, _recorded(config)])
         self.node: Node = Node(config, rows, Rng(f"{seed}:{self.settings.name}"))
         self.keys.attach(self.node.gossip.members, self.udp)
         if not self.mesh.is_first:  # else the journal's members are those of another mesh
@@ -267,7 +267,7 @@ class Assembly:
         self.owner: Owner = Owner(
             home=self.home,
             given=self.settings.policy,
-            read_given=lambda: self._load_settings().policy,
+            read_given=lambda: settings_in(self.home, self.options).policy,
             hold_back=self.driver.hold_back,
             tell=self._tell,
             is_busy=lambda: len(self.node.exec.attempts) > 0,
@@ -364,7 +364,7 @@ class Assembly:
         return {
             member.node_id: [member.facts.get(key) for key in ("tags", "cores", "memory", "version")]
             for member in self.node.gossip.members()
-            if member.state in ("alive", "suspect")
+            if member.state in PRESENT
         }
 
     def _spare_copies(self) -> list[tuple[ObjectName, int]]:
@@ -404,7 +404,7 @@ def _recorded(config: NodeConfig) -> dict[str, object]:
     return {
         "node_id": config.node_id,
         "name": config.name,
-        "addresses": [list(address) for address in config.addresses],
+        "addresses": config.addresses,
         "incarnation": config.incarnation,
         "cores": config.cores,
         "memory_bytes": config.memory_bytes,

@@ -77,7 +77,7 @@ class MeshWorld:
         results: brings objects onto the disk, copies that have come among them.
         scrubber: reads them back.
         log: gets what goes wrong.
-        owner: says when objects may be copied; None: always.
+        owner: says when objects may be copied.
         is_wanted: returns whether somebody here still needs an object.
     """
 
@@ -100,7 +100,7 @@ class MeshWorld:
         scrubber: Scrubber,
         log: Log,
         channels: Callable[[], ChannelLinks] | None = None,
-        owner: Transfers | None = None,
+        owner: Transfers,
         is_wanted: Callable[[ObjectName], bool] = lambda _name: True,
     ) -> None:
         self._node_id = node_id
@@ -175,7 +175,7 @@ class MeshWorld:
         """Repair blocks one at a time, since each is held in memory. The leader repeats what fails."""
         while self._repairs:
             order = next(iter(self._repairs.values()))
-            is_allowed = self._owner is None or not await self._owner.wait_for_transfers()
+            is_allowed = not await self._owner.wait_for_transfers()
             try:
                 is_placed = (self._store / object_path(order.name)).exists()
                 if is_allowed and (is_placed or await self._room.make_room(order.size)):
@@ -325,9 +325,7 @@ class MeshWorld:
                 if not is_placed and not await self._room.make_room(effect.size):
                     self._refuse(effect, "the store has no room for it")
                     return
-                refusal = await self._owner.wait_for_transfers() if self._owner is not None else ""
-                if refusal:
-                    self._refuse(effect, f"its owner lets this node copy nothing now: {refusal}")
+                if not await self._may_copy(effect):
                     return
                 may_share = effect.kept_encoding != NOT_KEPT or is_segment(effect.name[1])
                 path = await self._objects.fetch_object(
@@ -349,9 +347,8 @@ class MeshWorld:
 
     async def _gather(self, effect: GatherSlices) -> None:
         async with self._fetch_limit:
-            owner = self._owner if any([addresses for _, addresses, _ in effect.sources]) else None
-            if refusal := await owner.wait_for_transfers() if owner is not None else "":
-                self._refuse(effect, f"its owner lets this node copy nothing now: {refusal}")
+            is_remote = any([addresses for _, addresses, _ in effect.sources])
+            if is_remote and not await self._may_copy(effect):
                 return
             try:
                 missing = await gather_slices(self._objects, effect, self._store, self._room.make_room)
@@ -364,6 +361,13 @@ class MeshWorld:
             self._driver.on_slices_missing(effect.name, missing)
         else:
             self._driver.on_object_fetched(effect.name, False)
+
+    async def _may_copy(self, effect: FetchObject | GatherSlices) -> bool:
+        """Wait for the owner's leave to copy; without it, refuse the effect."""
+        refusal = await self._owner.wait_for_transfers()
+        if refusal:
+            self._refuse(effect, f"its owner lets this node copy nothing now: {refusal}")
+        return not refusal
 
     def _refuse(self, effect: FetchObject | GatherSlices, reason: str) -> None:
         """Say that this node, and no holder, is the reason why an object does not come."""

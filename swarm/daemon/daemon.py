@@ -484,7 +484,7 @@ class Daemon:
             return
         parts.udp.send_everywhere_nowait(question().to_datagram())
         await trio.sleep(NEARBY_LISTEN_S)
-        heard = parts.inputs.foreign_hosts()
+        heard = parts.hearing.foreign_hosts()
         if heard:
             raise MeshIsNear(
                 f"a mesh was heard nearby (from {', '.join(heard[:3])}): join it with"

@@ -10,7 +10,7 @@ from swarm.core.ids import Address, short
 from swarm.daemon.assembly import Assembly
 from swarm.daemon.discovery.peer_scan import Seeker
 from swarm.daemon.storage.identity_renewal import renewal_notice
-from swarm.gossip.table.members import Member, MemberEntry
+from swarm.gossip.table.members import Member
 from swarm.net.dial import how_to_unbar
 from swarm.net.discovery_sockets import GROUP_IPV4
 from swarm.net.interfaces import Interface, list_interfaces
@@ -34,7 +34,8 @@ class NodeGround:
 
     def members(self) -> list[list[Address]]:
         """Return the addresses of each living member but this node."""
-        return [entry.addresses for entry in self._others() if entry.is_listed()]
+        me, entries = self._assembly.key.node_id, self._assembly.node.gossip.entries()
+        return [entry.addresses for entry in entries if entry.node_id != me and entry.is_listed()]
 
     def greet(self, places: Sequence[Address]) -> None:
         """Say hello to addresses."""
@@ -43,10 +44,6 @@ class NodeGround:
     def note(self, event: str, values: dict[str, object]) -> None:
         """Write into the log."""
         self._assembly.log.event(event, values)
-
-    def _others(self) -> list[MemberEntry]:
-        me = self._assembly.key.node_id
-        return [entry for entry in self._assembly.node.gossip.entries() if entry.node_id != me]
 
 
 @final
@@ -98,7 +95,7 @@ class DiscoveryView:
             "uptime_s": round(parts.uptime_s(), 3),
             "multicast": parts.settings.use_multicast,
             "scan": parts.settings.use_scan,
-            "addresses": [list(address) for address in parts.udp.addresses()],
+            "addresses": parts.udp.addresses(),
             "interfaces": [interface.name for interface in interfaces],
             "listen": parts.settings.listen,
             "named_interfaces": list(parts.settings.interfaces),
@@ -118,5 +115,5 @@ class DiscoveryView:
             "name": member.name,
             "state": member.state,
             "is_self": member.node_id == self._assembly.key.node_id,
-            "addresses": [list(address) for address in member.addresses],
+            "addresses": member.addresses,
         }

@@ -190,14 +190,15 @@ class Driver:
 
     def statistics(self) -> dict[str, object]:
         """Return counters of the driver and the journal."""
-        result: dict[str, object] = dict(self._counts)
-        result["clock_gaps"] = self._watch.gap_count
-        result["waiting"] = len(self._barrier.waiting)
-        result["commits"] = self._journal.commit_count
-        result["commits_durable"] = self._journal.durable_count
-        result["rows_written"] = self._journal.row_count
-        result["journal_error"] = self._journal_error
-        return result
+        return {
+            **self._counts,
+            "clock_gaps": self._watch.gap_count,
+            "waiting": len(self._barrier.waiting),
+            "commits": self._journal.commit_count,
+            "commits_durable": self._journal.durable_count,
+            "rows_written": self._journal.row_count,
+            "journal_error": self._journal_error,
+        }
 
     # Inputs
 
@@ -286,8 +287,7 @@ class Driver:
     def on_object_kept(self, name: ObjectName, digest: bytes) -> None:
         """See `Node.on_object_kept`; the node is told when all rows so far, the object's too, are on disk."""
         self._kept.append((name, digest))
-        self._commit_wanted.set()
-        self._durable_wanted.set()
+        self._commit_at_once()
 
     def on_object_pushed(self, name: ObjectName, target: NodeId, is_done: bool) -> None:
         """See `Node.on_object_pushed`."""
@@ -409,8 +409,7 @@ class Driver:
                 self._add_to_batch(effect)
             else:
                 self._hold(effects[index:])
-                self._commit_wanted.set()
-                self._durable_wanted.set()
+                self._commit_at_once()
                 return
 
     def _perform(self, effect: Effect) -> None:
@@ -467,8 +466,7 @@ class Driver:
                 self._add_to_batch(effect)
             case Sync():
                 self._sync = effect.number
-                self._commit_wanted.set()
-                self._durable_wanted.set()
+                self._commit_at_once()
             case Notify():
                 self._note(effect)
             case LeaveFinished():
@@ -484,6 +482,10 @@ class Driver:
             gc.collect()  # the leader's parts form cycles, and a full pass may be days away
         elif notice.event in ("member_alive", "member_left") and notice.values["before"] != "suspect":
             self.on_member_changed()
+
+    def _commit_at_once(self) -> None:
+        self._commit_wanted.set()
+        self._durable_wanted.set()
 
     def _add_to_batch(self, write: Write) -> None:
         if not self._commit_wanted.is_set():

@@ -65,10 +65,6 @@ class Inputs:
         self._keys = keys
         self._admission = admission
 
-    def foreign_hosts(self) -> list[str]:
-        """Return hosts from which other meshes were heard lately."""
-        return self._hearing.foreign_hosts()
-
     def on_packet(self, datagram: bytes, source: Address) -> None:
         """Pass on a datagram of the mesh; others have been counted by the sealer."""
         self._take(datagram, source)

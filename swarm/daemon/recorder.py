@@ -38,7 +38,7 @@ class Recorder:
 
     def __init__(self, path: Path, header: list[object], size_max_bytes: int = SIZE_MAX_BYTES) -> None:
         try:
-            descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
+            descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
         except OSError as error:
             raise StorageError(f"cannot record into {path}: {error.strerror}") from None
         self._descriptor = descriptor
@@ -51,7 +51,7 @@ class Recorder:
     def record(self, method: str, arguments: tuple[object, ...], now: float) -> None:
         """Add one input; dropped once the file is full."""
         if not self.is_full:
-            self._append([method, list(arguments), now])
+            self._append([method, arguments, now])
 
     def close(self) -> None:
         """Write what is buffered and close the file; a disk that is full ends the recording early."""

@@ -15,7 +15,7 @@ from swarm.net.transfer.object_client import ObjectClient
 
 if TYPE_CHECKING:
     from swarm.registry.marcopolo.service import MarcoPolo
-    from swarm.registry.registry import Registry
+    from swarm.registry.marcopolo.settings import MarcoPoloSettings
 
 
 @final
@@ -31,7 +31,6 @@ class ServiceParts:
     """
 
     def __init__(self, assembly: Assembly, objects: ObjectClient) -> None:
-        self._assembly: Final = assembly
         settings = assembly.settings
         wanted = settings.marcopolo
         registry, members = assembly.registry, assembly.node.gossip.members
@@ -39,18 +38,16 @@ class ServiceParts:
         self.finder: Final = ServiceFinder(assembly.key.node_id, members, self.keeper.answer, objects)
         groups = () if wanted is None else wanted.groups
         self.operations: Final = ServiceOperations(self.keeper, self.finder, groups, settings.services)
-        self.marcopolo: Final = None if wanted is None else self._make_marcopolo(registry)
+        self.marcopolo: Final = None if wanted is None else self._make_marcopolo(assembly, wanted)
 
-    def _make_marcopolo(self, registry: Registry) -> MarcoPolo:
+    def _make_marcopolo(self, assembly: Assembly, wanted: MarcoPoloSettings) -> MarcoPolo:
         from swarm.registry.marcopolo.service import MarcoPolo  # most nodes do without
         from swarm.registry.marcopolo.tokens import Tokens
 
-        assembly = self._assembly
-        assert assembly.settings.marcopolo is not None, "it is wanted"
         return MarcoPolo(
-            assembly.settings.marcopolo,
+            wanted,
             node=assembly.settings.name,
-            registry=registry,
+            registry=assembly.registry,
             find=self.keeper.find,
             change=self.keeper.change,
             now=trio.current_time,

@@ -14,7 +14,7 @@ import sys
 from collections.abc import Sequence
 
 from swarm.daemon.sensors.core_speeds import measure_cores
-from swarm.home.directory import Home, default_home
+from swarm.home.directory import Home
 from swarm.home.options import NEXT_NODE, Descriptors, parse_arguments
 
 
@@ -30,9 +30,7 @@ def fork_nodes(arguments: Sequence[str]) -> list[str]:
         if os.fork() == 0:
             for _, others in parsed[number + 1 :]:
                 _close_pipes(others)
-            log = os.open(
-                Home(options.home or default_home()).log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600
-            )
+            log = os.open(Home(options.home).log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
             os.dup2(log, 1)
             os.dup2(log, 2)
             os.close(log)

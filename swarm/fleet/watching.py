@@ -6,6 +6,7 @@ import time
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from swarm.client.errors import Refused
+from swarm.client.node_rows import is_present
 from swarm.core.errors import ConfigError
 from swarm.fleet.commands import STOPPED, living
 from swarm.wire.executor_frames import GRACE_S
@@ -20,7 +21,6 @@ POLL_S: Final = 0.1
 START_S: Final = 30.0
 """How long a client waits to hear how a start went."""
 STOP_S: Final = GRACE_S + 5.0
-_PRESENT: Final = ("alive", "suspect")
 
 
 def runners(mesh: Mesh, namespace: str, pid: str = "") -> list[Row]:
@@ -41,7 +41,7 @@ def runners(mesh: Mesh, namespace: str, pid: str = "") -> list[Row]:
 
 def status_of(mesh: Mesh, row: Row, nodes: dict[str, Row]) -> str:
     """Return what a running process last showed, or why it does not run; `nodes` are the members by id."""
-    if (own := row["meta"].get("node_id")) and nodes.get(own, {}).get("state") not in _PRESENT:
+    if (own := row["meta"].get("node_id")) and not is_present(nodes.get(own, {})):
         return "waiting for its node to return"
     tasks = mesh.call("job", {"job": row["pid"]})["tasks_detail"]
     if row["state"] != RUNNING:

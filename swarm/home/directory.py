@@ -176,7 +176,7 @@ class HomeLock:
         import fcntl  # not on Windows, where clients use this module too
 
         try:
-            descriptor = os.open(self._path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, MODE_FILE)
+            descriptor = os.open(self._path, os.O_RDWR | os.O_CREAT, MODE_FILE)
         except OSError as error:
             raise StorageError(f"cannot open {self._path}: {error.strerror}") from None
         try:
@@ -254,3 +254,16 @@ def read_json_file(path: Path) -> dict[str, Any] | None:
     except (OSError, ValueError, RecursionError):
         return None
     return value if isinstance(value, dict) else None
+
+
+def read_or_empty(path: Path) -> str:
+    """Return the text of a file, "" if it cannot be read."""
+    try:
+        return path.read_text(encoding="utf-8", errors="replace")
+    except OSError:
+        return ""
+
+
+def ready_id(home: Home) -> str:
+    """Return the id that the node in `home` wrote when it was ready, "" if there is none."""
+    return str((read_json_file(home.ready) or {}).get("id", ""))

@@ -300,13 +300,19 @@ def ready_of(home: Home) -> dict[str, Any] | None:
     return ready if ready is not None and running_pid(home) == ready.get("pid") else None
 
 
+def source_folder() -> str:
+    """Return the folder that a node needs on its PYTHONPATH, "" if swarm is installed."""
+    root = str(Path(__file__).resolve().parents[2])
+    return "" if "site-packages" in root else root
+
+
 def _environment() -> dict[str, str]:
     """The own environment, with the place that swarm was imported from, and no path to the current folder."""
     environment = dict(os.environ)
-    root = str(Path(__file__).resolve().parents[2])
+    root = source_folder()
     # An empty entry, which `PYTHONPATH=$PYTHONPATH:/more` leaves, is the current folder too.
     paths = [path for path in environment.pop("PYTHONPATH", "").split(os.pathsep) if Path(path).is_absolute()]
-    if root not in paths and "site-packages" not in root:
+    if root and root not in paths:
         paths.insert(0, root)
     return {**environment, "PYTHONPATH": os.pathsep.join(paths)} if paths else environment
 
@@ -321,7 +327,7 @@ def _write_invitation(pipe: int, invitation: str) -> None:
 def _open_log(home: Home) -> int:
     try:
         home.create()
-        return os.open(home.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
+        return os.open(home.log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
     except OSError as error:
         raise StartFailed(1, f"cannot write {home.log}: {error.strerror}; choose another --home") from None
     except SwarmError as error:
@@ -387,8 +393,8 @@ def _exists(pid: int) -> bool:
 def _last_words(home: Home) -> str:
     try:
         with home.log.open("rb") as file:
-            file.seek(0, os.SEEK_END)
-            file.seek(max(file.tell() - _LOG_TAIL_BYTES, 0))
+            size = file.seek(0, os.SEEK_END)
+            file.seek(max(size - _LOG_TAIL_BYTES, 0))
             lines = file.read().decode("utf-8", "replace").strip().splitlines()
     except OSError:
         return "no reason known"

@@ -102,7 +102,7 @@ class Log:
         self._path = None
 
     def _open(self, path: Path) -> None:
-        flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC
+        flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND
         try:
             self._descriptor = os.open(path, flags, 0o600)
             self._size = os.fstat(self._descriptor).st_size

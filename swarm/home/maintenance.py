@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from swarm.home.clock import SystemClock
-from swarm.home.directory import Home, read_json_file, write_private
+from swarm.home.directory import Home, read_json_file, read_or_empty, write_private
 
 UPGRADE: Final = "upgrade"
 REBOOT: Final = "reboot"
@@ -75,9 +75,7 @@ def proof_of(key: bytes, text: str) -> str:
 
 def boot_id() -> str:
     """Return what differs after every boot of this machine, "" where the system does not tell."""
-    with contextlib.suppress(OSError):
-        return Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii").strip()
-    return ""
+    return read_or_empty(Path("/proc/sys/kernel/random/boot_id")).strip()
 
 
 def boot_clock_s() -> float:

@@ -81,8 +81,7 @@ def register(port: int, home: Home, server_port: int, events: Path | None, liste
     """Write the entry of the node of this process, and return its path."""
     entry = {"home": str(home.root), "server": server_port, "events": str(events or ""), "listen": listen}
     path = _path("node", port)
-    path.parent.mkdir(mode=MODE_DIRECTORY, parents=True, exist_ok=True)
-    write_private(path, json.dumps(entry))
+    _write(path, json.dumps(entry))
     return path
 
 
@@ -126,8 +125,7 @@ def server_invitation(port: int) -> str:
             return invitation
     path = _path("mesh", port)
     if not path.exists():
-        path.parent.mkdir(mode=MODE_DIRECTORY, parents=True, exist_ok=True)
-        write_private(path, Invitation(new_secret(), None, f"rain-{port}", []).to_text())
+        _write(path, Invitation(new_secret(), None, f"rain-{port}", []).to_text())
     return path.read_text(encoding="ascii")
 
 
@@ -146,3 +144,8 @@ def _running(path: Path) -> dict[str, Any] | None:
     if entry is None or not {"home", "server", "events", "listen"} <= entry.keys():
         return None
     return entry if running_pid(Home(Path(entry["home"]))) is not None else None
+
+
+def _write(path: Path, text: str) -> None:
+    path.parent.mkdir(mode=MODE_DIRECTORY, parents=True, exist_ok=True)
+    write_private(path, text)

@@ -26,8 +26,8 @@ from pathlib import Path
 from typing import Final, Protocol, final
 
 from swarm.core.errors import ConfigError, StorageError, SwarmError
-from swarm.home.directory import Home, running_pid
-from swarm.home.launch import stop_daemon
+from swarm.home.directory import Home, read_or_empty, running_pid
+from swarm.home.launch import source_folder, stop_daemon
 from swarm.home.options import LAUNCHD_VARIABLE, RESTING_CODES
 
 SERVICE: Final = "swarm"
@@ -229,7 +229,7 @@ class SystemdUnit(Supervisor):
 
     def serves_home(self) -> bool:
         word = _systemd_word(str(self._home.root.absolute())).replace("$", "$$")
-        return f'"--home" {word}' in _text_of(self._path)
+        return f'"--home" {word}' in read_or_empty(self._path)
 
     def neighbours(self) -> list[str]:
         return sorted([path.stem for path in self._path.parent.glob("*.service")])
@@ -330,7 +330,7 @@ class LaunchAgent(Supervisor):
 
     def serves_home(self) -> bool:
         word = html.escape(str(self._home.root.absolute()), quote=False)
-        return f"<string>{word}</string>" in _text_of(self._path)
+        return f"<string>{word}</string>" in read_or_empty(self._path)
 
     def neighbours(self) -> list[str]:
         found = self._path.parent.glob(f"{_LAUNCHD_DOMAIN}*.plist")
@@ -386,7 +386,7 @@ class TermuxService(Supervisor):
 
     def files(self) -> dict[Path, str]:
         shell = f"#!{self._prefix}/bin/sh"
-        source = _source_folder()
+        source = source_folder()
         # termux-exec makes `#!/usr/bin/env` work. Termux's login preloads it, but Termux:Boot does not.
         preloads = [shlex.quote(f"{self._prefix}/lib/libtermux-exec{end}.so") for end in ("-ld-preload", "")]
         run = [
@@ -412,7 +412,9 @@ class TermuxService(Supervisor):
         return (self._folder / "run").exists()
 
     def serves_home(self) -> bool:
-        return f"--home {shlex.quote(str(self._home.root.absolute()))}\n" in _text_of(self._folder / "run")
+        return f"--home {shlex.quote(str(self._home.root.absolute()))}\n" in read_or_empty(
+            self._folder / "run"
+        )
 
     def neighbours(self) -> list[str]:
         return sorted([path.parent.name for path in self._folder.parent.glob("*/run")])
@@ -456,21 +458,8 @@ class TermuxService(Supervisor):
 def _variables(search_path: str) -> dict[str, str]:
     """Return the variables of a service. A relative folder on PATH would mean another one in each task."""
     folders = dict.fromkeys([folder for folder in search_path.split(os.pathsep) if folder.startswith("/")])
-    variables = {"PATH": os.pathsep.join(folders), "PYTHONPATH": _source_folder()}
+    variables = {"PATH": os.pathsep.join(folders), "PYTHONPATH": source_folder()}
     return {name: value for name, value in variables.items() if value}
-
-
-def _text_of(path: Path) -> str:
-    try:
-        return path.read_text(encoding="utf-8", errors="replace")
-    except OSError:
-        return ""
-
-
-def _source_folder() -> str:
-    """Return the folder of swarm's sources where it is not installed, else ""."""
-    root = str(Path(__file__).resolve().parents[2])
-    return "" if "site-packages" in root else root
 
 
 def _systemd_word(text: str) -> str:

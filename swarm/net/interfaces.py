@@ -224,43 +224,40 @@ def _list_by_ioctl() -> list[Interface]:
             try:
                 flags = struct.unpack_from("H", ask(_SIOCGIFFLAGS, name), 16)[0]
                 index = struct.unpack_from("i", ask(_SIOCGIFINDEX, name), 16)[0]
-                ipv4: list[tuple[str, str]] = []
-                networks: list[ipaddress.IPv4Network] = []
-                for address in addresses.get(name, []):
-                    mask = ask(_SIOCGIFNETMASK, name, address)[20:24]
-                    ipv4.append((socket.inet_ntoa(address), _broadcast(address, mask, flags)))
-                    networks.append(_network(address, mask))
+                masked = [(one, ask(_SIOCGIFNETMASK, name, one)[20:24]) for one in addresses.get(name, [])]
             except OSError:  # it went away while it was looked at
                 continue
             if flags & _IFF_UP:
-                is_loopback = bool(flags & _IFF_LOOPBACK)
-                found.append(Interface(name, index, is_loopback, ipv4, ipv6.get(name, []), tuple(networks)))
+                found.append(_interface(name, index, flags, masked, ipv6.get(name, [])))
     return found
 
 
 def _list_by_getifaddrs() -> list[Interface]:
-    from swarm.net.ifaddrs import find_addresses
+    from swarm.net.ifaddrs import FoundAddress, find_addresses
 
-    by_name: dict[str, list[tuple[int, str, str]]] = {}
-    flags: dict[str, int] = {}
+    by_name: dict[str, list[FoundAddress]] = {}
     for item in find_addresses():
         if item.flags & _IFF_UP:
-            by_name.setdefault(item.name, []).append((item.family, item.host, item.netmask))
-            flags[item.name] = item.flags
+            by_name.setdefault(item.name, []).append(item)
     found: list[Interface] = []
     for name, items in sorted(by_name.items()):
-        ipv4: list[tuple[str, str]] = []
-        networks: list[ipaddress.IPv4Network] = []
-        for family, host, netmask in items:
-            if family == socket.AF_INET:
-                address = socket.inet_aton(host)
-                mask = socket.inet_aton(netmask) if netmask else bytes(4)
-                ipv4.append((host, _broadcast(address, mask, flags[name])))
-                networks.append(_network(address, mask))
-        ipv6 = sorted([host for family, host, _ in items if family == socket.AF_INET6], key=is_link_local)
-        is_loopback = bool(flags[name] & _IFF_LOOPBACK)
-        found.append(Interface(name, _index_of(name), is_loopback, ipv4, ipv6, tuple(networks)))
+        masked = [
+            (socket.inet_aton(item.host), socket.inet_aton(item.netmask) if item.netmask else bytes(4))
+            for item in items
+            if item.family == socket.AF_INET
+        ]
+        ipv6 = sorted([item.host for item in items if item.family == socket.AF_INET6], key=is_link_local)
+        found.append(_interface(name, _index_of(name), items[-1].flags, masked, ipv6))
     return found
+
+
+def _interface(
+    name: str, index: int, flags: int, masked: list[tuple[bytes, bytes]], ipv6: list[str]
+) -> Interface:
+    """Return an interface; `masked` has its IPv4 addresses, each with its netmask."""
+    ipv4 = [(socket.inet_ntoa(address), _broadcast(address, mask, flags)) for address, mask in masked]
+    networks = tuple([_network(address, mask) for address, mask in masked])
+    return Interface(name, index, bool(flags & _IFF_LOOPBACK), ipv4, ipv6, networks)
 
 
 def _ipv4_addresses(descriptor: int) -> dict[str, list[bytes]]:

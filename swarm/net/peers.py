@@ -247,9 +247,7 @@ class PeerLinks:
         state = self._peers.get(peer)
         if state is not None and state.links and state.boot != boot:
             self._lose(peer, state, was_refused=False)
-            state = None
-        if state is None:
-            state = self._peers[peer] = self._peers.get(peer) or _Peer()
+        state = self._peers[peer] = self._peers.get(peer) or _Peer()
         keep_alive(websocket.stream.socket, LINK_IDLE_S)
         link = _Link(websocket, was_dialled=was_dialled)
         state.boot = boot

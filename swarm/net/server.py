@@ -9,7 +9,6 @@ bounded room (`swarm.net.handshakes`), from which strangers cannot keep newcomer
 
 from __future__ import annotations
 
-import errno
 import resource
 import socket
 from collections.abc import Awaitable, Callable, Iterator
@@ -27,7 +26,7 @@ from swarm.net.security.certificates import ROLE_NODE
 from swarm.net.security.keys import ALPN_CHANNEL, ALPN_SWARM, Credentials, key_of, peer_identity
 from swarm.net.security.tls_ring import TlsRing, ring_of
 from swarm.net.session import Sessions
-from swarm.net.sockets import NodeSockets
+from swarm.net.sockets import BUSY_ERRORS, NodeSockets
 from swarm.net.streams.tls import TlsStream
 from swarm.net.streams.websocket import (
     MESSAGE_SIZE_MAX,
@@ -47,7 +46,6 @@ KEYS_SIZE_MAX: Final = 1024 * 1024
 """Bytes of a message under an old key, which opens only /keys: three keys with four lists of 4,096 ids."""
 ACCEPT_PAUSE_S: Final = 0.1
 
-_BUSY_ERRORS: Final = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
 _COUNTERS: Final = (
     "accepted",
     "accept_failed",
@@ -135,7 +133,7 @@ class Server:
                 sock, source = await listener.accept()
             except OSError as error:
                 self._counts["accept_failed"] += 1
-                if error.errno in _BUSY_ERRORS:
+                if error.errno in BUSY_ERRORS:
                     await trio.sleep(ACCEPT_PAUSE_S)
                 continue
             if self._connections >= self._connections_max:

@@ -24,6 +24,8 @@ PACKET_SIZE_MAX: Final = 1280
 the sender, which stalls a connection for good while small probes still get through."""
 IP_HEADER_SIZE: Final = {socket.AF_INET: 20, socket.AF_INET6: 40}
 
+BUSY_ERRORS: Final = (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
+"""The system has no descriptor or memory for another socket at present."""
 _TCP_HEADER_SIZE: Final = 20
 _TRIES: Final = 200
 _BACKLOG: Final = 128

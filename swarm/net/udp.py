@@ -38,7 +38,7 @@ from swarm.net.discovery_sockets import (
     way_of,
 )
 from swarm.net.interfaces import Interface, source_address
-from swarm.net.sockets import DISCOVERY_PORT, NodeSockets
+from swarm.net.sockets import BUSY_ERRORS, DISCOVERY_PORT, NodeSockets
 
 REFRESH_INTERVAL_S: Final = 5.0
 REJOIN_INTERVAL_S: Final = 100.0
@@ -207,13 +207,13 @@ class UdpEndpoint:
 
     def _join_groups(self) -> None:
         for family in self._by_family:
-            if int(family) not in self._discovery:
+            if family not in self._discovery:
                 try:
-                    self._discovery[int(family)] = discovery_socket(family, self._discovery_port)
+                    self._discovery[family] = discovery_socket(family, self._discovery_port)
                 except OSError:
                     self._counts["discovery_failed"] += 1
         wanted = [
-            (int(family), address, interface.index)
+            (family, address, interface.index)
             for interface in self._usable
             for family, address in memberships(interface)
         ]
@@ -390,7 +390,7 @@ def _can_look() -> bool:
     try:
         socket.socket(socket.AF_INET, socket.SOCK_DGRAM).close()
     except OSError as error:
-        return error.errno not in (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM)
+        return error.errno not in BUSY_ERRORS
     return True
 
 

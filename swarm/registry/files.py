@@ -233,7 +233,7 @@ def write_file(
             draft = f".{name}.{os.getpid()}.tmp"
             with contextlib.suppress(FileNotFoundError):
                 os.unlink(draft, dir_fd=place)
-            flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
+            flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW
             descriptor = os.open(draft, flags, mode, dir_fd=place)
             try:
                 with os.fdopen(descriptor, "wb") as file:

@@ -116,9 +116,9 @@ class Registry:
         Returns:
             Whether :attr:`services` changed.
         """
-        user_name = name.partition(":")[0]
-        if user_name in self._folders or now < self._unknown.get(user_name, now):
+        if not self.is_asked_first(name, now):
             return False
+        user_name = name.partition(":")[0]
         user = self._find_user(user_name)
         has_folder = user is not None and any(map(os.path.isdir, self._folders_of(user)))
         if user is None or not has_folder or len(self._users) >= USER_COUNT_MAX:
@@ -126,8 +126,7 @@ class Registry:
                 self._unknown.clear()
             self._unknown[user_name] = now + UNKNOWN_KEPT_S
             return False
-        self._users[user_name] = user
-        self._folders[user_name] = self._folders_for(user)
+        self._add_user(user_name, user)
         return self.look()
 
     def find(self, name: str, group: str = "") -> Service | None:
@@ -211,8 +210,7 @@ class Registry:
             self._dynamic[service.name] = service
         self._withdrawn.pop(service.name, None)
         if user is not None and user.name not in self._folders:
-            self._users[user.name] = user
-            self._folders[user.name] = self._folders_for(user)
+            self._add_user(user.name, user)
         self.look()
         return self._all.get(service.name, service)
 
@@ -267,6 +265,10 @@ class Registry:
         if service is None:
             raise BadService(f"this node has no service {name!r}; see `swarm service list`")
         return service
+
+    def _add_user(self, name: str, user: User) -> None:
+        self._users[name] = user
+        self._folders[name] = self._folders_for(user)
 
     def _folders_for(self, user: User) -> list[ServiceFolder]:
         return [ServiceFolder(path, user.name, user.uid, self._complain) for path in self._folders_of(user)]

@@ -54,9 +54,7 @@ def wish_of(args: dict[str, object]) -> Wish:
         BadService: one is of the wrong type or out of range.
     """
     name = check_name(args.get("service"))
-    group = args.get("group") or ""
-    if group:
-        check_group(group)
+    group = check_group(args["group"]) if args.get("group") else ""
     node = check_node(args["node"]) if args.get("node") else ""
     exclude = args.get("exclude") or []
     if not isinstance(exclude, (list, tuple)) or not all(isinstance(item, str) for item in exclude):
@@ -66,7 +64,7 @@ def wish_of(args: dict[str, object]) -> Wish:
     return Wish(
         name,
         params=params,
-        group=str(group),
+        group=group,
         node=node,
         max_nodes=int(number_of(args, "max_nodes", 0, 1, NODES_MAX, is_whole=True)),
         exclude=tuple(exclude),

@@ -21,7 +21,9 @@ from swarm.core.errors import (
 )
 from swarm.core.ids import DIGEST_SIZE, NO_BALLOT, object_path, parse_object_path, parse_short, short
 from swarm.daemon.api.server import LocalApi, from_json_value
+from swarm.exec.isolation.limits import Limits
 from swarm.home.directory import Home
+from swarm.home.guests import Doorkeeper
 from swarm.home.json_text import from_json, to_json
 from swarm.net.object_files import parse_range
 from swarm.net.security.certificates import identity_in_untrusted
@@ -304,7 +306,7 @@ def _api(token: str) -> Callable[[], Act]:
             return args
 
         driver: Any = _Driver()
-        api = LocalApi(Home(folder("api")), driver, {"echo": echo}, dict)
+        api = LocalApi(Home(folder("api")), driver, {"echo": echo}, dict, Doorkeeper(Limits(), int))
         door: Any = SimpleNamespace(token=token, is_for_tasks=False)
         driver.answer = api.deliver
 

@@ -83,6 +83,11 @@ class Reporter:
         """The log."""
 
 
+class _PermissiveOwner:
+    async def wait_for_transfers(self) -> str:
+        return ""
+
+
 class Station:
     """The world of a node, and what is told to it from outside."""
 
@@ -128,6 +133,7 @@ class Station:
             room=room,
             results=cast(Any, SimpleNamespace(look_soon=lambda: None)),
             scrubber=nothing,
+            owner=_PermissiveOwner(),
             log=driver,
         )
         inputs.attach(driver, nothing)

@@ -106,12 +106,11 @@ def _try_work(
     names: tuple[str, ...], timeout_s: float, quiet: bool, home: Path | None, mesh: str, as_json: bool
 ) -> int:
     from swarm.cli.doctor.work import OK, PROBLEMS, Trials
-    from swarm.home.directory import Home, default_home, read_json_file
+    from swarm.home.directory import Home, default_home, ready_id
 
     nodes, client = _chosen(ask("nodes", {}, home, mesh), names), _this_computer()
     home = (home or default_home()).absolute()
-    own_id = str((read_json_file(Home(home).ready) or {}).get("id", ""))
-    runner = Trials({"SWARM_HOME": str(home), "SWARM_MESH": mesh}, timeout_s, own_id)
+    runner = Trials({"SWARM_HOME": str(home), "SWARM_MESH": mesh}, timeout_s, ready_id(Home(home)))
     rows, statuses = list[dict[str, Any]](), list[str]()
     if not as_json:
         click.echo(_described(client))

@@ -126,6 +126,10 @@ class Evidence:
         """Return the size of the largest packets that programs on this host send, jumbo frames aside."""
         return min(max(self.mtu_bytes.values(), default=_ETHERNET_MTU), _ETHERNET_MTU)
 
+    def usable_interfaces(self) -> list[Interface]:
+        """Return the interfaces that `usable` names."""
+        return [item for item in self.interfaces if item.name in self.usable]
+
     def is_client(self) -> bool:
         """Return whether only a client's invitation is known: all meshes then sound alike by multicast."""
         return bool(self.mesh) and not self.has_secret

@@ -66,15 +66,14 @@ def judge(evidence: Evidence) -> list[Finding]:
 
 
 def _judge_host(evidence: Evidence) -> Iterator[Finding]:
-    chosen = [item for item in evidence.interfaces if item.name in evidence.usable]
+    chosen = evidence.usable_interfaces()
     if not [item for item in chosen if not item.is_loopback]:
         cure = "connect to a network (cable, Wi-Fi or hot spot); a running node notices that by itself"
         if [item for item in evidence.interfaces if not item.is_loopback]:
             cure = "name the interface to use: `swarm join --interface NAME`"
         yield Finding("no_network", WRONG, "no network interface is connected", cure)
     for item in chosen:
-        hosts = [host for host, _ in item.ipv4] + item.ipv6
-        yield Finding("interface", GOOD, f"{item.name}: {', '.join(hosts)}")
+        yield Finding("interface", GOOD, f"{item.name}: {', '.join(item.hosts())}")
     skipped = [item.name for item in evidence.interfaces if item not in chosen and not item.is_loopback]
     if skipped:
         why = "virtual, or a mobile carrier's"

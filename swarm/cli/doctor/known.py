@@ -50,11 +50,9 @@ def find_peers(
         addresses = [(str(host), int(port)) for host, port in row.get("addresses", [])]
         peers.append(make_peer(addresses, interfaces, str(row["name"]), str(row["id"]), str(row["state"])))
     own = own_hosts(interfaces)
-    known = [place for peer in peers for place in peer.addresses]
     others = remembered(home) + ([] if reach is None else reach.addresses)
-    for place in [] if peers else others:
-        if place not in known and place[0] not in own and place[0] != "127.0.0.1":
-            known.append(place)
+    for place in [] if peers else dict.fromkeys(others):
+        if place[0] not in own and place[0] != "127.0.0.1":
             peers.append(make_peer([place], interfaces))
     peers.sort(key=lambda peer: (peer.state not in ("alive", "suspect"), not peer.is_near))
     return peers[:PEERS_MAX]

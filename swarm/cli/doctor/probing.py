@@ -33,7 +33,7 @@ from swarm.daemon.discovery.statistics import Hearing, own_hosts
 from swarm.exec.isolation.android import is_android
 from swarm.gossip.config import GossipConfig
 from swarm.gossip.table.rumours import unpack_rumour_untrusted
-from swarm.home.directory import Home, read_json_file, running_pid
+from swarm.home.directory import Home, ready_id, running_pid
 from swarm.net.dial import DialError, race_tls
 from swarm.net.discovery_sockets import WAYS, discovery_socket
 from swarm.net.interfaces import choose_usable, list_interfaces, resolve_addresses
@@ -89,14 +89,14 @@ async def examine(home: Path | None, mesh: str, seconds: float) -> Evidence:
     node: dict[str, Any] = {} if mesh else await trio.to_thread.run_sync(ask_node, place, evidence)
     evidence.has_node = running_pid(place) is not None
     # Also with an invitation given: the node here may be of that mesh.
-    evidence.own_id = str((read_json_file(place.ready) or {}).get("id", ""))
+    evidence.own_id = ready_id(place)
     evidence.mesh = "" if reach is None else reach.mesh
     evidence.interfaces = list_interfaces()
     usable = choose_usable(evidence.interfaces)
     if node:
         usable = [item for item in evidence.interfaces if item.name in node["interfaces"]]
         evidence.uses_multicast = bool(node["multicast"])
-        evidence.named = [str(name) for name in node.get("named_interfaces", [])]
+        evidence.named = node.get("named_interfaces", [])
     evidence.usable = [item.name for item in usable]
     evidence.mtu_bytes = host_facts.mtu_bytes(evidence.usable)
     evidence.peers = find_peers(node, reach, place, usable)
@@ -133,7 +133,7 @@ class Prober:
         self._sealer = Sealer(keys or MeshKeys(os.urandom(32)), self._identity)
         self._gossip = GossipConfig()
         self._hearing = Hearing(time.monotonic, self._gossip.hello_interval_max_s)
-        self._usable = [item for item in evidence.interfaces if item.name in evidence.usable]
+        self._usable = evidence.usable_interfaces()
         self._answers: Counter[str] = Counter()
         self._refused: list[Address] = []
         self._callers: dict[Address, str] = {}

@@ -414,8 +414,9 @@ def run_command(name: str, each: bool, port: int | None, delay: float, **given: 
                 complain(f"on {node}, {reports[KEPT]}")
             if event in (FAILED, UNSTARTABLE):
                 failures.setdefault(reports[event] + _last_words(opened, row["pid"]), []).append(node)
+        outcomes = {event for _, event in events}
         told = "; ".join([f"on {', '.join(nodes)} it {text}" for text, nodes in failures.items()])
-        if {event for _, event in events} == {UNSTARTABLE}:
+        if outcomes == {UNSTARTABLE}:
             stop(opened, NAMESPACE, (name,), "swarm service ps")
             cure = "install the program there, send it with --with, or choose a node with --tag node=NAME"
             was_sent = f"{command.folder.name}/{Path(command.argv[0]).as_posix()}" in sent
@@ -426,7 +427,7 @@ def run_command(name: str, each: bool, port: int | None, delay: float, **given: 
         complain(f"{name} keeps restarting: {told}; {cure}")
     if given["as_json"]:
         print_json({"name": name, "pid": pid})
-    elif {event for _, event in events} == {STARTED}:
+    elif outcomes == {STARTED}:
         nodes = ", ".join([node for node, _ in events])
         click.echo(printable(f"{name} runs on {nodes}; `swarm logs {name}` shows its output"))
     elif not failures:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from swarm.cli.ninep.entries import Entry, Folder, GeneratedFile, refusal, status_file
 from swarm.client.management.result_files import file_name
+from swarm.client.node_rows import is_present
 from swarm.core.ids import short
 from swarm.gpio.board import Board, PinError, pins_of
 
@@ -30,7 +31,7 @@ class Nodes:
 
     def folders(self) -> list[Entry]:
         """Return a folder for each node."""
-        rows = [row for row in self._mesh.nodes() if row["state"] in ("alive", "suspect")]
+        rows = [row for row in self._mesh.nodes() if is_present(row)]
         return [Folder(file_name(row["name"]), partial(self._files, row["id"])) for row in rows]
 
     def close(self) -> None:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swarm.cli.shared import home_option, json_option, own_home, print_json
+from swarm.cli.shared import home_option, json_option, own_home, print_json, print_outcome
 
 if TYPE_CHECKING:
     from swarm.home.directory import Home
@@ -59,10 +59,11 @@ def install_command(
         raise ConfigError(f"the node in {place.root} has no mesh yet; start it once with `swarm join`{cure}")
     supervisor.write()
     ready = start_service(supervisor, place)
-    if as_json:
-        print_json({**ready, "files": list(files)})
-    else:
-        click.echo(f"node {ready['name']} is ready at {ready['host']}:{ready['port']}\n{supervisor.advice()}")
+    print_outcome(
+        as_json,
+        {**ready, "files": list(files)},
+        f"node {ready['name']} is ready at {ready['host']}:{ready['port']}\n{supervisor.advice()}",
+    )
 
 
 @click.command("remove")
@@ -81,10 +82,11 @@ def remove_command(name: str, is_system: bool, home: Path | None, as_json: bool)
         cure = "" if is_system else "; for a system unit, add --system"
         raise ConfigError(f"no such service is installed: {files[0]} does not exist{cure}")
     supervisor.remove()
-    if as_json:
-        print_json({"removed": files})
-    else:
-        click.echo("the node has stopped and no longer starts at boot; `swarm join` starts it")
+    print_outcome(
+        as_json,
+        {"removed": files},
+        "the node has stopped and no longer starts at boot; `swarm join` starts it",
+    )
 
 
 def start_service(supervisor: Supervisor, home: Home) -> dict[str, object]:

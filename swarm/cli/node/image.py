@@ -27,6 +27,7 @@ from swarm.cli.shared import complain, home_option, json_option, own_home, print
 
 if TYPE_CHECKING:
     from swarm.provision.wheel_choice import Platform
+    from swarm.provision.wheelhouse import Wheelhouse
 
 _Report = tuple[dict[str, Any], list[str]]
 """What was done: as JSON, and in lines for people."""
@@ -155,7 +156,7 @@ def _prepare_card(path: Path, options: dict[str, Any]) -> _Report:
     packages = _packages(options["packages"])
     code = {"code": Code.generate().to_text()} if options["pair"] else {}
     way_in = code or {"invitation": new_invitation(options["home"])}
-    found = wheels_for(platforms, options["wheels"], options["offline"], options["home"], options["scratch"])
+    found = _wheels_for(platforms, options)
     chosen = {wheel for platform in platforms for wheel in choose(found, platform)}
     wheels = {wheel: file for wheel, file in found.items() if wheel in chosen or wheel.is_pure}
     is_shared = path.is_file() and not options["name"]  # an image file may go onto many cards
@@ -206,7 +207,7 @@ def _build_minimal(out: Path, options: dict[str, Any]) -> _Report:
     cache = options["home"] / "downloads/debian"
     archive = debian.Archive(suite, arch, cache, options["mirror"] or "", update=not options["offline"])
     platforms = [recipe.platform]
-    wheels = wheels_for(platforms, options["wheels"], options["offline"], options["home"], options["scratch"])
+    wheels = _wheels_for(platforms, options)
     if not minimal.build_image(recipe, wheels, archive, out):
         complain(
             f"the image will boot slowly: its bytecode needs python{recipe.platform.python} on this machine"
@@ -218,3 +219,7 @@ def _build_minimal(out: Path, options: dict[str, Any]) -> _Report:
         f"It has the {'compiled build' if compiled else 'pure build; see --wheels'}.",
         "The initramfs holds the mesh's secret: anyone who reads it can join.",
     ]
+
+
+def _wheels_for(platforms: list[Platform], options: dict[str, Any]) -> Wheelhouse:
+    return wheels_for(platforms, options["wheels"], options["offline"], options["home"], options["scratch"])

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import signal
 import sys
 import threading
@@ -146,8 +145,6 @@ def join_command(
     home: Path | None,
     as_json: bool,
     peer: tuple[str, ...],
-    interface: tuple[str, ...],
-    tag: tuple[str, ...],
     pair: bool,
     code: str,
     wait: float,
@@ -178,9 +175,7 @@ def join_command(
         from swarm.client.connection.locate import parse_address  # loads trio and cryptography
 
         parse_address(address)
-    options = DaemonOptions(
-        home=home, invitation=invitation, peer=peer, interface=interface, tag=tag, **settings
-    )
+    options = DaemonOptions(home=home, invitation=invitation, peer=peer, **settings)
     if restart and _restart(options, as_json):
         return
     if options.lend:
@@ -213,7 +208,7 @@ def _in_service(started: Started) -> Started:
 
 def _restart(options: DaemonOptions, as_json: bool) -> bool:
     """Restart the running node with other options; return False if it is yet to be started."""
-    from swarm.daemon.config.config_file import load_settings
+    from swarm.daemon.config.config_file import settings_in
     from swarm.home.launch import Started, StartFailed, restart_daemon, start_daemon, wait_ready
     from swarm.home.options import DaemonOptions
 
@@ -222,7 +217,7 @@ def _restart(options: DaemonOptions, as_json: bool) -> bool:
             "--restart takes no invitation, --new, --lend or --foreground; run `swarm stop` first"
         )
     home = own_home(options.home)
-    load_settings(options, os.environ, home.config, home.store, home.options)  # a typo must not stop the node
+    settings_in(home, options)  # a typo must not stop the node
     try:
         if not restart_daemon(options):
             return False

@@ -16,7 +16,7 @@ import click
 from swarm.cli.node.autostart import hand_over
 from swarm.cli.shared import complain, size_text
 from swarm.core.errors import ConfigError, SwarmError
-from swarm.daemon.config.config_file import load_settings
+from swarm.daemon.config.config_file import settings_in
 from swarm.exec.isolation import sandbox
 from swarm.exec.isolation.limits import ISOLATED, LIMITED
 from swarm.home.directory import Home, default_home, write_private
@@ -86,7 +86,7 @@ def start_at_login(started: Started) -> bool:
 def print_terms(options: DaemonOptions, starts_at_login: bool, to_stderr: bool) -> None:
     """Say in three lines what a lent node allows, by its real settings, and how to end that."""
     home = Home(options.home)
-    settings = load_settings(options, os.environ, home.config, home.store, home.options)
+    settings = settings_in(home, options)
     is_isolated = settings.limits.sandbox == ISOLATED
     if is_isolated and not settings.limits.has_namespaces:
         complain(

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import socket
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -107,19 +106,17 @@ def wait_for_admission(options: DaemonOptions, timeout_s: float, as_json: bool, 
     Raises:
         SwarmError: nobody did in time, or the home or the port cannot be used.
     """
-    import os
-
     import trio
 
     from swarm.core.ids import short
-    from swarm.daemon.config.config_file import load_settings
+    from swarm.daemon.config.config_file import settings_in
     from swarm.daemon.discovery.pairing_client import Waiting
     from swarm.net.security.identity import NodeKey
     from swarm.net.security.pairing import Code
 
     home = own_home(options.home)
     home.create()
-    settings = load_settings(options, os.environ, home.config, home.store, home.options)
+    settings = settings_in(home, options)
 
     def show(code: Code, addresses: list[Address]) -> None:
         host, port = addresses[0]
@@ -133,7 +130,7 @@ def wait_for_admission(options: DaemonOptions, timeout_s: float, as_json: bool, 
 
     waiting = Waiting(
         NodeKey.load_or_create(home.root),
-        settings.name or socket.gethostname(),
+        settings.name,
         show,
         complain,
         port=settings.port,

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swarm.cli.shared import Duration, complain, home_option, json_option, print_json
+from swarm.cli.shared import Duration, complain, home_option, json_option, print_outcome
 
 if TYPE_CHECKING:
     from swarm.home.directory import Home
@@ -51,13 +51,9 @@ def uninstall_command(yes: bool, timeout: float, home: Path | None, as_json: boo
         removed, kept = _remove(place, is_marked, timeout)
     except OSError as error:
         raise StorageError(f"cannot delete {error.filename}: {error.strerror}") from None
-    if as_json:
-        print_json({"removed": list(map(str, removed)), "kept": kept})
-    else:
-        lines = [f"removed {path}" for path in removed] + [
-            f"kept {path}: {why}" for path, why in kept.items()
-        ]
-        click.echo("\n".join(lines))
+    lines = [f"removed {path}" for path in removed]
+    lines += [f"kept {path}: {why}" for path, why in kept.items()]
+    print_outcome(as_json, {"removed": list(map(str, removed)), "kept": kept}, "\n".join(lines))
 
 
 def _remove(home: Home, is_marked: bool, timeout_s: float) -> tuple[list[Path], dict[Path, str]]:

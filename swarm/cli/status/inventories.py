@@ -6,9 +6,9 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import Any, Final, NamedTuple
 
+from swarm.client.node_rows import is_present
 from swarm.core.errors import ConnectFailed
 
-LIVING: Final = ("alive", "suspect")
 _NOT_IN_GROUP_NAMES: Final = re.compile(r"[^a-zA-Z0-9_]")
 _IMPLICIT_TAGS: Final = ("node=", "id=", "power=mains")
 
@@ -36,7 +36,7 @@ def hosts_of(rows: Iterable[dict[str, Any]]) -> list[ListedHost]:
     found: dict[str, list[dict[str, Any]]] = {}
     for row in rows:
         host = str(row.get("address") or "").rpartition(":")[0].strip("[]")
-        if host and row.get("state") in LIVING:
+        if host and is_present(row):
             found.setdefault(host, []).append(row)
     if not found:
         raise ConnectFailed("no node of the mesh is alive; see `swarm nodes`")

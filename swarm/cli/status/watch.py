@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn, TypeAlias
 import click
 
 from swarm.cli.shared import complain, connect
-from swarm.cli.status.inventories import LIVING
+from swarm.client.node_rows import is_present
 from swarm.core.errors import TransportError
 
 if TYPE_CHECKING:
@@ -90,7 +90,7 @@ class Watch:
 
     def take(self, rows: Rows, now: float) -> None:
         """Take the nodes as they are now, and act if that is due."""
-        living = [row for row in rows if row["state"] in LIVING]
+        living = [row for row in rows if is_present(row)]
         self._rows = sorted(living, key=lambda row: (str(row["name"]), row["id"]))
         state: list[object] = [[row.get(key) for key in _WATCHED] for row in self._rows]
         self._change_at = math.inf if state == self._known else min(self._change_at, now + self.delay_s)

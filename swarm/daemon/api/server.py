@@ -156,7 +156,7 @@ class LocalApi:
         driver: the node behind it.
         operations: the operations answered by the daemon itself, by name.
         about: what the daemon adds to the node's answer to "status".
-        doorkeeper: tells isolated tasks from the owner; None where there are none.
+        doorkeeper: tells isolated tasks from the owner.
     """
 
     def __init__(
@@ -165,7 +165,7 @@ class LocalApi:
         driver: Answerer,
         operations: dict[str, Operation],
         about: Callable[[], dict[str, object]],
-        doorkeeper: Doorkeeper | None = None,
+        doorkeeper: Doorkeeper,
     ) -> None:
         self._home = home
         self._driver: Answerer = driver
@@ -222,7 +222,7 @@ class LocalApi:
             ConfigError: the socket cannot be made.
         """
         doors = [self._listen()]
-        if self._doorkeeper is not None and self._doorkeeper.is_on:
+        if self._doorkeeper.is_on:
             guests = Home(self._home.guests)
             guests.root.mkdir(mode=MODE_DIRECTORY, exist_ok=True)
             doors.append(_listen_on_loopback(guests, is_for_tasks=True))
@@ -259,8 +259,7 @@ class LocalApi:
     async def _serve(self, door: _Door, stream: trio.SocketStream) -> None:
         self._counts["connections"] += 1
         connection = _Connection(self._next_session + 1, stream)
-        if self._doorkeeper is not None:
-            connection.is_task = door.is_for_tasks or self._doorkeeper.is_task(stream.socket)
+        connection.is_task = door.is_for_tasks or self._doorkeeper.is_task(stream.socket)
         # Tasks have as many places as their owner, and never take the owner's.
         alike = [other for other in self._connections.values() if other.is_task == connection.is_task]
         if len(alike) >= CONNECTION_COUNT_MAX:
@@ -348,12 +347,12 @@ class LocalApi:
         connection.call_count += 1
         connection.calls[connection.call_count] = (request, op)
         operation = self._operations.get(op)
-        if operation is not None and connection.is_task and not Doorkeeper.may_ask(op):
+        if operation is None:
+            self._forward(connection, connection.call_count, op, args)
+        elif connection.is_task and not Doorkeeper.may_ask(op):
             connection.refuse(
                 connection.call_count, CODE_FORBIDDEN, f"a task may not ask this node for {op!r}"
             )
-        elif operation is None:
-            self._forward(connection, connection.call_count, op, args)
         else:
             nursery.start_soon(self._operate, connection, connection.call_count, operation, args)
 

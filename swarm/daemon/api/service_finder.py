@@ -197,9 +197,9 @@ class ServiceFinder:
         """Return what a node says of its services; None when it does not answer."""
         if member.node_id == self._me:
             return await self._own(name)
-        count = len(_names_of(member)) + _left_out(member)
-        is_told = name in _names_of(member)
-        wanted = "" if not name or (count <= WHOLE_LIST_MAX and (is_told or ":" not in name)) else name
+        names = _names_of(member)
+        count = len(names) + _left_out(member)
+        wanted = "" if not name or (count <= WHOLE_LIST_MAX and (name in names or ":" not in name)) else name
         digest = member.facts.get(SERVICES_DIGEST)
         kept = self._kept.get((member.node_id, wanted))
         if kept is not None and digest is not None and kept[0] == digest:
@@ -255,7 +255,7 @@ def _match_untrusted(answer: list[object], wish: Wish) -> Params | None:
             not_in = row.get("not_in", [])
         except BadService:
             return None
-        is_there = not wish.group or (not groups or wish.group in groups)
+        is_there = not wish.group or not groups or wish.group in groups
         is_withdrawn = isinstance(not_in, list) and wish.group in not_in
         return params if is_there and not is_withdrawn and has_params(params, wish.params) else None
     return None

@@ -97,11 +97,9 @@ class ServiceOperations:
         return await self._finder.services_of(node, wish.timeout_s, wish.retries)
 
     async def _list(self, args: dict[str, object]) -> object:
-        group = args.get("group") or ""
-        if group:
-            check_group(group)
+        group = check_group(args["group"]) if args.get("group") else ""
         registry = self._keeper.registry
-        return [registry.info(service.name) for service in registry.in_group(str(group))]
+        return [registry.info(service.name) for service in registry.in_group(group)]
 
     async def _has(self, args: dict[str, object]) -> object:
         return await self._keeper.find(check_name(args.get("service"))) is not None
@@ -150,6 +148,6 @@ class ServiceOperations:
         return {"name": name, "permanent": is_permanent}
 
     async def _reload(self, _args: dict[str, object]) -> object:
-        await self._keeper.change(self._keeper.registry.reload)
         registry = self._keeper.registry
+        await self._keeper.change(registry.reload)
         return {"published": len(registry.services), "skipped": registry.skipped()}

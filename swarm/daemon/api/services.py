@@ -192,14 +192,14 @@ class ServiceKeeper:
                     self._counts["changes"] += 1
                     self._say()
 
-    async def find(self, name: str, group: str = "") -> Service | None:
+    async def find(self, name: str) -> Service | None:
         """Return a published service; a user who was not looked at yet is looked at first."""
         self._counts["asked"] += 1
         now = trio.current_time()
         if self.registry.is_asked_first(name, now):
             self._counts["users_asked"] += 1
             await self.change(lambda: self.registry.load_user(name, now))
-        return self.registry.find(name, group)
+        return self.registry.find(name)
 
     async def answer(self, name: str) -> list[object]:
         """Return the services of a name as JSON values, or all of them for ""."""

@@ -7,6 +7,7 @@ Every message names the value, where it came from, and what would be right.
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
 from collections.abc import Callable, Mapping
@@ -252,6 +253,11 @@ def load_settings(
     )
 
 
+def settings_in(home: Home, options: DaemonOptions) -> Settings:
+    """Return the settings of the node in `home`, if this process started it; raises ConfigError."""
+    return load_settings(options, os.environ, home.config, home.store, home.options)
+
+
 def _fix_lent_sandbox(source: _Source, agreed: str, configured: Mapping[str, tuple[object, str]]) -> None:
     """Set the sandbox that the lender has agreed to.
 
@@ -429,7 +435,7 @@ def _port(source: _Source) -> int | None:
     text, where = source.text("port", "")
     if not text:
         return None
-    if not text.isdecimal() or not 0 <= int(text) <= 65535:
+    if not text.isdecimal() or int(text) > 65535:
         raise ConfigError(f"{where} is {text!r}; a port is a number from 1 to 65535, or 0 for any free one")
     return int(text)
 
@@ -542,11 +548,12 @@ def daemon_environment(home: Home, limits: Limits, executors: Mapping[str, list[
 
     The commands of own executors are in it for the fork server, which takes them out again.
     """
-    environment = {"SWARM_HOME": str(home.guests if limits.sandbox == ISOLATED else home.root)}
-    environment[GUESTS_VARIABLE] = str(home.guests)
-    environment[FOLDERS_VARIABLE] = str(home.root.absolute() / FOLDERS)
-    environment[COMMANDS_VARIABLE] = to_json(dict(executors))
-    return environment
+    return {
+        "SWARM_HOME": str(home.guests if limits.sandbox == ISOLATED else home.root),
+        GUESTS_VARIABLE: str(home.guests),
+        FOLDERS_VARIABLE: str(home.root.absolute() / FOLDERS),
+        COMMANDS_VARIABLE: to_json(dict(executors)),
+    }
 
 
 def signing_environment(home: Home, settings: Settings) -> dict[str, str]:

@@ -7,6 +7,7 @@ both have: who dials tells first. Whom this node cannot dial is asked to dial, b
 
 from __future__ import annotations
 
+import functools
 import os
 import time
 from collections.abc import Callable
@@ -55,25 +56,16 @@ class KeyService:
         invitation: of the mesh, with the secret of this start.
         sealer: is told which keys to use.
         log: gets every change.
-        config: times of the keyring.
     """
 
-    def __init__(
-        self,
-        home: Home,
-        key: NodeKey,
-        invitation: Invitation,
-        sealer: Sealer,
-        log: Log,
-        config: KeyringConfig | None = None,
-    ) -> None:
+    def __init__(self, home: Home, key: NodeKey, invitation: Invitation, sealer: Sealer, log: Log) -> None:
         self._home = home
         self._key = key
         self._given = invitation.secret
         self._sealer = sealer
         self._log = log
         self._clock = SystemClock()
-        self._made: dict[bytes, MeshKeys] = {}
+        self._keys_of: Callable[[bytes], MeshKeys] = functools.cache(MeshKeys)
         self._meeting: dict[NodeId, bool] = {}
         self._wake = trio.Event()
         self._pause = trio.CancelScope()
@@ -89,7 +81,7 @@ class KeyService:
             fingerprint_of,
             lambda: os.urandom(SECRET_SIZE),
             Rng(os.urandom(8).hex()),
-            config or KeyringConfig(),
+            KeyringConfig(),
             read_ring(home),
             self._clock.now(),
         )
@@ -287,12 +279,6 @@ class KeyService:
         if len(names) > 1 or effect.returning or effect.primary != old.secret:
             returned = len(effect.returning)
             self._log.event("keys_used", {"primary": names[0], "open": names, "returning": returned})
-
-    def _keys_of(self, secret: bytes) -> MeshKeys:
-        keys = self._made.get(secret)
-        if keys is None:
-            keys = self._made[secret] = MeshKeys(secret)
-        return keys
 
     def _begin(self, effect: ExchangeKeys) -> None:
         if effect.peer in self._meeting or len(self._meeting) >= EXCHANGE_COUNT_MAX or self._nursery is None:

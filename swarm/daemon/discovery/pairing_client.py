@@ -8,7 +8,6 @@ time gets about 25 guesses at one in a million in ten minutes of waiting.
 from __future__ import annotations
 
 import contextlib
-import errno
 import socket
 from collections.abc import Callable
 from typing import Final, final
@@ -32,7 +31,7 @@ from swarm.net.security.pairing import (
     question,
 )
 from swarm.net.security.seal import OVERHEAD_BYTES, TAG_SIZE, VERSION
-from swarm.net.sockets import NodeSockets, open_sockets
+from swarm.net.sockets import BUSY_ERRORS, NodeSockets, open_sockets
 from swarm.net.udp import UdpEndpoint
 
 WAIT_S: Final = 600.0
@@ -137,7 +136,7 @@ class Waiting:
                     connection, _ = await listener.accept()
                     stream = trio.SocketStream(connection)
                 except OSError as error:
-                    if error.errno in (errno.EMFILE, errno.ENFILE, errno.ENOBUFS, errno.ENOMEM):
+                    if error.errno in BUSY_ERRORS:
                         await trio.sleep(PAUSE_S)
                     continue
                 if self._queued >= BACKLOG_COUNT_MAX:

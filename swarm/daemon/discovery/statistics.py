@@ -162,7 +162,7 @@ def own_hosts(interfaces: Sequence[Interface]) -> list[str]:
     """Return all addresses of this host, link-local ones with their scope too."""
     hosts: list[str] = []
     for interface in interfaces:
-        hosts += [host for host, _ in interface.ipv4] + interface.ipv6
+        hosts += interface.hosts()
         hosts += [f"{host}%{interface.name}" for host in interface.ipv6]
     return hosts
 

@@ -379,17 +379,19 @@ def _is_in_use(situation: Situation) -> bool:
 
 def _clock_after(situation: Situation, seconds: float) -> str:
     """Return the owner's clock after some time, rounded up to the next minute."""
-    minute = (situation.minute + math.ceil(seconds / 60.0) + 1) % 1440
-    return f"{minute // 60:02}:{minute % 60:02}"
+    return _clock((situation.minute + math.ceil(seconds / 60.0) + 1) % 1440)
 
 
 def _judge_hours(rule: str, hours: Hours, situation: Situation) -> Verdict | None:
     if not hours.text:
         return None
     is_within = hours.has(situation.weekday, situation.minute)
-    clock = f"{situation.minute // 60:02}:{situation.minute % 60:02}"
-    return Verdict(rule, hours.text, clock, "" if is_within else "outside its hours")
+    return Verdict(rule, hours.text, _clock(situation.minute), "" if is_within else "outside its hours")
 
 
 def _touched(passed_s: float | None) -> str:
     return "" if passed_s is None else f"touched {passed_s:.0f} s ago"
+
+
+def _clock(minute: int) -> str:
+    return f"{minute // 60:02}:{minute % 60:02}"

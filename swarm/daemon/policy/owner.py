@@ -86,19 +86,12 @@ class Owner:
         self._speed: Final = speed
         self._log: Final = log
         self._clock: Final = clock
-        self._throttle: Callable[[float], None] = lambda _value: None
-        self._bound_memory: Callable[[int], None] = lambda _value: None
-        self._server_pid: Callable[[], int] = lambda: 0
-        self._bytes_copied: Callable[[], int] = lambda: 0
-        self._limit_rates: Callable[[int, int], None] = lambda _up, _down: None
-        self._meter: Callable[[bool], None] = lambda _value: None
         self._traffic: Final = Traffic(home.root / "traffic.json", clock)
         kept = read_json_file(self._file) or {}
         self._set: dict[str, object] = _usable(given, kept.get("rules"))
         self._computing = spoken_in(kept)
         self._copying = spoken_in(kept.get("network"))
         self._policy: Final = Policy(with_values(given, self._set, str(self._file)), time.monotonic())
-        self._use_sensors: Final = UseSensors(self._tasks_root)
         self._readings = Readings()
         self._use = Use()
         self._may_transfer = trio.Event()
@@ -106,9 +99,6 @@ class Owner:
         self.decision = Decision()
         tell_executors(self._root, "")
         tell_rates(self._root, 0, 0)
-
-    def _tasks_root(self) -> int:
-        return self._server_pid()
 
     def attach(
         self,
@@ -119,7 +109,7 @@ class Owner:
         limit_rates: Callable[[int, int], None],
         meter: Callable[[bool], None],
     ) -> None:
-        """Take what this node is made of besides.
+        """Take what this node is made of besides; call it before the first reading or operation.
 
         Args:
             throttle: lets tasks run for a share of the time.
@@ -131,7 +121,7 @@ class Owner:
         """
         self._throttle = throttle
         self._bound_memory = bound_memory
-        self._server_pid = server_pid
+        self._use_sensors = UseSensors(server_pid)
         self._bytes_copied = bytes_copied
         self._limit_rates = limit_rates
         self._meter = meter

@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.daemon.sensors import readings
+from swarm.home.directory import read_or_empty
 
 COMMAND_TIMEOUT_S: Final = 2.0
 SESSIONS_KEPT_S: Final = 60.0
@@ -115,11 +116,7 @@ class Presence:
     def _keyboard_idle_s(self, now: float) -> float | None:
         """Return for how long the interrupts of a laptop's keyboard and touchpad have not been counted up."""
         keys = 0
-        try:
-            lines = (readings.PROCESS_FOLDER / "interrupts").read_text(errors="replace").splitlines()
-        except OSError:
-            return None
-        for line in lines:
+        for line in read_or_empty(readings.PROCESS_FOLDER / "interrupts").splitlines():
             if "i8042" in line:
                 keys += sum([int(word) for word in line.split()[1:] if word.isdecimal()])
         if keys == 0:

@@ -143,7 +143,7 @@ def with_values(rules: Rules, values: Mapping[str, object], where: str) -> Rules
 def _checked(name: str, value: object, where: str) -> bool | int | str:
     default = getattr(Rules(), name)
     if isinstance(default, bool):
-        known = value if isinstance(value, bool) else _WORDS.get(str(value).lower())
+        known = _WORDS.get(str(value).lower())
         if known is None:
             raise ConfigError(f"{name} in {where} is {value!r}; write yes or no")
         return known
@@ -154,12 +154,7 @@ def _checked(name: str, value: object, where: str) -> bool | int | str:
         text = str(value).strip().rstrip("%")
         if name.endswith("_s") and isinstance(value, str) and not text.isdecimal():
             text = f"{duration_s(value, f'{name} in {where}'):.12g}"
-        if (
-            isinstance(value, bool)
-            or not text.isascii()
-            or not text.isdecimal()
-            or len(text) > len(str(high))
-        ):
+        if not text.isascii() or not text.isdecimal() or len(text) > len(str(high)):
             raise ConfigError(f"{name} in {where} is {value!r}; write a whole number from {low} to {high}")
         if not low <= int(text) <= high:
             raise ConfigError(f"{name} in {where} is {value!r}; it lies between {low} and {high}")

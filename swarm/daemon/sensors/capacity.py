@@ -197,7 +197,7 @@ class CapacityKeeper:
         view: Callable[[], dict[str, object]],
         tell: Callable[[dict[str, object]], None],
         log: Log,
-        listener: Listener | None = None,
+        listener: Listener,
         interval_s: float = READ_INTERVAL_S,
         tags: list[str] | None = None,
     ) -> None:
@@ -231,27 +231,19 @@ class CapacityKeeper:
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
         """Read and tell until cancelled."""
         async with trio.open_nursery() as nursery:
-            if self._commands.has_any():
-                nursery.start_soon(self._commands.run, self._is_urgent)
-            if self._listener is not None:
-                await self._read_once()  # before tasks come
+            nursery.start_soon(self._commands.run, self._listener.is_urgent)
+            await self._read_once()  # before tasks come
             task_status.started()
             rest_s = rested_s = 0.0
             while True:
                 await trio.sleep(self._interval_s)
                 rested_s += self._interval_s
-                if self._is_waiting():
+                if self._listener.is_waiting():
                     rest_s = min(rest_s, READ_INTERVAL_WAITING_MAX_S)
-                if rested_s >= rest_s or self._is_urgent():
+                if rested_s >= rest_s or self._listener.is_urgent():
                     rest_s, rested_s = await self._read_once(), 0.0
-                elif self._listener is not None:
+                else:
                     self._listener.heed(self._known)
-
-    def _is_urgent(self) -> bool:
-        return self._listener is not None and self._listener.is_urgent()
-
-    def _is_waiting(self) -> bool:
-        return self._listener is not None and self._listener.is_waiting()
 
     async def _read_once(self) -> float:
         """Read, tell, and return how long to pause for what the reading took."""
@@ -260,8 +252,7 @@ class CapacityKeeper:
         self._spent_s += took_s
         own = self._view()
         self._known = known = readings.or_else(self._commands.readings)
-        if self._listener is not None:
-            self._listener.heed(known)
+        self._listener.heed(known)
         facts = self._capacity.facts(
             known,
             own.get(SLOTS_FREE),
@@ -282,8 +273,7 @@ class CapacityKeeper:
     def _read(self) -> tuple[Readings, float]:
         before = time.thread_time()
         readings = self._sensors.read()
-        if self._listener is not None:
-            self._listener.read_use()
+        self._listener.read_use()
         return readings, time.thread_time() - before
 
     def tell(self, changes: dict[str, object]) -> None:

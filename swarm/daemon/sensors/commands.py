@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import json
-import math
 import os
 import re
 import shutil
@@ -19,7 +18,7 @@ from typing import Final, final
 
 import trio
 
-from swarm.daemon.sensors.readings import BATTERY_HOTTEST_C, Readings
+from swarm.daemon.sensors.readings import BATTERY_HOTTEST_C, Readings, finite_number
 
 TIMEOUT_S: Final = 5.0
 KILL_TIMEOUT_S: Final = 1.0
@@ -47,8 +46,8 @@ def parse_termux(text: str) -> Readings | None:
         return None
     if not isinstance(found, dict) or found.get("present") is False:
         return None
-    percent = _float(found.get("percentage"))
-    heat = _float(found.get("temperature"))
+    percent = finite_number(found.get("percentage"))
+    heat = finite_number(found.get("temperature"))
     plugged, status = str(found.get("plugged", "")), str(found.get("status", ""))
     charging: bool | None = None
     if plugged in _PLUGGED or status in ("CHARGING", "FULL"):
@@ -110,7 +109,7 @@ async def output_of(words: Sequence[str], timeout_s: float = TIMEOUT_S) -> str |
 
 def _started(words: Sequence[str]) -> subprocess.Popen[bytes]:
     return subprocess.Popen(
-        list(words),
+        words,
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.DEVNULL,
@@ -199,14 +198,3 @@ class CommandSensors:
         """Wait until there is room, or none."""
         while self._has_room() != is_wanted:  # noqa: ASYNC110 - executors come and go without telling
             await trio.sleep(ROOM_LOOK_S)
-
-
-def _float(value: object) -> float | None:
-    """Return a number that may stand in quotes."""
-    if isinstance(value, bool) or not isinstance(value, (int, float, str)):
-        return None
-    try:
-        number = float(value)
-    except ValueError:
-        return None
-    return number if math.isfinite(number) else None

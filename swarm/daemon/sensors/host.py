@@ -21,6 +21,7 @@ from swarm.core.resources import waiting_places
 from swarm.exec.ipc.time_zones import is_utc
 from swarm.exec.isolation.android import CORES_DEFAULT, SCRIPT_COUNT_MAX, is_android
 from swarm.exec.runtime.start_errors import own_architecture
+from swarm.home.directory import read_or_empty
 from swarm.packages import catalog
 from swarm.version import __version__
 from swarm.workspace.tracing.support import why_untraceable
@@ -107,10 +108,7 @@ def fingerprint() -> str:
     parts = [first_line(Path("/etc/machine-id"))]
     for serial in ("/proc/device-tree/serial-number", "/sys/class/dmi/id/product_uuid"):
         parts.append(first_line(Path(serial)).strip("\0"))
-    try:
-        cards = sorted(Path("/sys/class/net").iterdir())
-    except OSError:
-        cards = []
+    cards = entries_in(Path("/sys/class/net"))
     parts += [first_line(card / "address") for card in cards if is_there(card / "device")]
     if not any(parts):
         parts.append(socket.gethostname())
@@ -127,8 +125,8 @@ def facts(tags: list[str]) -> dict[str, object]:
         "version": __version__,
         "python": f"{sys.version_info.major}.{sys.version_info.minor}",
         "arch": own_architecture(),
-        "platform": _platform(),
-        CPU: cpu_bits(_cpuinfo()),
+        "platform": "android" if is_android() else sys.platform,
+        CPU: cpu_bits(read_or_empty(Path("/proc/cpuinfo"))),
         PACKAGES: catalog.fingerprint(catalog.metadata_folders(sys.path)),
         "tags": tags,
         "host": host_digest(),
@@ -151,18 +149,7 @@ def fitness(memory: int, is_wired: bool = False) -> int:
     score = 8 + min(memory // _GIB * 2, 64)
     score += 0 if is_android() else 50
     score += 30 if is_wired else 0
-    return int(score)
-
-
-def _cpuinfo() -> str:
-    try:
-        return Path("/proc/cpuinfo").read_text(encoding="utf-8", errors="replace")
-    except OSError:
-        return ""
-
-
-def _platform() -> str:
-    return "android" if is_android() else sys.platform
+    return score
 
 
 def is_there(path: Path) -> bool:
@@ -177,3 +164,11 @@ def first_line(path: Path) -> str:
             return file.read(4096).partition(b"\n")[0].decode(errors="replace").strip()
     except OSError:
         return ""
+
+
+def entries_in(folder: Path) -> list[Path]:
+    """Return what is in a folder, sorted; nothing if it cannot be read."""
+    try:
+        return sorted(folder.iterdir())
+    except OSError:
+        return []

@@ -17,7 +17,7 @@ from dataclasses import dataclass, fields
 from pathlib import Path
 from typing import Final, final
 
-from swarm.daemon.sensors.host import first_line, is_there
+from swarm.daemon.sensors.host import entries_in, first_line, is_there
 from swarm.net.interfaces import choose_routed, is_mobile_data, list_interfaces
 from swarm.node.capacity import NETWORKS
 
@@ -117,7 +117,7 @@ class FileSensors:
         """Return what there is now. Blocks; never raises for what a file says."""
         if self._reads_left <= 0:
             self._zones = self._find_zones()
-            chips = _entries(self._system / "hwmon")
+            chips = entries_in(self._system / "hwmon")
             self._pi_monitor = next((one for one in chips if first_line(one / "name") == "rpi_volt"), None)
             self._reads_left = RESCAN_READS
         self._reads_left -= 1
@@ -157,7 +157,7 @@ class FileSensors:
         levels: list[float] = []
         statuses: list[str] = []
         mains: list[bool] = []
-        for supply in _entries(self._system / "power_supply")[:SUPPLY_COUNT_MAX]:
+        for supply in entries_in(self._system / "power_supply")[:SUPPLY_COUNT_MAX]:
             kind = first_line(supply / "type")
             if first_line(supply / "scope") == "Device":  # the battery of a mouse
                 continue
@@ -184,12 +184,12 @@ class FileSensors:
         """Return the files of the processor's temperature; without any such, those of all zones."""
         preferred: list[Path] = []
         others: list[Path] = []
-        for zone in _entries(self._system / "thermal"):
+        for zone in entries_in(self._system / "thermal"):
             if zone.name.startswith("thermal_zone"):
                 kind = first_line(zone / "type").lower()
                 (preferred if kind.startswith(_PROCESSOR_ZONES) else others).append(zone / "temp")
         if not preferred:
-            for chip in _entries(self._system / "hwmon"):
+            for chip in entries_in(self._system / "hwmon"):
                 if first_line(chip / "name").lower().startswith(_PROCESSOR_ZONES):
                     preferred.append(chip / "temp1_input")
         return (preferred or others)[:ZONE_COUNT_MAX]
@@ -206,7 +206,7 @@ class FileSensors:
 
     def _read_network(self) -> str | None:
         """Return the best kind among the interfaces that are up."""
-        interfaces = _entries(self._system / "net")
+        interfaces = entries_in(self._system / "net")
         if any(first_line(interface / "type") for interface in interfaces):
             kinds = [_kind_of(interface) for interface in interfaces]
         else:
@@ -299,17 +299,16 @@ def _kind_of(interface: Path) -> str | None:
     return "wired" if is_there(interface / "device") else None
 
 
-def _entries(folder: Path) -> list[Path]:
-    try:
-        return sorted(folder.iterdir())
-    except OSError:
-        return []
-
-
 def _number(path: Path) -> float | None:
-    text = first_line(path)
+    return finite_number(first_line(path))
+
+
+def finite_number(value: object) -> float | None:
+    """Return the finite number that `value` is or spells, else None."""
+    if isinstance(value, bool) or not isinstance(value, (int, float, str)):
+        return None
     try:
-        value = float(text) if text else math.nan
+        number = float(value)
     except ValueError:
         return None
-    return value if math.isfinite(value) else None
+    return number if math.isfinite(number) else None

@@ -181,7 +181,7 @@ class Journal:
                     self._mark.touch(0o600)
             raise StorageError(self._explain(error)) from None
         self.commit_count += 1
-        self.durable_count += 1 if durable else 0
+        self.durable_count += durable
         self.row_count += len(writes)
         self.has_erased = self.has_erased or Erase in map(type, writes)
         self.on_committed(writes)
@@ -220,7 +220,7 @@ class Journal:
 
     def _connect(self) -> sqlite3.Connection:
         try:
-            os.close(os.open(self.path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600))
+            os.close(os.open(self.path, os.O_RDWR | os.O_CREAT, 0o600))
             os.chmod(self.path, 0o600)  # first: SQLite gives its other files the same mode
             frames = _log_frames(self.path.with_name(self.path.name + "-wal"))
             connection = sqlite3.connect(
@@ -306,7 +306,7 @@ class Journal:
 
         Read from both ends, past which a torn page lets nothing through.
         """
-        good: dict[tuple[str, bytes], bytes] = {}
+        good: dict[tuple[str, bytes], Row] = {}
         bad: dict[int, bool] = {}
         if self._connection is None:
             return [], 0
@@ -317,8 +317,8 @@ class Journal:
                     if row is None:
                         bad[number] = True
                     else:
-                        good[(row[0], row[1])] = row[2]
-        return [(table, key, good[(table, key)]) for table, key in sorted(good)], len(bad)
+                        good[row[:2]] = row
+        return sorted(good.values()), len(bad)
 
     def _explain(self, error: Exception) -> str:
         code = getattr(error, "sqlite_errorcode", 0) & 0xFF

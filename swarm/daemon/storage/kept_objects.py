@@ -28,7 +28,7 @@ from swarm.exec.ipc.cached_files import cache_if_pack
 from swarm.exec.ipc.result_cache import CACHE_FOLDER
 from swarm.exec.ipc.wheels import WHEEL_FILES
 from swarm.net.transfer.partial_downloads import is_stale
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import pack, unpack_body_untrusted
 from swarm.wire.files import is_block
 
 STORE_TABLE: Final = "store"
@@ -131,8 +131,7 @@ class KeptObjects:
         try:
             path = key.removesuffix(_KEY_END).decode("ascii")
             name = parse_object_path(path)
-            fields = unpack_untrusted(value)
-            body = Body(fields if isinstance(fields, list) else [])
+            body = unpack_body_untrusted(value)
             digest, size, encoding = body.take_bytes(), body.take_int(), body.take_int()
             modified_ns = body.take_int() if body.has_more() else _BROUGHT
             status = (self._store / path).lstat()

@@ -24,6 +24,7 @@ from swarm.exec.runtime.packages.env_cache import PACKAGES, remove_unmarked, rem
 from swarm.gossip.table.members import Member
 from swarm.net.object_files import open_in_store, sync_file
 from swarm.net.transfer.object_client import ObjectClient
+from swarm.node.members import PRESENT
 from swarm.packages.pip import INDEX_TIMEOUT_S, versions_offered
 from swarm.packages.platforms import installed_versions, normalized, own_platform
 from swarm.wire.snapshots import Head
@@ -80,21 +81,24 @@ class WheelStore:
         snapshot whose head has that mark and size.
         """
         subject, _, name = subject.partition(".")
-        if subject != "all" and name == "files.room":
+        if subject == "all":
+            return await self._of_all(name)
+        if name == "files.room":
             return {"files": [await trio.to_thread.run_sync(lambda: self._bound() - store_size(self._store))]}
-        if subject != "all" and (asked := _KEEP.fullmatch(name)):
+        if asked := _KEEP.fullmatch(name):
             return {"is_kept": await self._keep(*asked.groups())}
-        if subject != "all" and name.startswith("files."):
+        if name.startswith("files."):
             programs = self._programs_of(f"{name}.".split(".")[2])
             return {
                 "files": await trio.to_thread.run_sync(answer_about_files, self._store, name[6:], programs)
             }
-        if subject != "all" and name:
+        if name:
             is_asked = re.fullmatch(r"[a-z0-9][a-z0-9-]{0,200}", name) and not self._why_closed()
             ask = partial(trio.to_thread.run_sync, abandon_on_cancel=True, limiter=self._one_pip)
             return {"offered": await ask(self._offered, name) if is_asked else None}
-        if subject != "all":
-            return {**await trio.to_thread.run_sync(self._own), "closed": self._why_closed()}
+        return {**await trio.to_thread.run_sync(self._own), "closed": self._why_closed()}
+
+    async def _of_all(self, name: str) -> list[dict[str, Any]]:
         return [
             {
                 "name": member.name,
@@ -194,7 +198,7 @@ class WheelStore:
 
     async def _ask_all(self, name: str = "") -> list[tuple[Member, dict[str, Any]]]:
         """Return the present members, each with its answer; that of a silent one is empty."""
-        present = [one for one in self._members() if one.state in ("alive", "suspect")]
+        present = [one for one in self._members() if one.state in PRESENT]
         found: list[tuple[Member, dict[str, Any]]] = [(one, {}) for one in present]
 
         subject, wait_s = (f"own.{name}", INDEX_TIMEOUT_S * ("." not in name)) if name else ("own", 0.0)

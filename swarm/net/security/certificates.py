@@ -16,6 +16,7 @@ from typing import Final
 
 from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePublicKey
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 from cryptography.hazmat.primitives.serialization import Encoding
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
@@ -117,11 +118,17 @@ def identity_in_untrusted(certificate: bytes) -> tuple[str, bytes]:
     return role, identity
 
 
+def everlasting(
+    issuer: x509.Name, subject: x509.Name, key: Ed25519PublicKey | EllipticCurvePublicKey, serial: int
+) -> x509.CertificateBuilder:
+    """Return the draft of a certificate that is valid whatever a clock says."""
+    builder = x509.CertificateBuilder(issuer, subject, key, serial)
+    return builder.not_valid_before(_NOT_BEFORE).not_valid_after(_NOT_AFTER)
+
+
 def _authority(public_key: Ed25519PublicKey) -> x509.CertificateBuilder:
     return (
-        x509.CertificateBuilder(_AUTHORITY_NAME, _AUTHORITY_NAME, public_key, _AUTHORITY_SERIAL)
-        .not_valid_before(_NOT_BEFORE)
-        .not_valid_after(_NOT_AFTER)
+        everlasting(_AUTHORITY_NAME, _AUTHORITY_NAME, public_key, _AUTHORITY_SERIAL)
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
         .add_extension(_key_usage(is_authority=True), critical=True)
         .add_extension(x509.SubjectKeyIdentifier.from_public_key(public_key), critical=False)
@@ -140,9 +147,7 @@ def _leaf(
     uri = x509.UniformResourceIdentifier(f"swarm://{role}/{short(identity)}")
     serial = int.from_bytes(blake2b(role.encode() + identity, digest_size=15).digest(), "big") + 2
     return (
-        x509.CertificateBuilder(_AUTHORITY_NAME, subject, public_key, serial)
-        .not_valid_before(_NOT_BEFORE)
-        .not_valid_after(_NOT_AFTER)
+        everlasting(_AUTHORITY_NAME, subject, public_key, serial)
         .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
         .add_extension(_key_usage(is_authority=False), critical=True)
         .add_extension(x509.ExtendedKeyUsage(usages), critical=False)

@@ -9,7 +9,6 @@ invitations before anything is tried.
 from __future__ import annotations
 
 import base64
-import binascii
 import os
 from hashlib import blake2b
 from typing import Final, final
@@ -24,7 +23,7 @@ from swarm.net.security import certificates
 from swarm.net.security.certificates import ROLE_CLIENT, SIGNATURE_SIZE
 from swarm.net.security.identity import SEED_SIZE, NodeKey, public_bytes
 from swarm.net.security.keys import SECRET_SIZE, Credentials, MeshKeys
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import Body, pack, unpack_body_untrusted
 
 NODE_PREFIX: Final = "swarm1:"
 CLIENT_PREFIX: Final = "swarm1c:"
@@ -104,12 +103,11 @@ class Invitation(Record):
 
     def to_text(self) -> str:
         """Return the text that people pass on. A secret."""
-        addresses = [[host, port] for host, port in self.addresses]
         if self.credentials is None:
             more: list[object] = [self.number] if self.number else []
             if self.quorum != AVAILABLE:
                 more = [self.number, self.quorum]
-            return _armour(NODE_PREFIX, pack([self.secret, self.mesh, addresses, *more]))
+            return _armour(NODE_PREFIX, pack([self.secret, self.mesh, self.addresses, *more]))
         authority_key = certificates.public_key_of(self.credentials.authority)
         fields = [
             self.credentials.key_seed,
@@ -117,7 +115,7 @@ class Invitation(Record):
             public_bytes(authority_key),
             certificates.signature_of(self.credentials.authority),
             self.mesh,
-            addresses,
+            self.addresses,
         ]
         return _armour(CLIENT_PREFIX, pack(fields))
 
@@ -130,7 +128,7 @@ class Invitation(Record):
         """
         prefix, payload = _unarmour(_unwrapped(text))
         try:
-            body = Body(_fields(payload))
+            body = unpack_body_untrusted(payload)
             if prefix == NODE_PREFIX:
                 secret = body.take_id(SECRET_SIZE)
                 mesh, places = body.take_text(), _take_addresses(body)
@@ -147,13 +145,6 @@ def _unwrapped(text: str) -> str:
     """Return an invitation without what chats and mail add: line breaks, invisible marks, punctuation."""
     visible = "".join([letter for letter in text if letter.isprintable() and letter != " "])
     return visible.lower().strip("\"'`“”„‘’«»<>()[]*.,;!")
-
-
-def _fields(payload: bytes) -> list[object]:
-    fields = unpack_untrusted(payload)
-    if not isinstance(fields, list):
-        raise DecodeError("not an array")
-    return fields
 
 
 def _take_addresses(body: Body) -> list[Address]:
@@ -204,7 +195,7 @@ def _unarmour(text: str) -> tuple[str, bytes]:
             raise ConfigError(f"the invitation's character {position} is {character!r}: not a letter or 2-7")
     try:
         decoded = base64.b32decode(encoded.upper() + "=" * (-len(encoded) % 8))
-    except (binascii.Error, ValueError):
+    except ValueError:
         raise ConfigError("the invitation is cut off: a part of its end is missing") from None
     payload, check = decoded[:-_CHECK_SIZE], decoded[-_CHECK_SIZE:]
     if len(decoded) <= _CHECK_SIZE or _check(prefix, payload) != check:

@@ -107,11 +107,11 @@ class Credentials(NamedTuple):
         key = Ed25519PrivateKey.from_private_bytes(self.key_seed)
         pem = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
         pem += ssl.DER_cert_to_PEM_cert(self.certificate).encode()
-        _load_chain(context, pem)
+        load_chain(context, pem)
         return context
 
 
-def _load_chain(context: ssl.SSLContext, pem: bytes) -> None:
+def load_chain(context: ssl.SSLContext, pem: bytes) -> None:
     """Give a context a key and its certificate; the ssl module reads them from files only."""
     if hasattr(os, "memfd_create"):  # memory with a name: nothing is left, whenever this process is killed
         with (

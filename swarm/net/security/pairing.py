@@ -46,7 +46,7 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from swarm.core.errors import ConfigError, DecodeError, RemoteProtocolError
 from swarm.core.ids import NodeId
 from swarm.net.security.identity import NodeKey, node_id_of, public_bytes
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import Body, pack, unpack_body_untrusted
 
 CODE_DIGITS: Final = 8
 PLATE_DIGITS: Final = 2
@@ -132,7 +132,7 @@ class Call(NamedTuple):
         """Return the call as it is sent."""
         name = self.name.encode()[:NAME_SIZE_MAX].decode(errors="ignore")
         datagram = MAGIC + pack([_CALL, self.plate, self.port, name, self.nonce])
-        return datagram + bytes(max(CALL_SIZE_MIN - len(datagram), 0))
+        return datagram.ljust(CALL_SIZE_MIN, b"\0")
 
 
 def new_nonce() -> bytes:
@@ -152,7 +152,7 @@ def here_datagram() -> bytes:
 
 def is_pairing(datagram: bytes) -> bool:
     """Return whether a datagram is a call or the answer to one, as far as its beginning tells."""
-    return datagram[: len(MAGIC)] == MAGIC
+    return datagram.startswith(MAGIC)
 
 
 def parse_call_untrusted(datagram: bytes) -> Call | None:
@@ -167,8 +167,7 @@ def parse_call_untrusted(datagram: bytes) -> Call | None:
         return None
     if len(datagram) < CALL_SIZE_MIN:
         raise DecodeError("a call is longer")
-    value = unpack_untrusted(_without_padding(datagram[len(MAGIC) :]))
-    body = Body(value if isinstance(value, list) else [])
+    body = unpack_body_untrusted(_without_padding(datagram[len(MAGIC) :]))
     if body.take_int() != _CALL:
         raise DecodeError("no call")
     plate, port, name, nonce = body.take_int(), body.take_int(), body.take_text(), body.take_id(8)
@@ -276,12 +275,9 @@ class Channel:
         self._received += 1
         cipher, nonce = self._cipher(not self._is_member), self._received.to_bytes(12, "big")
         try:
-            value = unpack_untrusted(cipher.decrypt(nonce, message, _LABEL))
+            return unpack_body_untrusted(cipher.decrypt(nonce, message, _LABEL))
         except InvalidTag:
             raise WrongCode("the code is wrong, or somebody is between the two devices") from None
-        if not isinstance(value, list):
-            raise DecodeError("not an array")
-        return Body(value)
 
     async def send(self, message: bytes) -> None:
         """Send one message."""

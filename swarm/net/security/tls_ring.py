@@ -30,7 +30,6 @@ class TlsRing:
         self._made: dict[bytes, tuple[Credentials, KeyContext]] = {}
         self._dialling: dict[tuple[bytes, str], KeyContext] = {}
         self._opening: list[bytes] = []
-        self._returning: list[bytes] = []
         self._listeners: list[Callable[[bytes], None]] = []
         self.replace([primary], [])
 
@@ -44,7 +43,6 @@ class TlsRing:
         assert opening, "a ring has a key"
         before = self._opening
         self._opening = [credentials.fingerprint for credentials in opening]
-        self._returning = [credentials.fingerprint for credentials in returning]
         made: dict[bytes, tuple[Credentials, KeyContext]] = {}
         for credentials in [*opening, *returning]:
             assert credentials.identity == self.identity, "one ring belongs to one node"

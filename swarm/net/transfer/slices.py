@@ -25,7 +25,7 @@ import trio
 from swarm.core.effects import GatherSlices
 from swarm.core.errors import ConnectionLost, DecodeError, RemoteProtocolError, TransportError
 from swarm.core.ids import DIGEST_ATTRIBUTE, DIGEST_SIZE, GATHERED, ObjectName, object_path, parse_object_path
-from swarm.net.object_files import digest_file, open_in_store
+from swarm.net.object_files import digest_file, open_in_store, placed_path
 from swarm.net.streams.bulk import Sink, Span, SpanReader
 from swarm.net.transfer.batches import BATCH_COUNT_MAX, HEADER_OBJECTS, cutter
 from swarm.net.transfer.block_fetch import Source
@@ -203,7 +203,7 @@ async def gather_slices(
         OSError: the store cannot be written, or has no room.
     """
     path, number = store / object_path(effect.name), effect.name[2] - GATHERED
-    draft = path.with_name(f".{path.name}.{os.getpid()}")
+    draft = placed_path(path, os.getpid())
 
     async def reserve(size: int) -> None:
         if not await make_room(size):

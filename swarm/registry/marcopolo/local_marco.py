@@ -89,7 +89,7 @@ class LocalMarco:
             sock.setblocking(False)
             sock.bind(address)
             async with trio.open_nursery() as nursery:
-                task_status.started((sock.getsockname()[0], sock.getsockname()[1]))
+                task_status.started(sock.getsockname())
                 while True:
                     await trio.lowlevel.wait_readable(sock)
                     try:
@@ -100,7 +100,7 @@ class LocalMarco:
                         self._send(sock, {"Error": f"{OPEN_MAX} requests are open already"}, source)
                         continue
                     self._open += 1
-                    nursery.start_soon(self._serve, sock, datagram, (source[0], source[1]))
+                    nursery.start_soon(self._serve, sock, datagram, source)
 
     async def _serve(self, sock: socket.socket, datagram: bytes, source: Address) -> None:
         self._counts["requests"] += 1

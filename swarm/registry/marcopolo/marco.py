@@ -178,7 +178,7 @@ class Marco:
                 continue
             if answer is not None:
                 self._counts["answers"] += 1
-                if take((source[0], source[1]), answer):
+                if take(source, answer):
                     return
 
 

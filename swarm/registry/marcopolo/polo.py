@@ -100,7 +100,7 @@ class Polo:
                     datagram, source = group.socket.recvfrom(_RECEIVE_SIZE)
                 except OSError:
                     break
-                self._take(datagram, (source[0], source[1]), group.group, nursery)
+                self._take(datagram, source, group.group, nursery)
             await trio.lowlevel.checkpoint()
 
     def _take(self, datagram: bytes, source: Address, group: str, nursery: trio.Nursery) -> None:

@@ -46,7 +46,7 @@ def marcopolo_settings(table: dict[str, object], where: str) -> tuple[bool, Marc
             raise ConfigError(f"{where} sets {key!r}, which is unknown; known are {', '.join(_KEYS)}")
     values = {key.replace("-", "_"): value for key, value in table.items()}
     try:
-        groups = check_groups(values.get("groups", list(GROUPS_DEFAULT)))
+        groups = check_groups(values.get("groups", GROUPS_DEFAULT))
         settings = MarcoPoloSettings(
             groups=groups,
             roles=_roles(values.get("roles", list(ROLES))),

@@ -94,7 +94,7 @@ class Tokens:
 
     def _replace(self, folder: Path, data: bytes, user: User) -> bool:
         """Replace a token of an earlier node; return whether that was needed."""
-        flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
+        flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK
         with contextlib.suppress(OSError), contextlib.ExitStack() as stack:
             descriptor = os.open(folder / TOKEN_FILE, flags)
             stack.callback(os.close, descriptor)

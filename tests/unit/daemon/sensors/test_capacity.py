@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from types import SimpleNamespace
 
 import pytest
 import trio
@@ -269,6 +270,7 @@ class Bench:
             view=lambda: {"slots_free": 1, "reason": "idle"},
             tell=self.tell,
             log=Log(None),
+            listener=SimpleNamespace(is_urgent=bool, is_waiting=bool, read_use=bool, heed=bool),
             interval_s=0.01,
         )
 
