@@ -10,6 +10,7 @@ import os
 import re
 import shutil
 import zipfile
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, Final, final
 
@@ -122,11 +123,16 @@ class Installed:
 
     def likeness(self, wheel: Path, ending: str = "") -> float:
         """Return the share of the files with an ending that a wheel has as they were installed, 0 to 1."""
-        with zipfile.ZipFile(wheel) as archive:
-            lists = [name for name in archive.namelist() if re.fullmatch(r"[^/]+\.dist-info/RECORD", name)]
-            theirs = _hashes(archive.read(lists[0]).decode(errors="replace") if lists else "", ending)
+        theirs = _hashes(wheel_text(wheel, "RECORD"), ending)
         ours = _hashes(self.record, ending)
         return len(theirs & ours) / max(len(theirs), len(ours), 1)
+
+
+def wheel_text(wheel: Path, file: str) -> str:
+    """Return a file of the `.dist-info` folder of a wheel, or "" if it has none of that name."""
+    with zipfile.ZipFile(wheel) as archive:
+        names = [name for name in archive.namelist() if re.fullmatch(rf"[^/]+\.dist-info/{file}", name)]
+        return archive.read(names[0]).decode(errors="replace") if names else ""
 
 
 def add_to_wheel(wheel: Path, files: dict[str, str]) -> None:
@@ -154,9 +160,14 @@ def _hashes(record: str, ending: str) -> set[tuple[str, str]]:
     return {row for row in hashed if not re.match(r"\.\.|[^/]+\.(dist-info|data)/|.*\.pyc$", row[0])}
 
 
+def installed_in(search_path: Sequence[str]) -> dict[str, Installed]:
+    """Return the distributions in the folders of a search path, by normalized name."""
+    return {name: Installed(name, *found) for name, found in installed_folders(search_path).items()}
+
+
 def installed_here() -> dict[str, Installed]:
     """Return the distributions of the user's environment, by name."""
-    return {name: Installed(name, *found) for name, found in installed_folders(active().path).items()}
+    return installed_in(active().path)
 
 
 def providers_of(module: str, installed: dict[str, Installed]) -> list[str]:

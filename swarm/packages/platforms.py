@@ -123,6 +123,11 @@ def normalized(name: str) -> str:
     return re.sub(r"[-_.]+", "-", name).lower()
 
 
+def required_name(line: str) -> str:
+    """Return the normalized name with which a requirement begins."""
+    return normalized(re.split(r"[^\w.-]", line)[0])
+
+
 def metadata_names(entry: str) -> list[str]:
     """Return the sorted names of the metadata folders in an entry of a search path; raises OSError."""
     # The dots are `swarm.workspace.paths.UNOBSERVED`: on a node, this is no search for the user's data.

@@ -17,7 +17,7 @@ from types import ModuleType
 from typing import Final
 
 from swarm.packages.installed import Installed, header, installed_here, providers_of
-from swarm.packages.platforms import normalized
+from swarm.packages.platforms import required_name
 from swarm.serialization.modules.local_modules import LOCAL_MODULES
 from swarm.thread_warnings import suppress_warnings
 
@@ -87,7 +87,7 @@ def _builds_on(name: str, hosts: Collection[str], installed: dict[str, Installed
         return False
     own = providers_of(name, installed)
     lines = [line for one in own for line in header(installed[one].metadata, "Requires-Dist")]
-    bases = {normalized(re.split(r"[^\w.-]", line)[0]) for line in lines if "extra" not in line}
+    bases = {required_name(line) for line in lines if "extra" not in line}
     for value in list(vars(sys.modules[name]).values()) if own else []:
         if type(value) is ModuleType and value.__name__.partition(".")[0] not in (
             top,

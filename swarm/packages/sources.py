@@ -19,7 +19,7 @@ from swarm.packages.catalog import modified_ns
 from swarm.packages.installed import Installed, add_to_wheel, header
 from swarm.packages.pacing import DOWNLOAD_S, PACKED_PER_S, package_pacer
 from swarm.packages.pip import Download, PipFailed, masked, run_pip
-from swarm.packages.platforms import Platform, normalized, own_platform
+from swarm.packages.platforms import Platform, normalized, own_platform, required_name
 from swarm.packages.specifiers import allows
 from swarm.packages.wheel_cache import Release, WheelCache, metadata_of
 from swarm.wire.facts import digest_of
@@ -274,7 +274,7 @@ class Sources:
         """Return what changes with pip's settings, and when a local index gets a wheel for some lines."""
         words = re.split(r"[\s=]+", " ".join(filter(None, self._settings)))
         places = [unquote(word.removeprefix("file://")) for word in words if word.strip(".")]
-        names = [_name_in(line) + page for line in lines for page in ("", "/index.html")]
+        names = [required_name(line) + page for line in lines for page in ("", "/index.html")]
         paths = [f"{place}/{name}" for place in places for name in ("", *names)]
         paths += [os.path.expanduser(f"{folder}/pip.conf") for folder in _PIP_SETTINGS]  # noqa: PTH111 - never raises
         return [active().minor, *map(modified_ns, [*paths, os.environ.get("PIP_CONFIG_FILE", "")])]
@@ -290,7 +290,7 @@ class Sources:
                 raise Large(download.file, download.metadata(), download.size)
 
         for line in lines:
-            if ".whl" in line or not ("/" in line or self._is_source_only(_name_in(line))):
+            if ".whl" in line or not ("/" in line or self._is_source_only(required_name(line))):
                 try:
                     return self._pip(words, [line], check)
                 except PipFailed as error:
@@ -378,10 +378,6 @@ class Sources:
                 raise ConfigError(f"pip refuses the requirements: {error}; correct that line") from None
             self._is_offline |= "Retrying (" in error.output and "versions: none" in error.output
             raise
-
-
-def _name_in(line: str) -> str:
-    return normalized(re.split(r"[^\w.-]", line)[0])
 
 
 def _is_refusal(error: PipFailed) -> bool:

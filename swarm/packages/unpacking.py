@@ -98,14 +98,10 @@ def link_tree(source: Path, target: Path, python: Path, made: list[Path]) -> Non
             if has_programs and _is_python(origin / name):
                 write_program(path, (origin / name).read_bytes(), python)
             else:
-                _link(origin / name, path)
+                path.unlink(missing_ok=True)
+                link_or_copy(origin / name, path)
 
 
 def _is_python(program: Path) -> bool:
     with program.open("rb") as file:
         return _PYTHON_LINE.match(file.read(4096)) is not None
-
-
-def _link(source: Path, target: Path) -> None:
-    target.unlink(missing_ok=True)
-    link_or_copy(source, target)

@@ -5,16 +5,15 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import re
 import shutil
 import tempfile
 import time
-import zipfile
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final, NamedTuple, final
 
 from swarm.packages.catalog import modified_ns
+from swarm.packages.installed import wheel_text
 from swarm.packages.locks import Wheel
 from swarm.packages.platforms import normalized
 from swarm.wire.facts import digest_of, digest_of_file
@@ -114,6 +113,4 @@ def _release_in(folder: Path) -> Release:
 
 def metadata_of(wheel: Path) -> str:
     """Return the fields of a wheel's METADATA."""
-    with zipfile.ZipFile(wheel) as archive:
-        names = [name for name in archive.namelist() if re.fullmatch(r"[^/]+\.dist-info/METADATA", name)]
-        return archive.read(names[0]).decode(errors="replace").partition("\n\n")[0] if names else ""
+    return wheel_text(wheel, "METADATA").partition("\n\n")[0]

@@ -12,8 +12,7 @@ from typing import Any, Final
 from swarm.cli.shared import ask
 from swarm.core.errors import ConfigError, SwarmError
 from swarm.daemon.sensors.core_speeds import measure_core
-from swarm.packages.installed import Installed, providers_of
-from swarm.packages.platforms import installed_folders
+from swarm.packages.installed import installed_in, providers_of
 from swarm.pools.recording.recorder import VERSION
 from swarm.pools.recording.store import record_paths, runs_folder
 
@@ -82,7 +81,7 @@ def _completed(record: dict[str, Any]) -> dict[str, Any]:
 
 
 def _package_bytes(modules: list[str], search_path: list[str]) -> int:
-    installed = {name: Installed(name, *found) for name, found in installed_folders(search_path).items()}
+    installed = installed_in(search_path)
     # Private modules are parts of other packages, or hooks that Python loads at its start.
     names = {name for one in modules if not one.startswith("_") for name in providers_of(one, installed)}
     paths = [Path(path) for name in names for path in installed[name].files().values()]

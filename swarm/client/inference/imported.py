@@ -11,7 +11,7 @@ from typing import Final, final
 from swarm.client.specs.source.source_needs import needs_of_source
 from swarm.packages.active import active
 from swarm.packages.installed import Installed, header, providers_of
-from swarm.packages.platforms import normalized
+from swarm.packages.platforms import normalized, required_name
 from swarm.serialization.modules.needed_modules import DYNAMIC, LAZY, OPTIONAL
 
 _STRENGTHS: Final = ("", LAZY, OPTIONAL)
@@ -111,7 +111,7 @@ class Imported:
         found: set[str] = set()
         for name in self.requirements:
             lines = header(self._installed[name].metadata, "Requires-Dist")
-            found.update([normalized(re.split(r"[^\w.-]", line)[0]) for line in lines if "extra" in line])
+            found.update([required_name(line) for line in lines if "extra" in line])
         for name, one in self._installed.items():
             groups = map(normalized, re.findall(r"(?m)^\[(.+)\]", one.text("entry_points.txt")))
             if any([group.startswith(tuple(self.requirements)) for group in groups]):

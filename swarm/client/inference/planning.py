@@ -24,6 +24,7 @@ from swarm.packages.resolver import Resolver
 from swarm.packages.sources import Unavailable
 from swarm.packages.wheel_cache import Release
 from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL
+from swarm.trees.walk import listed
 
 COPIES: Final = 2
 """The client gives a wheel to so many of the nodes that need it; the others fetch it from those."""
@@ -227,9 +228,7 @@ def _unpacked_size(wheel: Path) -> int:
 
 
 def _listed(words: Iterable[str]) -> str:
-    names = list(dict.fromkeys(words))
-    more = len(names) - _NAMES_SHOWN_MAX
-    return ", ".join(names[:_NAMES_SHOWN_MAX]) + (f" and {more} more" if more > 0 else "")
+    return listed(list(dict.fromkeys(words)), _NAMES_SHOWN_MAX)
 
 
 def has_all(node: Node, installed: Mapping[str, Installed]) -> bool:

@@ -27,8 +27,8 @@ from swarm.client.packages.project_files import (
 from swarm.client.packages.requirements import Reader, Requirements
 from swarm.core.errors import ConfigError
 from swarm.packages.active import active, ignore_shell
-from swarm.packages.installed import Installed, providers_of
-from swarm.packages.platforms import installed_folders, normalized, own_platform
+from swarm.packages.installed import Installed, installed_in, providers_of
+from swarm.packages.platforms import normalized, own_platform
 from swarm.packages.specifiers import applies, parsed_line
 from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL
 
@@ -91,7 +91,7 @@ def falls_back(missing: Collection[str], script: Path | None, source: str) -> bo
     here, modules = active(), sorted(filter(str.isidentifier, missing))
     if here.python == sys.executable or not modules:
         return False
-    own = {name: Installed(name, *found) for name, found in installed_folders(sys.path).items()}
+    own = installed_in(sys.path)
     declared: set[str] = set()
     with contextlib.suppress(OSError, ConfigError):
         declared = {name_in(line) for line in _Declarations(script, source, False).lines}
