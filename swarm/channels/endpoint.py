@@ -173,7 +173,7 @@ class Endpoint:
         if peer is None:
             peer = self.peers[pid] = Peer(pid, self.run)
             self._ask(peer)
-            self._timers.set(_TIMER_PEER, pid, now + PROBE_S)
+            self._set_timer(peer, now + PROBE_S)
         return peer
 
     def send(self, peer: Peer, port: int, tag: int, number: int, parts: list[Bytes], now: float) -> int:
@@ -233,7 +233,7 @@ class Endpoint:
             return
         if peer is None:
             peer = self.peers[header.source] = Peer(header.source, self.run)
-            self._timers.set(_TIMER_PEER, peer.pid, now + PROBE_S)
+            self._set_timer(peer, now + PROBE_S)
         if not self._hear(peer, header, now):
             self.counts["stale"] += 1
         elif header.kind == DATA:
@@ -278,7 +278,7 @@ class Endpoint:
         elif is_over:
             self._probe(peer, now)
         if not peer.is_present:
-            self._timers.set(_TIMER_PEER, pid, now + peer.pause_s)
+            self._set_timer(peer, now + peer.pause_s)
             peer.pause_s = min(1.5 * peer.pause_s, PAUSE_STARTING_S if state == RUNNING else PROBE_S)
 
     # Time
@@ -290,7 +290,7 @@ class Endpoint:
             peer = self.peers[due[1]]
             if peer.fate in (LOST, UNKNOWN) and now < peer.ended_at + FORGET_S:
                 self._probe(peer, now)
-                self._timers.set(_TIMER_PEER, peer.pid, now + RETURN_S)
+                self._set_timer(peer, now + RETURN_S)
             elif peer.fate:
                 del self.peers[peer.pid]
                 self.run += 1  # should it come back, it learns that its streams are gone
@@ -309,6 +309,9 @@ class Endpoint:
             for stream in peer.outgoing:
                 assert stream.acknowledged <= stream.sent <= stream.reached <= stream.end, "C3: offsets"
 
+    def _set_timer(self, peer: Peer, due: float) -> None:
+        self._timers.set(_TIMER_PEER, peer.pid, due)
+
     def _look(self, peer: Peer, now: float) -> None:
         is_doubted = not peer.is_present or peer.silent_since < math.inf
         if is_doubted:
@@ -317,7 +320,7 @@ class Endpoint:
         if is_wanted or peer.is_idle:
             self._probe(peer, now)
         peer.is_idle = not is_wanted
-        self._timers.set(_TIMER_PEER, peer.pid, now + (PROBE_S if is_wanted else IDLE_S))
+        self._set_timer(peer, now + (PROBE_S if is_wanted else IDLE_S))
 
     def _look_again(self, peer: Peer, now: float) -> None:
         """Take that a peer is probably not where it was; nothing is sent to it until it is heard again."""
@@ -329,7 +332,7 @@ class Endpoint:
     def _rouse(self, peer: Peer, now: float) -> None:
         if peer.is_idle and not peer.fate:
             peer.is_idle = False
-            self._timers.set(_TIMER_PEER, peer.pid, now + PROBE_S)
+            self._set_timer(peer, now + PROBE_S)
 
     # Peers
 
@@ -346,7 +349,7 @@ class Endpoint:
         if is_moved or is_new_run or not peer.is_present:
             peer.run, peer.node, peer.is_present = header.source_run, header.source_node, True
             peer.fate, peer.is_idle = "", False
-            self._timers.set(_TIMER_PEER, peer.pid, now + PROBE_S)
+            self._set_timer(peer, now + PROBE_S)
             if peer.has_unacknowledged() or is_new_run:
                 self._probe(peer, now)
             for port in range(PORT_COUNT):
@@ -377,7 +380,7 @@ class Endpoint:
         peer.fate, peer.verdict, peer.is_present = fate, "", False
         self.events.append(Event(ENDED, peer, None, []))
         peer.ended_at = now
-        self._timers.set(_TIMER_PEER, peer.pid, now + (RETURN_S if fate in (LOST, UNKNOWN) else FORGET_S))
+        self._set_timer(peer, now + (RETURN_S if fate in (LOST, UNKNOWN) else FORGET_S))
 
     def _ask(self, peer: Peer) -> None:
         if not peer.is_asked_for:
@@ -418,13 +421,15 @@ class Endpoint:
                 self._put(peer, PROBE, port, stream.round, stream.acknowledged, stream.sent)
 
     def _acknowledge(self, peer: Peer, port: int, number: int, probed: int) -> None:
-        stream, route = peer.incoming[port], self._route(peer)
-        header = pack_header(ACK, port, 0, route, number, stream.received, stream.grant(), probed)
-        self.sends.append((route[3], header, b""))
+        stream = peer.incoming[port]
+        self._put(peer, ACK, port, number, stream.received, stream.grant(), probed)
 
-    def _put(self, peer: Peer, kind: int, port: int, number: int, offset: int, size: int) -> None:
+    def _put(
+        self, peer: Peer, kind: int, port: int, number: int, offset: int, size: int, position: int = 0
+    ) -> None:
         route = self._route(peer)
-        self.sends.append((route[3], pack_header(kind, port, 0, route, number, offset, size), b""))
+        header = pack_header(kind, port, 0, route, number, offset, size, position)
+        self.sends.append((route[3], header, b""))
 
     def _route(self, peer: Peer) -> tuple[bytes, NodeId, bytes, NodeId, int, int]:
         """Return the ids for a header.

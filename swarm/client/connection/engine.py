@@ -101,26 +101,19 @@ class Engine:
         transport: the network.
         addresses: nodes to try first.
         mesh: what the mesh is called in messages.
-        give_up_s: how long to look for a node after a connection was lost.
 
     Attributes:
         address: where the node is that it is attached to.
     """
 
     def __init__(
-        self,
-        session: Session,
-        transport: NetTransport,
-        addresses: Sequence[Address],
-        mesh: str,
-        give_up_s: float = GIVE_UP_S,
+        self, session: Session, transport: NetTransport, addresses: Sequence[Address], mesh: str
     ) -> None:
         self.session: Final = session
         self._transport = transport
         self.objects: Final = transport.objects
         self._known = list(addresses)
         self._mesh = mesh
-        self._give_up_s = give_up_s
         self._jobs: dict[JobId, ClientJob] = {}
         self.results: Final = LargeResults(
             session, transport, self.call, lambda: self.address, self._is_going_on
@@ -161,7 +154,7 @@ class Engine:
             self._work.open()
             while True:
                 try:
-                    opened = self._successor or await self._connect(0.0 if is_first else self._give_up_s)
+                    opened = self._successor or await self._connect(0.0 if is_first else GIVE_UP_S)
                     await self._attach(opened)
                 except ConnectFailed as error:
                     if is_first:
@@ -171,7 +164,7 @@ class Engine:
                 self._loans.is_near = is_own_address(opened.address)
                 store = OwnStore(self.objects, opened.address) if self._loans.is_near else None
                 self._loans.own_store = self.results.own_store = store
-                self._forget_why()
+                self._set_reasons("")  # the mesh tells its reasons anew, but none of a job without tasks
                 self.session.on_connected()
                 self.notify()
                 if is_first:
@@ -197,7 +190,7 @@ class Engine:
             with trio.CancelScope(shield=True):
                 if self._successor is not None:
                     await self._successor.link.aclose()
-                await self._transport.objects.aclose()
+                await self.objects.aclose()
 
     def wake(self) -> None:
         """Have jobs looked at soon; from any thread, cheap when that is under way already."""
@@ -330,7 +323,7 @@ class Engine:
     ) -> object:
         """Return the JSON that any node answers a request with; TransportError when it does not."""
         address = self.address if peer.node == self.session.node else peer.address
-        return await self._transport.objects.get_json(peer.node, [address], target, size_max, wait_s, method)
+        return await self.objects.get_json(peer.node, [address], target, size_max, wait_s, method)
 
     def _is_going_on(self, job: JobId) -> bool:
         """Return whether a job is followed here and has not ended."""
@@ -464,16 +457,14 @@ class Engine:
         away = await self._transport.reach.why_own_node_is_away()
         if away:
             failures.insert(0, away)
-        for job in self._jobs.values():
-            if not job.is_finished():
-                job.reason = away or f"no node of mesh {self._mesh!r} can be reached"
+        self._set_reasons(away or f"no node of mesh {self._mesh!r} can be reached")
         self._tell_standstills()
 
-    def _forget_why(self) -> None:
-        """Take that a node answers: the mesh tells its reasons anew, but none of a job without tasks."""
+    def _set_reasons(self, reason: str) -> None:
+        """Say why the unfinished jobs stand still."""
         for job in self._jobs.values():
             if not job.is_finished():
-                job.reason = ""
+                job.reason = reason
 
     def _tell_standstills(self) -> None:
         for job in [job for job in self._jobs.values() if not job.is_quiet()]:
@@ -545,7 +536,7 @@ class Engine:
         try:
             while True:
                 frames = await link.receive_messages()
-                self._heard_at, self._asked_at = trio.current_time(), None
+                self._note_heard()
                 for frame in frames:
                     self.session.receive_frame_untrusted(frame)
                 for job in self._jobs.values():
@@ -579,7 +570,7 @@ class Engine:
         self._is_uploading = True
         self.objects.compression = self._compression if self.session.mesh_level >= LEVEL_0_4 else None
         try:
-            put_batch = functools.partial(self._transport.objects.put_batch, self.address)
+            put_batch = functools.partial(self.objects.put_batch, self.address)
             kinds = {item[1].durability for item in outgoing if not isinstance(item, bytes)}
             is_spread = Durability.LENT in kinds or not self._loans.is_near
             lent_bytes_max = SPREAD_BYTES if is_spread else BATCH_BYTES_MAX
@@ -605,7 +596,7 @@ class Engine:
             self.notify()
 
     async def _put(self, job: JobId, upload: Upload) -> None:
-        await put_upload(self._transport.objects, self.address, job, upload)
+        await put_upload(self.objects, self.address, job, upload)
         upload.node = self.session.node if upload.is_lent else b""
 
     async def _wait_for_news(self) -> None:
@@ -620,7 +611,7 @@ class Engine:
                 self._work.ring()
 
     async def _tick(self, nursery: trio.Nursery) -> None:
-        self._heard_at, self._asked_at = trio.current_time(), None
+        self._note_heard()
         while True:
             await trio.sleep(TICK_S)
             if self._is_mute():
@@ -650,7 +641,7 @@ class Engine:
             await trio.sleep(WATCH_S)
             activity = link.take_activity()
             if activity is Activity.TRANSFERRING:
-                self._heard_at, self._asked_at = trio.current_time(), None
+                self._note_heard()
             silent_s = (
                 silent_s + WATCH_S if activity is Activity.SILENT and self.session.is_waiting() else 0.0
             )
@@ -668,11 +659,15 @@ class Engine:
                 await opened.link.aclose()
             silent_s = 0.0
 
+    def _note_heard(self) -> None:
+        self._heard_at = trio.current_time()
+        self._asked_at = None
+
     def _is_mute(self) -> bool:
         """Return whether the attached node answers nothing any more; ask it when that is to be found out."""
         now = trio.current_time()
         if self._is_uploading:  # no question leaves before the upload ends; one that stands still ends itself
-            self._heard_at, self._asked_at = now, None
+            self._note_heard()
             return False
         if self._asked_at is not None:
             return now - self._asked_at >= MUTE_S

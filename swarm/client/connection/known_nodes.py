@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 import json
 from collections.abc import Sequence
-from typing import Final, final
+from typing import Any, Final, final
 
 from swarm.core.errors import StorageError
 from swarm.core.ids import Address
@@ -31,7 +31,7 @@ class KnownNodes:
 
     def read(self) -> list[Address]:
         """Return the addresses, those seen last first."""
-        rows = (read_json_file(self._home.known_nodes) or {}).get(self._mesh)
+        rows = self._meshes().get(self._mesh)
         found: list[Address] = []
         for row in rows[:ADDRESS_COUNT_MAX] if isinstance(rows, list) else []:
             match row:
@@ -47,14 +47,17 @@ class KnownNodes:
 
     def is_retired(self) -> bool:
         """Return whether a node has ever said that the mesh has replaced this key."""
-        return (read_json_file(self._home.known_nodes) or {}).get(self._mesh) == _RETIRED
+        return self._meshes().get(self._mesh) == _RETIRED
 
     def retire(self) -> None:
         """Remember that, for the times when only an expelled node answers."""
         self._write(_RETIRED)
 
+    def _meshes(self) -> dict[str, Any]:
+        return read_json_file(self._home.known_nodes) or {}
+
     def _write(self, entry: list[Address] | str) -> None:
-        meshes = read_json_file(self._home.known_nodes) or {}
+        meshes = self._meshes()
         meshes.pop(self._mesh, None)
         meshes[self._mesh] = entry
         with contextlib.suppress(OSError, StorageError):

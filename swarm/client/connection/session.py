@@ -26,7 +26,7 @@ from swarm.core.errors import DecodeError, SwarmError
 from swarm.core.ids import NODE_ID_SIZE, Address, JobId, NodeId, short
 from swarm.core.released import Released
 from swarm.wire.checkpoint import Scope
-from swarm.wire.codec import CLIENT_STAMP, Body, pack_frame, unpack_frame_untrusted
+from swarm.wire.codec import CLIENT_STAMP, Body, body_of, pack_frame, unpack_frame_untrusted
 from swarm.wire.lent_calls import LentCalls
 from swarm.wire.levels import LEVEL_0_4
 from swarm.wire.messages import (
@@ -229,10 +229,8 @@ class Session:
 
     def watch(self, job: JobId, with_output: bool, follower: Follower) -> None:
         """Have a follower told about a job until :meth:`unwatch`; its first news are the whole state."""
-        watch = _Watch(self._request(), with_output, follower)
-        self._watches[job] = watch
-        if self._is_connected:
-            self._send_watch(job, watch)
+        self._watches[job] = _Watch(self._request(), with_output, follower)
+        self.watch_again(job)
 
     def watch_again(self, job: JobId) -> None:
         """Ask for the whole state of a watched job once more."""
@@ -277,11 +275,10 @@ class Session:
         """
         if not tasks:
             return
-        body: list[object] = [job, tasks, parts]
         if job in self._watches:
             self._released.setdefault(job, Released()).add_untrusted(list(tasks), parts)
         if self._is_connected:
-            self._send(CLIENT_RELEASE, body)
+            self._send(CLIENT_RELEASE, [job, tasks, parts])
 
     def call(self, op: str, args: dict[str, object], on_reply: Callable[[object], object]) -> int:
         """Ask the mesh something; `on_reply` gets the value, or a :class:`Refused`.
@@ -312,13 +309,13 @@ class Session:
 
     def unacknowledged_count(self, job: JobId) -> int:
         """Return how many parts of a job are not acknowledged."""
-        return sum([1 for key in self._submissions if key[0] == job])
+        return len(self._unacknowledged(job))
 
     def has_room_for_part(self, job: JobId) -> bool:
         """Return whether another part of a job may be sent before those under way are acknowledged."""
         if len(self._submissions) < PARTS_IN_FLIGHT_MAX:
             return True
-        parts = [submission.part for key, submission in self._submissions.items() if key[0] == job]
+        parts = self._unacknowledged(job)
         small_count = sum(
             [len(one.blob) <= SMALL_PART_BYTES for one in parts if not (one.uploads or one.payloads)]
         )
@@ -332,7 +329,7 @@ class Session:
         """Return whether a part that is not acknowledged needs an upload, or no node has a lent one."""
         if upload.is_lent:
             return upload.task in self._lent.get(job, {})
-        parts = [submission.part for key, submission in self._submissions.items() if key[0] == job]
+        parts = self._unacknowledged(job)
         return any([upload is other for part in parts for other in part.uploads])
 
     def name_of(self, node: NodeId) -> str:
@@ -417,6 +414,9 @@ class Session:
             watch.follower.fail(error)
         for call in calls.values():
             call.on_reply(error)
+
+    def _unacknowledged(self, job: JobId) -> list[Part]:
+        return [submission.part for key, submission in self._submissions.items() if key[0] == job]
 
     def _send_watch(self, job: JobId, watch: _Watch) -> None:
         body: list[object] = [watch.request, job, watch.with_output]
@@ -522,9 +522,7 @@ class Session:
         peers: list[Peer] = []
         names = {node: name}
         for row in body.take_list()[:PEERS_MAX]:
-            if not isinstance(row, list):
-                raise DecodeError("a peer is an array")
-            fields = Body(row)
+            fields = body_of(row)
             peer, peer_name = fields.take_id(NODE_ID_SIZE), fields.take_text()
             address = (fields.take_text(), fields.take_int())
             cores = fields.take_number() if fields.has_more() else 0.0

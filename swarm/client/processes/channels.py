@@ -141,7 +141,7 @@ class Sender(_End):
     async def asend(self, value: object) -> None:
         """Do what :meth:`send` does under trio or asyncio. Cancelled, it has sent the value or nothing."""
         data, encoding, _ = dump_value(value, "the message")  # a copy: it may be read after a cancellation
-        await _wait_in_loop(self._post, lambda: self._has_room() or self._why_over() is not None)
+        await _wait_in_loop(self._post, self._is_ready)
         with self._post.lock:
             self._queue([data], encoding)
 
@@ -152,21 +152,22 @@ class Sender(_End):
         """
         data, encoding, _ = dump_value(value, "the message")
         with self._post.lock:
-            _wait(self._post, lambda: self._has_room() or self._why_over() is not None, None)
+            _wait(self._post, self._is_ready, None)
             self._queue([data], encoding)
 
     def try_send(self, value: object) -> bool:
         """Queue a copy of a value and return True, or return False when 2 MiB are queued; never waits."""
         data, encoding, _ = dump_value(value, "the message")
         with self._post.lock:
-            if self._why_over() is None and not self._has_room():
+            if not self._is_ready():
                 return False
             self._queue([data], encoding)
         return True
 
-    def _has_room(self) -> bool:
+    def _is_ready(self) -> bool:
+        """Return whether there is room for a message, or sending one would fail."""
         stream = self._peer().outgoing[MESSAGES]
-        return stream.end - stream.acknowledged < WINDOW
+        return stream.end - stream.acknowledged < WINDOW or self._why_over() is not None
 
     def _queue(self, parts: list[Bytes], encoding: int) -> tuple[Outgoing, int]:
         """Queue a message; return the stream, and where the message ends in it."""

@@ -83,13 +83,9 @@ class Mailbox:
         elif event.port == CALLS and event.tag != WANT:
             self.requests.put(event)
         elif event.port == REPLIES and event.tag == CANCEL:
-            self.cancelled[event.number] = None
-            if len(self.cancelled) > REMEMBERED_MAX:
-                del self.cancelled[next(iter(self.cancelled))]
+            _remember(self.cancelled, event.number, None)
         elif event.port == REPLIES and event.tag == PRINTED:
-            self.printed[event.peer.pid] = event.number
-            if len(self.printed) > REMEMBERED_MAX:
-                del self.printed[next(iter(self.printed))]
+            _remember(self.printed, event.peer.pid, event.number)
         elif event.port == REPLIES and event.tag == CRASH and not self.post.is_program:
             os.kill(os.getpid(), signal.SIGKILL)
 
@@ -136,6 +132,12 @@ class Site:
         if self.own is not None and self.own.post.error is None:
             self.own.close(is_patient)
             self.own.caller.callbacks.drain()
+
+
+def _remember(table: dict[Any, Any], key: object, value: object) -> None:
+    table[key] = value
+    if len(table) > REMEMBERED_MAX:
+        del table[next(iter(table))]
 
 
 def _locate_any() -> tuple[Reach, list[Address]]:

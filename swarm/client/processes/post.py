@@ -302,7 +302,7 @@ class Post:
         request = next(self._requests)
         self._questions[request] = (time.monotonic(), answer)
         frame = pack_frame(CLIENT_CALL, CLIENT_STAMP, [request, op, dict(args)])
-        self._send_on(next(iter(self._links)), [len(frame).to_bytes(4), frame])
+        self._send_frame(next(iter(self._links)), frame)
 
     def _announce_closing(self) -> None:
         """Tell the leader, for peers that have this program's pid and make contact too late for a goodbye."""
@@ -337,6 +337,9 @@ class Post:
 
     # Links
 
+    def _send_frame(self, node: NodeId, frame: bytes) -> None:
+        self._send_on(node, [len(frame).to_bytes(4), frame])
+
     def _send_on(self, node: NodeId, parts: list[Bytes]) -> None:
         link = self._links.get(node)
         if link is not None:
@@ -356,12 +359,12 @@ class Post:
             elif silence.looks and not self._links[node].stream.unsent_bytes:
                 nobody = bytes(len(self.core.pid))  # the node itself answers that it is absent
                 header = pack_header(PROBE, 0, 0, (nobody, node, self.core.pid, node, 0, 0))
-                self._send_on(node, [len(header).to_bytes(4), header])
+                self._send_frame(node, header)
         return is_in_use
 
     def _attach(self, node: NodeId) -> None:
         header = pack_header(ATTACH, 0, 0, (b"", node, self.core.pid, node, 0, 0))
-        self._send_on(node, [len(header).to_bytes(4), header])
+        self._send_frame(node, header)
 
     def stream_to(self, node: NodeId) -> TlsStream | None:
         """Return the stream of the link to a node, None if there is none; the caller has the lock."""
