@@ -117,7 +117,7 @@ class Delivery:
             tasks = list_results(opened, job.job, say=complain)[1]
             pause_s = max(pause_s, PAUSE_FACTOR * min(time.monotonic() - begun, done * LISTING_S))
             self.expect(tasks)
-            if self.is_tree and (steps := [task[-1] for task in tasks if task[-1].step]):
+            if self.is_tree and (steps := _steps_among(tasks)):
                 pause_s = max(pause_s, STEPS_PAUSE_S)
                 for step in steps:  # they are saved together, once their edges are checked
                     self._step_results(opened).source_of(step.step[0])
@@ -153,7 +153,7 @@ class Delivery:
 
     def deliver_steps(self, opened: Mesh, job: bytes, state: str, tasks: Iterable[list[Result]]) -> None:
         """Save the files of a graph's steps in a tree, unless it lacks an edge; raises SwarmError."""
-        if not (steps := [task[-1] for task in tasks if task[-1].step]):
+        if not (steps := _steps_among(tasks)):
             return
         from swarm.workspace.steps.edges import why_unverified
 
@@ -386,3 +386,7 @@ def _outermost(folders: Collection[str]) -> list[str]:
 
 def _has_files(results: list[Result]) -> bool:
     return any([result.role == CREATED and result.size for result in results])
+
+
+def _steps_among(tasks: Iterable[list[Result]]) -> list[Result]:
+    return [task[-1] for task in tasks if task[-1].step]

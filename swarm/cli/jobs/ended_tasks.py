@@ -9,13 +9,11 @@ from typing import TYPE_CHECKING, Final, final
 
 from swarm.cli.jobs.follow import PAUSE_FACTOR, PAUSE_MIN_S
 from swarm.cli.shared import complain
-from swarm.client.management.queries import asker
+from swarm.client.management.queries import ENDED, asker
 from swarm.client.management.results import Result, list_results
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
-
-ENDED: Final = ("done", "failed", "cancelled")
 
 
 @dataclass(frozen=True)

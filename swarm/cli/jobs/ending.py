@@ -17,7 +17,7 @@ from swarm.cli.jobs.unfinished.failed import save_failed_files
 from swarm.cli.jobs.unfinished.partial import drop_partial_files
 from swarm.cli.shared import complain, print_json, to_json
 from swarm.cli.text import counted, printable
-from swarm.client.management.queries import asker, job_details, job_row, with_work
+from swarm.client.management.queries import asker, job_details, job_row, started_jobs, with_work
 from swarm.client.management.result_files import file_name
 from swarm.client.management.results import Listing, list_results
 from swarm.client.views.scripts import Row, as_one, shown_total
@@ -283,7 +283,7 @@ def _whole_cause(opened: Mesh, job: ClientJob, row: Row, delivery: Delivery, fai
         edge = delivery.missing_edges[0]
         return f": the steps {edge.writer.name!r} and {edge.user.name!r} conflict over {edge.file!r}"
     if failure:
-        for graph in _failed_graphs(opened, row.get("work", {}).get("jobs", [])):
+        for graph in _failed_graphs(opened, started_jobs(row)):
             if graph["reason"]:
                 return f": {failure}, after {printable(graph['reason'])}"
     return f": {failure or printable(job.reason)}" if failure or job.reason else ""

@@ -18,7 +18,7 @@ from swarm.cli.shared import ask, complain, job_argument, json_option, mesh_opti
 from swarm.cli.tables import print_table, wide_option
 from swarm.cli.text import counted, printable, printable_lines
 from swarm.client.management import queries
-from swarm.client.management.queries import Ask, job_details, locate_task
+from swarm.client.management.queries import Ask, job_details, locate_task, numbered
 from swarm.client.views.scripts import as_one, folded, shown_total, with_work
 from swarm.client.views.usage import job_usage_line
 from swarm.core.errors import SwarmError
@@ -116,10 +116,7 @@ def job_command(
     for job in work.get("jobs", []):
         with contextlib.suppress(SwarmError):  # it has just expired
             table += _task_lines(asker, job_details(asker, job))
-    table += [
-        [f"{row['name']}#{row['number']}", "failed", "", "", "", "", row["error"]]
-        for row in work.get("failures", [])
-    ]
+    table += [[numbered(row), "failed", "", "", "", "", row["error"]] for row in work.get("failures", [])]
     print_table(
         ("task", "state", "attempts", "node", "progress", "arguments", "why"),
         table,

@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 
 from swarm.cli.shared import C, connect
-from swarm.client.management.queries import Ask, asker, job_row, with_work
+from swarm.client.management.queries import Ask, asker, job_row, started_jobs, with_work
 
 
 def _svg_file(_context: click.Context, _parameter: click.Parameter, path: Path | None) -> Path | None:
@@ -29,8 +29,8 @@ def plot_options(command: C) -> C:
 
 def _drawn_job(ask: Ask, identity: str) -> str:
     """Return the job itself or, for a script, the latest of the largest jobs that it has started."""
-    started = with_work(ask, job_row(ask, identity)).get("work", {}).get("jobs", [])
-    return str(max(reversed(started), key=lambda job: job_row(ask, job)["tasks"]["total"], default=identity))
+    started = started_jobs(with_work(ask, job_row(ask, identity)))
+    return max(reversed(started), key=lambda job: job_row(ask, job)["tasks"]["total"], default=identity)
 
 
 def write_plots(identity: str, plot: Path | None, graph: Path | None, home: Path | None, mesh: str) -> None:

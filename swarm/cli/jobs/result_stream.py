@@ -8,12 +8,13 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from swarm.cli.jobs.ended_tasks import ENDED, EndedTask, EndedTasks
+from swarm.cli.jobs.ended_tasks import EndedTask, EndedTasks
 from swarm.cli.jobs.result_handler import ResultHandler
 from swarm.cli.jobs.result_text import described, shown
 from swarm.cli.jobs.terminal import write_stream
 from swarm.cli.shared import complain, print_json
 from swarm.cli.text import counted
+from swarm.client.management.queries import ENDED
 from swarm.client.management.result_files import ResultFolder, writing_into
 
 if TYPE_CHECKING:

@@ -27,7 +27,7 @@ from swarm.cli.shared import (
 )
 from swarm.cli.text import counted
 from swarm.client.errors import Refused
-from swarm.client.management.queries import asker, job_details, job_row, job_with_task
+from swarm.client.management.queries import asker, job_details, job_row, job_with_task, task_rows
 from swarm.client.management.results import CREATED, FILE, Result, list_results, stored_results
 from swarm.core.ids import short
 
@@ -157,7 +157,7 @@ def _save_unfinished(opened: Mesh, identity: str, task: str | None, delivery: De
     if folder is None and (delivery.as_json or not is_single):
         return None
     if is_single and row["tasks"]["running"]:
-        running = job_details(asker(opened), identity)["tasks_detail"][-1]
+        running = task_rows(opened, identity)[-1]
         return save_partial_files(opened, row["job"], running, folder)
     return (
         fetch_failed_files(opened, identity, folder, task) if is_single or row["state"] != "running" else None

@@ -31,7 +31,7 @@ from swarm.cli.shared import (
 from swarm.cli.text import counted, printable
 from swarm.client.errors import Refused
 from swarm.client.management.control import retry_job
-from swarm.client.management.queries import asker, job_row
+from swarm.client.management.queries import ENDED, asker, job_row
 from swarm.client.management.results import list_results
 from swarm.core.errors import SwarmError
 from swarm.core.ids import JOB_ID_SIZE, parse_short, short
@@ -151,7 +151,7 @@ def _stored_retry(opened: Mesh, row: dict[str, Any]) -> tuple[ClientJob, int, by
 
 
 def _check_update(opened: Mesh, row: dict[str, Any]) -> None:
-    if row["state"] not in ("done", "failed", "cancelled"):
+    if row["state"] not in ENDED:
         raise SwarmError(f"job {row['job']} has not ended; wait for it, or `swarm cancel {row['job']}`")
     if opened.engine.session.mesh_level < LEVEL_0_7:
         raise SwarmError("--update needs swarm 0.7 on all nodes; run `swarm upgrade`")

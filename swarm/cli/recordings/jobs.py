@@ -100,7 +100,7 @@ def _problem(job: JobModel, models: list[JobModel], runs: list[_Run], has_childr
         return f"is {row['state']}; name one that is done (see `swarm jobs`)"
     if has_children and "script" not in row:
         return "has tasks that wait for tasks of their own, which is not simulated; name one of those jobs"
-    counts = [one.summary.get("chunks", one.summary["tasks"])["done"] for one in models]
+    counts = [one.task_counts["done"] for one in models]
     has_expired = "sessions" in row and (models == [job] or sum(counts) < row["sessions"]["tasks"]["done"])
     if has_expired:
         return (

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any, Final
 
 from swarm.client.errors import Refused
-from swarm.client.management.queries import ASK_TIMEOUT_S, Ask, asker, with_work
+from swarm.client.management.queries import ASK_TIMEOUT_S, Ask, asker, started_jobs, with_work
 from swarm.core.errors import SwarmError
 
 if TYPE_CHECKING:
@@ -39,7 +39,7 @@ def change_job(ask: Ask, op: str, job: str, task: int | None = None, finish: boo
     if op == CANCEL:
         return value
     if task is None:
-        for child in with_work(ask, value).get("work", {}).get("jobs", []):
+        for child in started_jobs(with_work(ask, value)):
             with contextlib.suppress(SwarmError):  # it has ended
                 ask(op, {**args, "job": child})
     return with_work(ask, value)

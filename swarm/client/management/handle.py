@@ -15,11 +15,14 @@ from swarm.client.errors import Refused
 from swarm.client.management.control import CANCEL, CONTINUE, SUSPEND, change_job, remove_jobs, retry_job
 from swarm.client.management.info import JobInfo, LogEntry, TaskInfo, TaskResult
 from swarm.client.management.queries import (
+    ENDED,
     Say,
     asker,
     job_details,
     job_row,
     locate_task,
+    started_jobs,
+    task_rows,
     warn,
     with_work,
 )
@@ -37,7 +40,6 @@ from swarm.wire.messages import ENCODING_DIRECTORY
 if TYPE_CHECKING:
     from swarm.client.management.debugging.local_task import LocalTask
 
-ENDED: Final = ("done", "failed", "cancelled")
 POLL_MAX_S: Final = 1.0
 
 
@@ -81,7 +83,7 @@ class JobHandle:
     def tasks(self) -> list[TaskInfo]:
         """Return its tasks, and those that it started if it is a script; warn if some are left out."""
         details = with_work(self._ask, job_details(self._ask, self.id))
-        jobs = [details, *[job_details(self._ask, job) for job in details.get("work", {}).get("jobs", [])]]
+        jobs = [details, *[job_details(self._ask, job) for job in started_jobs(details)]]
         found = [TaskInfo.from_row(row) for job in jobs for row in job["tasks_detail"]]
         total = details["tasks"]["total"] + (details["work"]["tasks"]["total"] if "work" in details else 0)
         total += sum([job["chunks"]["total"] - job["tasks"]["total"] for job in jobs if "chunks" in job])
@@ -107,7 +109,7 @@ class JobHandle:
         rows = sorted(
             self._ask("logs", {"job": self.id, "task": None, "stdout": True}), key=lambda row: row["task"]
         )
-        names = {row["task"]: row["name"] for row in job_details(self._ask, self.id)["tasks_detail"]}
+        names = {row["task"]: row["name"] for row in task_rows(self._session, self.id)}
         large: dict[int, Result] = {}
         if any([row["data"] is None for row in rows]):
             tasks = list_results(self._session, self.id, say=self._say)[1]

@@ -49,8 +49,7 @@ class Journal:
 
     def is_restart(self) -> bool:
         """Return whether the script has been started before, in this job or in one that it retries."""
-        question = {"job": self._script, "first": PAST_ALL_TASKS}
-        if ask_patiently(self.mesh, "results", question).get("retry_of"):
+        if _retried_by(self.mesh, self._script):
             return True
         rows = ask_patiently(self.mesh, "job", {"job": self._script})["tasks_detail"]
         return any([row["attempts"] > 1 for row in rows])
@@ -89,15 +88,20 @@ class Journal:
             yield without_trailer(content)[1:] if content.startswith(_PLAIN) else zlib.decompress(content)
 
 
+def _retried_by(mesh: WorkSession, job: str | bytes) -> Any:
+    """Return the id of the job that this one retries, or None."""
+    return ask_patiently(mesh, "results", {"job": job, "first": PAST_ALL_TASKS}).get("retry_of")
+
+
 def retry_chain(mesh: WorkSession, script: str) -> list[str]:
     """Return the short ids of a script's job and of those that it retries, the latest first."""
-    scripts, question = [script], {"job": script, "first": PAST_ALL_TASKS}
+    scripts = [script]
+    job: Any = script
     with contextlib.suppress(Refused):  # a retried job has expired
-        while job := ask_patiently(mesh, "results", question).get("retry_of"):
+        while job := _retried_by(mesh, job):
             if short(job) in scripts:
                 break
             scripts.append(short(job))
-            question["job"] = job
     return scripts
 
 

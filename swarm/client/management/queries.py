@@ -22,6 +22,7 @@ Ask: TypeAlias = Callable[[str, dict[str, Any]], Any]
 Say: TypeAlias = Callable[[str], None]
 """Tells the user of something that is no error."""
 
+ENDED: Final = ("done", "failed", "cancelled")
 ASK_TIMEOUT_S: Final = 30.0
 PAST_ALL_TASKS: Final = 2**31
 
@@ -64,6 +65,11 @@ def job_details(ask: Ask, identity: str, named: str | None = None, say: Say = wa
     return {**details, "tasks_detail": rows}
 
 
+def task_rows(opened: Session, identity: str) -> list[dict[str, Any]]:
+    """Return the rows of the tasks that a job lists."""
+    return list(job_details(asker(opened), identity)["tasks_detail"])
+
+
 def job_that_ran(ask: Ask, identity: str, named: str) -> str:
     """Return the job that has a task of that name: the given one, or one that it is a retry of.
 
@@ -91,6 +97,11 @@ def with_work(ask: Ask, details: dict[str, Any]) -> dict[str, Any]:
     return script_with_work(details, ask("jobs", {})) if "script" in details else details
 
 
+def started_jobs(details: dict[str, Any]) -> list[str]:
+    """Return the jobs that a script has started, from what `with_work` has added to its details."""
+    return list(details.get("work", {}).get("jobs", []))
+
+
 def job_with_task(ask: Ask, identity: str, named: str) -> str:
     """Return the job that has a task: the given one, or else the latest one that it started as a script.
 
@@ -101,7 +112,7 @@ def job_with_task(ask: Ask, identity: str, named: str) -> str:
     if _has_name(details, named):
         return identity
     by_index = [identity] if details["tasks_detail"] else []
-    for job in reversed(with_work(ask, details).get("work", {}).get("jobs", [])):
+    for job in reversed(started_jobs(with_work(ask, details))):
         details = ask("job", {"job": job, "named": named})
         if _has_name(details, named):  # which outranks an index: the nodes of a graph are often numbers
             return str(job)

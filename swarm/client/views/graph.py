@@ -67,7 +67,7 @@ def graph_svg(model: JobModel, standalone: bool = False) -> str:
 
 def _tasks_of(model: JobModel) -> tuple[dict[int, _Box], set[tuple[int, int]]] | None:
     """Return boxes and edges of single tasks, None when there are too many."""
-    if model.summary.get("chunks", model.summary["tasks"])["total"] > TASKS_MAX:
+    if model.task_counts["total"] > TASKS_MAX:
         return None
     boxes: dict[int, _Box] = {}
     for index, state in model.states().items():

@@ -73,6 +73,11 @@ class Run(NamedTuple):
     group: int
     outcome: int
 
+    @property
+    def start(self) -> float:
+        """When it began."""
+        return self.end - self.duration_s
+
 
 RUN_OPEN: Final = -1
 """The outcome of a run that goes on."""
@@ -233,6 +238,12 @@ class JobModel:
         return float((counts["done"] + counts["failed"]) / counts["total"]) if counts.get("total") else 0.0
 
     @property
+    def task_counts(self) -> dict[str, int]:
+        """The counts of the job's real tasks, which are chunks where the summary counts items."""
+        counts: dict[str, int] = self.summary.get("chunks", self.summary["tasks"])
+        return counts
+
+    @property
     def left_s(self) -> float | None:
         """Estimated seconds until the tasks submitted so far have ended; None when there is no telling."""
         return rough_left_s(self.summary) if self.summary else None
@@ -243,9 +254,9 @@ class JobModel:
         for node in self.nodes.values():
             for runs in [*node.slots.values(), node.transfers]:
                 if runs:
-                    times += [runs[0].end - runs[0].duration_s + node.lag, runs[-1].end + node.lag]
+                    times += [runs[0].start + node.lag, runs[-1].end + node.lag]
             for run in node.lost + node.running + node.fetched[:1] + node.fetched[-1:]:
-                times += [run.end - run.duration_s, run.end]
+                times += [run.start, run.end]
         return (min(times), max(times)) if times else (self.now, self.now)
 
     def states(self) -> dict[int, str]:
@@ -357,7 +368,7 @@ class JobModel:
                 setattr(self.all_groups[number], field, getattr(self.all_groups[number], field) + count)
         for name, (done, failed) in forgotten.items():
             self._add_ended(name, done, failed)
-        told = self.summary.get("chunks", self.summary["tasks"])
+        told = self.task_counts
         self._add_ended(
             EARLIER,
             max(0, told["done"] - sum([group.done for group in self.all_groups])),

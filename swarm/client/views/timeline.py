@@ -76,8 +76,7 @@ def _bunches(runs: list[Run], least_s: float) -> Iterator[tuple[Run, int, float,
     """
     position = 0
     while position < len(runs):
-        first = runs[position]
-        start = first.end - first.duration_s
+        start = runs[position].start
         after = max(position + 1, bisect.bisect(runs, start + least_s, position, key=_END))
         sample = runs[(position + after) // 2]
         busy_s = sum(map(_DURATION, runs[position:after]))
@@ -150,7 +149,7 @@ class _Timeline:
                 color = self._model.all_groups[run.group].color
                 is_lost = run.outcome == RUN_LOST
                 self._marks.add("is-failed lost" if is_lost else "is-waiting solid open")
-                box = self._box(run.end - run.duration_s, run.end, y)
+                box = self._box(run.start, run.end, y)
                 self._bar(box, "is-failed lost" if is_lost else f"c{color} open", run, node)
         self._draw_notable(node, tops)
         below = top + len(rows) * self._row + 1
@@ -161,7 +160,7 @@ class _Timeline:
         position = 0
         for run, count, _, _ in _bunches(runs, self._least_s):
             bunch, position = runs[position : position + count], position + count
-            start = min([one.end - one.duration_s for one in bunch])  # unlike runs, downloads overlap
+            start = min([one.start for one in bunch])  # unlike runs, downloads overlap
             tasks = len({one.task for one in bunch})
             x, y, width, _ = self._box(start + lag, run.end + lag, top)
             whose = run.name[:200] if tasks == 1 else f"{tasks:,} tasks"
@@ -178,9 +177,7 @@ class _Timeline:
             if place in drawn or not (is_retry or run.outcome == RUN_FAILED):
                 continue
             drawn.add(place)
-            x, y, width, height = self._box(
-                run.end - run.duration_s + node.lag, run.end + node.lag, tops[slot]
-            )
+            x, y, width, height = self._box(run.start + node.lag, run.end + node.lag, tops[slot])
             box = (x, y, max(width, 3.0), height)
             if run.outcome == RUN_FAILED:
                 self._bar(box, "is-failed solid", run, node)

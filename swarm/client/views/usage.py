@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from swarm.formats.terminal import printable, seconds_text
+from swarm.trees.walk import listed
 from swarm.wire.usage import NO_TASKS, NONE_SOONER, ONE_TASK, ONLY_NODE, Commands
 
 NODES_SHOWN_MAX: Final = 5
@@ -65,8 +66,7 @@ def job_usage_line(job: Mapping[str, Any], cpu_s: float = 0.0, has_sent_packages
         elif alone_s < _GAIN_MIN * elapsed_s:
             line += f"; {_why_no_gain(dict(usage['shares']).get(name, 0.0), alone_s, elapsed_s)}"
     if programs := usage.get("builds"):
-        more = f" and {len(programs) - NODES_SHOWN_MAX} more" * (len(programs) > NODES_SHOWN_MAX)
-        line += f"; different builds of {', '.join(programs[:NODES_SHOWN_MAX])}{more} did the work"
+        line += f"; different builds of {listed(programs, NODES_SHOWN_MAX)} did the work"
     return printable(line)
 
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import click
 
 from swarm.cli.shared import C, complain
-from swarm.client.management.queries import ASK_TIMEOUT_S, asker, job_details, job_row
+from swarm.client.management.queries import ASK_TIMEOUT_S, asker, job_row, task_rows
 from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE
 
 if TYPE_CHECKING:
@@ -74,9 +74,14 @@ def report_missed(
     return list(dict.fromkeys(names + lacked + [f"${name}" for name in variables]))
 
 
+def _counted_tasks(results: Listing, job: bytes) -> set[int]:
+    """Return the tasks of a job whose results count; a retry may have run the others again."""
+    return {own[0].task for own in results if own[0].job == job}
+
+
 def _unsent_variables(opened: Mesh, results: Listing, job: bytes) -> set[str]:
     """Return the variables that a job has lacked, except the secrets that were named at its submission."""
-    counted = {own[0].task for own in results if own[0].job == job}
+    counted = _counted_tasks(results, job)
     lacked = {name[1:] for task, name in results.unstarted(job) if name.startswith("$") and task in counted}
     return lacked - opened.shell_settings.withheld if lacked and opened.shell_settings else lacked
 
@@ -90,8 +95,8 @@ def _unstarted(opened: Mesh, results: Listing, job: bytes, folder: str) -> set[t
     absent = absent_here({name for _, name in tries}, folder)
     if not (tries := [one for one in tries if one[1] not in absent]):
         return set()
-    tasks = job_details(asker(opened), short(job))["tasks_detail"]
-    counted = {own[0].task for own in results if own[0].job == job}  # a retry may have run others again
+    tasks = task_rows(opened, short(job))
+    counted = _counted_tasks(results, job)
     nodes = {row["task"]: row["node"] for row in tasks}
     return {(name, nodes.get(task) or "a node") for task, name in tries if task in counted}
 
@@ -116,7 +121,7 @@ def misses_of(
         found = [one for note in dict.fromkeys(notes) for one in misses_in(note, origins or stored, since)]
         if found := [one for one in found if one.is_data]:
             # A task that has failed for want of a path may have run again on a node that has it.
-            tasks = job_details(asker(opened), short(job))["tasks_detail"]
+            tasks = task_rows(opened, short(job))
             nodes = {row["node"] for row in tasks if not age or row["state"] == "done"}
             is_repeated = age or any([row["attempts"] > 1 for row in tasks])
             if is_repeated and all([row["state"] == "done" for row in tasks]):  # a doubtful run may not count

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Final, final
 
 from swarm.cli.jobs.terminal import Terminal
 from swarm.cli.shared import complain
-from swarm.client.management.queries import PAST_ALL_TASKS, asker, job_details
+from swarm.client.management.queries import PAST_ALL_TASKS, asker, task_rows
 from swarm.client.management.result_files import writing_into
 from swarm.client.management.results import Result, list_results, open_snapshot
 from swarm.core.errors import SwarmError
@@ -84,7 +84,7 @@ class ScriptOutput:
         if not self._is_behind or self._is_whole is not None or time.monotonic() < self._ask_at:
             return
         with contextlib.suppress(SwarmError, TimeoutError):  # the next call asks again
-            task = job_details(asker(self._opened), short(self._job))["tasks_detail"][-1]["task"]
+            task = task_rows(self._opened, short(self._job))[-1]["task"]
             if head := self._opened.caches.fetch_snapshot(short(self._job), task, len, with_files=False):
                 snapshot = open_snapshot(self._opened, self._job, head)
                 start = self._size if snapshot.note["attempt"] == self._attempt else 0
@@ -125,14 +125,13 @@ class ScriptOutput:
         if not self._void_bytes:
             return
         name, written_bytes = f"swarm-{short(self._job)}-stdout", self._size + self._void_bytes
-        starts = range(0, self._size, _MEMORY_BYTES)
         with writing_into(folder, "--save"):
-            TreeWriter(folder).overwrite(name, (self._read(at, _MEMORY_BYTES) for at in starts))
+            TreeWriter(folder).overwrite(name, self._pieces())
         # A file that nobody else has written to can be made right.
         if is_mended := self._began_at >= 0 and _end_of_stdout() == self._began_at + written_bytes:
             sys.stdout.buffer.truncate(sys.stdout.buffer.seek(self._began_at))
-            for at in starts:
-                self._terminal.write(1, self._read(at, _MEMORY_BYTES))
+            for piece in self._pieces():
+                self._terminal.write(1, piece)
         elif self._terminal.is_piped():  # its reader cannot see the notice between the two versions
             self._is_whole = False
         fate = "was rewritten without" if is_mended else "also has"
@@ -143,17 +142,15 @@ class ScriptOutput:
 
     def _save_attempts(self, edits: Sequence[tuple[int, str, str]], folder: Path) -> None:
         """Save what each attempt has printed, by undoing the joints from the last to the first."""
-        with writing_into(folder, "--save"):
-            folder.mkdir(parents=True, exist_ok=True)
-            with (folder / "1.stdout").open("w+b") as joined:
-                joined.writelines(self._read(at, _MEMORY_BYTES) for at in range(0, self._size, _MEMORY_BYTES))
-                for number, (offset, dropped_end, dropped_header) in reversed(list(enumerate(edits, 2))):
-                    with (folder / f"{number}.stdout").open("wb") as own:
-                        own.write(dropped_header.encode("latin-1"))
-                        joined.seek(offset)
-                        shutil.copyfileobj(joined, own)
-                    joined.truncate(joined.seek(offset))
-                    joined.write(dropped_end.encode("latin-1"))
+        with writing_into(folder, "--save"), (folder / "1.stdout").open("w+b") as joined:
+            joined.writelines(self._pieces())
+            for number, (offset, dropped_end, dropped_header) in reversed(list(enumerate(edits, 2))):
+                with (folder / f"{number}.stdout").open("wb") as own:
+                    own.write(dropped_header.encode("latin-1"))
+                    joined.seek(offset)
+                    shutil.copyfileobj(joined, own)
+                joined.truncate(joined.seek(offset))
+                joined.write(dropped_end.encode("latin-1"))
         complain(f"standard output is joined from {len(edits) + 1} attempts; {folder} has each one unedited")
 
     def _merge(self, pieces: Iterable[bytes], offset: int) -> int:
@@ -175,6 +172,9 @@ class ScriptOutput:
     def _read(self, offset: int, size: int) -> bytes:
         self._printed.seek(offset)
         return self._printed.read(min(size, self._size - offset))
+
+    def _pieces(self) -> Iterable[bytes]:
+        return (self._read(at, _MEMORY_BYTES) for at in range(0, self._size, _MEMORY_BYTES))
 
     def _print(self, data: bytes) -> None:
         self._terminal.write(1, data)

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from swarm.client.errors import CODE_NO_MESH, Refused
-from swarm.client.management.queries import Ask, Say, asker, job_details, locate_task, with_work
+from swarm.client.management.queries import Ask, Say, asker, job_details, locate_task, started_jobs, with_work
 from swarm.core.errors import SwarmError
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.trees.walk import listed
@@ -83,7 +83,7 @@ def fetch_task(mesh: Session, job: str, name: str | None, store: Path, say: Say)
 def _first_failed(ask: Ask, job: str) -> tuple[str, dict[str, Any]]:
     """Return a task that has failed by itself, and its job; a script's own failure comes last."""
     details = with_work(ask, job_details(ask, job))
-    for candidate in [*reversed(details.get("work", {}).get("jobs", [])), job]:
+    for candidate in [*reversed(started_jobs(details)), job]:
         for row in job_details(ask, candidate)["tasks_detail"]:
             if row["state"] == "failed" and row["node"]:
                 return candidate, row
@@ -126,7 +126,6 @@ def _fetched(mesh: Session, job: bytes, source: _Source, store: Path) -> TaskInp
     digest = source.made.digest
     encoding = source.made.encoding
     data = source.made.data
-    is_large = data is None
     if data is None:
         try:
             data = mesh.fetch_output(job, source.task, source.output)[0]
@@ -136,7 +135,7 @@ def _fetched(mesh: Session, job: bytes, source: _Source, store: Path) -> TaskInp
             return None
     if source.slice_number >= 0:
         data, encoding = slices_untrusted(data)[source.slice_number]
-    elif is_large:
+    elif source.made.data is None:
         (store / digest.hex()).write_bytes(data)
         return TaskInput([digest, encoding, None, digest.hex()], store)
     return TaskInput([digest, encoding, data, None], store)
