@@ -14,8 +14,9 @@ from pathlib import Path, PurePosixPath
 from typing import Any, Final, final
 
 from swarm.adapter.files import HeldWrites, Workspace, is_unlisted, reading
-from swarm.adapter.traces import FAILED, Doubt, Trace, absent_here, judge
+from swarm.adapter.traces import Doubt, Trace, absent_here
 from swarm.errors import SwarmError
+from swarm.pools.acceptance.evidence import failures_in
 from swarm.pools.acceptance.sample import MADE, OUTPUT_BYTES_MAX, REMOVED, Sample
 from swarm.pools.commit import TICK_S, changed_at
 from swarm.pools.comparison import Difference, Parts, differences, parts_of, repeated
@@ -95,7 +96,7 @@ class Check:
 
     def add_run(self, values: list[list[Any]], writes: HeldWrites, reply: Reply) -> bool:
         """Compare a run of the node, given the values of its pieces; True if that settles it."""
-        trace = reply.record.footprint.trace
+        trace = reply.trace
         if self._first is None:
             self.first = reply
             if self._is_home_lacking(trace):
@@ -120,23 +121,26 @@ class Check:
 
     def judge_failures(self) -> tuple[dict[Doubt, int], set[Doubt]]:
         """Return for how many inputs home has confirmed each failure of the first run, and which not."""
-        trace, confirmed = self.first.record.footprint.trace, dict[Doubt, int]()
-        counts = Counter([status for sample in self._samples for _, status in sample.statuses])
+        trace, confirmed = self.first.trace, dict[Doubt, int]()
+        counts = Counter([status for _, status in self._local_statuses()])
         call_count = sum(map(len, self._values.values()))
         is_quiet = not any([number == 2 for number, _ in self.first.output])
-        for one in [one for one in judge(trace) if one.kind == FAILED and one.status not in _TIMED_OUT]:
+        for one in [one for one in failures_in(trace) if one.status not in _TIMED_OUT]:
             # Inside a pipeline or a script, only the outcome tells. That is enough for a quiet "no".
             is_implied = one.status == _NO and is_quiet and not self.found
             confirmed[one] = min(counts[one.status], call_count) or int(is_implied)
         return confirmed, self._contradicted(trace)
 
+    def _local_statuses(self) -> list[tuple[str, int]]:
+        return [one for sample in self._samples for one in sample.statuses]
+
     def _contradicted(self, trace: Trace) -> set[Doubt]:
-        statuses = [one for sample in self._samples for one in sample.statuses]
+        statuses = self._local_statuses()
         names, codes = {name for name, _ in statuses}, {_shell_status(code) for _, code in statuses}
         return {
             one
-            for one in judge(trace)
-            if one.kind == FAILED and one.subject in names and _shell_status(one.status) not in codes
+            for one in failures_in(trace)
+            if one.subject in names and _shell_status(one.status) not in codes
         }
 
     def _is_home_lacking(self, trace: Trace) -> bool:
@@ -147,11 +151,11 @@ class Check:
             if words
             else {one.name for one in trace.programs[:1]} & trace.builds.keys()
         )
-        return bool(absent_here(names)) and not any([one.kind == FAILED for one in judge(trace)])
+        return bool(absent_here(names)) and not failures_in(trace)
 
     def _statuses(self, trace: Trace) -> dict[str, tuple[Any, Any]]:
         """Return the exit codes that only one side has had, as they are here and there."""
-        local = [one for sample in self._samples for one in sample.statuses]
+        local = self._local_statuses()
         codes = {0, *[_shell_status(one.status or 0) for one in trace.children]}
         remote = {one.program.name: one.status for one in trace.children}
         pairs: dict[str, tuple[Any, Any]] = {
@@ -171,15 +175,11 @@ class Check:
         here, there = [Counter(_PRINTED_TIME.sub("TIME", _decoded(one)).splitlines()) for one in texts]
         here, there = here - there, there - here
         # A worker's first call may tell what it loads, and log records are printed only here.
-        is_colder = any([one.is_first for one in self._samples]) and not reply.is_first
+        is_first_here = any([one.is_first for one in self._samples])
+        is_colder = is_first_here and not reply.is_first
         if not there and (is_colder or any([not number for number, _ in output])):
             return {}
-        if (
-            not here
-            and reply.is_first
-            and not any([one.is_first for one in self._samples])
-            and reply.is_changed
-        ):
+        if not here and reply.is_first and not is_first_here and reply.is_changed:
             return {}
         local, remote = list(here.elements()), list(there.elements())
         if len(local) > len(remote) > 0:  # so that a varying line meets its like

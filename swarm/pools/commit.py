@@ -31,7 +31,7 @@ from swarm.adapter.reruns import between_checkpoints
 from swarm.adapter.traces import LEFT_ALIVE, MISSING, UNKNOWN_CALL, absent_here, judge, unstarted
 from swarm.adapter.workers import Observations
 from swarm.pools.calls import Conflict, NeedsClient, UnfitNode
-from swarm.pools.options import options
+from swarm.pools.options import is_submitted, options
 from swarm.pools.replay.order import script_id
 from swarm.pools.worker.transaction import Record
 
@@ -262,12 +262,11 @@ def why_failed(error: BaseException) -> NeedsClient:
 def _outside(path: Path, root: Path) -> NeedsClient:
     """Return that a call uses a path outside the workspace, with the option that adds it if there is one."""
     if _is_temporary(path, root):
-        has_option = options.root and not options.temporary and "SWARM_JOB" not in os.environ
+        has_option = options.root and not options.temporary and not is_submitted()
         cure = "; to send it, add --with-temp" if has_option else ""
         return NeedsClient(f"it uses {str(path)!r}, which is outside the workspace and temporary{cure}")
     if cache := _cache_around(path):
-        cure = f"to send it, add --with {shlex.quote(str(cache))}"
-        return NeedsClient(f"it uses {str(cache)!r}, which is outside the workspace; {cure}")
+        return _to_send(cache)
     wanted = path_to_send(path, root, is_wide=True)
     if not wanted.exists() and is_users(wanted.parent, root, True):  # the call creates it
         wanted = wanted.parent
@@ -275,8 +274,12 @@ def _outside(path: Path, root: Path) -> NeedsClient:
     is_lasting = wanted.exists() and (is_users(wanted, root) or wanted.stat().st_mode & 0o077)
     if not is_lasting or not (wanted.is_file() or is_users(wanted, root, True)):
         return NeedsClient(f"it uses {str(path)!r}, which is outside the workspace")
-    cure = f"to send it, add --with {shlex.quote(str(wanted))}"
-    return NeedsClient(f"it uses {str(wanted)!r}, which is outside the workspace; {cure}")
+    return _to_send(wanted)
+
+
+def _to_send(path: Path) -> NeedsClient:
+    cure = f"to send it, add --with {shlex.quote(str(path))}"
+    return NeedsClient(f"it uses {str(path)!r}, which is outside the workspace; {cure}")
 
 
 def _cache_around(path: Path) -> Path | None:
@@ -300,7 +303,7 @@ def changed_at(path: Path) -> float:
     except OSError:
         return 0.0
     # Windows has the time of creation there, and in a task's folder fetching a file changes it.
-    return status.st_mtime if os.name == "nt" or "SWARM_JOB" in os.environ else status.st_ctime
+    return status.st_mtime if os.name == "nt" or is_submitted() else status.st_ctime
 
 
 def _begin_alike(part: Path, target: Path) -> bool:

@@ -38,6 +38,7 @@ from swarm.adapter.comparison import (
 __all__ = ["Difference", "Parts", "Uncompared", "differences", "parts_of", "repeated"]
 
 MACHINE_CODE: Final = {field: f"the {field} of its machine code" for field in ("platform", "compiler")}
+_SHOWN_AS_TEXT: Final = (numbers.Number, datetime.date, datetime.time, datetime.timedelta, os.PathLike)
 _PLAIN: Final = frozenset([type(None), bool, int, float, complex])
 
 
@@ -142,7 +143,7 @@ def _leaf_of(value: Any) -> Part | None:
         return Part(float(value))
     if type(value).__module__ == "numpy" and not callable(value):
         return None
-    if isinstance(value, (numbers.Number, datetime.date, datetime.time, datetime.timedelta, os.PathLike)):
+    if isinstance(value, _SHOWN_AS_TEXT):
         return Part(_Form(_label(value)))
     return Part(_Form(value.__qualname__)) if callable(value) and hasattr(value, "__qualname__") else None
 
@@ -215,7 +216,7 @@ def _label(value: Any, depth: int = 4) -> str:
     """Return a text for a key or a member of a set that depends on no address and no order of hashes."""
     if value is None or isinstance(value, (str, bytes, int, float)):
         return shown(value)
-    if isinstance(value, (numbers.Number, datetime.date, datetime.time, datetime.timedelta, os.PathLike)):
+    if isinstance(value, _SHOWN_AS_TEXT):
         return str(value)
     if not depth or callable(value):
         return str(getattr(value, "__qualname__", "..."))

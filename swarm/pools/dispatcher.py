@@ -334,7 +334,7 @@ class Dispatcher:
             recorder.on_usage(usage, count, run_s)
         if piece.check is not None and (offload := self._offload) is not None:
             offload.keep_local_result(piece.check, piece.order(), values[: piece.count], sample)
-        count = count if len(values) == count else piece.chunk.size - piece.start
+        count = count if len(values) == count else piece.count_to_end()
         self.apply(self.scheduler.on_local_result, piece, count, run_s, cpu_s, values)
 
     def _show_progress(self) -> None:

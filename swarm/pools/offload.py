@@ -124,7 +124,7 @@ class Offload:
                 summary.account.node_s = _own_node().seconds()
             if not rows and pool.standby is not None:
                 pool.standby.release()
-            pool.post(pool.apply, self._scheduler.on_nodes, rows)
+            self._apply_later(self._scheduler.on_nodes, rows)
             self._is_closed.wait(NODES_AGE_S)
         self.close()
 
@@ -156,6 +156,10 @@ class Offload:
         """End the threads and the job, without waiting."""
         self._is_closed.set()
         self._sends.put(None)
+
+    def _apply_later(self, handler: Callable[..., None], *args: Any) -> None:
+        """Have the dispatcher's thread give the scheduler an input."""
+        self._pool.post(self._pool.apply, handler, *args)
 
     def _open_store(self) -> Any:
         if self._pool.is_replayed:
@@ -271,7 +275,7 @@ class Offload:
     def _claim(self, batch: Batch) -> bool:
         """Return whether the program still wants all calls of a batch, which is dropped otherwise."""
         if cancelled := [one for one in list(batch.pieces) if not one.chunk.calls.is_wanted()]:
-            self._pool.post(self._pool.apply, self._scheduler.on_cancelled, batch, cancelled)
+            self._apply_later(self._scheduler.on_cancelled, batch, cancelled)
         return not cancelled
 
     def _current_version(self) -> Any:
@@ -321,11 +325,11 @@ class Offload:
                 if pool.placement.is_remote
                 else "no node would have returned its calls in time; nodes need more or longer calls"
             )
-        pool.post(pool.apply, self._scheduler.on_cost, batch, cpu_s, size_bytes)
+        self._apply_later(self._scheduler.on_cost, batch, cpu_s, size_bytes)
         if reply.output or reply.record.has_writes:
-            pool.post(pool.apply, self._scheduler.on_effects, batch)
+            self._apply_later(self._scheduler.on_effects, batch)
         counts = list(map(len, attempt.values))
-        pool.post(pool.apply, self._scheduler.on_reply, batch, counts, reply.seconds, reply.previous)
+        self._apply_later(self._scheduler.on_reply, batch, counts, reply.seconds, reply.previous)
 
     def _on_refused(self, batch: Batch, cause: int, reason: str) -> None:
         """A foreign system's own libraries may be the obstacle, so nodes with another get their try."""
@@ -353,8 +357,7 @@ class Offload:
         pool, reply = self._pool, attempt.reply
         pool.shared_globals.note([batch.function.name], reply.changes)
         self._committer.screen(reply.record, attempt.writes)
-        trace = reply.record.footprint.trace
-        if reason := why_lacking(trace, self._remote.workspace.top, attempt.unsent_variables):
+        if reason := why_lacking(reply.trace, self._remote.workspace.top, attempt.unsent_variables):
             raise NeedsClient(reason)
         if reply.setup is not None:
             self._committer.screen_setup(reply.setup, attempt.writes, pool.started_at)
@@ -368,15 +371,15 @@ class Offload:
         return self._pool.is_replayed and batch.node.name == os.environ.get("SWARM_NODE")
 
     def _doubts(self, batch: Batch, reply: Reply) -> list[Any]:
-        trace = reply.record.footprint.trace
+        trace = reply.trace
         # Only a doubt about the script itself, or its real workers, keeps the submitter's originals.
         is_believed = self._is_home(batch) and not trace.replaced
         return [] if is_believed else self._evidence[batch.function].doubts(trace)
 
     def _unchecked(self, batch: Batch, reply: Reply) -> set[tuple[str, ...]]:
-        evidence, node, trace = self._evidence[batch.function], batch.node, reply.record.footprint.trace
+        evidence, node = self._evidence[batch.function], batch.node
         return (
-            evidence.unchecked(node.name, node.kind, reply.locale, trace)
+            evidence.unchecked(node.name, node.kind, reply.locale, reply.trace)
             if batch.function.is_checked
             else set()
         )
@@ -419,7 +422,7 @@ class Offload:
         ]
         doubts = self._doubts(batch, check.first)
         if found:
-            is_of_kind = evidence.on_differed(node.name, node.kind, check.first.record.footprint.trace)
+            is_of_kind = evidence.on_differed(node.name, node.kind, check.first.trace)
             reason = (
                 f"{doubts[0].text} there, and {found[0]}"
                 if doubts
@@ -449,7 +452,7 @@ class Offload:
         if is_early or (doubts and any([one.error is not None for one in batch.pieces])):
             self._fail(batch, core.RAISED)
             return False
-        is_due = not (doubts or self._is_home(batch)) and evidence.take_sample(reply.record.footprint.trace)
+        is_due = not (doubts or self._is_home(batch)) and evidence.take_sample(reply.trace)
         if doubts or attempt.traits or is_due:
             self._doubt(batch, attempt, may_wait=not (doubts or is_due))
             return False
@@ -469,7 +472,7 @@ class Offload:
         ]
         if not checks:
             attempt.check = Check(self._remote.workspace, attempt.version)
-        self._pool.post(self._pool.apply, self._scheduler.on_doubted, batch, next(iter(checks), None))
+        self._apply_later(self._scheduler.on_doubted, batch, next(iter(checks), None))
 
     def _commit(self, batch: Batch, attempt: _Attempt) -> None:
         pool, results = self._pool, list[Any](attempt.values)
@@ -519,9 +522,9 @@ class Offload:
         elif is_cancelled:  # by `swarm cancel`
             self._pool.cancellation = error if self._pool.placement.is_remote else None
             summary.reasons[summary.OBSTACLE] = "its job was cancelled"
-            self._pool.post(self._pool.apply, self._scheduler.recall)
+            self._apply_later(self._scheduler.recall)
         else:
-            reason = error if isinstance(error, NeedsClient) else why_failed(error)
+            reason = why_failed(error)
             self._fail(batch, cause_of(reason), reason)
 
     def _was_away(self) -> bool:
@@ -549,7 +552,7 @@ class Offload:
             if cause == core.CONFLICT:
                 summary.reasons.setdefault(summary.OBSTACLE, str(reason))
 
-        self._pool.post(self._pool.apply, fail)
+        self._apply_later(fail)
 
 
 def _name_of(batch: Batch) -> str:

@@ -18,6 +18,11 @@ ON_MESH: Final = Placement(is_remote=True, is_checked=False)
 """That of `swarm.compat.multiprocessing` and `swarm submit --spread`."""
 
 
+def is_submitted() -> bool:
+    """Return whether the program runs on a node, as part of a job."""
+    return "SWARM_JOB" in os.environ
+
+
 @final
 class Options:
     """The options of the command.
@@ -37,9 +42,7 @@ class Options:
     def __init__(self) -> None:
         self.workers, self.root, self.environ = 0, "", dict(os.environ)
         self.same_python = self.timeline = self.is_extension = False
-        self.remote = self.unchecked = (
-            "SWARM_JOB" in os.environ
-        )  # a script that 0.5.0 has stored says neither
+        self.remote = self.unchecked = is_submitted()  # a script that 0.5.0 has stored says neither
         self.temporary = self.hint = self.node = ""
         self.built_since: float | None = None
         self.paths: list[str] = []

@@ -89,7 +89,7 @@ class ProcessBackend(_Loky):  # type: ignore[misc]  # as above
             dispatcher = self._dispatcher = Dispatcher(None, options.placement(), self._count, self._limit, 0)
             dispatcher.on_tick = partial(self._on_tick, dispatcher)
         if self.parallel.return_generator and getattr(self.parallel, "return_ordered", True):
-            dispatcher.apply(dispatcher.scheduler.on_ordered, name_of(func.items[0][0]))
+            dispatcher.apply(dispatcher.scheduler.on_ordered, _name_of(func))
         future, self._last = futures.Future(dispatcher), func
         future.add_done_callback(callback)
         # joblib sizes its batches by the clock, so a script's next attempt must find each call by itself.
@@ -97,7 +97,7 @@ class ProcessBackend(_Loky):  # type: ignore[misc]  # as above
         items = [(_with_one_call(func, one),) for one in func.items] if is_cut else [(func,)]
         work = Work(ARGUMENTS, operator.call, items, partial(self._deliver, future), self._run_locally)
         work.owner = id(future)
-        dispatcher.add(name_of(func.items[0][0]), [work])
+        dispatcher.add(_name_of(func), [work])
         return future
 
     apply_async = submit  # its name before joblib 1.5
@@ -113,7 +113,7 @@ class ProcessBackend(_Loky):  # type: ignore[misc]  # as above
     def batch_completed(self, batch_size: int, duration: float) -> None:
         """Size the next batches as if none had waited behind those that were read ahead."""
         own_s = duration / (1 + self._ahead_count / (2 * max(self._count, 2)))
-        run_s = summary.account.costs[name_of(last.items[0][0])].local.value if (last := self._last) else 0.0
+        run_s = _batch_s(last) if (last := self._last) else 0.0
         super().batch_completed(batch_size, max(own_s, min(run_s, duration)))
 
     def abort_everything(self, ensure_ready: bool = True) -> None:
@@ -149,10 +149,10 @@ class ProcessBackend(_Loky):  # type: ignore[misc]  # as above
         self._read_at = time.monotonic() + TICK_S
         if (is_reading := parallel._original_iterator is not None) != self._is_reading:
             self._is_reading = is_reading
-            dispatcher.apply(scheduler.on_source, name_of(last.items[0][0]), None, is_reading)
+            dispatcher.apply(scheduler.on_source, _name_of(last), None, is_reading)
         if is_reading and str(parallel.pre_dispatch).replace(" ", "") == "2*n_jobs":
             slots = sum([node.slots for node in list(scheduler.backlog.nodes.values())])
-            batch_s = summary.account.costs[name_of(last.items[0][0])].local.value or 1.0
+            batch_s = _batch_s(last) or 1.0
             wanted = min(int(_AHEAD_S * self._count / batch_s), _AHEAD_MAX) + 4 * slots
             if batch_s >= _BATCH_MIN_S or slots:
                 self._read_ahead(min(wanted, 4 * self._ahead_count + 32), last)
@@ -171,6 +171,15 @@ class ProcessBackend(_Loky):  # type: ignore[misc]  # as above
                 parallel.dispatch_next()
                 if self._ahead_count.bit_count() == 1 and (new := self._last) is not None:  # a sample
                     self._batch_bytes = added_bytes(last.items, new.items)
+
+
+def _name_of(batch: Any) -> str:
+    return name_of(batch.items[0][0])
+
+
+def _batch_s(batch: Any) -> float:
+    """Return how long a batch of this function takes on this computer, or 0 if that is unknown."""
+    return summary.account.costs[_name_of(batch)].local.value
 
 
 def _with_one_call(batch: Any, call: object) -> Any:

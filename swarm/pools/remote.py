@@ -27,7 +27,7 @@ from swarm.pools.driver import Driver
 from swarm.pools.early.imports import ImportRequest, ask_to_import
 from swarm.pools.early.learning import learned
 from swarm.pools.early.references import reference_of
-from swarm.pools.options import ON_MESH, options
+from swarm.pools.options import ON_MESH, is_submitted, options
 from swarm.pools.package_budget import pace_packages
 from swarm.pools.recording import timeline
 from swarm.pools.session import Session, current_session, workspace_for
@@ -301,7 +301,7 @@ class Remote:
     def _check(self, mentions: Mentions, python: str) -> str:
         """Have the variables that a pickle names sent, and return the Pythons that can run it."""
         for name in named_in(" ".join(mentions.words), self._portable) - self._variables.keys():
-            if is_secret(name, self._portable[name]) and "SWARM_JOB" not in os.environ:
+            if is_secret(name, self._portable[name]) and not is_submitted():
                 raise NeedsClient(f"the variable {name} looks like a secret; to send it, add --env {name}")
             self._variables[name] = self._portable[name]
         if sys.flags.bytes_warning > 1:

@@ -21,7 +21,7 @@ from swarm.adapter.workers import own_modules
 from swarm.errors import ConnectionLost, LocalProtocolError
 from swarm.pools.calls import NeedsClient
 from swarm.pools.driver import call_counts, stop_all
-from swarm.pools.options import may_spread, options
+from swarm.pools.options import is_submitted, may_spread, options
 from swarm.pools.recording.client_costs import BatchMeter
 from swarm.pools.recording.recorder import recorder
 from swarm.pools.summary import say
@@ -98,7 +98,7 @@ class Session:
     def _close(self) -> None:
         is_exiting = False
         while not is_exiting:
-            is_exiting = self._is_exiting.wait(_REPORT_S if "SWARM_JOB" in os.environ else None)
+            is_exiting = self._is_exiting.wait(_REPORT_S if is_submitted() else None)
             report_calls(self.mesh, *call_counts(), self._times)
         for end in list(self.endings):
             end()
@@ -109,9 +109,9 @@ class Session:
     def _exit(self) -> None:
         if may_spread():
             stop_all()
-            self._times = recorder.packed() if "SWARM_JOB" in os.environ else b""
+            self._times = recorder.packed() if is_submitted() else b""
             self._is_exiting.set()
-            self._closer.join(_SCRIPT_EXIT_S if "SWARM_JOB" in os.environ else _EXIT_S)
+            self._closer.join(_SCRIPT_EXIT_S if is_submitted() else _EXIT_S)
 
 
 def workspace_for(folder: Path) -> Workspace:

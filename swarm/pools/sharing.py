@@ -11,9 +11,10 @@ from collections.abc import Callable, Sequence
 from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import Any, Final, final
 
+CACHED_FUNCTION: Final = type(functools.cache(len))
 _ATOMS: Final = frozenset([int, float, complex, bool, str, bytes, range, type(None), type, FunctionType])
 """Immutable, or pickled by name."""
-_DEFINITIONS: Final = (type, FunctionType, ModuleType, type(functools.cache(len)))
+_DEFINITIONS: Final = (type, FunctionType, ModuleType, CACHED_FUNCTION)
 
 
 def is_immutable(values: Sequence[Any]) -> bool:

@@ -9,7 +9,7 @@ import sys
 from typing import Final
 
 from swarm.pools.core.account import Account
-from swarm.pools.options import options, usable_cores
+from swarm.pools.options import is_submitted, options, usable_cores
 from swarm.pools.snapshot.shell import is_kernel
 
 NO_MESH, OBSTACLE, LIMIT, TOO_SLOW, NOT_READY, TOO_SHORT = range(6)
@@ -38,7 +38,7 @@ def say(text: str) -> None:
 def say_obstacle(reason: object, function: str, nodes: str = "") -> None:
     """Say why a function stays on this computer, or away from some nodes."""
     if str(reason):
-        place = "the script's node" if "SWARM_JOB" in os.environ else "this computer"
+        place = "the script's node" if is_submitted() else "this computer"
         line = f"{function} does not run on {nodes}" if nodes else f"{function} runs on {place}"
         say(f"{line}: {reason}")
         reasons.setdefault(OBSTACLE, f"{line}: {reason}" if nodes else str(reason))

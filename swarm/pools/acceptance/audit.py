@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import sys
+import threading
 from collections.abc import Callable, Iterable
 from typing import Any, Final, TypeAlias
 
@@ -19,6 +20,11 @@ def listen(events: Iterable[str], listener: Listener) -> None:
         sys.addaudithook(_hook)
     for event in events:
         _listeners[event] = _listeners.get(event, {}) | {listener: None}
+
+
+def other_threads() -> set[int | None]:
+    """Return the ids of the threads that run now beside this one; their events are not those of a call."""
+    return {thread.ident for thread in threading.enumerate()} - {threading.get_ident()}
 
 
 def _hook(event: str, args: tuple[Any, ...], listeners: dict[str, dict[Listener, None]] = _listeners) -> None:

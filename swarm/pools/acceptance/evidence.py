@@ -39,7 +39,8 @@ class Evidence:
 
     def take_sample(self, trace: Trace) -> bool:
         """Count a batch without open doubts; return whether its confirmed failures are due for a check."""
-        self._uses.update(found := [one for one in judge(trace) if one.kind == FAILED])
+        found = failures_in(trace)
+        self._uses.update(found)
         return any([self._uses[one] % _SAMPLE_EACH == _SAMPLE_FIRST for one in found])
 
     def unchecked(self, node: str, kind: str, locale: str, trace: Trace) -> set[tuple[str, ...]]:
@@ -89,3 +90,8 @@ class Evidence:
             {one: before[one] + 1 for one in found if not before or one in before}
         )
         return set(counts), max(counts.values(), default=0) >= _UNEXPLAINED_MAX
+
+
+def failures_in(trace: Trace) -> list[Doubt]:
+    """Return the doubts about programs that have failed."""
+    return [one for one in judge(trace) if one.kind == FAILED]

@@ -16,6 +16,7 @@ from swarm.pools.acceptance.global_watch import (
     closure_of,
     module_name,
     program_modules,
+    unbound,
 )
 
 _OBJECTS_MAX: Final = 100
@@ -134,8 +135,7 @@ class Reach:
             found += map(one.__globals__.get, _names(one.__code__).variables)
             found += [*dict(closure_of(one)).values(), one.__defaults__, one.__kwdefaults__]
         for one in self._seen.values():
-            is_class = issubclass(type(one), type) and module_name(one.__module__) in self._modules
-            if is_class or (type(one) is ModuleType and module_name(one.__name__) in self._modules):
+            if self._is_own_class(one) or self._is_own_module(one):
                 found += map(vars(one).get, self._attributes)
         return [one for one in found if one is not None]
 
@@ -163,14 +163,20 @@ class Reach:
         )
         return bool(readers) and not (is_table and is_private)
 
+    def _is_own_module(self, item: Any) -> bool:
+        return type(item) is ModuleType and module_name(item.__name__) in self._modules
+
+    def _is_own_class(self, item: Any) -> bool:
+        return issubclass(type(item), type) and module_name(item.__module__) in self._modules
+
     def _visit(self, item: Any) -> list[Any]:
         """Return the values that a definition certainly leads to, and note those that need their name."""
         if type(item) is FunctionType:
             held = [*dict(closure_of(item)).values(), vars(item), item.__defaults__, item.__kwdefaults__]
             return held + (self._visit_code(item) if _home_of(item) in self._modules else [])
-        if type(item) is ModuleType and module_name(item.__name__) in self._modules:
+        if self._is_own_module(item):
             self._members += vars(item).copy().items()
-        elif issubclass(type(item), type) and module_name(item.__module__) in self._modules:
+        elif self._is_own_class(item):
             # A library calls the methods of its subclasses.
             homes = {module_name(base.__module__) for base in item.__mro__}
             is_open = bool(homes.difference(self._modules, _PLAIN_BASES))
@@ -215,7 +221,7 @@ def possible_readers(
         for value in vars(module).copy().values():
             is_class = issubclass(type(value), type) and module_name(value.__module__) == home
             for member in list(vars(value).values()) if is_class else [value]:
-                one = member.__func__ if type(member) in (staticmethod, classmethod) else member
+                one = unbound(member)
                 if (
                     type(one) is FunctionType
                     and one not in changer.functions

@@ -20,13 +20,15 @@ from collections.abc import Iterable, Iterator
 from types import FunctionType, MemberDescriptorType, ModuleType
 from typing import Any, Final, TypeAlias, final
 
+from swarm.pools.sharing import CACHED_FUNCTION
+
 Variable: TypeAlias = tuple[str, str, str]
 """A module, a global, and "" or, for a class or function, an attribute or a variable of its closure."""
 Changes: TypeAlias = dict[Variable, bool]
 """For each whether it was only *loaded*: it was None or absent, as a model is before its first use."""
 
 CONTAINERS: Final[tuple[Any, ...]] = (dict, list, tuple, set, frozenset, deque)
-_WRAPPERS: Final = (staticmethod, classmethod, type(functools.cache(len)))
+_WRAPPERS: Final = (staticmethod, classmethod, CACHED_FUNCTION)
 _ATOMS: Final = frozenset([int, float, complex, bool, str, bytes, type(None)])
 _ALLOWED: Final = (
     "random.",
@@ -91,6 +93,11 @@ def attributes_of(value: object) -> dict[str, Any]:
     with contextlib.suppress(Exception):
         return dict(object.__getattribute__(value, "__dict__"))
     return {}
+
+
+def unbound(member: Any) -> Any:
+    """Return the function of a static method or a class method, and anything else as it is."""
+    return member.__func__ if type(member) in (staticmethod, classmethod) else member
 
 
 def closure_of(function: FunctionType) -> Iterator[tuple[str, Any]]:

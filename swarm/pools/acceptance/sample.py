@@ -22,7 +22,7 @@ from pathlib import Path
 from traceback import walk_stack
 from typing import Any, Final, final
 
-from swarm.pools.acceptance.audit import listen
+from swarm.pools.acceptance.audit import listen, other_threads
 
 MADE, WRITTEN, REMOVED = range(3)
 OUTPUT_BYTES_MAX: Final = 1024 * 1024
@@ -102,7 +102,7 @@ class _Observer:
     def __init__(self, sample: Sample) -> None:
         self._sample, self._before = sample, dict[str, object]()
         self._children: list[tuple[str, Any]] = []
-        self._others = {one.ident for one in threading.enumerate()} - {threading.get_ident()}
+        self._others = other_threads()
 
     def is_of_call(self) -> bool:
         modules = [str(frame.f_globals.get("__name__")) for frame, _ in walk_stack(sys._getframe())]

@@ -192,13 +192,13 @@ class Shim:
             f"exec 7>&-; {self._run}" if self._is_recipe else f"exec 7>&-; swarm_exec={_quoted(self._exec)}"
         )
 
-    def finish(self, output: bytes, errors: bytes, code: int = 0) -> None:
+    def finish(self, output: bytes, errors: bytes) -> None:
         """Let it print something and exit, in place of its command."""
         line = ""
         for number, data in [one for one in enumerate((output, errors), 1) if one[1]]:
             Path(f"{self.path}.{number}").write_bytes(data)
             line += f"command -p cat {self.path}.{number} >&{number} || exit; "
-        self.answer(f"{line}exit {code}")
+        self.answer(f"{line}exit 0")
 
     def answer(self, line: str) -> None:
         """Send a line."""

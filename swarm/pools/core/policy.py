@@ -211,7 +211,7 @@ class Policy:
         """Return how many calls a node should be given now, 0 if that does not pay."""
         costs, own = function.costs, function.costs.nodes[node.name]
         is_idle, call_s, local_s = (
-            len(node.running) < node.slots,
+            not node.is_full(),
             costs.call_s(node.name),
             self.local_s(function, now),
         )
@@ -252,7 +252,7 @@ class Policy:
     def is_within_limit(self, function: Function, node: Node, now: float) -> bool:
         """Return whether a node may have one of a limited pool's places."""
         backlog, count = self._backlog, self._backlog.remote_count()
-        if len(node.running) >= node.slots or count + len(backlog.local) >= backlog.limit:
+        if node.is_full() or count + len(backlog.local) >= backlog.limit:
             return False
         if function.is_remote or count < backlog.limit - backlog.workers:
             return True
@@ -319,7 +319,7 @@ class Policy:
                 < min(own_s, (1 + _FASTER) * self.local_s(function, now))
                 and (1 + _FASTER) * costs.batch_s(node.name, batch.count) < abs(batch.due_at - now)
                 for node in self._backlog.nodes_for(function, now)
-                if len(node.running) < node.slots
+                if not node.is_full()
             ]
         )
 

@@ -137,10 +137,11 @@ class Scheduler:
             self.added_count += chunk.size
             if function.unseen_count:
                 function.unseen_count = max(function.unseen_count - chunk.size, 0)
+            piece = Piece(function, chunk, 0, chunk.size)
             if self.is_matching:
-                self.unmatched[chunk] = [Piece(function, chunk, 0, chunk.size)]
+                self.unmatched[chunk] = [piece]
             else:
-                function.queue.append(Piece(function, chunk, 0, chunk.size))
+                function.queue.append(piece)
         if self.unmatched:
             self.connect(now)
             self.effects.append((MATCH, None))
@@ -222,7 +223,7 @@ class Scheduler:
             check.pending_count -= 1
             self._compare(check)
         if count < piece.count:
-            self._requeue(Piece(function, piece.chunk, piece.start + count, piece.count - count))
+            self._requeue(piece.after(count))
         self._finish(piece, count, result, now)
         self._after_local(now)
 
@@ -236,7 +237,7 @@ class Scheduler:
             self.wake_at = now
             self._requeue(piece)
         else:
-            self._finish(piece, piece.chunk.size - piece.start, error, now)
+            self._finish(piece, piece.count_to_end(), error, now)
         self._after_local(now)
 
     def on_workers_replaced(self, count: int, now: float) -> None:
@@ -305,7 +306,7 @@ class Scheduler:
         batch.node.loss_count = 0
         for piece, count in zip(batch.pieces, counts + [0] * len(batch.pieces), strict=False):
             if count < piece.count:
-                rest = Piece(piece.function, piece.chunk, piece.start + count, piece.count - count)
+                rest = piece.after(count)
                 rest.error = piece.error
                 piece.count = count
                 self._requeue(rest)
@@ -351,7 +352,7 @@ class Scheduler:
         self._drop_unsuitable(now)
         for piece in pieces[-1:] if cause == CHANGED else ():  # only the last can be followed in its chunk
             self._cut_off(piece.chunk, piece.start, now)
-            piece.count = piece.chunk.size - piece.start
+            piece.count = piece.count_to_end()
             self._requeue(piece)
 
     def on_cancelled(self, batch: Batch, pieces: list[Piece], now: float) -> None:
@@ -361,7 +362,7 @@ class Scheduler:
         batch.node.discarded.append(batch.number)
         self._drop(batch, now)
         for piece in pieces:
-            self._finish(piece, piece.chunk.size - piece.start, [], now)
+            self._finish(piece, piece.count_to_end(), [], now)
 
     def on_agreed(self, batch: Batch, now: float) -> None:
         """Handle a check that has passed."""
@@ -406,7 +407,7 @@ class Scheduler:
         batch.function.commit_count += 1
         self._stale_count *= batch.record is None
         for piece, result in zip(pieces, results, strict=False):
-            count = piece.chunk.size - piece.start if isinstance(result, Exception) else piece.count
+            count = piece.count_to_end() if isinstance(result, Exception) else piece.count
             self._finish(piece, count, result, now)
 
     def plan(self, now: float) -> None:
@@ -559,8 +560,7 @@ class Scheduler:
         return found if found is None or backlog.limit != 1 or self._is_first(found[1]) else None
 
     def _is_first(self, piece: Piece) -> bool:
-        backlog = self.backlog
-        queues = [backlog.home, backlog.recorded, *[one.queue for one in backlog.functions.values()]]
+        queues = [self.backlog.recorded, *self.backlog.queues()]
         firsts = [one.pieces[0] for one in queues if one.pieces]
         firsts += next(filter(None, self.unmatched.values()), [])[:1]
         return all([one.order() >= piece.order() for one in firsts])
@@ -585,7 +585,7 @@ class Scheduler:
                 continue  # the last calls start in the program's order, as they would without nodes
             piece = queue.take(piece, policy.local_count(piece, now))
             if piece.error is not None:  # the nodes have had their try
-                self._finish(piece, piece.chunk.size - piece.start, piece.error, now)
+                self._finish(piece, piece.count_to_end(), piece.error, now)
                 continue
             if not backlog.local:
                 backlog.progress_at = now
@@ -621,9 +621,7 @@ class Scheduler:
         for batch in list(self.backlog.batches.values()):
             if batch.pieces and batch.state != COMMITTING:
                 if batch.is_overdue or self.policy.is_overtaken(batch, now):
-                    for piece in batch.pieces:
-                        piece.failure_count = _FAILURES_MAX
-                    self._release(batch, now)
+                    self._keep_home(batch, now)
 
     def _take_back(self, now: float, before: Piece | None = None) -> bool:
         """Take one batch back for an idle local worker, if any is not worth waiting for."""
@@ -642,12 +640,16 @@ class Scheduler:
                 batch.state == RUNNING and batch.pieces[0].order() < before.order() and batch.due_at < now
             ):
                 if (until := self.policy.awaited_until(batch, idle_count, now)) <= now:
-                    for piece in batch.pieces:  # a long call would be late on a node again and again
-                        piece.failure_count = _FAILURES_MAX
-                    self._release(batch, now)
+                    self._keep_home(batch, now)  # a long call would be late on a node again and again
                     return True
                 self.wake_at = min(self.wake_at, until)
         return False
+
+    def _keep_home(self, batch: Batch, now: float) -> None:
+        """Take the calls of a batch back, and offer them to no node again."""
+        for piece in batch.pieces:
+            piece.failure_count = _FAILURES_MAX
+        self._release(batch, now)
 
     def _release(self, batch: Batch, now: float) -> None:
         """Requeue the pieces of a batch. One that has started may go on, and still measures its node."""
@@ -672,7 +674,7 @@ class Scheduler:
     def _offer(self, function: Function, node: Node, now: float) -> bool:
         """Send a node the batch that it needs next; return whether there was one."""
         backlog, first = self.backlog, function.queue.pieces[0]
-        is_busy = len(node.running) >= node.slots
+        is_busy = node.is_full()
         if node.name not in function.warm:
             loads = [one for one in node.running if one.function is function]
             if is_busy or len(loads) >= self.policy.load_count(function, node):
@@ -751,7 +753,7 @@ class Scheduler:
     def _send(self, batch: Batch, now: float) -> None:
         node = batch.node
         batch.state = RUNNING
-        batch.is_overlapped = len(node.running) >= node.slots
+        batch.is_overlapped = node.is_full()
         batch.started_at = self.policy.free_at(node, now)
         batch.due_at = batch.started_at + batch.function.costs.batch_s(node.name, batch.count)
         node.running.append(batch)
@@ -848,14 +850,14 @@ class Scheduler:
     def _cut_off(self, chunk: Chunk, start: int, now: float) -> None:
         """Remove the calls of a chunk from a position on, except those that a local worker has."""
         for first, batch in list(self.replays.items()):
-            if any([one.chunk is chunk and one.start >= start for one in batch.pieces]):
+            if batch.reaches(chunk, start):
                 self._unshelve(first)
         if chunk in self.unmatched:
             self.unmatched[chunk] = [one for one in self.unmatched[chunk] if one.start < start]
         for batch in list(self.backlog.batches.values()):
-            if any([one.chunk is chunk and one.start >= start for one in batch.pieces]):
+            if batch.reaches(chunk, start):
                 self._drop(batch, now)
-        for queue in (self.backlog.home, *[one.queue for one in self.backlog.functions.values()]):
+        for queue in self.backlog.queues():
             for piece in queue.take_from(chunk, start):
                 self._abandon_check(piece, now)
 

@@ -68,6 +68,14 @@ class Piece:
         """Return its place among all calls of the pool."""
         return self.chunk.number, self.start
 
+    def count_to_end(self) -> int:
+        """Return how many calls its chunk has from the start of this piece on."""
+        return self.chunk.size - self.start
+
+    def after(self, count: int) -> Piece:
+        """Return a new piece of the calls that follow its first `count`."""
+        return Piece(self.function, self.chunk, self.start + count, self.count - count)
+
     def is_splittable(self) -> bool:
         """Return whether it may be cut."""
         return self.chunk.is_splittable and (self.chunk.is_independent or not self.function.changes_shared)
@@ -172,6 +180,10 @@ class Node:
         self.start_s = self.paused_until = 0.0
         self.loss_count = 0
 
+    def is_full(self) -> bool:
+        """Return whether each of its slots has a batch."""
+        return len(self.running) >= self.slots
+
 
 @final
 class Batch:
@@ -201,6 +213,10 @@ class Batch:
         self.check_key, self.pending_count = node.kind, 1
         self.awaited_check: Batch | None = None
         self.started_at = self.due_at = self.run_s = 0.0
+
+    def reaches(self, chunk: Chunk, start: int) -> bool:
+        """Return whether it has a piece of this chunk that begins at `start` or later."""
+        return any([one.chunk is chunk and one.start >= start for one in self.pieces])
 
     def is_check(self) -> bool:
         """Return whether it is to be compared with a local run."""
@@ -255,6 +271,10 @@ class Backlog:
         self.source_count = 0
         self.progress_at = self.round_at = self.run_s = self.cpu_s = 0.0
 
+    def queues(self) -> list[Queue]:
+        """Return the queues of all pieces that wait to be run."""
+        return [self.home, *[one.queue for one in self.functions.values()]]
+
     def nodes_for(self, function: Function, now: float) -> list[Node]:
         """Return the nodes that may be given calls of a function."""
         nodes = [node for node in self.nodes.values() if function.suits(node, now)]
@@ -266,7 +286,7 @@ class Backlog:
     def pieces_for(self, wait: Wait) -> list[Piece]:
         """Return the unfinished pieces that a wait needs."""
         pieces = [*self.local, *[piece for batch in self.batches.values() for piece in batch.pieces]]
-        for queue in [self.home, *[one.queue for one in self.functions.values()]]:
+        for queue in self.queues():
             pieces.extend(itertools.islice(queue.pieces, _SEARCHED_MAX))
         pieces = [one for one in pieces if one.chunk.owner in wait.owners]
         numbers = {one.chunk.number for one in pieces if one.chunk.has_left or not wait.is_any}

@@ -40,7 +40,7 @@ class Hint:
         try:
             with open(path, "rb") as file:
                 data = file.read()
-            fields = marshal.loads(data[4:]) if data[:4] == _checksum(data[4:]) else {}  # noqa: S302 - our own
+            fields = marshal.loads(data[4:]) if data[:4] == checksum(data[4:]) else {}  # noqa: S302 - our own
         except (OSError, EOFError, ValueError):
             return
         if {name: type(value) for name, value in fields.items()} == _FIELDS:  # another release may differ
@@ -49,15 +49,16 @@ class Hint:
     def save(self, path: str) -> None:
         """Store it; raises OSError."""
         data = marshal.dumps(vars(self), 4)
-        save_cached(path, _checksum(data) + data, _HINTS_MAX)
+        save_cached(path, checksum(data) + data, _HINTS_MAX)
 
 
 def hint_path(words: Sequence[str], environ: Mapping[str, str]) -> str:
     """Return the file for the arguments of Python in the current folder; raises OSError."""
     scripts = [os.stat(one).st_mtime_ns for one in words if one.endswith(".py") and os.path.isfile(one)]
-    name = _checksum(ascii([os.getcwd(), *words, scripts[:1]]).encode()).hex()
+    name = checksum(ascii([os.getcwd(), *words, scripts[:1]]).encode()).hex()
     return os.path.abspath(os.path.join(home_folder(environ), "hints", name))
 
 
-def _checksum(data: bytes) -> bytes:
+def checksum(data: bytes | memoryview) -> bytes:
+    """Return the four bytes by which a cached file is known to be whole."""
     return zlib.crc32(data).to_bytes(4, "big")

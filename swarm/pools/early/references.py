@@ -14,12 +14,12 @@ import os
 import subprocess
 import sys
 import time
-import zlib
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from swarm.pools.calls import NeedsClient
-from swarm.pools.options import options
+from swarm.pools.early.hints import checksum
+from swarm.pools.options import is_submitted, options
 from swarm.pools.recording.store import home_folder, save_cached
 from swarm.pools.snapshot.libraries import object_graph
 from swarm.pools.summary import account
@@ -38,7 +38,7 @@ def reference_of(workspace: Workspace, modules: tuple[str, ...], imported: tuple
     path = _path_for(workspace, order)
     with contextlib.suppress(OSError, EOFError, ValueError):
         data = memoryview(Path(path).read_bytes())
-        if int.from_bytes(data[:4]) == zlib.crc32(data[4:]):
+        if data[:4] == checksum(data[4:]):
             stamps, graph, _ = marshal.loads(data[4:])  # noqa: S302 - from our script
             if all([object_graph.stamp_of(file) == stamp for file, stamp in stamps.items()]):
                 os.utime(path)
@@ -51,7 +51,7 @@ def reference_of(workspace: Workspace, modules: tuple[str, ...], imported: tuple
         )
     if path and path == _path_for(workspace, order):
         with contextlib.suppress(OSError):
-            save_cached(path, zlib.crc32(done.stdout).to_bytes(4) + done.stdout, _CACHED_MAX)
+            save_cached(path, checksum(done.stdout) + done.stdout, _CACHED_MAX)
     _, graph, cpu_s = marshal.loads(done.stdout)  # noqa: S302 - likewise
     account.spent_s += cpu_s
     return bytes(graph)
@@ -59,7 +59,7 @@ def reference_of(workspace: Workspace, modules: tuple[str, ...], imported: tuple
 
 def _path_for(workspace: Workspace, order: object) -> str:
     """Return the file in the cache; "" on a node, whose card is spared."""
-    if "SWARM_JOB" in os.environ:
+    if is_submitted():
         return ""
     # Python's own reads are stamped, so an edit of the script need not count. C code may read any other file.
     files = [

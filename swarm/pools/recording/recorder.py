@@ -20,7 +20,7 @@ from swarm.pools.core.account import ROUND_MIN_S
 from swarm.pools.core.estimates import NodeCosts
 from swarm.pools.core.scheduler import Scheduler
 from swarm.pools.core.state import Batch, Chunk, Piece
-from swarm.pools.options import options
+from swarm.pools.options import is_submitted, options
 from swarm.pools.recording.inputs import Traffic
 from swarm.pools.recording.store import runs_folder, save_record
 from swarm.pools.summary import NOT_READY, account, reasons
@@ -312,11 +312,11 @@ class Recorder:
         self._done_count += count
         if (current := self._round) is not None and count:
             current.is_helped, costs = True, batch.function.costs
-            speed = _speed(costs.nodes[batch.node.name])
-            call_s = batch.run_s / count * speed or costs.local.value or batch.run_s / count
+            remote_s = batch.run_s / count
+            call_s = remote_s * _speed(costs.nodes[batch.node.name]) or costs.local.value or remote_s
             node = None
             if _IS_SUBMITTED:  # no local worker tells the nodes' speeds
-                node, call_s = batch.node.name, batch.run_s / count
+                node, call_s = batch.node.name, remote_s
                 self._has_replayed |= batch.record is not None
             for piece in batch.pieces:
                 current.add_calls(piece, piece.count, piece.count * call_s, node)
@@ -376,6 +376,6 @@ def _own_cpu_s() -> float:
     return time.process_time() - account.spent_s - account.packages_s
 
 
-_IS_SUBMITTED: Final = "SWARM_JOB" in os.environ
+_IS_SUBMITTED: Final = is_submitted()
 _NAME: Final = os.path.basename(str(sys.argv[0])) if sys.argv else ""
 recorder: Final = Recorder()

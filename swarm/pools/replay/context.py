@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import functools
 import sys
 from types import FunctionType
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from swarm.adapter.fingerprints import WITHOUT_GLOBALS, Fingerprints, is_of_python, main_as_one
 from swarm.adapter.workers import Image, ImageWriter, Name, own_modules
+from swarm.pools.sharing import CACHED_FUNCTION
 from swarm.pools.snapshot.layers import LayerWriter
 from swarm.pools.snapshot.libraries.changes import find
 from swarm.pools.snapshot.libraries.object_graph import STATE, package_of
@@ -17,7 +17,7 @@ from swarm.pools.worker.generators import is_shared_generator
 if TYPE_CHECKING:
     from swarm.adapter.traces import NodeFile
 
-_DEFINITIONS: Final = (type, FunctionType, type(functools.cache(len)))
+_DEFINITIONS: Final = (type, FunctionType, CACHED_FUNCTION)
 
 
 class Scope(NamedTuple):

@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple, final
 
 from swarm.pools.calls import NeedsClient
 
-_PLAIN: Final = (str, int, float, bool, type(None))
+PLAIN: Final = (str, int, float, bool, type(None))
 
 
 class HandlerState(NamedTuple):
@@ -51,7 +51,7 @@ def logger_states() -> dict[str, LoggerState]:
 def _state_of(handler: logging.Handler) -> HandlerState:
     bases = [one for one in type(handler).__mro__ if one.__module__ in ("logging", "logging.handlers")]
     kind, stream = next(iter(bases), logging.Handler), vars(handler).get("stream")
-    attributes = {name: one for name, one in vars(handler).items() if type(one) in _PLAIN}
+    attributes = {name: one for name, one in vars(handler).items() if type(one) in PLAIN}
     name = "stdout" if stream is sys.stdout else "stderr" if stream is sys.stderr else ""
     return HandlerState(kind.__module__, kind.__name__, kind is type(handler), attributes, name)
 

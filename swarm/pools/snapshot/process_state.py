@@ -45,11 +45,10 @@ def current_state(is_inherited: bool) -> ProcessState:
     """Return the state of this process; unless it `is_inherited`, only what a new interpreter is told."""
     path = [str(Path(one).absolute()) for one in sys.path if "-packages" not in one]
     state = ProcessState(str(Path.cwd()), sys.argv, path, 1000, sys.get_int_max_str_digits(), {}, [])
-    state = state._replace(windows_encoding=windows_encoding())
+    state = state._replace(umask=own_umask(), windows_encoding=windows_encoding())
     if os.name == "nt":
         streams = [sys.__stdout__, sys.__stderr__]
         state = state._replace(windows_streams=tuple([(one.encoding, one.errors) for one in streams if one]))
-    state = state._replace(umask=own_umask())
     if not is_inherited:
         return state
     state = state._replace(loggers=logger_states(), log_threshold=logging.root.manager.disable)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import functools
 import gc
 import math
 import os
@@ -13,14 +12,14 @@ from typing import Any, Final, NamedTuple, final
 
 from swarm.adapter import confinement
 from swarm.adapter.traces import NodeFile, programs_of, uses_packages
-from swarm.pools.sharing import digest_of, is_immutable
+from swarm.pools.acceptance.global_watch import unbound
+from swarm.pools.sharing import CACHED_FUNCTION, digest_of, is_immutable
 from swarm.pools.snapshot.libraries.changes import Change, find, states_at
 from swarm.pools.snapshot.libraries.object_graph import STATE, package_of
 from swarm.pools.worker.generators import Generators, is_shared_generator
 from swarm.pools.worker.imports import Imports
 from swarm.pools.worker.state import globals_digest
 
-_CACHED: Final = type(functools.cache(len))
 _FREE_S: Final = 2.0
 _SHARE: Final = 0.04
 """Comparing globals may take so many CPU seconds, and this share of the calls' time."""
@@ -145,8 +144,8 @@ class History:
         """Return the program's state and how often its caches were filled, None if that cannot be known."""
         began_s, values = time.thread_time(), [one for module in modules for one in vars(module).values()]
         values += [one for kind in values if isinstance(kind, type) for one in vars(kind).values()]
-        values = [one.__func__ if type(one) in (staticmethod, classmethod) else one for one in values]
-        caches = [one for one in values if type(one) is _CACHED]
+        values = list(map(unbound, values))
+        caches = [one for one in values if type(one) is CACHED_FUNCTION]
         digests = globals_digest(modules, False, math.inf), digest_of(list(map(_mutable_in, caches)))
         self._credit_s -= time.thread_time() - began_s
         fills = [one.cache_info().misses for one in caches]

@@ -6,7 +6,6 @@ import atexit
 import contextlib
 import gc
 import io
-import logging
 import os
 import sys
 import threading
@@ -22,6 +21,7 @@ from swarm.adapter.confinement import inodes_of
 from swarm.adapter.workers import files_open_to_write
 from swarm.pools.acceptance.global_uses import definitions_in
 from swarm.pools.calls import NeedsClient
+from swarm.pools.snapshot.loggers import all_loggers
 
 _WAITS: Final = frozenset(
     [
@@ -79,8 +79,7 @@ class Leftovers:
 
     def check_files(self, written: Iterable[str], versions: dict[str, tuple[int, ...]]) -> None:
         """Refuse a file that calls keep open for writing, given what they have opened so, and have read."""
-        loggers = [logging.root, *logging.root.manager.loggerDict.values()]
-        handlers = [one for logger in loggers for one in getattr(logger, "handlers", ())]
+        handlers = [one for logger in all_loggers().values() for one in logger.handlers]
         held = (
             files_open_to_write()
             - self._of_setup

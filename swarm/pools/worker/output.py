@@ -14,7 +14,7 @@ from collections.abc import Iterator
 from typing import Any, Final, TypeAlias, final
 
 from swarm.adapter.workers import paths_for_client
-from swarm.pools.snapshot.loggers import Proxies
+from swarm.pools.snapshot.loggers import PLAIN, Proxies
 
 Output: TypeAlias = list[tuple[int, Any]]
 """Bytes for the descriptor 1 or 2, or 0 and the fields of a log record."""
@@ -79,13 +79,12 @@ class Capture(logging.Handler):
             self.handleError(record)
             return
         fields = {**vars(record), "msg": record.message, "args": None, "exc_info": None}
-        plain = (str, int, float, bool, type(None))
         with self._collecting:
             self._collect()
             self._output.append(
                 (
                     0,
-                    {key: one if type(one) in plain else str(one) for key, one in fields.items()}
+                    {key: one if type(one) in PLAIN else str(one) for key, one in fields.items()}
                     | {_HANDLER: handler},
                 )
             )

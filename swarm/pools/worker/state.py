@@ -10,6 +10,8 @@ from types import FunctionType, ModuleType
 from typing import Any, Final, final
 
 from swarm.adapter.workers import later_modules, shared_lookups
+from swarm.pools.acceptance.audit import other_threads
+from swarm.pools.acceptance.global_watch import closure_of, unbound
 from swarm.pools.calls import NeedsRerun
 from swarm.pools.sharing import digest_of
 
@@ -40,8 +42,7 @@ def _held_by(value: Any, modules: set[str]) -> object:
         return None
     held: list[Any] = []
     for name, one in vars(value).items():
-        inner = one.__func__ if type(one) in (staticmethod, classmethod) else one
-        inner = one.fget if type(one) is property else inner
+        inner = one.fget if type(one) is property else unbound(one)
         if type(inner) is FunctionType:
             has_data = inner.__defaults__ or inner.__kwdefaults__ or inner.__closure__ or vars(inner)
             if has_data and not name.startswith("__annotate"):  # Python 3.14 makes that one
@@ -50,9 +51,7 @@ def _held_by(value: Any, modules: set[str]) -> object:
             held.append((name, one))
     if isinstance(value, FunctionType):
         held += value.__defaults__, value.__kwdefaults__
-        for cell in value.__closure__ or ():
-            with contextlib.suppress(ValueError):  # it is empty
-                held.append(cell.cell_contents)
+        held += dict(closure_of(value)).values()
     return held, getattr(value, "__bases__", ())
 
 
@@ -61,7 +60,7 @@ class PackageWatch:
     """Stops calls that import a package of the program before its settings have been sent."""
 
     def __init__(self) -> None:
-        self._others = {thread.ident for thread in threading.enumerate()} - {threading.get_ident()}
+        self._others = other_threads()
         self._ours = shared_lookups().preloaded.union(later_modules())
         self._unchecked, self._lacked = set[str](), set[str]()
         sys.addaudithook(self._on_event)

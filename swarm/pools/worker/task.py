@@ -114,6 +114,11 @@ class Reply(NamedTuple):
     imports: Sequence[str] = ()
     identity: int | None = None
 
+    @property
+    def trace(self) -> Any:
+        """The programs that the calls have started or looked for."""
+        return self.record.footprint.trace
+
 
 class _Raised(NeedsClient):
     """A call has raised, so it runs at home."""

@@ -23,6 +23,7 @@ from typing import Any, Final, NamedTuple, final
 from swarm.adapter import confinement
 from swarm.adapter.confinement import Footprint, Outdated, Refused
 from swarm.adapter.workers import audited_caller, retire_executor
+from swarm.pools.acceptance.audit import other_threads
 from swarm.pools.acceptance.process_numbers import why_misnamed
 from swarm.pools.calls import Conflict, NeedsClient, UnfitNode
 
@@ -78,7 +79,7 @@ class Transaction:
         self._is_on = self._is_checked = self._forbids_effects = self._has_other_bits = False
         self._is_traced = confinement.can_trace()
         self._pid = os.getpid()
-        self._others = {thread.ident for thread in threading.enumerate()} - {threading.get_ident()}
+        self._others = other_threads()
         self._verdict: NeedsClient | None = None
         self._ensured: dict[str, int] = {}  # how often `makedirs` itself has looked for each
         self._compiled: set[str] = set()

@@ -95,7 +95,7 @@ class Program:
 
     def _packed(self, text: str, node: ast.AST, scope: Mapping[str, Any], **values: Any) -> NativeCall:
         lines = [text]
-        for name in sorted({one.id for one in ast.walk(node) if isinstance(one, ast.Name)} & scope.keys()):
+        for name in sorted(_names_in(node) & scope.keys()):
             if source := self._sources.get(id(scope[name])):
                 lines.insert(0, f"from {source} as {name}")
             else:
@@ -136,7 +136,7 @@ class Program:
         """Take a statement or an expression that has run, and all that may have run because of it."""
         if isinstance(node, ast.Expr) and isinstance(node.value, ast.Call):
             (self._certain if is_certain else self._possible).append((node.value, scope))
-        if isinstance(node, ast.If) and _names_only(node.test, "__name__"):
+        if isinstance(node, ast.If) and _names_in(node.test) == {"__name__"}:
             for one in node.body if eval(ast.unparse(node.test), {**scope}) else node.orelse:  # noqa: S307
                 self._take(one, scope, is_certain)
             return
@@ -173,8 +173,8 @@ def _body_of(definition: Any) -> list[ast.stmt]:
     ]
 
 
-def _names_only(test: ast.expr, name: str) -> bool:
-    return {one.id for one in ast.walk(test) if isinstance(one, ast.Name)} == {name}
+def _names_in(node: ast.AST) -> set[str]:
+    return {one.id for one in ast.walk(node) if isinstance(one, ast.Name)}
 
 
 def _passed_statements(
