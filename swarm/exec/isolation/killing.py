@@ -32,10 +32,10 @@ def kill_children(spared: Container[int]) -> int:
     Returns:
         How many processes that were.
     """
-    doomed = _kill_trees(lambda: _children(spared))
+    doomed = _kill_trees(lambda: _children(os.getpid(), spared))
     give_up = time.monotonic() + _PATIENCE_S
     while doomed and time.monotonic() < give_up:
-        children = _children(spared)
+        children = _children(os.getpid(), spared)
         if not children:
             break
         for pid in children:  # those of one that was reaped are ours now
@@ -48,7 +48,7 @@ def kill_children(spared: Container[int]) -> int:
 
 def kill_descendants(parent: int, spared: Container[int]) -> None:
     """Kill all that descends from a process, but `spared` children and what is below them; reap nothing."""
-    _kill_trees(lambda: [pid for pid in children_of(parent) if pid not in spared])
+    _kill_trees(lambda: _children(parent, spared))
 
 
 def kill_marked(mark: str) -> int:
@@ -102,8 +102,8 @@ def _kill_trees(find: Callable[[], list[int]]) -> list[int]:
     return list(doomed)
 
 
-def _children(spared: Container[int]) -> list[int]:
-    return [pid for pid in children_of(os.getpid()) if pid not in spared]
+def _children(parent: int, spared: Container[int]) -> list[int]:
+    return [pid for pid in children_of(parent) if pid not in spared]
 
 
 def _send(pid: int, number: signal.Signals) -> None:

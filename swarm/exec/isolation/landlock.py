@@ -16,13 +16,14 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, Final
 
+from swarm.exec.isolation.seccomp import forbid_new_privileges
+
 _CREATE_RULESET: Final = 444
 _ADD_RULE: Final = 445
 _RESTRICT_SELF: Final = 446
 """Numbers of the system calls, the same on every machine that Python runs on."""
 _ASK_VERSION: Final = 1
 _RULE_PATH_BENEATH: Final = 1
-_PR_SET_NO_NEW_PRIVS: Final = 38
 
 _EXECUTE: Final = 1 << 0
 _WRITE_FILE: Final = 1 << 1
@@ -88,9 +89,7 @@ def restrict(grants: Iterable[tuple[Path, int]], is_scoped: bool = True) -> None
     try:
         for place, access in grants:
             _grant(descriptor, place, access & handled)
-        no = ctypes.c_ulong(0)
-        if _library().prctl(_PR_SET_NO_NEW_PRIVS, ctypes.c_ulong(1), no, no, no) != 0:
-            raise OSError(ctypes.get_errno(), "cannot give up new privileges")
+        forbid_new_privileges()
         _checked(_RESTRICT_SELF, ctypes.c_int(descriptor), ctypes.c_uint32(0))
     finally:
         os.close(descriptor)

@@ -1,7 +1,7 @@
 """Making a process yield to everybody else, and die with its parent.
 
 Every measure is optional: where the system has none of it (phones, containers, other Unixes) it is left
-out, and :func:`lower_priority` tells which ones took hold.
+out.
 """
 
 from __future__ import annotations
@@ -44,30 +44,20 @@ _PR_SET_CHILD_SUBREAPER: Final = 36
 _IS_LINUX: Final = sys.platform in ("linux", "android")
 
 
-def lower_priority() -> list[str]:
-    """Give this process, and all it will start, the lowest priority.
-
-    Returns:
-        The measures that took hold, of "nice", "sched_idle", "ionice", "oom".
-    """
-    done: list[str] = []
+def lower_priority() -> None:
+    """Give this process, and all it will start, the lowest priority."""
     with contextlib.suppress(OSError):
         os.setpriority(os.PRIO_PROCESS, 0, NICE)
-        done.append("nice")
     if hasattr(os, "SCHED_IDLE"):
         with contextlib.suppress(OSError):
             os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))
-            done.append("sched_idle")
-    if _set_io_idle():
-        done.append("ionice")
-    if yield_memory():
-        done.append("oom")
-    return done
+    _set_io_idle()
+    yield_memory()
 
 
-def yield_memory() -> bool:
-    """Have this process, and all it will start, killed first when memory runs out; True if it will be."""
-    return _write("/proc/self/oom_score_adj", str(OOM_SCORE))
+def yield_memory() -> None:
+    """Have this process, and all it will start, killed first when memory runs out."""
+    _write("/proc/self/oom_score_adj", str(OOM_SCORE))
 
 
 def lower_session_priority() -> bool:
@@ -78,14 +68,14 @@ def lower_session_priority() -> bool:
     return _write("/proc/self/autogroup", str(NICE))
 
 
-def die_with_parent() -> bool:
-    """Ask the kernel to kill this process when its parent ends; True when it will (Linux)."""
-    return _prctl(_PR_SET_PDEATHSIG, int(signal.SIGKILL))
+def die_with_parent() -> None:
+    """Ask the kernel to kill this process when its parent ends (Linux)."""
+    _prctl(_PR_SET_PDEATHSIG, int(signal.SIGKILL))
 
 
-def adopt_orphans() -> bool:
-    """Become the parent of descendants whose own parent ends, so that none escapes; True where possible."""
-    return _prctl(_PR_SET_CHILD_SUBREAPER, 1)
+def adopt_orphans() -> None:
+    """Become the parent of descendants whose own parent ends, so that none escapes (Linux)."""
+    _prctl(_PR_SET_CHILD_SUBREAPER, 1)
 
 
 def set_process_name(name: str) -> None:
@@ -135,21 +125,19 @@ def _c_library() -> Any:
         return None
 
 
-def _prctl(option: int, argument: Any) -> bool:
+def _prctl(option: int, argument: Any) -> None:
     library = _c_library()
-    if library is None or not _IS_LINUX or not hasattr(library, "prctl"):
-        return False
-    wide = ctypes.c_ulong(argument) if isinstance(argument, int) else argument
-    return bool(library.prctl(option, wide, ctypes.c_ulong(0), ctypes.c_ulong(0), ctypes.c_ulong(0)) == 0)
+    if _IS_LINUX and hasattr(library, "prctl"):
+        wide = ctypes.c_ulong(argument) if isinstance(argument, int) else argument
+        library.prctl(option, wide, ctypes.c_ulong(0), ctypes.c_ulong(0), ctypes.c_ulong(0))
 
 
-def _set_io_idle() -> bool:
+def _set_io_idle() -> None:
     is_wide = ctypes.sizeof(ctypes.c_void_p) == 8
     if is_android() and not is_wide:
-        return False  # apps of 32 bits that call it are killed (bionic, SECCOMP_ALLOWLIST_COMMON.TXT)
+        return  # apps of 32 bits that call it are killed (bionic, SECCOMP_ALLOWLIST_COMMON.TXT)
     library = _c_library()
     numbers = _IOPRIO_SET_64 if is_wide else _IOPRIO_SET_32
     number = numbers.get(platform.machine())
-    if library is None or number is None or not _IS_LINUX:
-        return False
-    return bool(library.syscall(ctypes.c_long(number), _IOPRIO_WHO_PROCESS, 0, _IOPRIO_IDLE) == 0)
+    if library is not None and number is not None and _IS_LINUX:
+        library.syscall(ctypes.c_long(number), _IOPRIO_WHO_PROCESS, 0, _IOPRIO_IDLE)

@@ -93,12 +93,16 @@ def forbid_unix_sockets() -> None:
     code = filter_code()
     text = ctypes.create_string_buffer(code, len(code))
     program = _Program(len(code) // _OPERATION_SIZE, ctypes.addressof(text))
-    library = _library()
-    if library.prctl(_PR_SET_NO_NEW_PRIVS, ctypes.c_ulong(1), *_nothing(3)) != 0:
-        raise OSError(ctypes.get_errno(), "cannot give up new privileges")
+    forbid_new_privileges()
     mode = ctypes.c_ulong(_MODE_FILTER)
-    if library.prctl(_PR_SET_SECCOMP, mode, ctypes.byref(program), *_nothing(2)) != 0:
+    if _library().prctl(_PR_SET_SECCOMP, mode, ctypes.byref(program), *_nothing(2)) != 0:
         raise OSError(ctypes.get_errno(), "the kernel takes no filter of system calls")
+
+
+def forbid_new_privileges() -> None:
+    """Keep this process and all it starts from gaining rights, as seccomp and Landlock require."""
+    if _library().prctl(_PR_SET_NO_NEW_PRIVS, ctypes.c_ulong(1), *_nothing(3)) != 0:
+        raise OSError(ctypes.get_errno(), "cannot give up new privileges")
 
 
 def filter_code() -> bytes:

@@ -72,12 +72,7 @@ def started_with(mark: str, proc: Path = PROC) -> list[int]:
     spared = [os.getpid()]
     while len(fields := _stat_fields(spared[-1], proc)) > 1 and int(fields[1]) > 0:
         spared.append(int(fields[1]))
-    found: list[int] = []
-    with contextlib.suppress(OSError):
-        for entry in os.scandir(proc):
-            if entry.name.isdecimal() and mark in _first_environment(int(entry.name), proc):
-                found.append(int(entry.name))
-    return [pid for pid in found if pid not in spared]
+    return [pid for pid in _all_pids(proc) if pid not in spared and mark in _first_environment(pid, proc)]
 
 
 def _first_environment(pid: int, proc: Path) -> list[str]:
@@ -113,6 +108,12 @@ def started_since(pids: list[int], age_s: float, proc: Path = PROC) -> list[int]
     return found
 
 
+def _all_pids(proc: Path) -> list[int]:
+    with contextlib.suppress(OSError):
+        return [int(entry.name) for entry in os.scandir(proc) if entry.name.isdecimal()]
+    return []
+
+
 def _has_lists(pid: int, proc: Path) -> bool:
     """Return whether the kernel lists the children of a process; not every kernel is built so."""
     return os.access(f"{proc}/{pid}/task/{pid}/children", os.F_OK)
@@ -129,11 +130,10 @@ def _listed_children(pid: int, proc: Path) -> list[int]:
 def _all_children(proc: Path) -> dict[int, list[int]]:
     """Return the processes that may be seen, by their parents."""
     found: dict[int, list[int]] = {}
-    with contextlib.suppress(OSError):
-        for entry in os.scandir(proc):
-            fields = _stat_fields(int(entry.name), proc) if entry.name.isdecimal() else []
-            if len(fields) > 1:
-                found.setdefault(int(fields[1]), []).append(int(entry.name))
+    for pid in _all_pids(proc):
+        fields = _stat_fields(pid, proc)
+        if len(fields) > 1:
+            found.setdefault(int(fields[1]), []).append(pid)
     return found
 
 
@@ -235,12 +235,7 @@ def _ticks(pids: list[int], proc: Path, positions: tuple[int, ...]) -> int:
 
 def process_names(spared: Container[int] = (), proc: Path = PROC) -> set[str]:
     """Return the names of all processes that may be seen but the `spared`: 15 letters of each."""
-    names: set[str] = set()
-    with contextlib.suppress(OSError):
-        for entry in os.scandir(proc):
-            if entry.name.isdecimal() and int(entry.name) not in spared:
-                names.add(_text(f"{entry.path}/comm").rstrip("\n"))
-    return names
+    return {_text(f"{proc}/{pid}/comm").rstrip("\n") for pid in _all_pids(proc) if pid not in spared}
 
 
 def _stat_fields(pid: int, proc: Path) -> list[str]:

@@ -398,7 +398,7 @@ class ExecutorPool:
         self._store.mkdir(parents=True, exist_ok=True)
         self._scratch.mkdir(parents=True, exist_ok=True)
         if any(self._scratch.iterdir()):  # the last node here was killed, perhaps with its fork server
-            await trio.to_thread.run_sync(kill_marked, f"{MARK_VARIABLE}={self._mark}")
+            await self._kill_marked()
         self._remove_scratch()
         if self._limits.sandbox != NONE:
             self._groups = await trio.to_thread.run_sync(find_groups)
@@ -477,12 +477,15 @@ class ExecutorPool:
             await self._end_orphans()
             await trio.sleep(RESTART_DELAY_S)
 
+    async def _kill_marked(self) -> None:
+        await trio.to_thread.run_sync(kill_marked, f"{MARK_VARIABLE}={self._mark}")
+
     async def _end_orphans(self) -> None:
         for link in self._links.values():
             if link.pid:
                 with contextlib.suppress(OSError):
                     os.killpg(link.pid, signal.SIGKILL)
-        await trio.to_thread.run_sync(kill_marked, f"{MARK_VARIABLE}={self._mark}")
+        await self._kill_marked()
         self._drop_orders()
         for link in list(self._links.values()):
             if link.kill_reason:

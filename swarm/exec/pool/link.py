@@ -24,7 +24,7 @@ from swarm.exec.ipc.outbox import FloodGauge, OutboxPage, create_page
 from swarm.exec.ipc.permits import PermitPipe
 from swarm.exec.pool.cgroups import ExecutorGroup
 from swarm.exec.pool.pins import pins_in
-from swarm.exec.pool.watchdog import Asked
+from swarm.exec.pool.watchdog import NOTHING_ASKED, Asked
 from swarm.exec.worker.run_frames import RunFrames
 from swarm.wire.codec import Body
 from swarm.wire.executor_frames import (
@@ -143,14 +143,14 @@ class ExecutorLink:
             reader, writer = _open_pipe(opened)
             theirs_reader = os.dup(reader)
             opened.callback(os.close, theirs_reader)
-            self._page = OutboxPage(page)
+            self.page = OutboxPage(page)  # shared with the executor, which also tells its stack there
             opened.pop_all()
         self._channel = ours
         self._pipes = (out[0], err[0])
         self._permits = PermitPipe(reader, writer)
         self._open_count = 0
         self._ended: object = 0
-        self._asked: deque[tuple[int, Asked]] = deque([(0, Asked(0, 1.0, 0))], _ASKED_COUNT_MAX)
+        self._asked: deque[tuple[int, Asked]] = deque([(0, NOTHING_ASKED)], _ASKED_COUNT_MAX)
         """what tasks asked for, from the handle on with which it changed"""
         self.group: ExecutorGroup | None = None
         self.environment = b""
@@ -189,7 +189,7 @@ class ExecutorLink:
 
     def program(self) -> AttemptKey | None:
         """Return the attempt that it runs or is stopping, if that is a script or command."""
-        return self._programs.get(self._page.handle()) if self.is_open else None
+        return self._programs.get(self.page.handle()) if self.is_open else None
 
     def pins(self) -> list[str]:
         """Return the numbers of the GPIO pins that its task holds."""
@@ -197,21 +197,16 @@ class ExecutorLink:
 
     def running(self) -> tuple[int, Asked, int, float]:
         """See `swarm.exec.pool.watchdog.Watched`."""
-        handle = self._page.handle() if self.is_busy() else 0
+        handle = self.page.handle() if self.is_busy() else 0
         if handle in (0, self._ended):
             return 0, self._asked[0][1], 0, 0.0
         while len(self._asked) > 1 and self._asked[1][0] <= handle:
             self._asked.popleft()
-        return handle, self._asked[0][1], self._page.before_bytes(), self._page.since()
-
-    @property
-    def page(self) -> OutboxPage:
-        """The memory shared with the executor, through which it also tells its stack."""
-        return self._page
+        return handle, self._asked[0][1], self.page.before_bytes(), self.page.since()
 
     def flooded(self) -> int:
         """Return the handle of the task that has printed more than it may, 0 for none."""
-        return self._flooded or self._page.flooded()
+        return self._flooded or self.page.flooded()
 
     # Sending
 
@@ -339,7 +334,7 @@ class ExecutorLink:
             trio.lowlevel.notify_closing(pipe)
             os.close(pipe)
         self._permits.close()
-        self._page.close()
+        self.page.close()
 
     def last_output(self) -> str:
         """Return the end of what the run in progress has printed."""
@@ -360,7 +355,7 @@ class ExecutorLink:
 
     def _receive_gathered(self) -> None:
         """Deliver what waits in the shared page, unless earlier frames are still in the channel."""
-        data = self._page.rest(self._received)
+        data = self.page.rest(self._received)
         self._read_ahead += len(data)
         self._take(data)
 
@@ -403,7 +398,7 @@ class ExecutorLink:
         for _ in range(_READS_MAX):
             if not self.is_open or self._flooded:
                 return False
-            handle = self._page.handle()
+            handle = self.page.handle()
             try:
                 data = os.read(self._pipes[stream - 1], RAW_SIZE)
             except BlockingIOError:

@@ -63,6 +63,9 @@ class Asked(NamedTuple):
         return bool(self.memory_bytes or self.disk_bytes) or is_fraction(self.cpus)
 
 
+NOTHING_ASKED: Final = Asked(0, 1.0, 0)
+
+
 class Watched(Protocol):
     """An executor as the watchdog sees it."""
 
@@ -103,6 +106,11 @@ class Use(NamedTuple):
     left_processes: int = 0
     left_bytes: int = 0
 
+    @property
+    def unasked_bytes(self) -> int:
+        """Its memory beyond what it has asked for, which is negative if it has less."""
+        return self.memory_bytes - self.asked.memory_bytes
+
 
 class Rest(NamedTuple):
     """What the machine has left, and how much of it must stay; -1 where it is not known."""
@@ -122,8 +130,8 @@ def judge(uses: list[Use], limits: Limits, rest: Rest) -> dict[int, str]:
             found[use.executor] = reason
     if found or not uses:
         return found  # what they had is free in a moment: then look again
-    by_memory = max(uses, key=lambda use: use.memory_bytes - use.asked.memory_bytes)
-    if by_memory.memory_bytes - by_memory.asked.memory_bytes >= OFFENCE_MIN:
+    by_memory = max(uses, key=lambda use: use.unasked_bytes)
+    if by_memory.unasked_bytes >= OFFENCE_MIN:
         total = _total_bytes(uses)
         about = f"and this task had {size_text(by_memory.memory_bytes)} of it{_asked_text(by_memory)}"
         if limits.memory_bytes and total > limits.memory_bytes:
@@ -149,7 +157,7 @@ def judge_left(uses: list[Use], most_bytes: int, is_short: bool) -> dict[int, st
     about = f"earlier tasks had left {size_text(first.left_bytes)} of memory in this task's executor"
     if 0 < most_bytes < _total_bytes(uses):
         return {first.executor: f"{about}, and this node gives {size_text(most_bytes)} to all together"}
-    worst = max([OFFENCE_MIN, *[use.memory_bytes - use.asked.memory_bytes for use in uses]])
+    worst = max([OFFENCE_MIN, *[use.unasked_bytes for use in uses]])
     if is_short and (not first.handle or _unasked_left_bytes(first) >= worst):
         return {first.executor: f"{about}, and the memory of this node was nearly used up"}
     return {}
@@ -157,7 +165,7 @@ def judge_left(uses: list[Use], most_bytes: int, is_short: bool) -> dict[int, st
 
 def _unasked_left_bytes(use: Use) -> int:
     """Return what was left and has no room in what the task asked for, as a model that it uses has."""
-    return use.left_bytes - max(0, use.asked.memory_bytes - use.memory_bytes)
+    return use.left_bytes - max(0, -use.unasked_bytes)
 
 
 def _total_bytes(uses: list[Use]) -> int:
@@ -195,8 +203,8 @@ def judge_share(uses: list[Use], most_bytes: int) -> dict[int, str]:
     """
     if not uses or not 0 < most_bytes < _total_bytes(uses):
         return {}
-    first = max(uses, key=lambda use: use.memory_bytes - use.asked.memory_bytes)
-    if first.memory_bytes <= first.asked.memory_bytes:
+    first = max(uses, key=lambda use: use.unasked_bytes)
+    if first.unasked_bytes <= 0:
         return {}
     shown, had = size_text(most_bytes), size_text(first.memory_bytes)
     about = f"and this task had {had} of it{_asked_text(first)}"
@@ -365,12 +373,12 @@ class Watchdog:
     def _targets(self) -> list[_Target]:
         """Return the tasks that run now, and the executors that have none."""
         now = time.monotonic()
-        found = [_Target(-pid, pid, self._scratch, 0, Asked(0, 1.0, 0), 0, 0.0) for pid in self.templates]
+        found = [_Target(-pid, pid, self._scratch, 0, NOTHING_ASKED, 0, 0.0) for pid in self.templates]
         runs: dict[int, _Run] = {}
         for place in self._executors():
             handle, asked, before_bytes, since = place.running()
             if place.pid and not place.is_busy():
-                found.append(_Target(place.executor, place.pid, place.home, 0, Asked(0, 1.0, 0), 0, 0.0))
+                found.append(_Target(place.executor, place.pid, place.home, 0, NOTHING_ASKED, 0, 0.0))
             if not handle or not place.pid:
                 continue
             run = self._runs.get(place.executor)

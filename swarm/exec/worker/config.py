@@ -54,30 +54,17 @@ class ExecConfig:
     ended_bytes_max: int = 4 * 1024 * 1024
 
     def __post_init__(self) -> None:
-        counts = [
-            ("script_count_max", self.script_count_max),
-            ("pipeline_max", self.pipeline_max),
-            ("attempts_max", self.attempts_max),
-            ("fetch_count_max", self.fetch_count_max),
-            ("names_max", self.names_max),
-            ("functions_known_max", self.functions_known_max),
-        ]
-        for name, count in counts:
-            if count < 1:
-                raise ConfigError(f"{name} is at least 1, not {count}")
-        sizes = [
-            ("bytes_max", self.bytes_max),
-            ("output_bytes_max", self.output_bytes_max),
-            ("printed_bytes_max", self.printed_bytes_max),
-            ("ended_count_max", self.ended_count_max),
-            ("ended_bytes_max", self.ended_bytes_max),
-        ]
-        for name, size in sizes:
-            if size < 0:
-                raise ConfigError(f"{name} is at least 0, not {size}")
+        self._check_at_least(1, "script_count_max", "pipeline_max", "attempts_max")
+        self._check_at_least(1, "fetch_count_max", "names_max", "functions_known_max")
+        self._check_at_least(0, "bytes_max", "output_bytes_max", "printed_bytes_max")
+        self._check_at_least(0, "ended_count_max", "ended_bytes_max", "pipeline_task_max_s")
         if self.executor_idle_s <= 0 or self.pipeline_stall_s <= 0:
             raise ConfigError("executor_idle_s and pipeline_stall_s are above 0")
-        if self.pipeline_task_max_s < 0:
-            raise ConfigError(f"pipeline_task_max_s is at least 0, not {self.pipeline_task_max_s}")
         if not 0 < self.respawn_min_s <= self.respawn_max_s:
             raise ConfigError("respawn_min_s is above 0 and at most respawn_max_s")
+
+    def _check_at_least(self, least: int, *names: str) -> None:
+        for name in names:
+            value = getattr(self, name)
+            if value < least:
+                raise ConfigError(f"{name} is at least {least}, not {value}")

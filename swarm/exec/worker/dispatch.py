@@ -130,7 +130,7 @@ class Dispatcher:
             self.kill(executor, reason)
         else:
             if run.is_withdrawn:
-                self._timers.cancel(TIMER_TIMEOUT, executor.subject)
+                self._clear_due(executor)
             handle = run.handle
             self._unsend(run)
             executor.has_ghosts = True
@@ -145,22 +145,21 @@ class Dispatcher:
     def _go_on(self, executor: Executor, now: float) -> None:
         if not executor.queue:
             executor.begun = None
-            self._timers.cancel(TIMER_TIMEOUT, executor.subject)
+            self._clear_due(executor)
             if executor.units or executor.lane == PROCESS_LANE:
                 self.kill(executor, "its task held resources" if executor.units else "its process has ended")
                 return
             self.slots.to_idle(executor, now)
-            if not self._timers.is_set(TIMER_IDLE, b""):
-                self._timers.set(TIMER_IDLE, b"", now + self._config.executor_idle_s)
+            self._watch_idle(now)
             return
         run = self.sent.get(executor.queue[0])
         if run is None:
-            self._timers.cancel(TIMER_TIMEOUT, executor.subject)
+            self._clear_due(executor)
             if executor.recall_count == 0:
                 self.kill(executor, "what comes next was cancelled")
             return
         if run.state is RunState.SENT:
-            self._timers.cancel(TIMER_TIMEOUT, executor.subject)
+            self._clear_due(executor)
             self._begin(executor, run, now)
 
     def restart(self, run: Run, reason: str) -> None:
@@ -181,8 +180,14 @@ class Dispatcher:
         executor.head_since = now
         timeout_s = run.assignment.timeout_s
         if timeout_s > 0:
-            executor.due = now + timeout_s / self.share
-            self._timers.set(TIMER_TIMEOUT, executor.subject, executor.due)
+            self._set_due(executor, now + timeout_s / self.share)
+
+    def _set_due(self, executor: Executor, due: float) -> None:
+        executor.due = due
+        self._timers.set(TIMER_TIMEOUT, executor.subject, due)
+
+    def _clear_due(self, executor: Executor) -> None:
+        self._timers.cancel(TIMER_TIMEOUT, executor.subject)
 
     def _unsend(self, run: Run) -> None:
         del self.sent[run.handle]
@@ -207,7 +212,7 @@ class Dispatcher:
     def kill(self, executor: Executor, reason: str) -> None:
         """Kill an executor; what it still holds is ready again."""
         self.kill_count += 1
-        self._timers.cancel(TIMER_TIMEOUT, executor.subject)
+        self._clear_due(executor)
         self.slots.to_dying(executor)
         self._effects.append(KillExecutor(executor.number, reason))
         self._take_all(executor)
@@ -222,12 +227,15 @@ class Dispatcher:
         """A starting executor is ready for work."""
         self._failed_start_count = 0
         self.slots.to_ready(executor, pid, now)
+        self._watch_idle(now)
+
+    def _watch_idle(self, now: float) -> None:
         if not self._timers.is_set(TIMER_IDLE, b""):
             self._timers.set(TIMER_IDLE, b"", now + self._config.executor_idle_s)
 
     def on_exit(self, executor: Executor, now: float) -> Run | None:
         """An executor has gone; return the run that died with it, detached, when it is known which."""
-        self._timers.cancel(TIMER_TIMEOUT, executor.subject)
+        self._clear_due(executor)
         if executor.state is ExecutorState.STARTING:
             self._delay_starts(now)
         blamed: Run | None = None
@@ -271,8 +279,7 @@ class Dispatcher:
         executor.head_since += seconds
         run = self.sent.get(executor.queue[0])
         if run is not None and run.assignment.timeout_s > 0:
-            executor.due += seconds
-            self._timers.set(TIMER_TIMEOUT, executor.subject, executor.due)
+            self._set_due(executor, executor.due + seconds)
 
     def stretch(self, share: float, since: float) -> None:
         """Take that executors run for another share of the time, which is left of time limits accordingly.
@@ -285,8 +292,7 @@ class Dispatcher:
         for executor in self.slots.all():
             if self._timers.is_set(TIMER_TIMEOUT, executor.subject):
                 begins = max(since, executor.head_since)
-                executor.due = begins + (executor.due - begins) * before / share
-                self._timers.set(TIMER_TIMEOUT, executor.subject, executor.due)
+                self._set_due(executor, begins + (executor.due - begins) * before / share)
 
     def on_recalled(self, executor: Executor, handles: list[int], now: float) -> None:
         """Tasks that an executor had not begun are back: ready again, unless they were cancelled."""

@@ -148,14 +148,11 @@ class Lifecycle:
     def end_races(self, job: JobId = b"", task: int = -1) -> None:
         """Stop withdrawn commands and drop their results: all, those of a job, or that of a task."""
         if not job:
-            self._stop_racing()
+            for run in list(self._racing.values()):
+                self.drop(run, "")
         for key in list(self._finished):
             if not job or (key[0] == job and task in (-1, key[1])):
                 self._dispatcher.drop_outputs(self._finished.pop(key)[0].assignment)
-
-    def _stop_racing(self) -> None:
-        for run in list(self._racing.values()):
-            self.drop(run, "")
 
     def _end_as_finished(self, run: Run, now: float) -> bool:
         """End a run with the result of a withdrawn one of its task; return whether there is one."""

@@ -7,7 +7,7 @@ from typing import Final, final
 
 from swarm.core.ids import AttemptKey, JobId, ObjectName
 from swarm.exec.worker.states import Run, RunState
-from swarm.wire.facts import Completion
+from swarm.wire.facts import Completion, data_bytes
 
 
 @final
@@ -152,12 +152,5 @@ class EndedAttempts:
 
 
 def _cost_bytes(completion: Completion) -> int:
-    total = 0
-    if completion.outputs is not None:
-        for output in completion.outputs:
-            if output.data is not None:
-                total += len(output.data)
     failure = completion.failure
-    if failure is not None:
-        total += failure.size_bytes()
-    return total
+    return data_bytes(completion) + (0 if failure is None else failure.size_bytes())

@@ -43,7 +43,7 @@ class Lane:
 
     def __init__(self, number: int, first: int, count: int) -> None:
         self.number: Final = number
-        self.absent: list[int] = [first + index for index in range(count)]
+        self.absent: list[int] = list(range(first, first + count))
         self.idle: list[int] = []
         self.ready: list[int] = []
         self.passed: list[int] = []
