@@ -35,7 +35,7 @@ from swarm.tools.agents import in_thread
 from swarm.tools.commands import write_all
 from swarm.tools.compilers import SOCKET_VARIABLE, Compiler, find_equal, identify, wrapped_path
 from swarm.tools.distccd import Request, compile_file, has_succeeded, read_request
-from swarm.tools.programs import install_line, write_script
+from swarm.tools.programs import install_line, shell_status, write_script
 from swarm.wire.levels import LEVEL_0_3
 
 HERE: Final = ""
@@ -301,7 +301,7 @@ def run_build(gateway: Gateway, words: Sequence[str], cache: Path, is_pumping: b
                 build.wait()
                 raise
         reason = _why_local(calls.read_text(errors="replace"), is_idle=not code and not gateway.compiled)
-    return code if code >= 0 else 128 - code, "; ".join(filter(None, [gateway.summary(), reason]))
+    return shell_status(code), "; ".join(filter(None, [gateway.summary(), reason]))
 
 
 def _why_local(calls: str, is_idle: bool) -> str:

@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from typing import IO, Any
 
 from swarm.tools.agents import CHUNK_BYTES, DATA, END, ERRORS, Stream, in_thread
-from swarm.tools.programs import system_shell
+from swarm.tools.programs import shell_status, system_shell
 
 
 def read_some(descriptor: int) -> bytes:
@@ -95,7 +95,7 @@ def run_command(
     code: int = child.wait()
     for reader in readers:
         reader.join(None if size is None else 1.0)  # a background job may keep a terminal open for ever
-    return code if code >= 0 else 128 - code
+    return shell_status(code)
 
 
 def _feed(stream: Stream, target: IO[bytes]) -> None:

@@ -93,11 +93,10 @@ def examine(program: Program, vendor: str) -> Examined:
     needs = Needs(
         vendor or "".join(linked[:1]), machine, "" if path else name, is_python and b"mpi4py" in code
     )
-    found = {key: os.pathsep.join(map(str, paths)) for key, paths in search.items() if paths}
     steps = [*exports(program.variables), f"cd {shell_word(str(folder))}"]
     spawns = bool(_SPAWNS.search(code)) and "mpi4py.futures" not in arguments  # its workers are ranks
     line = " && ".join([*steps, f"exec {' '.join(words)}"])
-    return Examined(line, found, needs, spawns, bool(_WRITES.search(code)))
+    return Examined(line, _joined(search), needs, spawns, bool(_WRITES.search(code)))
 
 
 def shell_word(text: str) -> str:
@@ -121,7 +120,12 @@ def exports(variables: Mapping[str, str]) -> list[str]:
 def own_search_paths() -> dict[str, str]:
     """Return the parts of this process's search paths for libraries and modules that are sent."""
     found = {key: _sent_folders(os.environ.get(key, "").split(":")) for key in _SEARCHED[1:]}
-    return {key: os.pathsep.join(map(str, paths)) for key, paths in found.items() if paths}
+    return _joined(found)
+
+
+def _joined(search: Mapping[str, list[Path]]) -> dict[str, str]:
+    """Return the values of those search paths that have folders."""
+    return {key: os.pathsep.join(map(str, paths)) for key, paths in search.items() if paths}
 
 
 def _logical_root() -> str:

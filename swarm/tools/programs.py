@@ -60,3 +60,8 @@ def write_script(path: Path, text: str) -> Path:
     path.write_text(f"#!{system_shell()}\n{text}")
     path.chmod(0o755)
     return path
+
+
+def shell_status(code: int) -> int:
+    """Return the status that a shell gives for the return code of a process."""
+    return code if code >= 0 else 128 - code

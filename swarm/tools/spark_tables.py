@@ -91,8 +91,8 @@ class Tables:
         with contextlib.suppress(NodeLost):  # the block says so
             now = self._head.agent.open(_files_here).result()
         yield
-        for mark in [Path(name) for name, written in now.items() if written != self._sent.get(name)]:
-            for path in _table_files(mark.parent) if mark.name == "_SUCCESS" else ():
+        for mark in _new_marks(now, self._sent):
+            for path in _table_files(mark.parent):
                 if (name := path.as_posix()) not in now:
                     self._say(
                         f"{name} is no part of the table that Spark wrote; remove it before reading that"
@@ -109,6 +109,12 @@ def _files_here(_stream: Stream | None) -> dict[str, int]:
     return {path.as_posix(): path.lstat().st_mtime_ns for path in _table_files(Path())}
 
 
+def _new_marks(now: dict[str, int], sent: dict[str, int]) -> list[Path]:
+    """Return the files `_SUCCESS` that were written since the folder was sent."""
+    changed = [Path(name) for name, written in now.items() if written != sent.get(name)]
+    return [path for path in changed if path.name == "_SUCCESS"]
+
+
 def _written(_stream: Stream, log: str) -> dict[str, list[str]]:
     """Return the files that this node has in each table to which its tasks have written."""
     path = Path(tempfile.gettempdir(), log)
@@ -122,8 +128,7 @@ def _withdraw_lacking(_stream: Stream, written: dict[str, list[str]]) -> list[tu
 
 
 def _withdraw_new(_stream: Stream, sent: dict[str, int]) -> list[str]:
-    marks = [Path(name) for name, written in _files_here(None).items() if written != sent.get(name)]
-    return [_withdraw(mark.absolute().parent) for mark in marks if mark.name == "_SUCCESS"]
+    return [_withdraw(mark.absolute().parent) for mark in _new_marks(_files_here(None), sent)]
 
 
 def _withdraw(table: Path) -> str:

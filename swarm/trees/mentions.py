@@ -107,9 +107,9 @@ class Mentions:
         for arrow, *forms in _TOKEN.findall(text):
             (self.written if arrow == ">" else self.read).update(_patterns(["".join(forms)]))
         for names in _MKDIR.findall(text):
-            self._make(["".join(forms) for _, *forms in _TOKEN.findall(names)])
+            self._make(_words_in(names))
         for names in _REMOVE.findall(text):
-            self._remove(["".join(forms) for _, *forms in _TOKEN.findall(names)])
+            self._remove(_words_in(names))
 
     def add_python(self, source: bytes | str, name: str) -> None:
         """Add the imports and variables of the module at path `name`; :meth:`evaluate` finds its paths."""
@@ -246,7 +246,7 @@ class Mentions:
 
     def _note_texts(self, values: list[str]) -> None:
         """Note texts that may be paths or command lines."""
-        tokens = ["".join(one[1:]) for text in values if " " in text for one in _TOKEN.findall(text)]
+        tokens = [word for text in values if " " in text for word in _words_in(text)]
         self._read(values)
         self.read.update(_patterns(filter(_LIKE_PATH.search, tokens)))
         for names in _MKDIR.findall("\n".join(values)):
@@ -392,6 +392,11 @@ class Mentions:
             choices.append(values if count * len(values) <= _VALUES_MAX else [_UNKNOWN])
             count *= len(choices[-1])
         return [function(*texts)[:_LENGTH_MAX] for texts in itertools.product(*choices)]
+
+
+def _words_in(line: str) -> list[str]:
+    """Return the words of a shell's line, without their quotes."""
+    return ["".join(forms) for _, *forms in _TOKEN.findall(line)]
 
 
 def _name_of(node: ast.AST) -> str:

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.trees.attributes import inherit_attributes
-from swarm.trees.changes import has_changed_since, version_at
+from swarm.trees.changes import has_changed_since, version_at, version_of
 from swarm.trees.descriptors import reading
 from swarm.trees.hard_links import try_link
 from swarm.trees.originals import APPENDED, CLAIMED, DELETED, NEW_MODE, Original
@@ -221,7 +221,7 @@ class ResultWriter:
 
     def _is_edited(self, path: Path) -> bool:
         status = path.stat() if path.exists() else path.lstat()
-        version = (status.st_ino, status.st_size, status.st_mtime_ns)
+        version = version_of(status)
         is_edited = version not in self._linked and has_changed_since(path, self._keep_after)
         if status.st_nlink > 1 and not is_edited:  # replacing this name changes the ctime of its others
             self._linked.add(version)

@@ -305,8 +305,7 @@ class Selection:
             real, root = path.resolve(), self._root.resolve()
             if root not in real.parents or path.parent.resolve().is_relative_to(real):
                 return "a link out of the folder"
-            name = real.relative_to(root).as_posix()
-            return max([self._why_withheld(self._root / step) for step in (name, *_parents(name))])
+            return max(self.reasons_to_keep(real.relative_to(root).as_posix()), default="")
         is_closed = not path.stat().st_mode & OTHERS_READ and self._has_public_entry(path.parent)
         if is_closed or is_key(str(path)):
             return "private" * (composed(path.relative_to(self._root).as_posix()) not in self.named)
