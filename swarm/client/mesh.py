@@ -359,13 +359,12 @@ class Mesh:
         job.builder.is_named, self.following.may_leave = id is not None, True
         reusing = self._begin_graph(job, reuse, rerun, dry_run)
         try:
-            # Without a bunch, each task wakes the session's thread, which has nothing to send.
-            with self.engine.bunch(), reusing.pickling if reusing else contextlib.nullcontext():
+            with reusing.pickling if reusing else contextlib.nullcontext():
                 if self.environment:
                     from swarm.client.steps.passing import add_graph_with_files  # it needs a workspace
 
                     kept = add_graph_with_files(
-                        self, job, self._own_folder, graph, keep, defaults, on_error, chosen
+                        self, job, self._own_folder, graph, keep, defaults, on_error, chosen, reusing
                     )
                 else:
                     kept = add_graph(job, graph, keep, defaults, None, chosen)

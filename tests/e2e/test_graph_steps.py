@@ -254,8 +254,9 @@ def test_a_networkx_graph_fails_for_a_misspelled_fan_out_or_an_ignored_missing_p
         with pytest.raises(GraphError, match="for_files"):
             mesh.run_graph(graph)
         del graph.nodes["s"]["for_file"]
-        with pytest.raises(swarm.TaskError, match="only-here"):
-            mesh.run_graph(graph).results()
+        for reuse in (False, True, True):
+            with pytest.raises(swarm.TaskError, match="only-here"):
+                mesh.run_graph(graph, reuse=reuse).results()
 
 
 def test_a_fan_out_matches_what_a_shell_does():

@@ -40,7 +40,7 @@ def runs(ran):
 
 
 def cached_files():
-    return list(Path(os.environ["SWARM_HOME"]).parent.glob("*/store/cache/*"))
+    return set(Path(os.environ["SWARM_HOME"]).parent.glob("*/store/cache/*"))
 
 
 SWEEP = """
@@ -99,23 +99,28 @@ COSTLY = """
 
 
 def test_a_costly_result_is_cached_checked_and_removed_with_its_job(project):
+    of_other_tests = cached_files()
+
+    def own_files():
+        return cached_files() - of_other_tests
+
     def edit(number):
         project.write({"dag.py": script(COSTLY.replace("+ 0", f"+ {number}"))})
         ran = project.run("submit", "--reuse", "dag.py")
         assert ran.out == f"{500_000 + number}\n", ran.err
-        wait_for(lambda: any(file.stat().st_size > 2_000_000 - 1 for file in cached_files()))
+        wait_for(lambda: any(file.stat().st_size > 2_000_000 - 1 for file in own_files()))
         return runs(ran)
 
     assert edit(0) == ["count", "tile"]
     assert edit(1) == ["count"]
-    for file in cached_files():
+    for file in own_files():
         file.chmod(0o600)
         file.write_bytes(file.read_bytes().replace(b"TILE", b"LIES", 1))
     assert edit(2) == ["count", "tile"]
     for row in json.loads(project.run("jobs", "--json").out):
         if row.get("folder") == str(project.folder):
             project.run("rm", row["job"])
-    wait_for(lambda: not cached_files())
+    wait_for(lambda: not own_files())
 
 
 def test_plain_python_reuses_when_asked_and_sees_a_changed_file_on_the_node(project, tmp_path):
@@ -239,6 +244,48 @@ def test_a_workflow_reuses_its_steps_when_asked(project):
     assert run("--reuse") == first
     assert [old == new for old, new in zip(first, run("--rerun", "b"), strict=True)] == [True, False]
     project.run("submit", "--workspace", "--rerun", "c", "flow.json", code=2)
+
+
+MIXED = """
+import os, sys, networkx, swarm, settings
+from pathlib import Path
+TOKEN = "od -N8 -An -tx8 /dev/urandom"
+def total():
+    import settings
+    size = sum(int(path.read_text()) for path in Path().glob("*.n"))
+    Path("total").write_text(str(size * settings.RATE))
+    Path("total.run").write_text(os.urandom(8).hex())
+settings.RATE = int(sys.argv[1])
+graph = networkx.DiGraph()
+graph.add_node("count", command="wc -c < {} > {.}.n; " + TOKEN + " > {.}.run", for_files="*.txt")
+graph.add_node("total", task=total)
+graph.add_node("show", command=f"cat total; {TOKEN} > show.run")
+networkx.add_path(graph, graph.nodes, order_only=True)
+with swarm.connect(workspace=True) as mesh:
+    print(mesh.run_graph(graph, reuse=True, rerun=sys.argv[2:]).result().decode())
+"""
+
+
+def test_plain_python_reuses_commands_and_the_functions_between_them(project):
+    tokens = {}
+
+    def run(*words):
+        command = [sys.executable, "dag.py", *words]
+        done = subprocess.run(command, cwd=project.folder, capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stderr
+        before = dict(tokens)
+        tokens.update({path.stem: path.read_text() for path in project.folder.glob("*.run")})
+        return int(done.stdout), sorted(name for name in tokens if before.get(name) != tokens[name])
+
+    project.write({"dag.py": MIXED, "settings.py": "RATE = 0", "a.txt": "a", "b.txt": "bb"})
+    assert run("1") == (3, ["a", "b", "show", "total"])
+    assert run("1") == (3, [])
+    assert run("2") == (6, ["show", "total"])
+    project.write({"b.txt": "cc"})
+    assert run("2") == (6, ["b"])
+    project.write({"c.txt": "c"})
+    assert run("2") == (8, ["c", "show", "total"])
+    assert run("2", "to*") == (8, ["total"])
 
 
 FILES = """

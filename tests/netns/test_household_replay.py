@@ -84,9 +84,8 @@ def test_a_sweep_repeats_no_recorded_call_and_every_row_stands_once():
             return wait_for(look, 300.0, f"call {seed}")
 
         halt_at(66)
-        job = json.loads(
-            house.sh("cd mesh; swarm submit --spread --detach --json sweep.py -- {home}/halt")[0]
-        )
+        options = "--spread --detach --json --allow-missing"  # the log stays on each board
+        job = json.loads(house.sh(f"cd mesh; swarm submit {options} sweep.py -- {{home}}/halt")[0])
         house.lab.unplug(house.client)
         lost, first = reached(66)
         others = [board for board in house if board is not lost]

@@ -176,7 +176,7 @@ class Delivery:
 
     def report_unrelocated(self) -> list[str]:
         """Name the files that work only on a node, and return them."""
-        from swarm.cli.jobs.detached.missed_data import allows_missing
+        from swarm.client.management.misses import allows_missing
 
         found = {
             name for saver in (self._tree, self._named, self._folder) if saver for name in saver.unrelocated

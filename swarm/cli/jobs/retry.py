@@ -10,7 +10,6 @@ import click
 
 from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.detached.destinations import remember_destination, restore_destination
-from swarm.cli.jobs.detached.missed_data import allows_missing
 from swarm.cli.jobs.ending import show_detached, show_end
 from swarm.cli.jobs.follow import Follower
 from swarm.cli.jobs.retrying.submissions import remember_submission, submission_of
@@ -31,6 +30,7 @@ from swarm.cli.shared import (
 from swarm.cli.text import counted, printable
 from swarm.client.errors import Refused
 from swarm.client.management.control import retry_job
+from swarm.client.management.misses import allows_missing
 from swarm.client.management.queries import ENDED, asker, job_row
 from swarm.client.management.results import list_results
 from swarm.core.errors import SwarmError

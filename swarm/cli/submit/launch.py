@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar, final
 
 from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.detached.destinations import forget_destination, remember_destination
-from swarm.cli.jobs.detached.missed_data import allows_missing
 from swarm.cli.jobs.ending import show_detached, show_end
 from swarm.cli.jobs.follow import Follower
 from swarm.cli.jobs.repeated_errors import RepeatedErrors
@@ -30,6 +29,7 @@ from swarm.cli.shared import ask, complain, connect, load_client
 from swarm.cli.submit.arguments import JobArguments
 from swarm.cli.submit.options import follow_settings, follow_submitter
 from swarm.cli.text import counted, printable
+from swarm.client.management.misses import allows_missing
 from swarm.client.management.results import STDOUT, Result
 from swarm.core.errors import ConfigError, StorageError, SwarmError
 from swarm.core.ids import short

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any
 
 from swarm.cli.jobs.retrying.submissions import running_update
@@ -10,10 +9,8 @@ from swarm.cli.submit.arguments import SubmitArguments
 from swarm.cli.submit.input_files import use_workspace, workspace_for
 from swarm.cli.submit.launch import Kept, Work
 from swarm.client.jobs.graphs import add_graph, read_graph
-from swarm.core.errors import GraphError
 
 if TYPE_CHECKING:
-    from swarm.client.jobs.graph_import import GraphTask
     from swarm.client.jobs.job import ClientJob
     from swarm.client.specs.parts import Data
 
@@ -23,6 +20,7 @@ def workflow_work(path: str, options: dict[str, Any], args: SubmitArguments) -> 
     tasks, _, graph = read_graph(path, args.workspace, args.targets)
     if not args.workspace:
         return Work("", lambda job: add_graph(job, path, (), options, None, args.targets))
+    from swarm.client.reuse.forcing import forced_steps
     from swarm.client.specs.environments import packed_environment
     from swarm.client.steps.building import Steps
     from swarm.client.steps.scanning import files_of, words_of
@@ -43,26 +41,10 @@ def workflow_work(path: str, options: dict[str, Any], args: SubmitArguments) -> 
         return add_graph(job, path, (), options, steps, args.targets)
 
     def earlier_runs(name: str, environment: bytes) -> Data | None:
-        is_forced = any([name == step or name.startswith(f"{step}[") for step in forced])
-        return running_update().steps.offer(name, environment, is_forced)  # type: ignore[no-any-return]  # an `Update`
+        return running_update().steps.offer(forced, name, environment)  # type: ignore[no-any-return]  # an `Update`
 
-    forced = _forced_steps(tasks, args.rerun)
+    forced = forced_steps(args.rerun, tasks)
     reused_file = path if args.reuse else ""
     return Work(
         "", fill, "continue", has_steps=True, workspace=workspace, words=words, reused_file=reused_file
     )
-
-
-def _forced_steps(tasks: list[GraphTask], patterns: tuple[str, ...]) -> list[str]:
-    """Return the names of the steps that ``--rerun`` matches; raises GraphError for a pattern without any."""
-    forced = []
-    for pattern in patterns:
-        names = [
-            str(task.attributes.get("name") or task.key)
-            for task in tasks
-            if str(task.key) == pattern or fnmatchcase(str(task.key), pattern)
-        ]
-        if not names:
-            raise GraphError(f"--rerun {pattern!r} matches no task of the workflow")
-        forced += names
-    return forced

@@ -128,6 +128,10 @@ class GraphTask:
     edges: list[Edge]
     is_sink: bool
 
+    def name(self) -> str:
+        """Return what its task is called."""
+        return str(self.attributes.get("name") or self.key)
+
 
 def order_graph(
     graph: networkx.DiGraph[Any],

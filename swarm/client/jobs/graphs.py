@@ -201,7 +201,8 @@ def add_graph(
     held: list[Future[Any]] = []
     builder = job.builder
     batch: Batch = {}
-    with _works_of(graph) as works:
+    # Without a bunch, each task wakes the session's thread, which has nothing to send.
+    with job.engine.bunch() if job.engine else contextlib.nullcontext(), _works_of(graph) as works:
         each: Iterable[Call | Program] = _built(tasks, folder, options, works, steps is not None)
         if steps is not None:
             steps.begin(tasks, each := list(each), works)
@@ -357,7 +358,7 @@ def _of_keys(graph_task: GraphTask, folder: Path, defaults: Mapping[str, Any]) -
         options["environment"] = _anchored(attributes["environment"], folder)
     if "compare" in attributes:
         options["compare"] = _comparer(attributes["compare"], folder)
-    options["name"] = str(attributes.get("name") or graph_task.key)
+    options["name"] = graph_task.name()
     if "command" in attributes:
         return _of_command(attributes, folder, options, str(graph_task.key))
     if "call" in attributes:
@@ -395,8 +396,7 @@ def _of_object(graph_task: GraphTask, options: NodeOptions) -> Call | Program:
         raise GraphError(f"its attribute 'task' is {work!r}; it is made by swarm.task(…) or swarm.program(…)")
     if isinstance(work, Program):
         return work
-    name = str(attributes.get("name") or graph_task.key)
-    return Call(work.function, work.args, work.kwargs, work.options, name, work.outputs)
+    return Call(work.function, work.args, work.kwargs, work.options, graph_task.name(), work.outputs)
 
 
 def _placed_nodes(

@@ -17,6 +17,7 @@ from swarm.client.reuse.node_check import changed_files
 from swarm.client.specs.parts import Data
 from swarm.client.specs.source_files import SourceFile
 from swarm.client.steps.results import StepResults, saved_position
+from swarm.exec.ipc.missed_files import OUTSIDE_MARK
 from swarm.exec.runtime.reuse.task_record import TaskRecord, is_results_folder, task_record_untrusted
 from swarm.home.directory import Home, default_home
 from swarm.trees.results import has_appended
@@ -26,10 +27,11 @@ from swarm.workspace.observations import Seen, digest_at, version_at
 from swarm.workspace.steps.earlier_runs import EarlierRun, packed_runs
 from swarm.workspace.steps.layers import FILE, SAVED_TAIL, TAIL, TAILS, Change, histories
 from swarm.workspace.steps.records import StepRecord
+from swarm.workspace.tracing.builds import absent_here
 
 if TYPE_CHECKING:
     from swarm.client.management.results import Listing, Result
-    from swarm.client.mesh import Mesh
+    from swarm.client.management.session import WorkSession
 
 
 class _Finished(NamedTuple):
@@ -43,18 +45,25 @@ class FinishedSteps:
     """Those among the results of a job. It has to live until the new job is sent.
 
     Attributes:
-        offer: the `EarlierRuns` of the new job, given also whether the step has to run in any case.
+        offer: the `EarlierSteps` of the new job, given first the steps that have to run in any case.
 
     Raises:
         SwarmError: the mesh is out of reach.
     """
 
-    def __init__(self, mesh: Mesh, results: Listing, present: Present) -> None:
+    def __init__(self, mesh: WorkSession, results: Listing, present: Present) -> None:
         self._results, self._present, self._root = StepResults(mesh), present, present.root
         self._log = SaveLog(Home(default_home()).saved)
         self._appended: set[str] = set()
         self.offer, self._is_own = functools.cache(self._offer), functools.cache(self._is_own_result)
         tasks_of, finished = functools.cache(lambda job: dict(finished_tasks(mesh, job))), list[_Finished]()
+        # A reused run would not tell again that it has lacked one of this computer's programs or files.
+        self._lacking = {
+            (job, task)
+            for job, _ in results.jobs()
+            for task, name in results.unstarted(job)
+            if name.startswith(OUTSIDE_MARK) or not absent_here([name], self._root)
+        }
         for own in results:
             if own[-1].step and (task := tasks_of(own[0].job).get(own[0].task)) and not task.is_lost:
                 with contextlib.suppress(Refused):
@@ -81,7 +90,8 @@ class FinishedSteps:
         found, offset = [], 0
         for record in self._results.records(task[-1]):
             outputs = [first._replace(offset=offset, size=record.stdout_bytes), *others]
-            of_node = task_record_untrusted(record.of_node) if record.of_node else None
+            may_count = record.of_node and (task[0].job, task[0].task) not in self._lacking
+            of_node = task_record_untrusted(record.of_node) if may_count else None
             found.append(
                 _Finished(EarlierRun(record, outputs, changes[record.order], [], ""), of_node, environment)
             )
@@ -98,7 +108,8 @@ class FinishedSteps:
             self._appended.add(change.name)
         return change._replace(kind=SAVED_TAIL if is_saved else TAIL)
 
-    def _offer(self, name: str, environment: bytes, is_forced: bool) -> Data | None:
+    def _offer(self, forced: tuple[str, ...], name: str, environment: bytes) -> Data | None:
+        is_forced = any([name == step or name.startswith(f"{step}[") for step in forced])
         runs = []
         for run, of_node, before in self._by_name.get(name, ()):
             consumed = self._consumed(run.record) or self._saved_append(run)

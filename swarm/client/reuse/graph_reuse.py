@@ -16,29 +16,31 @@ import tempfile
 import threading
 import time
 from collections.abc import Hashable
-from fnmatch import fnmatchcase
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, final
+from typing import TYPE_CHECKING, Any, Final, cast, final
 
 from swarm.client.connection.script_restart import ask_patiently, pick_up_graph
 from swarm.client.console.stderr import say
 from swarm.client.errors import Refused
 from swarm.client.jobs.building.task_keys import BROUGHT, TaskKeys
 from swarm.client.management.journal import jobs_of_scripts, retry_chain
+from swarm.client.management.misses import sought_names
+from swarm.client.management.results import list_results
 from swarm.client.management.task_records import finished_tasks
 from swarm.client.reuse.cached_results import CachedResults
 from swarm.client.reuse.earlier_runs import EarlierRuns, Submission
-from swarm.client.reuse.finished_tasks import reuse_line
+from swarm.client.reuse.finished_tasks import Present, reuse_line
+from swarm.client.reuse.forcing import forced_nodes, forced_steps, nodes_matching
 from swarm.client.reuse.graph_pickling import GraphPickling
 from swarm.client.reuse.module_sources import digest_of_skeletons
 from swarm.client.reuse.planner import Graph, Plan
 from swarm.client.reuse.record_check import RecordCheck
 from swarm.client.specs.environments import packed_environment
 from swarm.client.specs.sendable import readable
-from swarm.core.errors import ConfigError, GraphError, SwarmError
+from swarm.core.errors import ConfigError, SwarmError
 from swarm.exec.ipc.environment import attached, described
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE, RECORDS_VARIABLE
-from swarm.exec.runtime.reuse.script_environment import ANY_MODULE, module_version
+from swarm.exec.runtime.reuse.script_environment import ANY_MODULE, forget_versions, module_version
 from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.wire.batches import cut_rows
 from swarm.wire.job_part import REUSE, STEPS, TaskSpec
@@ -47,13 +49,17 @@ from swarm.wire.messages import KIND_DATA
 from swarm.workspace.project import Workspace
 
 if TYPE_CHECKING:
+    from swarm.client.jobs.graph_import import GraphTask
     from swarm.client.jobs.job import ClientJob
     from swarm.client.management.session import WorkSession
+    from swarm.client.steps.building import EarlierSteps
 
 SUBMISSIONS_MAX: Final = 10
 """So many of the latest submissions from a folder are searched when the user asks for reuse."""
 FINISHING_S: Final = 10.0
 """How long a restarted script waits for the running tasks of the graph that it has replaced."""
+_SURROUNDINGS: Final = "*"
+"""In the `REUSE` of a graph that runs as a workflow, the key of its packages and added folders."""
 _SCRIPT: Final = Path(getattr(sys.modules["__main__"], "__file__", ""))
 _HAS_RESUMED: Final = os.path.lexists(os.environ.get(CHECKPOINT_VARIABLE, ""))
 """A script that resumes skips graphs, and must not get their results for later, equal ones."""
@@ -157,6 +163,38 @@ class GraphReuse:
         if not script:
             job.meta["origins"] = [_own_folder()]
             job.builder.environment = _traced(job)
+            forget_versions()  # a notebook may have installed packages since its last graph
+
+    def earlier_steps(self, tasks: list[GraphTask], workspace: Workspace) -> EarlierSteps | None:
+        """Return the offers for a graph that runs as a workflow, from the latest one with some of its steps.
+
+        A script gets none: it may be running in another copy of the folder than the one with their files.
+
+        Raises:
+            GraphError: a name in `rerun` matches no task.
+            ConfigError: it is a dry run.
+            SwarmError: the mesh is out of reach.
+        """
+        if self._script is not None:
+            return None
+        from swarm.client.reuse.finished_steps import FinishedSteps  # few graphs have commands
+
+        if self._is_dry:
+            raise ConfigError("only its node can tell whether a command is reused; leave out dry_run")
+        forced = forced_steps(self._rerun, tasks)
+        steps = {task.name() for task in tasks}
+        surroundings = f"{module_version(ANY_MODULE)} {workspace.included()!a}"
+        cast("dict[str, str]", self._job.meta[REUSE])[_SURROUNDINGS] = surroundings
+        for submission in self._own_submissions():
+            row = submission.graphs[-1]
+            if _SURROUNDINGS not in row.get(REUSE, ()):
+                continue
+            results = list_results(self._mesh, row["job"])[1]
+            if any([outputs[0].name.partition("[")[0] in steps for outputs in results]):
+                is_other = row[REUSE][_SURROUNDINGS] != surroundings
+                present = Present(workspace.root, [], is_other, is_other, sought_names(self._mesh, results))
+                return functools.partial(FinishedSteps(self._mesh, results, present).offer, forced)
+        return None
 
     def prepare(self, kept: list[int]) -> None:
         """Let the built graph leave records, and offer it the runs that still count.
@@ -169,6 +207,8 @@ class GraphReuse:
             SwarmError: the mesh is out of reach.
         """
         job = self._job
+        if STEPS in job.meta and self._script is None:  # it has its `earlier_steps`
+            return
         forced = self._forced()
         if job.builder.signer is None and STEPS not in job.meta:  # a signature covers the tasks' environments
             skeletons = digest_of_skeletons(tuple(loaded_modules().values()), _SCRIPT)
@@ -190,31 +230,24 @@ class GraphReuse:
     def _earlier_runs(self) -> EarlierRuns:
         if self._script is not None:
             return self._script.earlier_runs(self._mesh, self._is_asked or self._request is not None)
+        return EarlierRuns(self._own_submissions(), set())
+
+    def _own_submissions(self) -> list[Submission]:
         own = {"folder": _own_folder(), "submitter": self._job.meta["submitter"]}
-        return EarlierRuns(_submissions_from(self._mesh, own, []), set())
+        return _submissions_from(self._mesh, own, [])
 
     def _forced(self) -> set[int]:
-        forced = set[int]()
-        for name in self._rerun:
-            if not (tasks := self._matches(name)):
-                raise GraphError(f"rerun names {name!r}, which matches no task of the graph")
-            forced |= tasks
-        for pattern in (self._request or {}).get("rerun", ()):
-            if (tasks := self._matches(pattern)) and self._script is not None:
-                self._script.unmatched.discard(pattern)
-            forced |= tasks
-        return forced
-
-    def _matches(self, name: Hashable) -> set[int]:
         builder = self._job.builder
-        if name in builder.nodes:
-            return {builder.nodes[name]}
-        return {
-            task
-            for node, task in builder.nodes.items()
-            for text in (str(node), builder.task_name(task))
-            if isinstance(name, str) and (text == name or fnmatchcase(text, name))
-        }
+        patterns = (self._request or {}).get("rerun", ())
+        if not (patterns or self._rerun):
+            return set()
+        names = {node: builder.task_name(task) for node, task in builder.nodes.items()}
+        forced = forced_nodes(self._rerun, names)
+        for pattern in patterns:
+            if (nodes := nodes_matching(pattern, names)) and self._script is not None:
+                self._script.unmatched.discard(pattern)
+            forced += nodes
+        return {builder.nodes[node] for node in forced}
 
     def _plan(self, earlier: EarlierRuns, forced: set[int]) -> None:
         mesh, job = self._mesh, self._job

@@ -48,8 +48,8 @@ ITEM_BYTES_MAX: Final = 1024**3
 """Of the files of fan-outs that travel as inputs, since the stores must hold all of those at once."""
 
 Sources: TypeAlias = tuple[tuple[int, int], ...]
-EarlierRuns: TypeAlias = Callable[[str, bytes], Data | None]
-"""Returns those of a task, or of all tasks of a step, given that name and the present environment."""
+EarlierSteps: TypeAlias = Callable[[str, bytes], Data | None]
+"""Returns the earlier runs of a task or of a whole step, given that name and the present environment."""
 
 
 class _Node(NamedTuple):
@@ -68,7 +68,7 @@ class Steps:
 
     Args:
         variables: for all steps.
-        earlier_runs: under `swarm retry --update`.
+        earlier_runs: if the user has asked for reuse.
         is_checked: False under ``--unchecked``, where nothing depends on traces.
 
     Attributes:
@@ -80,7 +80,7 @@ class Steps:
         job: ClientJob,
         workspace: Workspace,
         variables: Mapping[str, str] | None = None,
-        earlier_runs: EarlierRuns | None = None,
+        earlier_runs: EarlierSteps | None = None,
         is_checked: bool = True,
     ) -> None:
         self._job = job
@@ -125,11 +125,10 @@ class Steps:
             self._used.add(inner)
             inner.future = self._add_node(inner, {}, inner, [], False, set())
             self._works[inner] = inner
-        name = str(task.attributes.get("name") or task.key)
         is_wanted = task.key in self._used or (is_kept and self._job.is_graph)
         with naming_task(task.key):
             tolerated = {edge.source for edge in task.edges if edge.allows_failure}
-            work = replace(work, name=name)
+            work = replace(work, name=task.name())
             return self._add_node(task.key, task.attributes, work, needs, is_wanted, tolerated)
 
     def finish(self) -> None:

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
     from swarm.client.jobs.futures import Future
     from swarm.client.jobs.job import ClientJob
+    from swarm.client.steps.building import EarlierSteps
     from swarm.client.steps.saving import FileSaver, LiveSession
     from swarm.workspace.project import Workspace
     from swarm.workspace.steps.records import StepRecord
@@ -37,6 +38,7 @@ class GraphFiles:
 
     Attributes:
         left_out: the `left_out_writers` of a graph of functions.
+        earlier_steps: what a graph of commands is offered; its temporary files last as long as it does.
     """
 
     def __init__(self, mesh: LiveSession, job: ClientJob, folder: Workspace | Path) -> None:
@@ -46,6 +48,7 @@ class GraphFiles:
         self._saver: FileSaver | None = None
         self._held: list[Update] = []
         self.left_out: list[StepRecord] = []
+        self.earlier_steps: EarlierSteps | None = None
         # The reads of a task's graph count as that task's.
         self._has_files = "caller" in job.meta
         self._is_eager = False

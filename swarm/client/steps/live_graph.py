@@ -24,6 +24,7 @@ from swarm.workspace.manifest import ON_DEMAND, UNASKED_BYTES_MAX
 if TYPE_CHECKING:
     from swarm.client.jobs.futures import Future
     from swarm.client.jobs.job import ClientJob
+    from swarm.client.reuse.graph_reuse import GraphReuse
     from swarm.workspace.project import Workspace
 
 
@@ -48,6 +49,7 @@ def add_live_graph(
     defaults: Mapping[str, Any],
     on_error: str,
     targets: Collection[Hashable],
+    reuse: GraphReuse | None,
 ) -> dict[Hashable, Future[Any]] | None:
     """Do `add_graph` as for a workflow with ``--workspace``; None for a networkx graph of functions."""
     tasks, _, graph = read_graph(source, True, targets)
@@ -72,7 +74,8 @@ def add_live_graph(
     if job.builder.keys is not None:  # the script's next attempt could not serve the files of this one
         sizes = {name: entry.size for name, entry in workspace.refresh().items() if entry.state == ON_DEMAND}
         ahead += sizes if sum(sizes.values()) <= UNASKED_BYTES_MAX else []
-    steps = Steps(job, workspace, shell.variables())
+    job.files.earlier_steps = reuse.earlier_steps(tasks, workspace) if reuse else None
+    steps = Steps(job, workspace, shell.variables(), job.files.earlier_steps)
     steps.whole_graph = graph if targets else None
     with seeing(workspace, workspace.version_with(ahead)):
         return add_graph(job, source, keep, defaults, steps, targets)

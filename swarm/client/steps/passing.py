@@ -21,6 +21,7 @@ from swarm.workspace.project import Workspace
 if TYPE_CHECKING:
     from swarm.client.jobs.futures import Future
     from swarm.client.jobs.job import ClientJob
+    from swarm.client.reuse.graph_reuse import GraphReuse
     from swarm.client.specs.own_folder import OwnFolder
     from swarm.client.steps.live_graph import SendingSession
     from swarm.wire.job_part import TaskOptions
@@ -39,6 +40,7 @@ def add_graph_with_files(
     defaults: Mapping[str, Any],
     on_error: str,
     targets: Collection[Hashable],
+    reuse: GraphReuse | None,
 ) -> dict[Hashable, Future[Any]]:
     """Do `add_graph`, as steps if the mesh has a live workspace, or the program has its `own` folder."""
     level = mesh.engine.session.mesh_level
@@ -47,7 +49,7 @@ def add_graph_with_files(
     if live is not None and level >= LEVEL_0_7:
         from swarm.client.steps.live_graph import add_live_graph  # few programs have one
 
-        kept = add_live_graph(mesh, job, live, source, keep, defaults, on_error, targets)
+        kept = add_live_graph(mesh, job, live, source, keep, defaults, on_error, targets, reuse)
         if kept is not None:
             return kept
     has_working_dir = bool(mesh.environment and described(mesh.environment).working_dir)

@@ -10,13 +10,14 @@ from swarm.client.connection.script_restart import Patient
 from swarm.client.console.stderr import say, say_once
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.management.kept_originals import KeptOriginals
+from swarm.client.management.misses import allows_missing
 from swarm.client.management.result_files import stage_result
 from swarm.client.management.results import Listing, Result, list_results
 from swarm.client.management.session import Session
 from swarm.client.steps.results import StepResults
 from swarm.core.errors import GraphError, SwarmError
 from swarm.exec.ipc.missed_files import OUTSIDE_MARK
-from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE, UNCHECKED_VARIABLE
+from swarm.exec.ipc.variables import UNCHECKED_VARIABLE
 from swarm.home.directory import Home, default_home
 from swarm.trees.originals import UNRELOCATED
 from swarm.trees.results import ResultWriter
@@ -112,6 +113,8 @@ class FileSaver:
         if self._is_of_task:
             self._repeat_uses(records)
         self._save_new(steps, scratch)
+        if state and (reused := sum([record.is_reused for record in records])):
+            _say(f"reused {reused:,} of {len(records):,} tasks")
         return self._late_error(listing, steps) if state == "done" and not is_stacked else None
 
     def _repeat_uses(self, records: list[StepRecord]) -> None:
@@ -164,7 +167,7 @@ class FileSaver:
             return GraphError(f"the files are saved, but in {stored[0]!r} a step left {UNRELOCATED}")
         names = {step.task: step.name for step in steps}
         for task, program in listing.unstarted(self._job):
-            if program.startswith(OUTSIDE_MARK) and os.environ.get(ALLOW_MISSING_VARIABLE) != "1":
+            if program.startswith(OUTSIDE_MARK) and not allows_missing():
                 text = f"step {names.get(task, '')!r} used the node's {program[1:]!r} in place of yours"
                 return GraphError(f"the files are saved, but {text}; add it to workspace=[…]")
             if not absent_here([program], self._root):

@@ -3,20 +3,19 @@
 from __future__ import annotations
 
 import os
-import time
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 import click
 
 from swarm.cli.shared import C, complain
-from swarm.client.management.queries import ASK_TIMEOUT_S, asker, job_row, task_rows
+from swarm.client.management.misses import allows_missing, misses_of
+from swarm.client.management.queries import task_rows
 from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE
 
 if TYPE_CHECKING:
     from swarm.client.management.results import Listing
     from swarm.client.mesh import Mesh
-    from swarm.exec.ipc.missed_files import Miss
 
 
 def allow_missing_option(command: C) -> C:
@@ -29,11 +28,6 @@ def allow_missing_option(command: C) -> C:
         help="Succeed even if tasks looked in vain for files or programs that only this computer has, "
         "or stored a path that only their node has.",
     )(command)
-
-
-def allows_missing() -> bool:
-    """Return whether the running command has that option, or its variable."""
-    return os.environ.get(ALLOW_MISSING_VARIABLE) == "1"
 
 
 def report_missed(
@@ -99,34 +93,3 @@ def _unstarted(opened: Mesh, results: Listing, job: bytes, folder: str) -> set[t
     counted = _counted_tasks(results, job)
     nodes = {row["task"]: row["node"] for row in tasks}
     return {(name, nodes.get(task) or "a node") for task, name in tries if task in counted}
-
-
-def misses_of(
-    opened: Mesh, results: Listing, heard: Iterable[str] = (), origins: tuple[str, ...] = ()
-) -> list[Miss]:
-    """Return what :func:`report_missed` names."""
-    from swarm.core.ids import short
-    from swarm.exec.ipc.missed_files import OUTSIDE_MARK, Miss, misses_in
-    from swarm.wire.live import STREAM_NOTES
-
-    misses, notes = list[Miss](), list(heard)
-    for age, (job, stored) in enumerate([] if allows_missing() else results.jobs()):
-        # A leader of 0.5.0 answers with the last line of the log.
-        rows = opened.call("logs", {"job": job, "missed": True, "last": 1}, ASK_TIMEOUT_S)
-        notes += [row["data"].decode(errors="replace") for row in rows if row["stream"] == STREAM_NOTES]
-        row = job_row(asker(opened), short(job)) if notes else {}
-        since = row.get("submitted_at") or time.time()
-        if "script" in row:  # its results arrive only at its end, so it has missed what came meanwhile
-            since += row["wall_s"] or 0.0
-        found = [one for note in dict.fromkeys(notes) for one in misses_in(note, origins or stored, since)]
-        if found := [one for one in found if one.is_data]:
-            # A task that has failed for want of a path may have run again on a node that has it.
-            tasks = task_rows(opened, short(job))
-            nodes = {row["node"] for row in tasks if not age or row["state"] == "done"}
-            is_repeated = age or any([row["attempts"] > 1 for row in tasks])
-            if is_repeated and all([row["state"] == "done" for row in tasks]):  # a doubtful run may not count
-                doubts = {name for _, name in results.unstarted(job)}
-                found = [miss for miss in found if not miss.is_doubt or OUTSIDE_MARK + miss.pattern in doubts]
-            misses += [one for one in found if one.node in nodes or not is_repeated]
-        notes = []
-    return misses

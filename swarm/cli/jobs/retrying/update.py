@@ -11,10 +11,10 @@ from typing import TYPE_CHECKING, Any, final
 
 import click
 
-from swarm.cli.jobs.detached.missed_data import misses_of
 from swarm.cli.jobs.retrying.submissions import UPDATE, Submission, submission_of
 from swarm.cli.shared import complain
 from swarm.client.management.control import resuming
+from swarm.client.management.misses import sought_names
 from swarm.client.management.results import Listing, list_results
 from swarm.client.reuse.finished_tasks import Present, plan_reuse, reuse_line
 from swarm.core.errors import ConfigError, SwarmError
@@ -110,7 +110,7 @@ class Update:
             [one.resolve() for one in (args.save, args.output) if one],
             now.packages != self.earlier.packages,
             now.included != self.earlier.included,
-            {one.pattern.partition("\0")[0].rpartition("/")[2] for one in misses_of(opened, results)},
+            sought_names(opened, results),
         )
 
     def _edited_since(self, opened: Mesh, root: Path) -> list[str]:

@@ -72,6 +72,12 @@ def package_version(name: str) -> str:
     return _versions().get(name) or ""
 
 
+def forget_versions() -> None:
+    """Look at the installed packages again when a version is next needed."""
+    module_version.cache_clear()
+    _versions.cache_clear()
+
+
 @functools.cache
 def _description() -> Description:
     folder = os.environ.get(INHERITED_VARIABLE)
