@@ -29,6 +29,7 @@ from swarm.serialization.sent_modules import (
     Variable,
     home_of,
     imported,
+    kind_and_length,
     late_variable,
     roots_of,
     with_variables,
@@ -137,7 +138,8 @@ class Imports:
             return [(reference, name, data, self._roots_in(owner, data))]
         if not isinstance(owner, ModuleType) or _assigns_itself(owner, name):
             return []
-        return [(reference, UNSENT + name, pickle.dumps(type(value).__name__, 5), None)]
+        kind = type(value).__name__ if may_send else kind_and_length(value)
+        return [(reference, UNSENT + name, pickle.dumps(kind, 5), None)]
 
     def _parts_of(self, item: Any) -> Iterator[object]:
         """Yield the functions and classes that something leads to."""

@@ -246,9 +246,17 @@ def forget_late_modules() -> None:
     LATE_MODULES.awaited.clear()
 
 
+def kind_and_length(value: Any) -> str:
+    """Return what a node can compare of a variable that is too large to go along with every function."""
+    with contextlib.suppress(Exception):  # it has no length
+        return f"{type(value).__name__} of {len(value):,} items"
+    return type(value).__name__
+
+
 def _mark_unsent(module: ModuleType, name: str, kind: str) -> None:
     """Make a variable unusable, unless the import has given it such a value too, as it does with a lock."""
-    if type(vars(module).get(name)).__name__ not in (kind, Unsent.__name__):
+    own = vars(module).get(name)
+    if type(own).__name__ not in (kind, Unsent.__name__) and kind_and_length(own) != kind:
         setattr(module, name, Unsent(f"{module.__name__}.{name}", kind))
         _taken.setdefault(module, {})[name] = b""
         assignments[0] += 1

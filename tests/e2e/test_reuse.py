@@ -193,6 +193,26 @@ def test_results_with_the_users_classes_are_reused_and_follow_their_edits(projec
     assert run(edited)[0] == "((True, True, 7), (3, 66))"
 
 
+VOCABULARY = """
+WORDS, DIGITS = {}, list(range(20_000))
+class Model:
+    def words(self): return len(WORDS)
+    def digits(self): return len(DIGITS)
+"""
+
+
+def test_a_large_variable_that_the_script_has_filled_is_never_seen_empty(project):
+    def run(method, code):
+        body = "import model; model.WORDS.update(dict.fromkeys(range(20_000)))\n"
+        body += "Path('stored').write_bytes(pickle.dumps(model.Model()))\n"
+        body += f"add('use', lambda: pickle.loads(Path('stored').read_bytes()).{method}())"
+        project.write({"dag.py": script(f"import pickle\n{body}"), "model.py": VOCABULARY})
+        return project.run("submit", "dag.py", code=code)
+
+    assert run("digits", 0).out == "20000\n"
+    assert "model.WORDS" in run("words", 1).err
+
+
 COMMANDS = """
     def command(name, line, after=(), **options):
         line = f"echo RUN {name} >&2; {line}"
