@@ -13,7 +13,6 @@ after the client has seen results that were built on the old one.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING, Final, NamedTuple, final
 
@@ -202,10 +201,9 @@ class Plan:
             elif not self.open.isdisjoint(producers):
                 self.open.add(index)
                 record = self._offers[index].run.task.record
-                # These were checked before the tasks that run now could change them. Installed programs stay.
-                used = () if record is None else record.node_files
-                if outside := [file for file in used if os.pathsep not in file.search]:
-                    self._withdraw(index, f"a task before them may change {outside[0].name!r}")
+                # These were checked before the tasks that run now could change them.
+                if record is not None and (outside := record.outside_data()):
+                    self._withdraw(index, f"a task before them may change {outside[0]!r}")
 
     def _needs_of(self, index: int) -> set[int]:
         """Return the tasks whose offered results a task may need."""

@@ -62,6 +62,7 @@ class CallRecords:
         self._module_count = 0
         self._installed: dict[str, str] = {}  # the versions of the packages that are imported
         self._missing: set[str] = set()
+        self._import_path = sys.path.copy()  # as the node has it, before any task
         self._uses = PythonUses(tree, functools.partial(tree.untraced, self._after_import))
         self._read_as_data: set[str] = set()  # modules that count by their files, and not by the tasks' keys
         self._caches = weakref.WeakKeyDictionary[Any, None]()
@@ -198,6 +199,7 @@ class CallRecords:
             inherited=inherited,
             packages=None if record.uses_packages else dict.fromkeys(self._missing, "") | self._installed,
             uses_packages=True,
+            import_folders=tuple([file.name for file in record.node_files if file.name in self._import_path]),
             sources={
                 name: file for name, file in self._uses.sources.items() if file not in self._read_as_data
             },
