@@ -172,7 +172,10 @@ def test_a_detached_script_runs_elsewhere_and_its_restart_is_told(house):
     restart = details()["restarts"][0]
     assert restart["node"] not in (victim.name, laptop.name)
     assert victim.name in restart["why"]
-    assert line.removeprefix("swarm: ") in house.command("job", job)
+    where, why = line.removeprefix("swarm: ").split(", ", 1)  # `swarm job` has the time between them
+    assert any(
+        row.startswith(where) and row.endswith(why.strip()) for row in house.command("job", job).splitlines()
+    )
 
 
 def test_an_interrupt_during_the_upload_cancels_the_job(house):

@@ -203,7 +203,7 @@ class Plan:
                 record = self._offers[index].run.task.record
                 # These were checked before the tasks that run now could change them.
                 if record is not None and (outside := record.outside_data()):
-                    self._withdraw(index, f"a task before them may change {outside[0]!r}")
+                    self._withdraw(index, f"a task before them may change {min(outside)!r}")
 
     def _needs_of(self, index: int) -> set[int]:
         """Return the tasks whose offered results a task may need."""

@@ -142,6 +142,9 @@ class CallRecords:
         if attempt.kind != KIND_PYTHON:
             return _joined(_NOTHING, own, may_disagree=True)
         record = _joined(self._remembered, own, may_disagree=self._tree.passes_files)
+        if has_imported:  # libraries look for their settings then; the call itself may have read data
+            sought = [file.name for file in own.node_files if is_import or not file.version]
+            own = own._replace(of_imports=(*own.of_imports, *sought))
         if self._tree.untraced(self._has_stored) or self._was_stored or is_import:
             self._remember(own)
             self._has_state |= not has_imported
@@ -175,7 +178,8 @@ class CallRecords:
         versions = dict(zip(targets, own.versions.values(), strict=True)) | versions
         for name in folders:
             versions.pop(header.layout.own_name(name), None)
-        return own._replace(node_files=tuple(node_files), versions=versions)
+        searched = tuple([file.name for file in node_files if file.name in self._import_path])
+        return own._replace(node_files=tuple(node_files), versions=versions, of_imports=searched)
 
     def _remember(self, own: TaskRecord) -> None:
         """Let all later calls depend on what one has used."""
@@ -199,7 +203,6 @@ class CallRecords:
             inherited=inherited,
             packages=None if record.uses_packages else dict.fromkeys(self._missing, "") | self._installed,
             uses_packages=True,
-            import_folders=tuple([file.name for file in record.node_files if file.name in self._import_path]),
             sources={
                 name: file for name, file in self._uses.sources.items() if file not in self._read_as_data
             },
@@ -300,6 +303,7 @@ def _joined(earlier: TaskRecord, own: TaskRecord, may_disagree: bool) -> TaskRec
         _disagree(earlier.versions, own.versions) or _disagree(earlier.listed, own.listed)
     ):
         obstacle = "their files changed while they ran"
+    data = earlier.outside_data() | own.outside_data()
     return _NOTHING._replace(
         node=own.node,
         obstacle=obstacle,
@@ -312,4 +316,5 @@ def _joined(earlier: TaskRecord, own: TaskRecord, may_disagree: bool) -> TaskRec
         modules=own.modules | earlier.modules,
         imported=tuple(sorted({*earlier.imported, *own.imported})),
         loads_code=earlier.loads_code or own.loads_code,
+        of_imports=tuple(sorted({*earlier.of_imports, *own.of_imports} - data)),
     )

@@ -49,7 +49,7 @@ class TaskRecord(NamedTuple):
         sources: the files of the project's modules that it may have imported, by module.
         loads_code: whether it has got one of those by its name, as pickle does; its key does not cover that.
         imported: those of `sources` that its own ``import`` statements have named; nor does it cover these.
-        import_folders: those of `node_files` in which its Python looks for installed modules.
+        of_imports: the names of those `node_files` that count only because its executor has imported modules.
     """
 
     node: str
@@ -70,16 +70,15 @@ class TaskRecord(NamedTuple):
     sources: dict[str, str] = {}  # noqa: RUF012
     loads_code: bool = False
     imported: tuple[str, ...] = ()
-    import_folders: tuple[str, ...] = ()
+    of_imports: tuple[str, ...] = ()
 
     def seen_at(self, name: str) -> Seen:
         """Return what it has found at one of the names in `versions`."""
         return Seen(self.versions[name], self.digests.get(name, b""), is_read=name in self.read)
 
-    def outside_data(self) -> list[str]:
-        """Return the paths that it has used on its node, apart from installed software."""
-        names = [file.name for file in self.node_files if os.pathsep not in file.search]
-        return [name for name in names if name not in self.import_folders]
+    def outside_data(self) -> set[str]:
+        """Return the paths that it has used on its node, apart from installed programs and imports."""
+        return {file.name for file in self.node_files if os.pathsep not in file.search} - {*self.of_imports}
 
     def packed(self) -> bytes:
         """Return the bytes of the output."""
@@ -101,7 +100,7 @@ def task_record_untrusted(data: bytes) -> TaskRecord:
             record.created,
             record.sought,
             record.imported,
-            record.import_folders,
+            record.of_imports,
             *record.node_files,
         ]
         if {*map(type, tables)} != {dict} or {*map(type, [*lists, *record.versions.values()])} != {tuple}:
