@@ -72,7 +72,20 @@ def assert_no_leaks(homes: Iterable[Home]) -> None:
         try:
             wait_for(lambda: not leaks_in(home), CLEARING_S)  # noqa: B023 - waited for here
         except AssertionError:
-            raise AssertionError(f"left behind in {home.root}: {leaks_in(home)}") from None
+            leaks = leaks_in(home)
+            raise AssertionError(f"left behind in {home.root}: {leaks}{_makers_of(leaks, home)}") from None
+
+
+def _makers_of(leaks: list[str], home: Home) -> str:
+    """Return a line about the task of each object among some leaks."""
+    lines = ""
+    for leak in leaks[:5]:
+        with contextlib.suppress(ValueError, SwarmError):
+            job, task, _ = parse_object_path(Path(leak).name)
+            row = _ask(home, "job", job=short(job))
+            tasks = [detail for detail in row["tasks_detail"] if detail["task"] == task]
+            lines += f"\n{leak}: job {row['name']!r} is {row['state']}; {tasks}"
+    return lines
 
 
 def leaks_in(home: Home) -> list[str]:

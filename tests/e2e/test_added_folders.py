@@ -231,6 +231,7 @@ def test_what_is_new_or_made_by_the_task_is_not_missed(laptop, home):
     code = "import os, swarm; os.system('cat ../later ../log; echo > ../log')"
     write({"job.py": f"{code}\nwith swarm.connect() as mesh: mesh.submit(lambda: os.sep).result()"})
     job = laptop.run("submit", "--detach", "job.py")[0].strip()
+    wait_for(lambda: json.loads(laptop.run("job", job, "--json")[0])["state"] == "done", 120.0, "the job")
     write({"../later": "1"})
     laptop.run("attach", job)
 

@@ -29,8 +29,8 @@ def unlike():
         yield house
 
 
-def set_gates(house, state):
-    for host in (house.client, *(board.host for board in house)):
+def set_gates(house, state, on_laptop=True):
+    for host in [house.client] * on_laptop + [board.host for board in house]:
         (host.folder / ".host/system/mnt/gate").write_text(f"{state}\n")
 
 
@@ -39,7 +39,7 @@ def has_begun(board, gate=GATE):
         return any(gate in Path(f"/proc/{pid}/cmdline").read_text() for pid in descendants(board.node.pid))
 
 
-def mapped(house, script, options="--workspace", code=0):
+def mapped(house, script, options="--workspace", code=0, boards_first=False):
     """Return the output of a loop, and the output, errors and job of a map that has reached all boards."""
     local = house.sh(f"for one in in/*; do sh -c '{script}' sh $one || true; done")[0]
     line = f"swarm map {options} in/* -- sh -c '{GATE}; {script}' sh {{}}"
@@ -47,6 +47,9 @@ def mapped(house, script, options="--workspace", code=0):
     set_gates(house, "shut")
     process = house.client.spawn("sh", "-ec", f"cd work\n{line}")
     wait_for(lambda: "--tag" in options or all(map(has_begun, house)), 60.0, "a task on each board")
+    if boards_first:  # else the laptop may take over the tasks of a board that is slow just now
+        set_gates(house, "open", on_laptop=False)
+        wait_for(lambda: not any(map(has_begun, house)), 60.0, "the end of the boards' tasks")
     set_gates(house, "open")
     ended, output, errors = finished(process)
     assert ended == code, errors
@@ -141,7 +144,7 @@ def test_a_failed_task_prints_once_and_never_as_on_a_broken_board(unlike, option
 
 @pytest.mark.parametrize("option", ["--unchecked", "--retries 0"])
 def test_without_checks_nothing_runs_twice_and_the_builds_are_named(unlike, option):
-    _, output, errors, job = mapped(unlike, "stamp $1", f"--workspace {option}")
+    _, output, errors, job = mapped(unlike, "stamp $1", f"--workspace {option}", boards_first=True)
     assert "version 1" in output
     assert job["usage"]["builds"] == ["stamp"]
     assert "stamp" in errors.splitlines()[-1]

@@ -20,6 +20,14 @@ def remove_folder(folder: Path) -> None:
         time.sleep(0.01)  # who was writing into it has been killed, and is about to be gone
 
 
+def remove_path(path: Path) -> None:
+    """Delete a folder in that way, or a file or link if it is there."""
+    if path.is_dir() and not path.is_symlink():
+        remove_folder(path)
+    else:
+        path.unlink(missing_ok=True)
+
+
 def _flatten(folder: Path) -> None:
     """Make everything below a folder removable, and move folders up into it: paths have a greatest length."""
     waiting = [folder]

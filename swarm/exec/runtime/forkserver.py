@@ -49,11 +49,12 @@ from swarm.exec.ipc.server_frames import (
     THROTTLE,
 )
 from swarm.exec.ipc.variables import PRIORITY_VARIABLE
+from swarm.exec.ipc.withdrawal import START
 from swarm.exec.isolation import priority
 from swarm.exec.isolation.freezing import Freezer, signal_trees
 from swarm.exec.isolation.killing import kill_children
 from swarm.exec.isolation.limits import ISOLATED, VARIABLE, Fence, Limits
-from swarm.exec.isolation.scratch_removal import remove_folder
+from swarm.exec.isolation.scratch_removal import remove_path
 from swarm.exec.isolation.usage import is_ending
 from swarm.exec.runtime.external_executors import keep_commands
 from swarm.exec.runtime.preload import preload_if_wanted
@@ -271,7 +272,9 @@ class ForkServer:
         if given := template.serve():
             self._die_with_server()
             self._lines.clear()
-            remove_folder(Path(given[0].home))
+            for path in Path(given[0].home).glob("*"):  # what the predecessor has left
+                if path.name != START:  # by which the node may have taken the task back
+                    remove_path(path)
             self._be_executor(*given)
 
     def _be_executor(self, place: Place, descriptors: list[int]) -> None:

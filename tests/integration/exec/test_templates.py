@@ -10,6 +10,7 @@ import pytest
 import trio
 
 from swarm.exec.ipc.environment import Description
+from swarm.exec.ipc.withdrawal import withdraw
 from swarm.exec.isolation import sandbox
 from swarm.exec.isolation.limits import ISOLATED, Limits
 from swarm.serialization.serialize import load_value
@@ -106,6 +107,21 @@ def test_tasks_that_wait_behind_the_first_one_run_once(tmp_path, install):
         h.pool.run_nowait(0, tasks)
         last = h.call(eval, "m.SEEN, m.PID != m.os.getpid()", {"m": Module("a")})
         assert await h.value(last) == (list(range(50)), True)
+
+    run_with_pool(tmp_path, test)
+
+
+def test_a_task_that_was_withdrawn_before_the_handover_does_not_run(tmp_path, install):
+    install("a")
+
+    async def test(h):
+        await until(lambda: list(tmp_path.rglob("scratch/*")))
+        (home,) = tmp_path.rglob("scratch/*")
+        assert withdraw(home, is_starting=True)
+        ran = tmp_path / "ran"
+        await h.failure(h.call(eval, f"open({str(ran)!r}, 'w').close()", {"m": Module("a")}))
+        assert not ran.exists()
+        assert await h.value(h.call(eval, "m.PID != m.os.getpid()", {"m": Module("a")}))
 
     run_with_pool(tmp_path, test)
 

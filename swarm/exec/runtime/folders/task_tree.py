@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar, final
 
 from swarm.core.ids import DIGEST_SIZE
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, NODE_VARIABLE, POOL_VARIABLE
-from swarm.exec.isolation.scratch_removal import remove_folder
+from swarm.exec.isolation.scratch_removal import remove_folder, remove_path
 from swarm.exec.runtime import progress_reporting
 from swarm.exec.runtime.attempt import Attempt
 from swarm.exec.runtime.current import current
@@ -418,8 +418,8 @@ class TaskTree(TaskFolder):
             text = f"{[*self.unrelocated, *self.notes.edited][0]!r} would not return as it was written"
             remove_folder(self._returned)
             raise AttemptFailed(Failure(ERROR_TASK, "FileUnavailable", sendable(text)))
-        for path in [self._returned / name for name in without]:
-            remove_folder(path) if path.is_dir() and not path.is_symlink() else path.unlink(missing_ok=True)
+        for name in without:
+            remove_path(self._returned / name)
         originals = {
             name: one for name, one in originals.items() if not any([is_within(name, at) for at in without])
         }
