@@ -26,7 +26,7 @@ def allows_missing() -> bool:
 def misses_of(
     opened: Session, results: Listing, heard: Iterable[str] = (), origins: tuple[str, ...] = ()
 ) -> list[Miss]:
-    """Return those of a job, and of the jobs that it retries.
+    """Return the misses of a job, and of the jobs that it retries.
 
     Args:
         opened, results: the mesh, and the results of those jobs.
@@ -44,8 +44,8 @@ def misses_of(
         since = row.get("submitted_at") or time.time()
         if "script" in row:  # its results arrive only at its end, so it has missed what came meanwhile
             since += row["wall_s"] or 0.0
-        found = [one for note in dict.fromkeys(notes) for one in misses_in(note, origins or stored, since)]
-        if found := [one for one in found if one.is_data]:
+        found = [miss for note in dict.fromkeys(notes) for miss in misses_in(note, origins or stored, since)]
+        if found := [miss for miss in found if miss.is_data]:
             # A task that has failed for want of a path may have run again on a node that has it.
             tasks = task_rows(opened, short(job))
             nodes = {row["node"] for row in tasks if not age or row["state"] == "done"}
@@ -53,11 +53,11 @@ def misses_of(
             if is_repeated and all([row["state"] == "done" for row in tasks]):  # a doubtful run may not count
                 doubts = {name for _, name in results.unstarted(job)}
                 found = [miss for miss in found if not miss.is_doubt or OUTSIDE_MARK + miss.pattern in doubts]
-            misses += [one for one in found if one.node in nodes or not is_repeated]
+            misses += [miss for miss in found if miss.node in nodes or not is_repeated]
         notes = []
     return misses
 
 
 def sought_names(opened: Session, results: Listing) -> set[str]:
-    """Return the last part of the pattern of each of those, for `Present.missed`."""
+    """Return the last part of the pattern of each miss, for `Present.missed`."""
     return {miss.pattern.partition("\0")[0].rpartition("/")[2] for miss in misses_of(opened, results)}

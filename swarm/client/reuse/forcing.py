@@ -25,7 +25,7 @@ def nodes_matching(pattern: Hashable, names: Mapping[Hashable, str]) -> list[Has
 
 
 def forced_nodes(patterns: Iterable[Hashable], names: Mapping[Hashable, str]) -> list[Hashable]:
-    """Do that for several; raises GraphError if one matches no node."""
+    """Return the nodes that any of some patterns stands for; raises GraphError if one matches no node."""
     forced = []
     for pattern in patterns:
         if not (nodes := nodes_matching(pattern, names)):

@@ -180,7 +180,7 @@ class WorkspaceVersion:
             return before == version_of(self._entries.get(self._layout.tree_name(target)))
         if entry is None:
             above = filter(None, map(self._entries.get, map(str, PurePosixPath(place).parents)))
-            return all([one.is_folder for one in above])  # else a link may lead to it
+            return all([parent.is_folder for parent in above])  # else a link may lead to it
         path, version = self._root / name, version_of(entry)
         if before == version or (before and path == self._script and name not in record.read):
             return True  # a traceback tests the script, and so does `Path(__file__).resolve()`

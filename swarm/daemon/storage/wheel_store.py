@@ -198,7 +198,7 @@ class WheelStore:
 
     async def _ask_all(self, name: str = "") -> list[tuple[Member, dict[str, Any]]]:
         """Return the present members, each with its answer; that of a silent one is empty."""
-        present = [one for one in self._members() if one.state in PRESENT]
+        present = [member for member in self._members() if member.state in PRESENT]
         found: list[tuple[Member, dict[str, Any]]] = [(one, {}) for one in present]
 
         subject, wait_s = (f"own.{name}", INDEX_TIMEOUT_S * ("." not in name)) if name else ("own", 0.0)

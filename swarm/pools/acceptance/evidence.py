@@ -94,4 +94,4 @@ class Evidence:
 
 def failures_in(trace: Trace) -> list[Doubt]:
     """Return the doubts about programs that have failed."""
-    return [one for one in judge(trace) if one.kind == FAILED]
+    return [doubt for doubt in judge(trace) if doubt.kind == FAILED]

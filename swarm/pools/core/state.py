@@ -216,7 +216,7 @@ class Batch:
 
     def reaches(self, chunk: Chunk, start: int) -> bool:
         """Return whether it has a piece of this chunk that begins at `start` or later."""
-        return any([one.chunk is chunk and one.start >= start for one in self.pieces])
+        return any([piece.chunk is chunk and piece.start >= start for piece in self.pieces])
 
     def is_check(self) -> bool:
         """Return whether it is to be compared with a local run."""
@@ -273,7 +273,7 @@ class Backlog:
 
     def queues(self) -> list[Queue]:
         """Return the queues of all pieces that wait to be run."""
-        return [self.home, *[one.queue for one in self.functions.values()]]
+        return [self.home, *[function.queue for function in self.functions.values()]]
 
     def nodes_for(self, function: Function, now: float) -> list[Node]:
         """Return the nodes that may be given calls of a function."""

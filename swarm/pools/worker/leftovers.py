@@ -79,7 +79,7 @@ class Leftovers:
 
     def check_files(self, written: Iterable[str], versions: dict[str, tuple[int, ...]]) -> None:
         """Refuse a file that calls keep open for writing, given what they have opened so, and have read."""
-        handlers = [one for logger in all_loggers().values() for one in logger.handlers]
+        handlers = [handler for logger in all_loggers().values() for handler in logger.handlers]
         held = (
             files_open_to_write()
             - self._of_setup

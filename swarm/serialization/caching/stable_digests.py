@@ -255,7 +255,7 @@ def _attributes_read(code: CodeType, variable: str) -> frozenset[str]:
 
 @functools.lru_cache(1024)
 def _words_in(code: CodeType, docstring: str | None = None) -> frozenset[str]:
-    """Return those in some code's strings. A library may take one for a global, as pandas' `query` does."""
+    """Return the names in some code's strings, which may be globals to a library such as pandas' `query`."""
     words = set[str]()
     for constant in code.co_consts:
         if isinstance(constant, CodeType):

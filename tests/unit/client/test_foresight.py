@@ -1,9 +1,14 @@
-"""Looking at a graph's functions, as a mesh with a Mac needs, does not change how they travel."""
+"""A mesh with a Mac looks at a graph's functions, which must not change how they travel."""
 
 from __future__ import annotations
 
 import dataclasses
+import os
+import subprocess
+import sys
 import types
+
+import pytest
 
 from swarm.client.reuse.graph_pickling import GraphPickling
 from swarm.client.steps.foresight import may_need_trace
@@ -21,3 +26,20 @@ def test_a_class_keeps_the_key_that_follows_from_its_definition():
         digest = pickling.digest_of_class(Point)
     assert digest
     assert key_of_class(Point).startswith(digest)
+
+
+@pytest.mark.parametrize(("text", "needs_trace"), [("from subprocess import Popen", True), ("", False)])
+def test_a_library_that_starts_programs_needs_a_trace(tmp_path, text, needs_trace):
+    package = tmp_path / "site-packages" / "drawing"
+    package.mkdir(parents=True)
+    (package / "__init__.py").write_text("from drawing.backend import render")
+    (package / "backend.py").write_text(f"{text}\ndef render(): pass")
+    script = """
+import types
+from drawing import render
+from swarm.client.steps.foresight import may_need_trace
+print(may_need_trace([types.SimpleNamespace(attributes={"task": lambda: render()})]))
+"""
+    variables = {**os.environ, "PYTHONPATH": str(package.parent)}
+    output = subprocess.check_output([sys.executable, "-c", script], env=variables, cwd=tmp_path, text=True)
+    assert output == f"{needs_trace}\n"

@@ -86,7 +86,7 @@ class TaskKeys:
         work: object = call or [
             function and function.key,
             task.payload,
-            [self._of_source(one) for one in sources],
+            [self._of_source(source) for source in sources],
         ]
         if not call and function and self._of_modules:
             work = [work, self._of_modules]

@@ -174,7 +174,7 @@ def _body_of(definition: Any) -> list[ast.stmt]:
 
 
 def _names_in(node: ast.AST) -> set[str]:
-    return {one.id for one in ast.walk(node) if isinstance(one, ast.Name)}
+    return {part.id for part in ast.walk(node) if isinstance(part, ast.Name)}
 
 
 def _passed_statements(
