@@ -217,12 +217,8 @@ class FutureTable:
         """Settle every future that is left, and every later one, with an error."""
         with self._lock:
             self._error, self.bare.error = error, self.bare.error or error
-            left = [*self._first.values()]
-            for others in self._others.values():
-                left.extend(others)
-        for reference in left:
-            future = reference()
-            if future is not None:
-                future.settle(error)
+            left = self.held()
+        for future in left:
+            future.settle(error)
         for array in list(self.arrays):
             array.end(error)

@@ -336,11 +336,10 @@ class Future(Reference, concurrent.futures.Future[T]):
             ConnectionLost: no node of the mesh answers any more.
         """
         if self._outcome is None:
-            deadline = None if timeout is None else time.monotonic() + timeout
+            deadline = _deadline_after(timeout)
             with Progress([self]) if is_notebook() else _NO_BAR:
-                if not self._wait(timeout):
-                    raise TimeoutError(f"{self!r} is not done after {timeout} s ({self.job.reason_text()})")
-            timeout = None if deadline is None else max(0.0, deadline - time.monotonic())
+                self._wait_or_raise(timeout)
+            timeout = _time_left(deadline)
         if not self._must_fetch():
             return self._load()
         timeout = None if timeout is None else max(timeout, FETCH_GRACE_S)
@@ -435,8 +434,7 @@ class Future(Reference, concurrent.futures.Future[T]):
         Raises:
             TimeoutError: not done in time.
         """
-        if not self._wait(timeout):
-            raise TimeoutError(f"{self!r} is not done after {timeout} s ({self.job.reason_text()})")
+        self._wait_or_raise(timeout)
         if self.failure() is not None:
             self.dismiss()
         return self.failure() or self._load_error
@@ -519,6 +517,10 @@ class Future(Reference, concurrent.futures.Future[T]):
             if self._standard is made:
                 self.add_waker(made.finish)
         return self._standard
+
+    def _wait_or_raise(self, timeout: float | None) -> None:
+        if not self._wait(timeout):
+            raise TimeoutError(f"{self!r} is not done after {timeout} s ({self.job.reason_text()})")
 
     def _wait(self, timeout: float | None) -> bool:
         if self._outcome is not None:
@@ -642,6 +644,14 @@ def items_of(future: Future[Any], result: object) -> list[Any]:
     return result
 
 
+def _deadline_after(timeout: float | None) -> float | None:
+    return None if timeout is None else time.monotonic() + timeout
+
+
+def _time_left(deadline: float | None) -> float | None:
+    return None if deadline is None else max(0.0, deadline - time.monotonic())
+
+
 def _has_foreign(futures: Iterable[object]) -> bool:
     """Return whether some are futures of the standard library, such as those of `Mesh.get_executor`.
 
@@ -677,7 +687,7 @@ def as_completed(futures: Iterable[Future[T]], timeout: float | None = None) -> 
         yield from cast(Any, concurrent.futures.as_completed(cast(Any, _drained(pending)), timeout))
         return
     finished: SimpleQueue[Future[T]] = SimpleQueue()
-    deadline = None if timeout is None else time.monotonic() + timeout
+    deadline = _deadline_after(timeout)
     add_waker(pending, finished.put)
     count = len(pending)
     try:
@@ -714,9 +724,9 @@ def wait(
         sets = concurrent.futures.wait(everything, timeout, return_when)
         return cast("tuple[set[Future[Any]], set[Future[Any]]]", sets)
     if return_when == ALL_COMPLETED or not everything:
-        deadline = None if timeout is None else time.monotonic() + timeout
+        deadline = _deadline_after(timeout)
         for future in everything:
-            if not future._wait(None if deadline is None else max(0.0, deadline - time.monotonic())):
+            if not future._wait(_time_left(deadline)):
                 break
     else:
         try:
@@ -787,7 +797,7 @@ def gather(futures: Iterable[Future[T]], timeout: float | None = None) -> list[T
         TaskError: what failed first.
     """
     everything = list(futures)
-    deadline = None if timeout is None else time.monotonic() + timeout
+    deadline = _deadline_after(timeout)
     try:
         if _has_foreign(everything):
             for future in as_completed(everything, timeout):
@@ -796,7 +806,7 @@ def gather(futures: Iterable[Future[T]], timeout: float | None = None) -> list[T
             _wait_for_all([future for future in everything if not future._has_bytes()] or everything, timeout)
         if deadline is None:
             return [future.result() for future in everything]
-        return [future.result(max(0.0, deadline - time.monotonic())) for future in everything]
+        return [future.result(_time_left(deadline)) for future in everything]
     except TaskError:
         dismiss_errors(everything)
         raise
