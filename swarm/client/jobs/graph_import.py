@@ -33,6 +33,7 @@ import networkx
 from swarm.core.errors import GraphError
 from swarm.core.sizes import missing_unit
 from swarm.formats.documents import NESTING_MAX, excerpt
+from swarm.trees.walk import listed
 from swarm.wire.job_part import TASKS_MAX
 
 WORKFLOW_KEYS: Final = (
@@ -153,12 +154,12 @@ def order_graph(
     """
     if not graph.is_directed():
         raise GraphError(f"a {type(graph).__name__} is no task graph: use a networkx.DiGraph")
-    if graph.number_of_nodes() == 0:
+    if not graph:
         raise GraphError("the graph has no tasks")
-    if graph.number_of_nodes() > tasks_max:
+    if len(graph) > tasks_max:
         last = list(graph.nodes)[tasks_max]
         raise GraphError(
-            f"the graph has {graph.number_of_nodes()} tasks, a job at most {tasks_max}: the first one too "
+            f"the graph has {len(graph)} tasks, a job at most {tasks_max}: the first one too "
             f"many is {last!r}; split the graph into several jobs"
         )
     try:
@@ -338,12 +339,10 @@ def input_source(text: object, task: str) -> tuple[str, str, str]:
         if colon and kind == "task":
             identity, _, output = name.partition("/")
             return ("task", identity, output)
+    cure = "write 'file:PATH', 'text:CONTENT', 'task:ID' or 'task:ID/OUTPUT'"
     if isinstance(text, Mapping) and text and not {"file", "text", "task"} & set(text):
-        raise GraphError(f"task {task!r}: the input {excerpt(text)} is not understood; {_DOTTED_KEY}")
-    raise GraphError(
-        f"task {task!r}: the input {excerpt(text)} is not understood; write 'file:PATH', 'text:CONTENT', "
-        f"'task:ID' or 'task:ID/OUTPUT'"
-    )
+        cure = _DOTTED_KEY
+    raise GraphError(f"task {task!r}: the input {excerpt(text)} is not understood; {cure}")
 
 
 def _with_graph_keys(graph: networkx.DiGraph[Any], document: Mapping[str, object]) -> networkx.DiGraph[Any]:
@@ -610,10 +609,7 @@ def _check_swarm_graph_task(number: int, task: Mapping[str, Any]) -> None:
 
 def _refuse_unknown(missing: list[str]) -> None:
     if missing:
-        more = f" and {len(missing) - _NAMED_MAX} more" if len(missing) > _NAMED_MAX else ""
-        raise GraphError(
-            f"unknown dependency: {', '.join(missing[:_NAMED_MAX])}{more}; check the spelling of the ids"
-        )
+        raise GraphError(f"unknown dependency: {listed(missing, _NAMED_MAX)}; check the spelling of the ids")
 
 
 def _path_text(nodes: list[Any]) -> str:

@@ -251,7 +251,8 @@ def add_graph(
 
 def _describe(job: ClientJob, source: object, graph: networkx.DiGraph[Any], allows_failure: bool) -> None:
     """Give a job the name of its graph, and say what a failure ends."""
-    job.meta.update({name: graph.graph[name] for name in ("on_error",) if name in graph.graph})
+    if "on_error" in graph.graph:
+        job.meta["on_error"] = graph.graph["on_error"]
     if allows_failure:
         refuse_failing_whole(graph.graph.get("on_error"))
         job.meta.update({"on_error": "continue", ALLOWS_FAILURE: True})
@@ -416,7 +417,7 @@ def _of_command(attributes: Mapping[str, Any], folder: Path, options: dict[str, 
     outputs = attributes.get("outputs", {})
     return program(
         command if isinstance(command, str) else list(command),
-        inputs={path: _source(value, folder, key) for path, value in attributes.get("inputs", {}).items()},
+        inputs=_inputs_of(attributes, folder, key),
         outputs=outputs if isinstance(outputs, Mapping) else list(outputs),
         stdin=_source(attributes["stdin"], folder, key) if "stdin" in attributes else None,
         checkpoint=attributes.get("checkpoint"),
@@ -431,8 +432,7 @@ def _of_command(attributes: Mapping[str, Any], folder: Path, options: dict[str, 
 def _variants(variants: Mapping[str, Any], folder: Path, key: str) -> dict[str, Any]:
     found: dict[str, Any] = {}
     for condition, variant in variants.items():
-        inputs = {path: _source(value, folder, key) for path, value in variant.get("inputs", {}).items()}
-        found[condition] = {"inputs": inputs, "env": variant.get("env")}
+        found[condition] = {"inputs": _inputs_of(variant, folder, key), "env": variant.get("env")}
         if "command" in variant:
             found[condition]["argv"] = variant["command"]
     return found
@@ -443,6 +443,10 @@ def _of_replay(attributes: Mapping[str, Any], options: dict[str, Any]) -> Call:
     options["outputs"] = max(1, len(sizes))
     inputs = tuple(result_of(producer, str(output)) for producer, output in attributes["inputs"])
     return call_of(replay, (options["name"], attributes["duration_s"], sizes, *inputs), {}, options)
+
+
+def _inputs_of(attributes: Mapping[str, Any], folder: Path, key: str) -> dict[str, bytes | ResultOf]:
+    return {path: _source(value, folder, key) for path, value in attributes.get("inputs", {}).items()}
 
 
 def _source(value: object, folder: Path, key: str) -> bytes | ResultOf:
@@ -472,12 +476,11 @@ def import_function(text: str, folder: Path) -> Any:
         ConfigError: there is no such module or function, or importing the module fails.
     """
     if ":" not in text:
-        found = getattr(builtins, text, None) if text in builtins.__all__ else None
-        if found is None:
+        if text not in builtins.__all__:
             raise ConfigError(
                 f"'call' names {text!r}; without a module there are {', '.join(builtins.__all__)}"
             )
-        return found
+        return getattr(builtins, text)
     module_name, _, name = text.partition(":")
     is_added = str(folder) not in sys.path
     if is_added:

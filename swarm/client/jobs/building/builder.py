@@ -318,10 +318,7 @@ class JobBuilder:
         with self._lock:
             for index, spec in specs.items():
                 old = self._pending[index]
-                work = (spec.kind, spec.name, spec.function, spec.payload, spec.inputs, spec.output_count)
-                self._pending[index] = PendingTask(
-                    *work, spec.options, spec.is_kept and old.is_kept, spec.signature
-                )
+                self._pending[index] = _pending_of(spec, spec.is_kept and old.is_kept)
                 self.run_count += (spec.kind not in _UNRUN) - (old.kind not in _UNRUN)
                 self._pending_bytes += len(spec.payload) - old.payload_size() - old.upload_size
             self._uploads = [upload for upload in self._uploads if upload.task not in specs]
@@ -543,10 +540,8 @@ class JobBuilder:
         """
         with self._lock:
             for spec in specs:
-                work = (spec.kind, spec.name, spec.function, spec.payload, spec.inputs, spec.output_count)
                 # Signing them anew would vouch for what the mesh has told.
-                pending = PendingTask(*work, spec.options, spec.is_kept, spec.signature)
-                index = self._append(pending, is_own=False)
+                index = self._append(_pending_of(spec, spec.is_kept), is_own=False)
                 if index in brought:
                     self._uploads.append(Upload(index, *brought[index]))
         self._wake()
@@ -1127,6 +1122,11 @@ class JobBuilder:
                 options, self.following.for_program(options.environment or self.environment)
             )
         return self._add(kind, program.name, None, content, inputs, options, names)
+
+
+def _pending_of(spec: TaskSpec, is_kept: bool | None) -> PendingTask:
+    work = (spec.kind, spec.name, spec.function, spec.payload, spec.inputs, spec.output_count)
+    return PendingTask(*work, spec.options, is_kept, spec.signature)
 
 
 def _at_level_of_environment(options: TaskOptions) -> TaskOptions:
