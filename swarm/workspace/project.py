@@ -311,7 +311,7 @@ class Workspace:
                 self._added.update({name: self.root / name for name in lacking})
                 self._amend(entries, (), lacking)
                 for name in [one for one in lacking if entries.get(one, Entry(0)).size]:
-                    entries[name] = self._kept(name, entries[name]._replace(state=AHEAD))
+                    self._put_ahead(name, entries)
                 self._entries = entries
             return True
 
@@ -323,7 +323,7 @@ class Workspace:
                 name: one.size for name in names if (one := entries.get(name)) and one.size and not one.state
             }
             for name in smallest_first(sizes, AHEAD_BYTES_MAX):
-                entries[name] = self._kept(name, entries[name]._replace(state=AHEAD))
+                self._put_ahead(name, entries)
             return entries
 
     def environment(self, given: dict[str, Any] | None = None) -> dict[str, Any]:
@@ -777,7 +777,7 @@ class Workspace:
         total = 0
         for names, limit in steps:
             for name in smallest_first({one: sizes[one] for one in names if one in sizes}, limit - total):
-                entries[name] = self._kept(name, entries[name]._replace(state=AHEAD))
+                self._put_ahead(name, entries)
                 total += sizes.pop(name)
 
     def _of_folders(self, names: Iterable[str], with_arguments: bool) -> list[str]:
@@ -798,7 +798,7 @@ class Workspace:
                 "for twice that; leave out --detach, or set TMPDIR to a larger disk"
             )
         for name in sorted(names):
-            entries[name] = self._kept(name, entries[name]._replace(state=AHEAD))
+            self._put_ahead(name, entries)
 
     def _with_recent(self, entries: dict[str, Entry], names: Iterable[str]) -> dict[str, Entry]:
         """Copy the newest small files among some names, and remember them with the newest large ones."""
@@ -817,6 +817,10 @@ class Workspace:
                     entries[name] = self._kept(name, entries[name])
         return entries
 
+    def _put_ahead(self, name: str, entries: dict[str, Entry]) -> None:
+        """Have a file of a version sent ahead, if it may leave."""
+        entries[name] = self._kept(name, entries[name]._replace(state=AHEAD))
+
     def _kept(self, name: str, entry: Entry) -> Entry:
         """Copy a file that may leave, and return its entry with the recipe, or else with why it stays."""
         if state := self._why_kept(name, entry):
@@ -834,9 +838,9 @@ class Workspace:
         if entry.state in WITHHELD:
             return entry.state
         is_asked = self.is_whole or name in self._added or name in self.returned
-        if not (is_asked or composed(name) in self.selection.named) and is_key(self._path_of(name)):
-            return PRIVATE
         path = self._path_of(name)
+        if not (is_asked or composed(name) in self.selection.named) and is_key(path):
+            return PRIVATE
         return UNREADABLE if not os.access(path, os.R_OK) and os.path.exists(path) else 0
 
     def _path_of(self, name: str) -> str:

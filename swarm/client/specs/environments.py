@@ -31,12 +31,11 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any, Final, Protocol
 from weakref import WeakSet
 
-from swarm.client.console.stderr import say
 from swarm.client.specs.parts import Data, PendingTask
 from swarm.client.specs.sendable import checked_text, checked_variables
 from swarm.client.specs.source.source_needs import needs_of_source
 from swarm.client.specs.source_files import SourceFile
-from swarm.client.specs.workspaces import SessionFiles, for_many_tasks
+from swarm.client.specs.workspaces import SessionFiles, for_many_tasks, say_line
 from swarm.core.errors import ConfigError, SwarmError
 from swarm.core.ids import DIGEST_SIZE
 from swarm.core.machines import TRANSFERS_TAG
@@ -137,10 +136,7 @@ def extended(
         return environment
     base = described(environment)
     modules = [one for one in modules if one.key[:-1] not in base.modules]
-    archives, count = (
-        _archives[environment] if environment else [],
-        bool(base.working_dir) + len(base.modules),
-    )
+    archives, count = archives_of(environment), _count_before_lock(base)
     last = [Data(lock, ENCODING_RAW, "packages")] if lock else archives[count:]
     packed = Description(
         {**base.variables, _FOUND_VARIABLE: str(len(modules))} if modules else base.variables,
@@ -158,14 +154,14 @@ def with_variables(environment: bytes, variables: dict[str, str], holder: object
     """Return an environment with further variables."""
     base = described(environment)
     packed = base._replace(variables={**base.variables, **variables}).packed()
-    _archives[_held(packed, holder)] = _archives[environment] if environment else []
+    _archives[_held(packed, holder)] = archives_of(environment)
     return packed
 
 
 def with_inherited_packages(environment: bytes, entered: str, holder: object) -> bytes:
     """Return an environment with the lock and the found modules of the running task, given its folder."""
     outer = described(Path(entered, "description").read_bytes())
-    end = bool(outer.working_dir) + len(outer.modules)
+    end = _count_before_lock(outer)
     first = end - min(int(outer.variables.get(_FOUND_VARIABLE, 0)), len(outer.modules))
     modules = [Data(Path(entered, str(at)).read_bytes(), ENCODING_RAW, "module") for at in range(first, end)]
     lines = described(environment).requirements
@@ -180,13 +176,18 @@ def with_inherited_packages(environment: bytes, entered: str, holder: object) ->
 def inherited_lock(entered: str) -> bytes:
     """Return the lock of the running task's packages, given its folder; b"" if it has none."""
     outer = described(Path(entered, "description").read_bytes())
-    position = bool(outer.working_dir) + len(outer.modules)
+    position = _count_before_lock(outer)
     return Path(entered, str(position)).read_bytes() if is_locked(outer.requirements) else b""
+
+
+def _count_before_lock(description: Description) -> int:
+    """Return how many archives its working_dir and its modules have."""
+    return bool(description.working_dir) + len(description.modules)
 
 
 def packed_unasked(module: Path) -> Data:
     """Return the archive of a module without files that may be private; ConfigError if it is too large."""
-    files = files_unasked(module.resolve(), lambda line: say(f"swarm: {line}\n")) if module.is_dir() else []
+    files = files_unasked(module.resolve(), say_line) if module.is_dir() else []
     if sum([path.stat().st_size for path in files]) > _UNASKED_SIZE_MAX:
         raise ConfigError(f"{module} has more than 100 MB; name it in py_modules (--py-module) to send it")
     return _packed_module(module, lambda _root: iter(files))
@@ -209,8 +210,8 @@ def anchored(environment: Mapping[str, Any], folder: Path) -> dict[str, Any]:
 
 
 def archives_of(environment: bytes) -> list[Data]:
-    """Return the archives of a packed environment: `working_dir` and the modules come first."""
-    return _archives[environment]
+    """Return the archives of a packed environment, none for b"": `working_dir` and the modules come first."""
+    return _archives[environment] if environment else []
 
 
 def forget_environments() -> None:
@@ -266,7 +267,7 @@ def with_live_workspace(environment: Mapping[str, Any] | None, more: object) -> 
     files = [str(getattr(one, "__dict__", {}).get("__file__")) for one in list(sys.modules.values())]
     workspace.send_ahead([file for file in files if file.endswith(".py") and "-packages" not in file])
     for line in workspace.report():
-        say(f"swarm: {line}\n")
+        say_line(line)
     given = dict(environment or {})
     if isinstance(variables := given.get("env_vars") or {}, Mapping):  # else packing names the fault
         given["env_vars"] = {**umask_variables(), **variables}
@@ -299,7 +300,7 @@ def in_own_folder(environment: bytes, entered: Path, holder: object) -> bytes:
         variables={name: text for name, text in outer.variables.items() if name not in skipped}
     )
     _archives[_held(lower.packed(), holder)] = _archives[inherited]
-    _archives[_held(own.packed(), holder)] = _archives[environment] if environment else []
+    _archives[_held(own.packed(), holder)] = archives_of(environment)
     return _held(on_top_of(lower.packed(), own.packed()), holder)
 
 
@@ -350,18 +351,15 @@ def _pack(environment: Mapping[str, Any]) -> bytes:
         files_naming_secrets,
         excludes=_list_of(environment, "excludes"),
         names=_list_of(environment, "ignore_files"),
-        say=lambda line: say(f"swarm: {line}\n"),
+        say=say_line,
     )
     workspace, identity = _workspace_in(environment), b""
     if workspace is not None:
-        identity, needs = (
-            workspace.identity() + workspace.serial,
-            " ".join(sorted(_needs_of(workspace.selection))),
-        )
+        identity, needs = workspace.identity() + workspace.serial, _needs_of(workspace.selection)
         _workspaces[identity] = workspace
     elif isinstance(environment.get("working_dir"), Selection):
         archives.append(_packed_selection(environment["working_dir"]))
-        working_dir, needs = archives[0].key[:-1], " ".join(sorted(_needs_of(environment["working_dir"])))
+        working_dir, needs = archives[0].key[:-1], _needs_of(environment["working_dir"])
     elif environment.get("working_dir"):
         root = _folder_of(environment["working_dir"])
         archives.append(_packed_tree(root, "", "working_dir", files_of))
@@ -396,7 +394,7 @@ def _workspace_in(environment: Mapping[str, Any]) -> Workspace | None:
         rules = IgnoreRules(root, _list_of(environment, "excludes"), _list_of(environment, "ignore_files"))
         workspace = Workspace(root, whole=True, ignore=rules, relocate=False)
         for line in workspace.report():
-            say(f"swarm: {line}\n")
+            say_line(line)
     return workspace
 
 
@@ -483,7 +481,7 @@ def _packed_selection(selection: Selection) -> Data:
         raise ConfigError(f"cannot send {error.filename!r}: {error.strerror}") from None
 
 
-def _needs_of(selection: Selection) -> set[str]:
+def _needs_of(selection: Selection) -> str:
     """Return what the scripts among some files import, and what their pickles, such as models, refer to."""
     found: set[str] = set()
     for path in selection.scripts:
@@ -492,7 +490,7 @@ def _needs_of(selection: Selection) -> set[str]:
     for path in [path for path in selection.files.values() if path.suffix in _PICKLES][:_PICKLES_MAX]:
         with contextlib.suppress(OSError):  # it is only searched, and perhaps never loaded
             found |= {OPTIONAL + need for need in needs_in(path.read_bytes()) if need[0].isalpha()}
-    return found
+    return " ".join(sorted(found))
 
 
 def _packed_tree(root: Path, prefix: str, what: str, files_of: Callable[[Path], Iterator[Path]]) -> Data:

@@ -43,6 +43,11 @@ _USEFUL_SHARE: Final = 0.25
 _IN_ORDERS_BYTES_MAX: Final = 256
 
 
+def say_line(line: str) -> None:
+    """Tell the user something about their files."""
+    say(f"swarm: {line}\n")
+
+
 def for_many_tasks(data: Data) -> Data:
     """Return a pack or manifest padded so that it reaches a node once, and not in the order of each task."""
     if _IN_ORDERS_BYTES_MAX < data.size <= INLINE_SIZE_MAX:
@@ -163,7 +168,7 @@ class SessionFiles:
             except Exception as raised:
                 error = raised
                 if not is_done:  # the task's own error matters more
-                    say(f"swarm: task {label!r}: {why_not_saved(error)}\n")
+                    say_line(f"task {label!r}: {why_not_saved(error)}")
             finally:
                 for incoming in arrived.values():
                     incoming.discard()
@@ -195,9 +200,7 @@ class SessionFiles:
         if whole or workspace not in self._writers:  # a writer keeps what an earlier task has written
             from swarm.trees.results import ResultWriter  # it loads SQLite
 
-            self._writers[workspace] = ResultWriter(
-                workspace.top, lambda line: say(f"swarm: {line}\n"), before_change=workspace.preserve
-            )
+            self._writers[workspace] = ResultWriter(workspace.top, say_line, before_change=workspace.preserve)
         workspace.has_edits |= bool(originals)
         self._writers[workspace].commit(staged, label, key)
         workspace.note_returned(own)
