@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, NoReturn, TypeVar, final
 from swarm import Future
 from swarm.adapter import SettableFuture, check_call
 from swarm.compat.ray import session
-from swarm.compat.ray.calls import Argument
+from swarm.compat.ray.calls import Argument, converted
 from swarm.compat.ray.exceptions import (
     ActorAlreadyExistsError,
     ActorUnschedulableError,
@@ -120,18 +120,9 @@ class ActorClass(Generic[T]):
                 request.answer = claim.ask("choose", claim.demand, claim.bundles)
             chosen = request.options() | _lifetime(scope, own)
             chosen["meta"] = {"ray": methods, "ray_group": request.group and request.group.id.hex()}
-            actor = (
-                session.mesh()
-                .options(**chosen, namespace=namespace)
-                .actor(
-                    host,
-                    context,
-                    retries,
-                    kind,
-                    *map(_later, args),
-                    **{key: _later(value) for key, value in kwargs.items()},
-                )
-            )
+            args, kwargs = converted(_later, args, kwargs)
+            starter = session.mesh().options(**chosen, namespace=namespace)
+            actor = starter.actor(host, context, retries, kind, *args, **kwargs)
         except NameTaken as error:
             raise ActorAlreadyExistsError(
                 f"The name {own['name']} (namespace={namespace}) is already taken."
@@ -302,8 +293,8 @@ class ActorMethod:
 
         handle, name = self._handle, self._name
         retries = self._options.get("max_task_retries", handle._ray_methods[name][1])
-        passed = (name, self._options or None, *map(_awaited, args))
-        named = {key: _awaited(value) for key, value in kwargs.items()}
+        args, named = converted(_awaited, args, kwargs)
+        passed = (name, self._options or None, *args)
         try:
             future = call_actor(handle._ray_actor, "call", passed, named, retries, name)
         except SerializationError as error:

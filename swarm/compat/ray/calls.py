@@ -49,7 +49,14 @@ class Manner(NamedTuple):
 
 def resolved(args: tuple[Any, ...], kwargs: dict[str, Any]) -> tuple[tuple[Any, ...], dict[str, Any]]:
     """Return arguments with values in place of each `Argument`."""
-    return tuple(map(_value_of, args)), {name: _value_of(value) for name, value in kwargs.items()}
+    return converted(_value_of, args, kwargs)
+
+
+def converted(
+    convert: Callable[[object], object], args: tuple[Any, ...], kwargs: dict[str, Any]
+) -> tuple[tuple[Any, ...], dict[str, Any]]:
+    """Return the arguments of a call, each passed through a function."""
+    return tuple(map(convert, args)), {name: convert(value) for name, value in kwargs.items()}
 
 
 def _value_of(value: object) -> object:

@@ -13,7 +13,7 @@ from typing import Any, Final, NoReturn, final
 from swarm import Future
 from swarm.adapter import check_call, task_of
 from swarm.compat.ray import session
-from swarm.compat.ray.calls import Argument, Manner, run_generator_task, run_task
+from swarm.compat.ray.calls import Argument, Manner, converted, run_generator_task, run_task
 from swarm.compat.ray.exceptions import TaskUnschedulableError, unsupported
 from swarm.compat.ray.local_futures import Deferred
 from swarm.compat.ray.object_ref import ObjectRef, ObjectRefGenerator
@@ -114,9 +114,7 @@ class RemoteFunction:
             return value.source() if job.owns(value.source()) else Argument(value)
 
         function = functools.partial(run, request.context, manner, self._function)
-        task = task_of(
-            function, tuple(map(passed, args)), {key: passed(value) for key, value in kwargs.items()}, chosen
-        )
+        task = task_of(function, *converted(passed, args, kwargs), chosen)
         try:
             first = job.submit(task)
         except SerializationError as error:
@@ -169,7 +167,7 @@ def defer(
 
     With the request of a task in a placement group, it then also waits for room in a bundle.
     """
-    args, kwargs = tuple(map(_kept, args)), {key: _kept(value) for key, value in kwargs.items()}
+    args, kwargs = converted(_kept, args, kwargs)
     deferred, scope = [Deferred() for _ in range(count)], session.scope()
     left, lock = {None, *awaited}, threading.Lock()
     scope.is_needed = True
