@@ -18,6 +18,7 @@ import shutil
 import stat
 import subprocess
 import sys
+import sysconfig
 import tempfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -223,7 +224,7 @@ def _module_name(file: str) -> str:
 
 def _compile(root: Path, version: str) -> bool:
     """Add bytecode if this machine has a Python of the same version; return whether it has."""
-    is_own = version == f"{sys.version_info.major}.{sys.version_info.minor}"
+    is_own = version == sysconfig.get_python_version()
     python = sys.executable if is_own else shutil.which(f"python{version}")
     if python is None:
         return False

@@ -92,8 +92,8 @@ def given_wheels(given: Sequence[Path]) -> Wheelhouse:
 def gather(given: Sequence[Path], scratch: Path) -> Wheelhouse:
     """Return :func:`given_wheels`, and then those of this installation, repacked into `scratch`."""
     wheels = given_wheels(given)
-    known = {wheel.file for wheel in wheels}
-    return wheels | {describe(path): path for path in repack_installed(scratch) if path.name not in known}
+    _add_new(wheels, repack_installed(scratch))
+    return wheels
 
 
 def is_indexed(platform: Platform) -> bool:
@@ -137,8 +137,12 @@ def complete(wheels: Wheelhouse, platforms: Iterable[Platform], cache: Path, dow
 
 
 def _add_cached(wheels: Wheelhouse, cache: Path) -> None:
+    _add_new(wheels, sorted(cache.glob("*.whl")))
+
+
+def _add_new(wheels: Wheelhouse, paths: Iterable[Path]) -> None:
     known = {wheel.file for wheel in wheels}
-    wheels.update({describe(path): path for path in sorted(cache.glob("*.whl")) if path.name not in known})
+    wheels.update({describe(path): path for path in paths if path.name not in known})
 
 
 def _wanted(wheels: Wheelhouse, platform: Platform) -> dict[str, list[str]]:
