@@ -200,10 +200,10 @@ async def _half_a_frame(path: Path) -> None:
         websocket, _ = await dial(a.address, context, "/peer", boot=b"1")
         await websocket.send_batch([b"hello"])
         await until(lambda: a.messages)
-        with trio.move_on_after(0.5) as writing:
-            while True:  # until the socket takes no more, which ends this in the middle of a frame
-                await websocket.send_batch([b"x" * 10_000_000])
-        assert writing.cancelled_caught
+        while not websocket._is_torn:  # the time may also run out between two frames
+            with trio.move_on_after(0.5):
+                while True:
+                    await websocket.send_batch([b"x" * 10_000_000])
         await websocket.aclose()
         await until(lambda: a.lost)
         assert a.lost == [(key.node_id, False)]
