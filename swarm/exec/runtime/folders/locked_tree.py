@@ -95,7 +95,7 @@ class LockedTree:
         self._watcher.files.refuse(name, f"{why}: {self.reason}", not self._is_of_task)
 
     def take_uses(self) -> list[str]:
-        """Return the paths that Python has missed or listed."""
+        """Return the paths that Python has missed or listed, and the node's files that it has opened."""
         log = self._hooks / locked_opens.MISSES
         logged = list(dict.fromkeys(os.fsdecode(log.read_bytes()).split("\0")[:-1]))
         log.write_bytes(b"")

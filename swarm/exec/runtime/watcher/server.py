@@ -34,7 +34,7 @@ from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import Entry, Header
 from swarm.workspace.observations import Observations
 from swarm.workspace.observer import TaskObserver, installation
-from swarm.workspace.opens import LIST, LOOK, VIEW_ACTIONS, Request
+from swarm.workspace.opens import LIST, LOOK, OPEN, VIEW_ACTIONS, Request
 from swarm.workspace.paths import scratch_of
 from swarm.workspace.tracing.trace import Trace
 
@@ -165,6 +165,8 @@ class Watcher(TraceServer):
             return ""
         for path in untraced:  # as in `locked_opens.MISSES`
             self._observer.note(Request.of_python(LIST if path[-1] == "/" else LOOK, os.path.normpath(path)))
+            if self._outside is not None and os.path.isfile(path):  # noqa: PTH113 - never raises
+                self._outside.around.note(Request.of_python(OPEN, path), False, self._is_pool())
         header = self.files.header
         # With what earlier steps have removed, and what has appeared on the client's own node.
         known = ChainMap(self._tree.entries, self.files.manifest.entries, self.files.outdated)

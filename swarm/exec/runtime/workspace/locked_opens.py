@@ -26,7 +26,8 @@ FOLDER = "environment/locked"
 LOG = "opened"
 """Gets a line with the inode of each file."""
 MISSES = "missed"
-"""If it exists, it gets each path that was not found, and each listed folder with a slash at its end."""
+"""If it exists, it gets each path that was not found, each listed folder with a slash at its end, and each
+file of the node that was opened."""
 TREE = "tree"
 """If it exists, it is a link to the folder in which opens to write are logged."""
 STARTED = "started"
@@ -162,10 +163,16 @@ def _log_writes(log: str, root: str) -> None:
 
 
 def _log_misses(log: str) -> None:
+    node_home = os.path.normpath(log.replace(f"{FOLDER}/{MISSES}", "../.."))
+    folders = (node_home, sys.prefix, os.path.realpath(sys.prefix), sys.base_prefix, "/proc", "/dev")
+    own = tuple([f"{folder}/" for folder in folders])
+
     def on_event(event: str, args: tuple[Any, ...]) -> None:
         path = os.path.abspath(os.fsdecode(args[0]))  # noqa: PTH100
-        if not (is_there := os.access(path, os.F_OK)) or event in LISTS:
-            _append(log, f"{path}{'/' * is_there}\0")
+        if not os.access(path, os.F_OK) or (event == "open" and not path.startswith(own)):
+            _append(log, f"{path}\0")
+        elif event in LISTS:
+            _append(log, f"{path}/\0")
 
     audit_tests()
     listen(("open", TEST_EVENT, *LISTS, "os.chdir", "os.mkdir", "os.remove", "os.rename"), on_event)
