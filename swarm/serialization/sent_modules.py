@@ -19,8 +19,9 @@ import pickle
 import sys
 from collections.abc import Iterator, Mapping
 from contextvars import ContextVar
+from importlib.machinery import SourceFileLoader
 from pathlib import Path, PurePath
-from types import FunctionType, ModuleType
+from types import CodeType, FunctionType, ModuleType
 from typing import Any, Final, NamedTuple, Protocol, TypeAlias, final
 from weakref import WeakKeyDictionary
 
@@ -94,7 +95,8 @@ class SentModules:
     def subfolder_of(self, name: object) -> str | None:
         """Return the subfolder of `working_dir` that has a module, often ""; None if it is not sent.
 
-        It is not if its file has changed since it was packed, or it needs a local module that is not sent.
+        It is not if its file has changed since it was packed or imported, or it needs a local module that is
+        not sent.
         """
         module = sys.modules.get(name) if isinstance(name, str) else None
         if module is None or not isinstance(name, str) or self._own_subfolder(name) is None:
@@ -138,15 +140,32 @@ class SentModules:
     def _find(self, name: str, file: Path) -> str | None:
         count = name.count(".") + 1 + (file.stem == "__init__")
         try:
-            own, parts = digest(file.read_bytes()), file.resolve().parts
-        except OSError:
+            source = file.read_bytes()
+            parts = file.resolve().parts
+            if not _has_code_of(sys.modules[name], source):
+                return None
+        except (OSError, SyntaxError):
             return None
+        own = digest(source)
         wanted = f"{name.replace('.', '/')}{'/__init__' * (file.stem == '__init__')}.py"
         for first in range(len(parts) - count, 0, -1):
             subfolder = "/".join(parts[first:-count])
             if self._working_dir.get(f"{subfolder}/{wanted}".lstrip("/")) == own:
                 return subfolder
         return "" if self._py_modules.get(wanted) == own else None
+
+
+def _has_code_of(module: ModuleType, source: bytes) -> bool:
+    """Return whether a module's functions and methods are those in a text, as they are after a reload."""
+    if not isinstance(module.__loader__, SourceFileLoader):  # another may rewrite the code, as pytest's does
+        return True
+    codes = [compile(source, "", "exec", dont_inherit=True)]
+    for code in codes:
+        codes += [constant for constant in code.co_consts if isinstance(constant, CodeType)]
+    owners = [module, *[value for value in vars(module).values() if issubclass(type(value), type)]]
+    functions = [value for owner in owners for value in vars(owner).values() if type(value) is FunctionType]
+    loaded = [function.__code__ for function in functions]
+    return all([code in codes for code in loaded if code.co_filename == module.__file__])
 
 
 def roots_of(module: str, depth: int) -> Roots:
