@@ -7,6 +7,7 @@ fails the job.
 from __future__ import annotations
 
 import contextlib
+import linecache
 import re
 import sys
 from typing import TYPE_CHECKING, Final
@@ -35,7 +36,7 @@ def may_need_trace(tasks: list[GraphTask]) -> bool:
     if any("command" in task.attributes for task in tasks) or Program in map(type, works):
         return True
     functions = [getattr(work, "function", work) for work in works]
-    words = [path.read_text("utf-8", "replace") for path in loaded_modules().values()]
+    words = [line for path in loaded_modules().values() for line in linecache.getlines(str(path))]
     for function in {id(getattr(item, "__code__", item)): item for item in functions}.values():
         with contextlib.suppress(Exception):  # the builder reports what cannot travel
             for _, item in script_objects(function).values():

@@ -195,6 +195,9 @@ def _filled_folders_named_in(packages: Path) -> list[str]:
 def loaded_modules() -> dict[str, Path]:
     """Return the files of the project's modules that this process has imported, without the script."""
     LOCAL_MODULES.look()
-    names = [name for name in list(sys.modules) if LOCAL_MODULES.is_local(name) and not name.startswith("__")]
+    skipped = ("__", "sitecustomize", "usercustomize")  # each computer's Python has its own of these
+    names = [
+        name for name in list(sys.modules) if LOCAL_MODULES.is_local(name) and not name.startswith(skipped)
+    ]
     files = {name: str(getattr(sys.modules[name], "__file__", "")) for name in sorted(names)}
     return {name: Path(file) for name, file in files.items() if file.endswith(".py")}

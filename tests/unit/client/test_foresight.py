@@ -43,3 +43,10 @@ print(may_need_trace([types.SimpleNamespace(attributes={"task": lambda: render()
     variables = {**os.environ, "PYTHONPATH": str(package.parent)}
     output = subprocess.check_output([sys.executable, "-c", script], env=variables, cwd=tmp_path, text=True)
     assert output == f"{needs_trace}\n"
+
+
+def test_the_sitecustomize_of_a_node_is_no_module_of_the_project(tmp_path):
+    (tmp_path / "sitecustomize.py").write_text("import subprocess")
+    script = "from swarm.serialization.modules.local_modules import *; print(loaded_modules())"
+    variables = {**os.environ, "PYTHONPATH": str(tmp_path)}
+    assert subprocess.check_output([sys.executable, "-c", script], env=variables, cwd=tmp_path) == b"{}\n"
