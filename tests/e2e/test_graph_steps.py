@@ -190,6 +190,35 @@ def test_an_edited_step_does_not_append_twice():
     assert text("rows") == "old\n"
 
 
+def test_a_later_step_reads_a_file_whose_appends_are_all_saved():
+    steps = flow(
+        step("a", "cat {} >> all.log", for_files="data/*.txt"), step("b", "wc -c < all.log", needs=["a"])
+    )
+    size = run("submit", "--workspace", steps).stdout
+    Path("data/a.txt").unlink()
+    assert run("submit", "--workspace", "--reuse", steps).stdout == size
+
+
+def test_a_program_that_asks_for_reuse_appends_and_consumes_as_a_script_does():
+    graph = networkx.DiGraph()
+    with swarm.connect(workspace=True) as mesh:
+        for line in ("echo 1 >> log", "echo 1 >> log", "sed -i s/^/2/ log", "sed -i s/^/2/ log", "true"):
+            graph.add_node("a", command=line)
+            mesh.run_graph(graph, reuse=True).results()
+    assert text("log") == "221\n221\n"
+
+
+def test_a_module_that_was_edited_and_not_reloaded_runs_as_it_is_loaded():
+    Path("helper.py").write_text("def version(): return 'loaded'")
+    script = """
+import pathlib, swarm, helper
+pathlib.Path("helper.py").write_text("def version(): return 'on the disk'")
+with swarm.connect(workspace=True) as mesh:
+    print(mesh.submit(lambda: helper.version()).result())
+"""
+    assert subprocess.check_output([sys.executable, "-c", script], text=True) == "loaded\n"
+
+
 def test_a_plain_retry_goes_on_from_the_saved_files(tmp_path):
     flow(
         step("one", "seq 40000 > all; echo one >> log"),

@@ -44,6 +44,10 @@ class _Finished(NamedTuple):
 class FinishedSteps:
     """Those among the results of a job. It has to live until the new job is sent.
 
+    Args:
+        is_update: whether the new job goes on from that one, and must apply no change twice. Otherwise a step
+            that has appended to a file, or replaced its input, runs again as it would in a script.
+
     Attributes:
         offer: the `EarlierSteps` of the new job, given first the steps that have to run in any case.
 
@@ -51,7 +55,7 @@ class FinishedSteps:
         SwarmError: the mesh is out of reach.
     """
 
-    def __init__(self, mesh: WorkSession, results: Listing, present: Present) -> None:
+    def __init__(self, mesh: WorkSession, results: Listing, present: Present, is_update: bool = True) -> None:
         self._results, self._present, self._root = StepResults(mesh), present, present.root
         self._log = SaveLog(Home(default_home()).saved)
         self._appended: set[str] = set()
@@ -76,6 +80,9 @@ class FinishedSteps:
         self._changed = changed_files(mesh, {(one.node, file) for one in records for file in one.node_files})
         self._by_name = defaultdict[str, list[_Finished]](list)
         for one in finished:
+            has_appends = any([change.kind in TAILS for change in one.run.changes])
+            if not is_update and (has_appends or self._consumed(one.run.record)):
+                continue
             for name in {one.run.record.name, one.run.record.step}:
                 self._by_name[name].append(one)
 

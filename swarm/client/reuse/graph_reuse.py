@@ -193,7 +193,8 @@ class GraphReuse:
             if any([outputs[0].name.partition("[")[0] in steps for outputs in results]):
                 is_other = row[REUSE][_SURROUNDINGS] != surroundings
                 present = Present(workspace.root, [], is_other, is_other, sought_names(self._mesh, results))
-                return functools.partial(FinishedSteps(self._mesh, results, present).offer, forced)
+                finished = FinishedSteps(self._mesh, results, present, is_update=False)
+                return functools.partial(finished.offer, forced)
         return None
 
     def prepare(self, kept: list[int]) -> None:

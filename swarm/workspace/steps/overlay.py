@@ -187,7 +187,7 @@ class Overlay:
         if name not in self._inherited:
             return self._given.digest if self._given else self._content.recipe(name)
         start, parts = self._parts_of(name)
-        if parts[0].kind == UNSENT:
+        if parts and parts[0].kind == UNSENT:  # it has no parts if all appends are saved
             raise FileUnavailable(
                 f"the task needs {self._layout.own_name(name)!r}, but its submitter has written too much to "
                 "send it along; use swarm.connect(workspace=True)"
