@@ -217,6 +217,41 @@ def test_a_function_of_a_submitted_graph_fails_by_name(both):
     assert "~/common/rates" in laptop.run("submit", "dag.py", code=1)[1]
 
 
+@OTHER_PATH
+def test_what_python_opens_is_confirmed_on_a_node_that_cannot_trace(both):
+    laptop, owner = both
+    script = GRAPH.replace('"~/common/rates"', '"setar/nommoc/~"[::-1]')
+    script = script.replace(
+        '"rate", task', '"rate", environment={"env_vars": {"SWARM_WATCH_OPENS": "0"}}, task'
+    )
+    write({owner / "common/rates": "old", "../common/rates": "old", "dag.py": script})
+    assert laptop.run("submit", "dag.py")[0] == "old\n"
+    write({"../common/rates": "new"})
+    assert "~/common/rates" in laptop.run("submit", "dag.py", code=1)[1]
+
+
+MISSES = """
+import networkx, os, swarm
+graph = networkx.DiGraph()
+graph.add_node("rate", WORK)
+with swarm.connect(workspace=True) as mesh:
+    print(mesh.run_graph(graph).results()["rate"])
+"""
+
+
+@pytest.mark.parametrize(
+    "work", ['command="cat ../common/rates || true"', 'task=lambda: os.path.exists("../common/rates")']
+)
+@OTHER_PATH
+def test_a_programs_graph_fails_if_a_task_misses_the_users_data(both, work):
+    laptop, _ = both
+    write({"../common/rates": "new", "dag.py": MISSES.replace("WORK", work)})
+    output, errors = laptop.run("python", "dag.py", code=1)
+    assert (output, "GraphError" in errors) == ("", True), errors
+    write({"dag.py": "import os; os.environ['SWARM_ALLOW_MISSING'] = '1'" + MISSES.replace("WORK", work)})
+    laptop.run("python", "dag.py")
+
+
 @pytest.mark.parametrize(
     "use", ['"~/.toolrc").expanduser().exists()', '"~/common/rates").expanduser().write_text("")']
 )

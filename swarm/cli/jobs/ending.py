@@ -115,7 +115,7 @@ def show_end(
         save_failed_files(opened, name, delivery.save)
     elif delivery.places() and not delivery.lost:
         drop_partial_files(name, None if delivery.save == default_folder(job.job) else delivery.save)
-    missed = report_missed(opened, tasks, job.news.missed_data or (), delivery.origins)
+    missed = report_missed(opened, tasks, job.news.missed_data, delivery.origins)
     stale = report_stale_reads(opened, tasks, delivery.save, delivery.contested) if row.get("is_map") else []
     unrelocated = delivery.report_unrelocated()
     if delivery.as_json:

@@ -251,7 +251,7 @@ def _note_origins(job: ClientJob, work: Work, args: JobArguments) -> None:
     job.news.origins = _origins(work, args)
     job.meta["origins"] = list(job.news.origins)
     if not allows_missing():
-        job.news.missed_data = []
+        job.news.warns_of_data = False
     elif not args.idempotency_key:  # else the job has to be the same without the option
         job.meta["allows_missing"] = True
 

@@ -61,7 +61,8 @@ class TaskNews:
         newest: the task that told its progress last, with what it told; task -1 before.
         report: the leader's latest on the whole job; None before the first, and under an older leader.
         origins: the folders of this computer that the job's files come from.
-        missed_data: if it is a list, it gets the notes about missed data in place of warnings.
+        missed_data: the notes about the user's data that tasks have missed.
+        warns_of_data: False if those are reported at the job's end instead.
     """
 
     def __init__(self) -> None:
@@ -74,7 +75,8 @@ class TaskNews:
         self._warned: set[bytes] = set()
         self._missed: set[str] = set()
         self.origins: tuple[str, ...] = ()
-        self.missed_data: list[str] | None = None
+        self.missed_data: Final[list[str]] = []
+        self.warns_of_data = True
         self._began = time.time()
 
     def take(self, task: int, attempt: int, stream: int, data: bytes) -> None:
@@ -102,11 +104,10 @@ class TaskNews:
                 say(data.decode("utf-8", "replace"))
 
     def _warn_of_misses(self, note: str) -> None:
-        kept = self.missed_data
-        if kept is not None and len(kept) < MISSED_KEPT_MAX:
+        if len(self.missed_data) < MISSED_KEPT_MAX:
             if any([one.is_data for one in misses_in(note, self.origins, self._began)]):
-                kept.append(note)
-        for subject, text in warnings_if_here(note, self.origins, self._began, kept is None):
+                self.missed_data.append(note)
+        for subject, text in warnings_if_here(note, self.origins, self._began, self.warns_of_data):
             if len(self._missed) >= MISSED_SHOWN_MAX:
                 return
             if subject not in self._missed:

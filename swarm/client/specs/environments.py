@@ -263,7 +263,7 @@ def with_live_workspace(environment: Mapping[str, Any] | None, more: object) -> 
         more if isinstance(more, Workspace) else Workspace(in_place=True, live=True, flag="workspace=[{!r}]")
     )
     for path in paths:
-        workspace.add(path)
+        workspace.add(os.path.expanduser(path))  # noqa: PTH111 - a Path may raise
     files = [str(getattr(one, "__dict__", {}).get("__file__")) for one in list(sys.modules.values())]
     workspace.send_ahead([file for file in files if file.endswith(".py") and "-packages" not in file])
     for line in workspace.report():

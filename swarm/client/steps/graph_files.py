@@ -60,9 +60,8 @@ class GraphFiles:
     def holds(self, update: Update) -> bool:
         """Return whether the outcomes in an update have to wait; it is applied later then."""
         if not self._has_files:
-            self._has_files = (
-                STEPS in self._job.meta or bool(self.left_out) or any(map(_has_written, update.completions))
-            )
+            is_checked = STEPS in self._job.meta or self.left_out or self._job.news.missed_data
+            self._has_files = bool(is_checked) or any(map(_has_written, update.completions))
         if not self._has_files or self._has_ended:
             return False
         self._held.append(update)

@@ -10,14 +10,14 @@ from swarm.client.connection.script_restart import Patient
 from swarm.client.console.stderr import say, say_once
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.management.kept_originals import KeptOriginals
-from swarm.client.management.misses import allows_missing
+from swarm.client.management.misses import allows_missing, misses_of
 from swarm.client.management.result_files import stage_result
 from swarm.client.management.results import Listing, Result, list_results
 from swarm.client.management.session import Session
 from swarm.client.steps.results import StepResults
 from swarm.core.errors import GraphError, SwarmError
-from swarm.exec.ipc.missed_files import OUTSIDE_MARK
-from swarm.exec.ipc.variables import UNCHECKED_VARIABLE
+from swarm.exec.ipc.missed_files import OUTSIDE_MARK, advice_for
+from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE, NODE_VARIABLE, UNCHECKED_VARIABLE
 from swarm.home.directory import Home, default_home
 from swarm.trees.originals import UNRELOCATED
 from swarm.trees.results import ResultWriter
@@ -67,6 +67,7 @@ class FileSaver:
     ) -> None:
         self._mesh: Any = Patient(mesh)  # a graph outlives the loss of its leader
         self._job = job.job
+        self._news = job.news
         self._is_stacked = STEPS not in job.meta
         self._is_of_task = "caller" in job.meta
         self._left_out = left_out
@@ -115,7 +116,18 @@ class FileSaver:
         self._save_new(steps, scratch)
         if state and (reused := sum([record.is_reused for record in records])):
             _say(f"reused {reused:,} of {len(records):,} tasks")
-        return self._late_error(listing, steps) if state == "done" and not is_stacked else None
+        if state != "done":
+            return None
+        return self._missed_error(listing) or (None if is_stacked else self._late_error(listing, steps))
+
+    def _missed_error(self, listing: Listing) -> SwarmError | None:
+        if NODE_VARIABLE in os.environ:  # the command that has submitted this program reports on it
+            return None
+        if not (misses := misses_of(self._mesh, listing, self._news.missed_data)):
+            return None
+        what = (misses[0].deed or "looked in vain for {}").format(repr(misses[0].name))
+        cure = f"{advice_for(misses)}; {ALLOW_MISSING_VARIABLE}=1 accepts the results as they are"
+        return GraphError(f"the files are saved, but a task {what}; {cure}")
 
     def _repeat_uses(self, records: list[StepRecord]) -> None:
         """Look at what the tasks of a task have used, so that its own record has it for the outer graph."""
@@ -167,7 +179,7 @@ class FileSaver:
             return GraphError(f"the files are saved, but in {stored[0]!r} a step left {UNRELOCATED}")
         names = {step.task: step.name for step in steps}
         for task, program in listing.unstarted(self._job):
-            if program.startswith(OUTSIDE_MARK) and not allows_missing():
+            if program.startswith(OUTSIDE_MARK) and not allows_missing():  # even if its note was lost
                 text = f"step {names.get(task, '')!r} used the node's {program[1:]!r} in place of yours"
                 return GraphError(f"the files are saved, but {text}; add it to workspace=[…]")
             if not absent_here([program], self._root):

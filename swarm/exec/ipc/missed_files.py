@@ -216,7 +216,7 @@ def advice_for(misses: Sequence[Miss]) -> str:
         cure = re.sub(
             f"('?){PLACEHOLDER}'?", lambda at: repr(name) if at[1] else shlex.quote(name), first.cure
         )
-        is_copied = not first.deed and first.project not in first.path.parents
+        is_copied = (not first.deed or "workspace=" in cure) and first.project not in first.path.parents
         return cure + f", and let the task use it as {first.path.name!r}" * is_copied
     by_top: dict[str, list[str]] = {}
     for one in misses:

@@ -59,7 +59,8 @@ def note_writes(paths: Iterable[str], since_ns: int, own: Path) -> None:
     searched, told = _folders_of(current.attempt and current.attempt.job)
     for given in itertools.islice(paths, _WATCHED_MAX):
         place = os.path.normpath(home + given[1:] if given.startswith("~/") else given)
-        if f"{place}/".startswith(expected) or len(told) >= _WATCHED_MAX:
+        # A bare slash is a separator far more often than a path.
+        if place == "/" or f"{place}/".startswith(expected) or len(told) >= _WATCHED_MAX:
             continue
         for path in written_at(place, since_ns - _CLOCK_TICK_NS, searched):
             folder = path.rpartition("/")[0]

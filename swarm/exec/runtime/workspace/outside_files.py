@@ -11,6 +11,7 @@ import os
 import sys
 import time
 from collections.abc import Callable
+from pathlib import Path
 from typing import Final, final
 
 from swarm.exec.ipc.missed_files import DOUBT, UNASKED, pattern_for
@@ -80,6 +81,8 @@ class OutsideFiles:
         """Return why a task fails that needs the client's disk for a finding."""
         deed = "changes" if finding.is_change else "needs your version of"
         cure = FONTS_CURE if finding.is_fonts else self._cure.format(finding.shown)
+        if "{!r}" in self._cure and not finding.is_fonts:  # Python's `workspace=` sends a copy
+            cure += f", and let the task use it as {Path(finding.name).name!r}"
         return FileUnavailable(f"it {deed} {finding.shown!r}, which is outside the workspace; {cure}")
 
     def _guard(self, finding: Finding, path: str, destroys: bool) -> None:
