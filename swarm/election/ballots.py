@@ -7,7 +7,7 @@ both sides of a partition shrink their electorate.
 from __future__ import annotations
 
 from swarm.core.ids import NODE_ID_SIZE, Ballot, NodeId
-from swarm.wire.codec import COUNTER_MAX, Body, pack, unpack_untrusted
+from swarm.wire.codec import COUNTER_MAX, pack, unpack_body_untrusted
 
 
 def next_ballot(fence: Ballot, node_id: NodeId) -> Ballot:
@@ -45,4 +45,4 @@ def unpack_ballot_untrusted(row: bytes) -> Ballot:
     Raises:
         DecodeError: these are not the bytes of a ballot.
     """
-    return Body([unpack_untrusted(row)]).take_body().take_ballot()
+    return unpack_body_untrusted(row).take_ballot()

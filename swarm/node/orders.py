@@ -117,7 +117,7 @@ def _take_given(core: ExecCore, rows: list[object], now: float) -> None:
 
 def _repair(body: Body) -> Effect:
     block = blocks_untrusted([body.take_any()])[0]
-    starts = [Body([start]).take_int() for start in body.take_list()]
+    starts = body.take_ints()
     if not max(starts, default=0) < block.size <= 2 * BLOCK_BYTES:
         raise DecodeError(f"no block has {block.size} bytes and files at these offsets")
     return RepairBlock(block.name, block.size, starts, [(node, []) for node in body.take_ids(NODE_ID_SIZE)])

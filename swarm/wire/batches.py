@@ -24,8 +24,8 @@ def weight_of(value: object) -> int:
     return total
 
 
-def cut_rows(rows: list[object], rows_max: int = ROWS_MAX, bytes_max: int = BYTES_MAX) -> list[list[object]]:
-    """Return the rows in order, in batches of at most `rows_max` rows and about `bytes_max` bytes.
+def cut_rows(rows: list[object]) -> list[list[object]]:
+    """Return the rows in order, in batches of at most `ROWS_MAX` rows and about `BYTES_MAX` bytes.
 
     A row that is larger than that is a batch of its own.
     """
@@ -36,7 +36,7 @@ def cut_rows(rows: list[object], rows_max: int = ROWS_MAX, bytes_max: int = BYTE
     size = 0
     for row in rows:
         weight = weight_of(row)
-        if batch and (len(batch) >= rows_max or size + weight > bytes_max):
+        if batch and (len(batch) >= ROWS_MAX or size + weight > BYTES_MAX):
             batches.append(batch)
             batch = []
             size = 0

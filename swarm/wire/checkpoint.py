@@ -21,7 +21,7 @@ from typing import Final, final
 
 from swarm.core.errors import DecodeError
 from swarm.core.spans import Spans, spans_untrusted
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import Body, body_of, pack, unpack_body_untrusted
 from swarm.wire.facts import Completion, Output, completion_untrusted
 
 NO_PART: Final = -1
@@ -134,17 +134,17 @@ def scope_untrusted(body: Body) -> Scope:
 
 def checkpoint_untrusted(blob: bytes) -> Checkpoint:
     """Return the checkpoint in `blob`; raises DecodeError."""
-    body = Body([unpack_untrusted(blob)]).take_body()
+    body = unpack_body_untrusted(blob)
     scope, meta, counts = scope_untrusted(body.take_body()), body.take_map(), body.take_body()
     forgotten = (counts.take_int(), counts.take_int(), counts.take_int())
     settled: list[Settled] = []
     for item in body.take_list():
-        row = Body([item]).take_body()
+        row = body_of(item)
         name, is_data, is_kept, part = row.take_text(), row.take_bool(), row.take_bool(), row.take_index() - 1
         completion = completion_untrusted(row.take_list())
         if completion.task not in scope.settled or completion.task in scope.open or completion.outputs == []:
             raise DecodeError(f"task {completion.task} of a checkpoint is not settled, or has no output")
         settled.append(Settled(name, is_data, is_kept, part, completion))
     work_count = body.take_index()
-    numbers = [Body([number]).take_index() for number in body.take_list()]
+    numbers = body.take_indexes()
     return Checkpoint(scope, meta, forgotten, settled, work_count, numbers)

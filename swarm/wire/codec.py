@@ -237,6 +237,18 @@ class Body:
         """Return a list of ids of this size."""
         return [Body([item]).take_id(size) for item in self.take_list()]
 
+    def take_ints(self) -> list[int]:
+        """Return a list of counts."""
+        return [Body([item]).take_int() for item in self.take_list()]
+
+    def take_indexes(self) -> list[int]:
+        """Return a list of indexes."""
+        return [Body([item]).take_index() for item in self.take_list()]
+
+    def take_bodies(self) -> list[Body]:
+        """Return a list of arrays, each ready to be read."""
+        return [body_of(item) for item in self.take_list()]
+
     def take_key(self) -> tuple[bytes, int, int]:
         """Return the next three fields, a job's id and two indexes: they name an object, attempt or part."""
         return (self.take_id(JOB_ID_SIZE), self.take_index(), self.take_index())

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from swarm.core.ids import NODE_ID_SIZE, NodeId
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import Body, pack, unpack_body_untrusted
 
 UNPACKED: Final = " (unpacked)"
 """Ends the name in a sample of a compressed file's content. A Python that lacks the codec gives none."""
@@ -76,17 +76,17 @@ class Evidence(NamedTuple):
 
 def evidence_untrusted(data: bytes) -> Evidence:
     """Return the evidence of a completion; raises DecodeError."""
-    body = Body([unpack_untrusted(data)]).take_body()
+    body = unpack_body_untrusted(data)
     return Evidence(
-        tuple([one.take_id(NODE_ID_SIZE) for one in _items(body)]),
+        tuple(body.take_ids(NODE_ID_SIZE)),
         body.take_bool(),
         body.take_bool(),
         body.take_bool(),
         body.take_text(),
-        tuple([(row.take_text(), row.take_text()) for row in _rows(body)]),
-        tuple([_doubt(row) for row in _rows(body)]),
-        tuple([one.take_text() for one in _items(body)]),
-        tuple([(row.take_text(), row.take_bytes()) for row in _rows(body)]),
+        tuple([(row.take_text(), row.take_text()) for row in body.take_bodies()]),
+        tuple([_doubt(row) for row in body.take_bodies()]),
+        tuple([Body([name]).take_text() for name in body.take_list()]),
+        tuple([(row.take_text(), row.take_bytes()) for row in body.take_bodies()]),
         body.take_text(),
         body.take_text(),
         body.take_number() if body.has_more() else 0.0,
@@ -103,11 +103,3 @@ def _plain(value: object) -> object:
     if isinstance(value, tuple):
         return [_plain(one) for one in value]
     return value.encode(errors="backslashreplace").decode() if isinstance(value, str) else value
-
-
-def _items(body: Body) -> list[Body]:
-    return [Body([item]) for item in body.take_list()]
-
-
-def _rows(body: Body) -> list[Body]:
-    return [item.take_body() for item in _items(body)]

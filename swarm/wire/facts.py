@@ -350,7 +350,7 @@ def digest_of_inputs(digests: list[bytes]) -> bytes:
     """Return one digest for the inputs of an attempt, in order; b"" for none."""
     if not digests:
         return b""
-    return blake2b(b"".join(digests), digest_size=DIGEST_SIZE).digest()
+    return digest_of(b"".join(digests))
 
 
 def completion_untrusted(fields: list[object]) -> Completion:
@@ -418,18 +418,27 @@ def failure_untrusted(fields: list[object]) -> Failure:
     return Failure(kind, type_name, message, traceback, pickled, status, records, is_of_node, printed_bytes)
 
 
-def _output_untrusted(item: object) -> Output:
-    if not isinstance(item, list):
-        raise DecodeError("an output is an array")
-    body = Body(item)
+def take_output(body: Body) -> Output:
+    """Return the output in the next four fields, without what a program's output tells behind them.
+
+    Raises:
+        DecodeError: they are not those of an output.
+    """
     digest = body.take_id(DIGEST_SIZE)
     size, encoding = body.take_int(), body.take_int()
     data = body.take_any()
     if data is not None and (not isinstance(data, bytes) or len(data) != size):
         raise DecodeError("an output's data is missing or as long as its size")
-    if body.has_more():
-        names = [Body([name]).take_text() for name in body.take_list()]
-        return Output(
-            digest, size, encoding, data, tuple(names), body.take_bytes() if body.has_more() else b""
-        )
     return Output(digest, size, encoding, data)
+
+
+def _output_untrusted(item: object) -> Output:
+    if not isinstance(item, list):
+        raise DecodeError("an output is an array")
+    body = Body(item)
+    output = take_output(body)
+    if not body.has_more():
+        return output
+    names = [Body([name]).take_text() for name in body.take_list()]
+    record = body.take_bytes() if body.has_more() else b""
+    return Output(output.digest, output.size, output.encoding, output.data, tuple(names), record)

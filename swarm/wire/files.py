@@ -12,7 +12,7 @@ from typing import Final, final
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import BORROWED_STEP, DIGEST_SIZE, JOB_ID_SIZE, JobId, ObjectName
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import Body, body_of, list_of, pack, unpack_untrusted
 from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec
 from swarm.wire.levels import LEVEL_0_3
 from swarm.wire.messages import KIND_FOREIGN
@@ -72,8 +72,8 @@ def blocks_untrusted(items: list[object]) -> list[BlockRef]:
     """Return the blocks in a list; raises DecodeError."""
     blocks: list[BlockRef] = []
     for item in items:
-        body = Body([item]).take_body()
-        name = (body.take_id(JOB_ID_SIZE), body.take_index(), body.take_index())
+        body = body_of(item)
+        name = body.take_key()
         if not is_block(name[0]) or name[2] >= BORROWED_STEP:
             raise DecodeError("this object is no block of a file")
         blocks.append(BlockRef(name, body.take_id(DIGEST_SIZE), body.take_int()))
@@ -180,7 +180,7 @@ ROOT: Final = Row(b"", 0, b"", "/", Content(FOLDER, 0.0))
 
 def row_untrusted(item: object) -> Row:
     """Return the row that `Row.to_wire` wrote; raises DecodeError."""
-    body = Body([item]).take_body()
+    body = body_of(item)
     identity, version, token, path = body.take_bytes(), body.take_int(), body.take_bytes(), body.take_text()
     size = body.take_any()
     if not isinstance(size, int) or size < FOLDER or path == "/" or (path and not is_normal(path)):
@@ -212,8 +212,8 @@ def forgotten_untrusted(part: JobPart) -> dict[int, int]:
     """Return the pages of the bitmap in a part of a name record; raises DecodeError."""
     packed = Body([part.meta.get("forgotten", pack([]))]).take_bytes()
     bitmap: dict[int, int] = {}
-    for item in Body([unpack_untrusted(packed)]).take_list():
-        body = Body([item]).take_body()
+    for item in list_of(unpack_untrusted(packed)):
+        body = body_of(item)
         page = body.take_int()
         bitmap[page] = int.from_bytes(body.take_id(PAGE_SERIALS // 8), "big")
     return bitmap
@@ -222,4 +222,4 @@ def forgotten_untrusted(part: JobPart) -> dict[int, int]:
 def rows_untrusted(part: JobPart) -> list[Row]:
     """Return the rows in a part of a name record; raises DecodeError."""
     packed = Body([part.meta.get("files")]).take_bytes()
-    return [row_untrusted(item) for item in Body([unpack_untrusted(packed)]).take_list()]
+    return [row_untrusted(item) for item in list_of(unpack_untrusted(packed))]

@@ -39,8 +39,8 @@ from swarm.core.records import Record
 from swarm.core.resources import PROCESS_TAG, Resources, resource_words, resources_untrusted, whole_units
 from swarm.core.work import WORK
 from swarm.wire.checkpoint import Checkpoint, checkpoint_untrusted
-from swarm.wire.codec import Body, pack, split_rows, unpack_untrusted
-from swarm.wire.facts import Output, digest_of
+from swarm.wire.codec import Body, body_of, pack, split_rows, unpack_untrusted
+from swarm.wire.facts import Output, digest_of, take_output
 from swarm.wire.levels import LEVEL_0_1, LEVEL_0_2, LEVEL_TAG
 from swarm.wire.messages import KIND_DATA, KIND_FOREIGN, KIND_GROUP, KIND_PROGRAM, KIND_PYTHON
 from swarm.wire.validation import VALIDATION_TAG, Validation, validation_untrusted
@@ -469,13 +469,7 @@ def data_output_untrusted(payload: bytes) -> Output:
     fields = unpack_untrusted(payload)
     if not isinstance(fields, list):
         raise DecodeError("the payload of a data task is an array")
-    body = Body(fields)
-    digest = body.take_id(DIGEST_SIZE)
-    size, encoding = body.take_int(), body.take_int()
-    data = body.take_any()
-    if data is not None and (not isinstance(data, bytes) or len(data) != size):
-        raise DecodeError("the data of a data task is missing or as long as its size")
-    return Output(digest, size, encoding, data)
+    return take_output(Body(fields))
 
 
 def job_part_untrusted(blob: bytes) -> JobPart:
@@ -546,7 +540,7 @@ def options_untrusted(item: object) -> TaskOptions:
     is_speculative = body.take_bool() if body.has_more() else False
     crashes_max = body.take_index() if body.has_more() else 0
     rules = body.take_any() if body.has_more() else None
-    validation = None if rules is None else validation_untrusted(Body([rules]).take_body())
+    validation = None if rules is None else validation_untrusted(body_of(rules))
     signer = body.take_text() if body.has_more() else ""
     level = LEVEL_0_2 if body.has_more() and body.take_bool() else LEVEL_0_1
     if body.has_more():
@@ -577,7 +571,7 @@ def options_untrusted(item: object) -> TaskOptions:
         level=level,
         python_min=body.take_text() if body.has_more() else "",
         pin=body.take_bytes() if body.has_more() else b"",
-        tolerated=tuple([Body([at]).take_index() for at in body.take_list()]) if body.has_more() else (),
+        tolerated=tuple(body.take_indexes()) if body.has_more() else (),
     )
 
 
@@ -628,14 +622,14 @@ def _check_unrun(index: int, kind: int, payload: bytes, input_count: int, output
 
 
 def _with_places_untrusted(hints: Hints, row: Body) -> Hints:
-    bodies = [Body([item]).take_body() for item in row.take_list()[:READS_MAX]]
+    bodies = [body_of(item) for item in row.take_list()[:READS_MAX]]
     reads = [(body.take_text(), body.take_int(), body.take_int()) for body in bodies]
     return Hints(hints.duration_s, hints.sizes_bytes, tuple(reads), row.take_text() if row.has_more() else "")
 
 
 def _hints_untrusted(body: Body) -> Hints | None:
     duration_s = body.take_number()
-    sizes = [Body([size]).take_int() for size in body.take_list()]
+    sizes = body.take_ints()
     if duration_s > HINT_MAX_S:
         raise DecodeError(f"a task is expected to take {HINT_MAX_S:g} s at most, not {duration_s}")
     return Hints(duration_s, tuple(sizes)) if sizes or duration_s != _NO_HINTS.duration_s else None

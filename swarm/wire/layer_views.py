@@ -14,7 +14,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import Body, pack, unpack_body_untrusted
 from swarm.wire.facts import digest_of
 
 Entries: TypeAlias = dict[bytes, bytes]
@@ -57,7 +57,7 @@ def encoded(name: str) -> bytes:
 
 def index_untrusted(record: bytes) -> Entries:
     """Return the entries of a packed index; raises DecodeError, also if the layer was too large for one."""
-    rows = Body([unpack_untrusted(record)]).take_body()
+    rows = unpack_body_untrusted(record)
     entries: Entries = {}
     while rows.has_more():
         name = rows.take_bytes()
@@ -81,7 +81,7 @@ def is_met(condition: bytes, inputs_digest: bytes, indexes: list[bytes]) -> bool
     if len(condition) <= DIGEST_SIZE or not condition.startswith(inputs_digest):
         return False
     try:
-        body = Body([unpack_untrusted(condition[len(inputs_digest) :])]).take_body()
+        body = unpack_body_untrusted(condition[len(inputs_digest) :])
         names = {Body([name]).take_bytes() for name in body.take_list()}
         watched = Watched(names, {Body([name]).take_bytes() for name in body.take_list()})
         view = watched.view_of([index_untrusted(index) for index in [body.take_bytes(), *indexes]])

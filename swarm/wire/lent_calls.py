@@ -14,7 +14,7 @@ from typing import Final, final
 from swarm.core.ids import JobId
 from swarm.wire.batches import cut_rows
 from swarm.wire.checkpoint import Scope
-from swarm.wire.codec import Body
+from swarm.wire.codec import Body, list_of
 from swarm.wire.facts import Completion, Output, completion_untrusted, data_bytes, digest_of, with_outputs
 from swarm.wire.job_part import JobPart, TaskSpec
 
@@ -110,7 +110,7 @@ class LentCalls:
         """
         told: list[object] = []
         for row in rows:
-            fields = Body([row]).take_list()
+            fields = list_of(row)
             if Body(fields).take_int() in self.payloads:
                 completion = completion_untrusted(fields)
                 if is_stub(completion.outputs):

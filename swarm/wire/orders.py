@@ -23,7 +23,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE, JOB_ID_SIZE, NODE_ID_SIZE, AttemptKey, JobId, NodeId, ObjectName
 from swarm.core.records import Record
 from swarm.core.resources import Resources, resource_words, resources_untrusted, whole_units
-from swarm.wire.codec import Body, unpack_untrusted
+from swarm.wire.codec import Body, body_of, unpack_body_untrusted
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.task_checkpoints import TaskCheckpoint, task_checkpoint_untrusted
 
@@ -118,7 +118,7 @@ class GroupDescription:
     """
 
     def __init__(self, packed: bytes) -> None:
-        body = Body([unpack_untrusted(packed)]).take_body()
+        body = unpack_body_untrusted(packed)
         self.packed: Final = packed
         self.digest: Final = body.take_id(DIGEST_SIZE)
         self.is_sliced: Final = body.take_bool()
@@ -360,7 +360,7 @@ def wanted_objects_untrusted(rows: list[object]) -> list[tuple[ObjectName, Input
     """
     wanted: list[tuple[ObjectName, InputRef]] = []
     for row in rows:
-        body = Body([row]).take_body()
+        body = body_of(row)
         job = body.take_id(JOB_ID_SIZE)
         ref = _input_untrusted(body.take_list())
         if ref.digest is None or ref.data is not None:
@@ -379,8 +379,7 @@ def attempts_untrusted(rows: list[object]) -> list[AttemptKey]:
     for row in rows:
         if not isinstance(row, list):
             raise DecodeError("an attempt is an array")
-        body = Body(row)
-        keys.append((body.take_id(JOB_ID_SIZE), body.take_index(), body.take_index()))
+        keys.append(Body(row).take_key())
     return keys
 
 
@@ -404,8 +403,8 @@ def given_objects_untrusted(rows: list[object]) -> list[tuple[ObjectName, Output
     """
     objects: list[tuple[ObjectName, Output]] = []
     for row in rows:
-        body = Body([row]).take_body()
-        name = (body.take_id(JOB_ID_SIZE), body.take_index(), body.take_index())
+        body = body_of(row)
+        name = body.take_key()
         size, encoding = body.take_int(), body.take_int()
         data = body.take_bytes()
         if len(data) != size:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import Final, NamedTuple, final
 
 from swarm.core.ids import NodeId
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import Body, pack, unpack_body_untrusted
 
 UNKNOWN_S: Final = -1.0
 
@@ -88,20 +88,16 @@ class ProgressReport(NamedTuple):
 
 def report_untrusted(data: bytes) -> ProgressReport:
     """Return the report in the data of a row; raises DecodeError."""
-    body = Body([unpack_untrusted(data)]).take_body()
-    stages = [_stage_untrusted(row) for row in _rows(body)]
+    body = unpack_body_untrusted(data)
+    stages = [_stage_untrusted(row) for row in body.take_bodies()]
     left_s = body.take_number()
     is_lower_bound = body.take_bool()
     leader = body.take_bytes()
-    nodes = {row.take_bytes(): row.take_text() for row in _rows(body)}
+    nodes = {row.take_bytes(): row.take_text() for row in body.take_bodies()}
     departed = [Body([node]).take_bytes() for node in body.take_list()]
     working_count = body.take_int()
     restarts = [Body([row]).take_map() for row in body.take_list()]
     return ProgressReport(stages, left_s, is_lower_bound, leader, nodes, departed, working_count, restarts)
-
-
-def _rows(body: Body) -> list[Body]:
-    return [Body([row]).take_body() for row in body.take_list()]
 
 
 def _stage_untrusted(row: Body) -> Stage:

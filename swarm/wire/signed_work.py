@@ -12,7 +12,7 @@ from __future__ import annotations
 from hashlib import blake2b
 from typing import Final, NamedTuple, TypeAlias
 
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import pack, unpack_body_untrusted
 
 KEY_SIZE: Final = 32
 _DOMAIN: Final = b"swarm signed work 1\0"
@@ -36,7 +36,7 @@ class Signature(NamedTuple):
 
 def signature_untrusted(blob: bytes) -> Signature:
     """Return the signature in `blob`, not verified; raises DecodeError."""
-    body = Body([unpack_untrusted(blob)]).take_body()
+    body = unpack_body_untrusted(blob)
     return Signature(body.take_id(KEY_SIZE), body.take_bytes(), body.take_bytes(), body.take_bytes())
 
 

@@ -13,7 +13,7 @@ from typing import Final, final
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import BORROWED_STEP, JobId, ObjectName
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import pack, unpack_body_untrusted
 from swarm.wire.facts import Output, outputs_untrusted
 from swarm.wire.orders import InputRef
 
@@ -64,7 +64,7 @@ class Head:
     def __init__(self, data: bytes) -> None:
         if not data.startswith(MAGIC):
             raise DecodeError("this is no snapshot of a task's files")
-        body = Body([unpack_untrusted(data[len(MAGIC) :])]).take_body()
+        body = unpack_body_untrusted(data[len(MAGIC) :])
         self.data: Final = data
         self.segments: Final = outputs_untrusted(body.take_list())
         self.stored: Final = [one for one in self.segments if one.data is None]

@@ -12,7 +12,7 @@ from typing import Final, final
 from swarm.core.errors import DecodeError
 from swarm.core.ids import JOB_ID_SIZE, JobId
 from swarm.core.records import Record
-from swarm.wire.codec import Body
+from swarm.wire.codec import Body, body_of
 
 CHECKPOINT_SIZE_MAX: Final = 8 * 1024 * 1024
 """Bytes of a compressed state."""
@@ -64,7 +64,7 @@ def task_checkpoint_untrusted(field: object) -> TaskCheckpoint | None:
     """Return the checkpoint in a field, None for nil; raises DecodeError."""
     if field is None:
         return None
-    body = Body([field]).take_body()
+    body = body_of(field)
     serial, digest, data = body.take_index(), body.take_bytes(), body.take_bytes()
     saved = TaskCheckpoint(serial, digest, data, body.take_index() if body.has_more() else ORDINARY)
     if len(saved.data) > CHECKPOINT_SIZE_MAX:

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 from swarm.core.errors import DecodeError
 from swarm.core.ids import DIGEST_SIZE
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import Body, pack, unpack_body_untrusted
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.messages import ENCODING_VERDICT
 
@@ -82,7 +82,7 @@ def verdict_output(left: bytes, right: bytes, verdict: int, message: str) -> Out
 
 def verdict_untrusted(data: bytes) -> tuple[bytes, bytes, int, str]:
     """Return the arguments of :func:`verdict_output` from its bytes; raises DecodeError."""
-    body = Body([unpack_untrusted(data)]).take_body()
+    body = unpack_body_untrusted(data)
     left, right, verdict = body.take_id(DIGEST_SIZE), body.take_id(DIGEST_SIZE), body.take_int()
     if not DIFFERENT <= verdict <= EQUAL:
         raise DecodeError(f"a comparison has the unknown verdict {verdict}")

@@ -20,7 +20,7 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import NO_BALLOT, NODE_ID_SIZE, Ballot, NodeId
 from swarm.core.records import Record
 from swarm.election.council import majority_of
-from swarm.wire.codec import Body
+from swarm.wire.codec import Body, body_of
 
 MARK_SIZE: Final = 8
 VOTER_COUNT_MAX: Final = 64
@@ -115,7 +115,7 @@ def take_configuration(name: ConfigurationId, fields: Body) -> Configuration:
     if len(rows) > VOTER_COUNT_MAX:
         raise DecodeError(f"{len(rows)} voters are too many")
     for row in rows:
-        seat = Body([row]).take_body()
+        seat = body_of(row)
         node = seat.take_id(NODE_ID_SIZE)
         voters[node] = seat.take_id(MARK_SIZE)
     if len(voters) != len(rows):

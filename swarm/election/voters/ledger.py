@@ -25,7 +25,7 @@ from swarm.election.voters.configuration import (
     take_configuration,
     take_configuration_name,
 )
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import pack, unpack_body_untrusted
 
 LEDGER_TABLE: Final = "node"
 LEDGER_KEY: Final = b"ledger"
@@ -115,7 +115,7 @@ def unpack_ledger_untrusted(node_id: NodeId, row: bytes) -> tuple[bytes, Ballot,
     Raises:
         DecodeError: this is no ledger, or that of another node.
     """
-    body = Body([unpack_untrusted(row)]).take_body()
+    body = unpack_body_untrusted(row)
     if body.take_id(NODE_ID_SIZE) != node_id:
         raise DecodeError("this is the ledger of another node")
     mark = body.take_id(MARK_SIZE)

@@ -37,7 +37,7 @@ def take_executor_frame(core: ExecCore, executor: int, fields: list[object], now
     body = Body(fields)
     kind = body.take_int()
     if kind == RECALLED:
-        handles = [Body([item]).take_int() for item in body.take_list()]
+        handles = body.take_ints()
         core.on_tasks_recalled(executor, handles, now)
         return
     handle = body.take_int()

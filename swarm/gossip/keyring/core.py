@@ -58,7 +58,7 @@ from swarm.gossip.keyring.kept import FORMAT, KeptRing, unpack_ring_untrusted
 from swarm.gossip.keyring.keys import SECRET_SIZE, KeyOrder, MeshKey, take_key
 from swarm.gossip.keyring.ring import Ring
 from swarm.gossip.table.members import Member
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import pack, unpack_body_untrusted
 from swarm.wire.levels import LEVEL_0_9, level_of
 
 BEACON_ADDRESS_COUNT: Final = 8
@@ -570,7 +570,7 @@ def _take_message(
     payload: bytes, fingerprint_of: Callable[[bytes], bytes]
 ) -> tuple[list[MeshKey], dict[NodeId, Device] | None]:
     """Return the keys, the oldest first, and the devices, which a release before 0.9 does not tell."""
-    body = Body([unpack_untrusted(payload)]).take_body()
+    body = unpack_body_untrusted(payload)
     if body.take_int() != FORMAT:
         raise DecodeError("another format")
     keys = [take_key(item, fingerprint_of) for item in body.take_list()[:KEY_COUNT_MAX]]

@@ -15,7 +15,7 @@ from swarm.core.ids import NODE_ID_SIZE, Address, NodeId, short
 from swarm.core.node_names import long_name
 from swarm.gossip.keyring.config import KNOWN_COUNT_MAX, KeyringConfig
 from swarm.gossip.table.members import Member
-from swarm.wire.codec import Body
+from swarm.wire.codec import Body, body_of
 from swarm.wire.levels import level_of
 
 PREFIX_SIZE: Final = 8
@@ -188,7 +188,7 @@ def take_devices(items: list[object]) -> dict[NodeId, Device]:
     """
     devices: dict[NodeId, Device] = {}
     for item in items[:KNOWN_COUNT_MAX]:
-        body = Body([item]).take_body()
+        body = body_of(item)
         node_id = body.take_id(NODE_ID_SIZE)
         devices[node_id] = Device(
             name=body.take_text(),
@@ -207,5 +207,5 @@ def take_devices(items: list[object]) -> dict[NodeId, Device]:
 
 def take_addresses(body: Body) -> list[Address]:
     """Return the next field, a list of [host, port]; raises DecodeError."""
-    places = [Body([place]).take_body() for place in body.take_list()]
+    places = body.take_bodies()
     return [(place.take_text(), place.take_int()) for place in places]

@@ -724,7 +724,7 @@ class JobRecords:
         for row in body.take_list():
             entry = body_of(row)
             job = entry.take_id(JOB_ID_SIZE)
-            numbers = [Body([number]).take_index() for number in entry.take_list()]
+            numbers = entry.take_indexes()
             parts_total, is_cancelled = entry.take_index(), entry.take_bool()
             if job in self._tombs:
                 self._effects.append(Message(sender, JOB_FORGET, [[self.tombstone(job)]]))

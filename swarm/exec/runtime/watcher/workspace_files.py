@@ -16,7 +16,7 @@ from swarm.exec.ipc.wheels import wheel_file
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.watcher.transfers import Transfers
-from swarm.wire.codec import Body, pack, unpack_untrusted
+from swarm.wire.codec import pack, unpack_body_untrusted
 from swarm.wire.facts import digest_of
 from swarm.workspace.cache import ContentCache
 from swarm.workspace.errors import (
@@ -204,7 +204,7 @@ class WorkspaceFiles:
         from swarm.exec.runtime.watcher.remote_layer import open_remote_layer  # only graphs need it
 
         copy = self._shared / f"files-{digest.hex()}-{self.job}" / "layer"
-        size = Body([unpack_untrusted(place)]).take_body().take_int()
+        size = unpack_body_untrusted(place).take_int()
         fetch = partial(self._transfers.fetch_range, place)
         return open_remote_layer(copy, size, fetch, partial(self._reserve, self.job, copy))
 
