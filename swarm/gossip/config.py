@@ -193,15 +193,20 @@ class GossipConfig:
     clock_gap_s: float = 5.0
 
     def __post_init__(self) -> None:
-        _check_positive("probe_interval_s", self.probe_interval_s)
-        _check_positive("spread_interval_s", self.spread_interval_s)
-        _check_positive("nack_after_s", self.nack_after_s)
+        for name in (
+            "probe_interval_s",
+            "spread_interval_s",
+            "nack_after_s",
+            "confirm_timeout_s",
+            "push_pull_interval_s",
+            "leave_time_s",
+            "clock_gap_s",
+            "fact_interval_s",
+            "fact_changes_per_s",
+        ):
+            _check_positive(name, getattr(self, name))
         if not 0 < self.probe_share <= 1:
             raise ConfigError(f"probe_share is {self.probe_share}, it must be above 0 and at most 1")
-        _check_positive("confirm_timeout_s", self.confirm_timeout_s)
-        _check_positive("push_pull_interval_s", self.push_pull_interval_s)
-        _check_positive("leave_time_s", self.leave_time_s)
-        _check_positive("clock_gap_s", self.clock_gap_s)
         _check_order(
             "probe_timeout", self.probe_timeout_min_s, self.probe_timeout_s, self.probe_timeout_max_s
         )
@@ -209,16 +214,16 @@ class GossipConfig:
         _check_order("reconnect_interval", 0.1, self.reconnect_interval_min_s, self.reconnect_interval_max_s)
         _check_order("push_pull_interval", 0.1, self.push_pull_interval_s, self.push_pull_interval_max_s)
         _check_least("suspicion_multiplier", self.suspicion_multiplier, 0.5)
-        _check_least("suspicion_max_factor", self.suspicion_max_factor, 1)
-        _check_least("confirm_ping_count", self.confirm_ping_count, 1)
-        _check_least("awareness_max", self.awareness_max, 1)
         _check_least("members_max", self.members_max, 2)
         _check_least("rumour_queue_max", self.rumour_queue_max, 16)
-        _check_least("spread_fanout", self.spread_fanout, 1)
         _check_least("probes_max", self.probes_max, 2)
-        _check_least("contacts_max", self.contacts_max, 1)
         _check_least("push_pull_size_max_bytes", self.push_pull_size_max_bytes, self.rumour_size_max_bytes)
         for name in (
+            "suspicion_max_factor",
+            "confirm_ping_count",
+            "awareness_max",
+            "spread_fanout",
+            "contacts_max",
             "rumours_per_packet_max",
             "rumours_per_second_max",
             "addresses_max",
@@ -227,6 +232,8 @@ class GossipConfig:
             "push_pull_burst",
             "push_pull_replies_per_second",
             "hello_answers_per_second",
+            "fact_changes_burst",
+            "fact_numbers_intervals",
         ):
             _check_least(name, getattr(self, name), 1)
         for name in (
@@ -247,10 +254,6 @@ class GossipConfig:
             "leave_fanout",
         ):
             _check_least(name, getattr(self, name), 0)
-        _check_positive("fact_interval_s", self.fact_interval_s)
-        _check_positive("fact_changes_per_s", self.fact_changes_per_s)
-        _check_least("fact_changes_burst", self.fact_changes_burst, 1)
-        _check_least("fact_numbers_intervals", self.fact_numbers_intervals, 1)
         for fact, absolute, share in self.fact_bands:
             if absolute < 0 or share < 0:
                 raise ConfigError(f"fact_bands: {fact} has a band of {absolute} and {share}, both are >= 0")

@@ -363,7 +363,7 @@ class Gossip:
 
     def _receive(self, sender: NodeId, kind: int, body: Body, source: Address, now: float) -> None:
         if kind == messages.CLIENT_HELLO:
-            self._discovery.answer_client(source, now)
+            self._discovery.answer(source, now)
             return
         if len(sender) != NODE_ID_SIZE:
             raise DecodeError("a packet of gossip without a sender")

@@ -232,13 +232,16 @@ class Discovery:
                 self.contacts[source] = sender
         if is_wanted:
             if not self._is_copy(sender, source, now) and (is_direct or self._is_chosen()):
-                self._answer(source, now)
+                self.answer(source, now)
         elif not is_direct and not was_listed and self._is_chosen():
             self.greet_stranger(source, now)
 
-    def answer_client(self, source: Address, now: float) -> None:
-        """Say hello to one that is no member but holds the secret."""
-        self._answer(source, now)
+    def answer(self, source: Address, now: float) -> None:
+        """Say hello to one that has asked for it: a node, or a client that holds the secret."""
+        if self._answers.take(now):
+            self._context.send(source, HELLO_PACKET, self._hello(False, True))
+        else:
+            self._context.count("hellos_unanswered")
 
     def greet(self, place: Address) -> None:
         """Say hello to an address and ask for an answer."""
@@ -298,12 +301,6 @@ class Discovery:
         return [place for place in silent if place not in known]
 
     # Inside
-
-    def _answer(self, source: Address, now: float) -> None:
-        if self._answers.take(now):
-            self._context.send(source, HELLO_PACKET, self._hello(False, True))
-        else:
-            self._context.count("hellos_unanswered")
 
     def _is_copy(self, sender: NodeId, source: Address, now: float) -> bool:
         """Return whether this hello came from the same source a moment ago, by another way."""

@@ -148,9 +148,8 @@ class FailureDetector:
         interval_s = self._context.config.confirm_interval_min_s
         if now - self._confirmed_at.get(target, -interval_s) < interval_s:
             return
-        earlier = self._by_target.get(target, 0)
-        if earlier:
-            self._forget(earlier)
+        if running is not None:
+            self._forget(running.sequence)
         for earlier_target in list(self._confirmed_at):
             if now - self._confirmed_at[earlier_target] >= interval_s:
                 del self._confirmed_at[earlier_target]
@@ -419,8 +418,7 @@ class FailureDetector:
         self._context.timers.set(PROBE_END, subject, now + total_s)
 
     def _ping(self, probe: Probe) -> None:
-        entry = self._membership.table.get(probe.target)
-        assert entry is not None, "I6: a probe is about a member of the table"
+        entry = self._membership.table.entry(probe.target)
         if probe.ping_count == 0 and not probe.is_confirming and entry.addresses:
             self._send_ping(entry.place(), probe.sequence, probe.target)
         else:
@@ -445,8 +443,7 @@ class FailureDetector:
         self._context.send(place, PING, [sequence, target, self._membership.table.digest(), rumours])
 
     def _ask_helpers(self, probe: Probe, helpers: list[NodeId]) -> None:
-        entry = self._membership.table.get(probe.target)
-        assert entry is not None, "I6: a probe is about a member of the table"
+        entry = self._membership.table.entry(probe.target)
         # An address seen from here (loopback, scoped) may mean another host elsewhere: prefer what it tells.
         # Where none is known, a helper may have heard the target itself.
         places = entry.description.addresses or entry.addresses or [EVERYWHERE]

@@ -262,15 +262,16 @@ class Membership:
 
     def suspect(self, node_id: NodeId, now: float) -> None:
         """Accuse a member that did not answer; a member already suspect is confirmed."""
-        entry = self.table.get(node_id)
-        if entry is not None and entry.is_listed():
-            self.apply(make_verdict(SUSPECT, node_id, entry.incarnation, self._context.node_id), now)
+        self._accuse(SUSPECT, node_id, now)
 
     def declare_dead(self, node_id: NodeId, now: float) -> None:
         """Declare an alive or suspect member dead."""
+        self._accuse(DEAD, node_id, now)
+
+    def _accuse(self, state: int, node_id: NodeId, now: float) -> None:
         entry = self.table.get(node_id)
         if entry is not None and entry.is_listed():
-            self.apply(make_verdict(DEAD, node_id, entry.incarnation, self._context.node_id), now)
+            self.apply(make_verdict(state, node_id, entry.incarnation, self._context.node_id), now)
 
     def end_suspicion(self, node_id: NodeId, now: float) -> None:
         """Take that the time of a suspect is over: it is dead, unless there is reason to wait."""
@@ -410,14 +411,11 @@ class Membership:
 
     def _make_room(self) -> bool:
         gone = self.table.with_state(LEFT) + self.table.with_state(DEAD)
-        oldest: MemberEntry | None = None
-        for entry in gone:
-            if entry is not self.own and (oldest is None or entry.since < oldest.since):
-                oldest = entry
-        if oldest is None:
+        others = [entry for entry in gone if entry is not self.own]
+        if not others:
             return False
         self._context.count("members_evicted")
-        self._forget(oldest)
+        self._forget(min(others, key=lambda entry: entry.since))
         return True
 
     def _forget(self, entry: MemberEntry) -> None:
