@@ -9,7 +9,7 @@ import base64
 import json
 import os
 import socket
-from typing import Any, Final, Self, final
+from typing import Any, Final
 
 from swarm.core.errors import ConnectFailed, ConnectionLost, ProtocolError
 from swarm.home.directory import Home, how_to_start, read_json_file
@@ -31,63 +31,39 @@ class CallRefused(ProtocolError):
         self.code = code
 
 
-@final
-class LocalConnection:
-    """A connection to the node of a home.
+def call_local(home: Home, op: str, args: dict[str, Any] | None = None, timeout_s: float = TIMEOUT_S) -> Any:
+    """Return the answer of the node of `home` to one request, with bytes where the node sent bytes.
 
     Raises:
         ConnectFailed: no node runs there.
+        CallRefused: the node says no.
+        ConnectionLost: the node went away, or did not answer in time; it may or may not have acted.
     """
+    with _connect(home, timeout_s) as connection:
+        return _call(connection, op, args or {})
 
-    def __init__(self, home: Home, timeout_s: float = TIMEOUT_S) -> None:
-        self._socket = _connect(home, timeout_s)
-        self._file = self._socket.makefile("rb")
-        self._number = 0
 
-    def call(self, op: str, args: dict[str, Any] | None = None) -> Any:
-        """Return the answer to one request, with bytes where the node sent bytes.
-
-        Raises:
-            CallRefused: the node says no.
-            ConnectionLost: the node went away, or did not answer in time; it may or may not have acted.
-        """
-        self._number += 1
-        request = {"id": self._number, "op": op, "args": to_json_value(args or {})}
-        try:
-            self._socket.sendall(json.dumps(request).encode() + b"\n")
+def _call(connection: socket.socket, op: str, args: dict[str, Any]) -> Any:
+    request = {"id": 1, "op": op, "args": to_json_value(args)}
+    try:
+        connection.sendall(json.dumps(request).encode() + b"\n")
+        with connection.makefile("rb") as answers:
             while True:
-                line = self._file.readline()
+                line = answers.readline()
                 if not line.endswith(b"\n"):
                     raise ConnectionLost(f"the node went away during {op!r}")
                 answer = json.loads(line, object_hook=_from_json)
-                if answer.get("id") == self._number:
+                if answer.get("id") == 1:
                     break
-        except TimeoutError:
-            raise ConnectionLost(f"the node did not answer {op!r} in time") from None
-        except OSError as error:
-            raise ConnectionLost(f"the node went away during {op!r}: {error}") from None
-        warn_of_gaps(answer.get("gaps", {}))
-        if answer.get("ok"):
-            return answer.get("value")
-        error_fields = answer.get("error", {})
-        raise CallRefused(int(error_fields.get("code", 1)), str(error_fields.get("message", "")))
-
-    def close(self) -> None:
-        """Close the connection."""
-        self._file.close()
-        self._socket.close()
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, *_exception: object) -> None:
-        self.close()
-
-
-def call_local(home: Home, op: str, args: dict[str, Any] | None = None, timeout_s: float = TIMEOUT_S) -> Any:
-    """Return the answer of the node of `home` to one request; see :meth:`LocalConnection.call`."""
-    with LocalConnection(home, timeout_s) as connection:
-        return connection.call(op, args)
+    except TimeoutError:
+        raise ConnectionLost(f"the node did not answer {op!r} in time") from None
+    except OSError as error:
+        raise ConnectionLost(f"the node went away during {op!r}: {error}") from None
+    warn_of_gaps(answer.get("gaps", {}))
+    if answer.get("ok"):
+        return answer.get("value")
+    error_fields = answer.get("error", {})
+    raise CallRefused(int(error_fields.get("code", 1)), str(error_fields.get("message", "")))
 
 
 def _connect(home: Home, timeout_s: float) -> socket.socket:

@@ -137,7 +137,6 @@ class PeerLinks:
         credentials: Credentials | TlsRing,
         on_message: Callable[[NodeId, bytes], None],
         on_lost: Callable[[NodeId, bool], None],
-        on_connected: Callable[[NodeId], None] | None = None,
     ) -> None:
         """Prepare; nothing is sent before `run`.
 
@@ -146,14 +145,12 @@ class PeerLinks:
             on_message: gets the sender and one payload.
             on_lost: see the head of this module; the bool is whether its host refused the dial or closed
                 the link without a goodbye, which proves that the process is gone.
-            on_connected: a first link to this peer is open.
         """
         self._ring: Final = ring_of(credentials)
         self._ring.listen(self._close_links_under)
         self.boot: Final = os.urandom(8).hex().encode()
         """Which life of this process it is, for the opening handshakes."""
         self._on_message: Final = on_message
-        self._on_connected: Final = on_connected
         self._on_lost: Final = on_lost
         self._peers: Final[dict[NodeId, _Peer]] = {}
         self._failed_at: Final[dict[NodeId, float]] = {}
@@ -188,10 +185,6 @@ class PeerLinks:
             state.links[0].wake.set()
         elif state.dial is None:
             self._start_dial(peer, state)
-
-    def connected(self) -> list[NodeId]:
-        """Return the peers with an open link, sorted."""
-        return sorted([peer for peer, state in self._peers.items() if state.links])
 
     async def serve(self, websocket: WebSocket, peer: NodeId, boot: bytes) -> None:
         """Use a link that a peer has opened, until it ends.
@@ -253,8 +246,6 @@ class PeerLinks:
         state.boot = boot
         state.links.append(link)
         state.used_at = trio.current_time()
-        if len(state.links) == 1 and self._on_connected is not None:
-            self._on_connected(peer)
         self._close_unused()
         code = CLOSE_GOING_AWAY
         end: Exception | None = None

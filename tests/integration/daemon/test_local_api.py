@@ -20,7 +20,7 @@ from swarm.daemon.api import server as api_module
 from swarm.daemon.api.server import FIRST_SESSION, LocalApi
 from swarm.daemon.storage_failure import StandIn
 from swarm.exec.isolation.limits import ISOLATED, LIMITED, Limits
-from swarm.home.api_client import CallRefused, LocalConnection, call_local
+from swarm.home.api_client import CallRefused, _call, _connect, call_local
 from swarm.home.directory import Home
 from swarm.home.guests import Doorkeeper
 from swarm.wire.codec import Body, Stamp, pack_frame, unpack_frame_untrusted
@@ -299,12 +299,12 @@ def test_connections_are_bounded(tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 
     async def scenario(desk: Desk) -> None:
         def crowd() -> None:
-            held = [LocalConnection(desk.home, 5.0) for _ in range(2)]
+            held = [_connect(desk.home, 5.0) for _ in range(2)]
             for connection in held:
-                connection.call("ping")
-            third = LocalConnection(desk.home, 5.0)
+                _call(connection, "ping", {})
+            third = _connect(desk.home, 5.0)
             with pytest.raises(ConnectionLost):
-                third.call("ping")
+                _call(third, "ping", {})
             for connection in [*held, third]:
                 connection.close()
 
@@ -442,15 +442,15 @@ def test_a_node_that_goes_away(tmp_path: Path) -> None:
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(str(home.api_socket))
         listener.listen()
-        silent = LocalConnection(home, 0.1)
+        silent = _connect(home, 0.1)
         with pytest.raises(ConnectionLost, match="in time"):
-            silent.call("ping")
+            _call(silent, "ping", {})
         silent.close()
-        gone = LocalConnection(home, 5.0)
+        gone = _connect(home, 5.0)
         listener.accept()[0].close()
         listener.accept()[0].close()
         with pytest.raises(ConnectionLost, match="went away"):
-            gone.call("ping")
+            _call(gone, "ping", {})
         gone.close()
 
 

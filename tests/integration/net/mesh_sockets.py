@@ -7,6 +7,7 @@ import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
+from typing import Any
 
 import trio
 
@@ -28,6 +29,27 @@ PATIENCE_S = 60.0
 """How long anything may take on a machine that is busy with other tests."""
 LATE_S = 0.001
 """What counts of the time for which the loop was busy, or kept from being so, in each of its turns."""
+
+
+class WatchedLinks(PeerLinks):
+    """Links that tell with whom they are open.
+
+    Attributes:
+        first_links: a peer for each time that a link to it opened while there was none.
+    """
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self.first_links: list[NodeId] = []
+
+    def connected(self) -> list[NodeId]:
+        """Return the peers with an open link, sorted."""
+        return sorted([peer for peer, state in self._peers.items() if state.links])
+
+    async def _use(self, websocket: Any, peer: NodeId, boot: bytes, *, was_dialled: bool) -> None:
+        if peer not in self.connected() or self._peers[peer].boot != boot:
+            self.first_links.append(peer)
+        await super()._use(websocket, peer, boot, was_dialled=was_dialled)
 
 
 class OwnTime(trio.abc.Clock):
@@ -68,7 +90,6 @@ class Station:
         self.node_id: NodeId = self.key.node_id
         self.store = store
         self.messages: list[tuple[NodeId, bytes]] = []
-        self.connected: list[NodeId] = []
         self.lost: list[tuple[NodeId, bool]] = []
         self.sessions_opened: list[tuple[int, str, bytes]] = []
         self.frames: list[tuple[int, bytes]] = []
@@ -76,12 +97,12 @@ class Station:
         self.puts: list[tuple[ObjectName, bytes, int, int]] = []
         self.replicas: list[ObjectName] = []
         self.sockets = open_sockets(0, "127.0.0.1")
-        self.links = PeerLinks(
+        self.links = WatchedLinks(
             self.credentials,
             lambda peer, payload: self.messages.append((peer, payload)),
             lambda peer, was_refused: self.lost.append((peer, was_refused)),
-            self.connected.append,
         )
+        self.connected = self.links.first_links
         self.sessions = Sessions(
             lambda session, role, identity: self.sessions_opened.append((session, role, identity)),
             lambda session, payload: self.frames.append((session, payload)),
