@@ -98,7 +98,7 @@ class OwnExecutors:
         finally:
             files.close()
             if child.is_over():
-                self._forget(child)
+                self._children.popitem()[1].end()  # the one that was used last
         label = f"method {method!r} of {child.label}"
         if len(answer) != output_count:
             message = f"{label} should make {output_count} outputs and made {len(answer)}"
@@ -140,12 +140,6 @@ class OwnExecutors:
                 raise
         self._children[key] = child
         return child
-
-    def _forget(self, child: _Child) -> None:
-        child.end()
-        for key, other in list(self._children.items()):
-            if other is child:
-                del self._children[key]
 
 
 def _unpacked(program: TaskInput, folder: Path) -> list[str]:

@@ -30,7 +30,7 @@ from swarm.exec.runtime.calls.named_paths import has_paths, paths_in
 from swarm.exec.runtime.calls.outside_writes import note_writes
 from swarm.exec.runtime.current import current
 from swarm.exec.runtime.data import relocated
-from swarm.exec.runtime.data.files import InputFiles, is_plain_bytes
+from swarm.exec.runtime.data.files import InputFiles, is_plain_bytes, wrong
 from swarm.exec.runtime.data.group_inputs import GroupValues, Records
 from swarm.exec.runtime.data.indexed_output import Encoded, encode_path, encode_records, write_indexed
 from swarm.exec.runtime.data.task_data import OutputWriter, TaskInput
@@ -52,7 +52,6 @@ from swarm.wire.messages import (
     ENCODING_RECORDS,
     ERROR_FUNCTION,
     ERROR_RESULT,
-    ERROR_TASK,
     INLINE_SIZE_MAX,
 )
 from swarm.wire.slices import slices_asked
@@ -368,7 +367,7 @@ class _Arguments:
         written = "" if self.files is None else self.files.written()
         if written:
             message = f"{name!r} wrote into {written!r}, which is read-only; ask for a copy with write=True"
-            raise AttemptFailed(Failure(ERROR_TASK, "", sendable(message)))
+            raise wrong(sendable(message))
 
 
 class _Sliced:

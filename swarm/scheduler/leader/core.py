@@ -160,7 +160,7 @@ class Scheduler:
         )
         self._ends: Final = JobEnds(components, self._takeover)
         self._requests: Final = Requests(components, self._takeover)
-        self._progress: Final = ProgressReports(self.term, node_id, records, self._effects)
+        self._progress: Final = ProgressReports(self.term, self._effects)
         self.is_leading, self._order = False, 0
         self._is_dirty = False  # another pass may have something to do
         self._live: Final[dict[int, Job]] = {}  # by their order; see `_live_jobs`
@@ -622,8 +622,7 @@ class Scheduler:
             self._components.pinned.forget_job(job.job)
             return
         for completion in self._components.pinned.failures(job, now):
-            self._records.add_completion(job.job, completion)
-            self._takeover.on_completion(job.job, completion, False, now)
+            self._takeover.decide(job.job, completion, now)
 
     def _settle_jobs(self, now: float) -> None:
         touched = list(self._touched)

@@ -152,14 +152,14 @@ def take_intent(
         _close(job, record.parts_total)
     job.changed = True
     holders: list[NodeId] = list(dict.fromkeys([*job.records, *new_keepers]))
-    if what == INTENT_CANCEL:
-        records.spread_intent(job.job, INTENT_CANCEL, 0, holders)
-    elif what == INTENT_CLOSE:
-        records.spread_intent(job.job, INTENT_CLOSE, record.parts_total, holders)
-    elif what == INTENT_END:
-        records.spread_intent(job.job, INTENT_END, record.ended, holders)
-    elif what == INTENT_SUSPEND:
-        records.spread_intent(job.job, INTENT_SUSPEND, record.suspensions, holders)
+    values = {
+        INTENT_CANCEL: 0,
+        INTENT_CLOSE: record.parts_total,
+        INTENT_END: record.ended,
+        INTENT_SUSPEND: record.suspensions,
+    }
+    if what in values:
+        records.spread_intent(job.job, what, values[what], holders)
     elif what == INTENT_TASKS:
         records.send_task_intents(holders, job.job)
 

@@ -66,9 +66,7 @@ class OutputLog:
 
     def expect_repeats(self) -> None:
         """Take that every row kept may come once more."""
-        self._repeats = {}
-        for row in self._rows[self._first :]:
-            self._repeats[tuple(row)] = True
+        self._repeats = {tuple(row): True for row in self._rows[self._first :]}
 
     def rows(self) -> list[object]:
         """Return the rows kept, oldest first."""
@@ -100,6 +98,7 @@ class JobOutput:
         self._text: Final = OutputLog(bytes_max)
         self._items: Final = OutputLog(bytes_max)
         self._notes: Final = OutputLog(bytes_max)
+        self._logs: Final = [self._text, self._items, self._notes]
         self._progress: dict[int, list[object]] = {}
         self._room_for_misses = bytes_max // 4  # among the text, with which they are stored
 
@@ -125,7 +124,7 @@ class JobOutput:
 
     def expect_repeats(self) -> None:
         """Take that every row kept may come once more: nodes tell a new leader again what they have."""
-        for log in (self._text, self._items, self._notes):
+        for log in self._logs:
             log.expect_repeats()
 
     def text_rows(self) -> list[object]:
@@ -141,15 +140,14 @@ class JobOutput:
     def memory_bytes(self) -> int:
         """Return about how much memory all of it takes."""
         size = 2 * ROW_BYTES * len(self._progress)
-        for log in (self._text, self._items, self._notes):
+        for log in self._logs:
             size += log.memory_bytes()
         return size
 
     def clear(self) -> None:
         """Drop everything; of text it stays known that there was some."""
-        self._text.clear()
-        self._items.clear()
-        self._notes.clear()
+        for log in self._logs:
+            log.clear()
         self._progress = {}
 
     def all_rows(self) -> list[object]:

@@ -8,21 +8,20 @@ from __future__ import annotations
 
 from typing import Final
 
-from swarm.core.errors import DecodeError
 from swarm.core.ids import JobId, short
 from swarm.scheduler.jobs.job import VERDICT_DONE, Job
 from swarm.scheduler.jobs.parentage import parent_of
 from swarm.scheduler.jobs.task_pages import selector
 from swarm.scheduler.jobs.task_states import FAILED
+from swarm.scheduler.leader.results import order_of
 from swarm.scheduler.leader.subscriptions import summary_of
 from swarm.scheduler.leader.usage import usage_of
 from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.recovery.loading import verdict_of
 from swarm.scheduler.recovery.script_starts import restarts_of
-from swarm.wire.codec import unpack_untrusted
 from swarm.wire.job_part import ALLOWS_FAILURE, REUSE
-from swarm.wire.messages import AUXILIARY, KIND_PROGRAM, KIND_SCRIPT
+from swarm.wire.messages import AUXILIARY, KIND_SCRIPT
 from swarm.wire.processes import META_KEY
 from swarm.wire.snapshots import PAYLOAD_KEY
 
@@ -141,12 +140,7 @@ def about_stdout(job: Job) -> dict[str, object]:
 
 def _has_in_payload(job: Job, key: str) -> bool:
     tasks = job.tasks.read([job.task_count - 1] if job.task_count - 1 in job.tasks else [])
-    payloads = [task.spec.payload for task in tasks if task.spec.kind in (KIND_PROGRAM, KIND_SCRIPT)]
-    try:
-        order = unpack_untrusted(payloads[0]) if payloads else None
-    except DecodeError:
-        return False
-    return isinstance(order, dict) and key in order
+    return any([key in order_of(task.spec) for task in tasks])
 
 
 def submission_time(row: object) -> float:

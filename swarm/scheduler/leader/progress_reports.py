@@ -11,7 +11,6 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.stages import OTHERS, STAGES_MAX
 from swarm.scheduler.leader.job_rows import is_script
 from swarm.scheduler.leader.time_left import is_working, left_by_pace_s, outlook_of, pool_calls_of
-from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.recovery.script_starts import restarts_of
 from swarm.scheduler.term import Term
 from swarm.wire.live import NO_TASK, STREAM_JOB_PROGRESS
@@ -29,10 +28,10 @@ DEPARTED_MAX: Final = 100
 class ProgressReports:
     """Who has subscribed to the progress of which job, and what each was sent last."""
 
-    def __init__(self, term: Term, node_id: NodeId, records: JobRecords, effects: list[Effect]) -> None:
+    def __init__(self, term: Term, effects: list[Effect]) -> None:
         self._term: Final = term
-        self._me: Final = node_id
-        self._records: Final = records
+        self._me: Final = term.me
+        self._records: Final = term.records
         self._effects: Final = effects
         self._sent: Final[dict[JobId, dict[NodeId, bytes]]] = {}
         self._departed: list[NodeId] = []
@@ -113,8 +112,6 @@ class ProgressReports:
             if other.script and is_work and not other.is_abandoned and not other.is_loading:
                 children.setdefault(other.script, []).append(other)
         family = [job]
-        at = 0
-        while at < len(family):
-            family.extend(children.pop(family[at].job, []))
-            at += 1
+        for member in family:  # which grows meanwhile
+            family.extend(children.pop(member.job, []))
         return family

@@ -205,7 +205,7 @@ def take_cpu_shares(dispatcher: Dispatcher, sender: NodeId, body: Body, now: flo
         if worker is not None:
             dispatcher.maps.note_cpu_share(worker, key, entry.take_number(), entry.take_number(), now)
     if worker is not None and body.has_more():
-        rows = [body_of(row) for row in body.take_list()]
+        rows = body.take_bodies()
         worker.warm = {row.take_int(): WarmExecutors(row.take_index(), row.take_number()) for row in rows}
 
 

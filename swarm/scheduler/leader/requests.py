@@ -216,8 +216,7 @@ class Requests:
         except DecodeError as error:
             return refused(f"the list of lost inputs: {error}")
         for completion in failures_for(job, lost):
-            self._records.add_completion(job.job, completion)
-            self._takeover.on_completion(job.job, completion, False, now)
+            self._takeover.decide(job.job, completion, now)
         return (True, self._loans.lacking(job))
 
     def answer_query(self, asked: Request, now: float) -> Answer:
@@ -294,8 +293,7 @@ class Requests:
                 needed.append(index)
                 continue
             completion = cancellation_of(task)
-            self._records.add_completion(job.job, completion)
-            self._takeover.on_completion(job.job, completion, False, now)
+            self._takeover.decide(job.job, completion, now)
         return {"needed": needed}
 
 

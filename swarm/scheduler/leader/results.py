@@ -181,17 +181,19 @@ def captured_stdout(job: Job, cursor: Cursor, only: object) -> list[object]:
     return rows
 
 
+def order_of(spec: TaskSpec) -> dict[object, object]:
+    """Return the fields in the payload of a program or script; none for other tasks and faulty payloads."""
+    try:
+        order = unpack_untrusted(spec.payload) if spec.kind in (KIND_PROGRAM, KIND_SCRIPT) else None
+    except DecodeError:
+        return {}
+    return order if isinstance(order, dict) else {}
+
+
 def output_roles(spec: TaskSpec) -> dict[int, tuple[str, str]]:
     """Return (role, path) by output, from the payload that `swarm.exec.runtime.programs` describes."""
     roles: dict[int, tuple[str, str]] = {}
-    if spec.kind not in (KIND_PROGRAM, KIND_SCRIPT):
-        return roles
-    try:
-        order = unpack_untrusted(spec.payload)
-    except DecodeError:
-        return roles
-    if not isinstance(order, dict):
-        return roles
+    order = order_of(spec)
     for role in (ROLE_STDOUT, ROLE_CREATED, ROLE_SIZE):
         number: object = order.get(role)
         if isinstance(number, int):

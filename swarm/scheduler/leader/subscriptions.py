@@ -251,9 +251,7 @@ class Watches:
         for completion in completions:
             rows.append(completion.to_wire() if room > 0 else without_data(completion).to_wire())
             room -= data_bytes(completion)
-        batches = cut_rows(rows)
-        if not batches:
-            batches.append([])
+        batches = cut_rows(rows) or [[]]
         self._said += 1
         for number, batch in enumerate(batches):
             is_last = number == len(batches) - 1

@@ -64,11 +64,9 @@ def suspend(jobs: dict[JobId, Job], job: Job, mode: int, records: JobRecords, no
 def with_sessions(jobs: dict[JobId, Job], job: Job) -> list[Job]:
     """Return a job and those that its script submitted, and their scripts, and so on."""
     found = [job]
-    seen = 0
-    while seen < len(found):
-        name = short(found[seen].job)
+    for parent in found:  # which grows meanwhile
+        name = short(parent.job)
         found.extend([other for other in jobs.values() if other.life[0] == name and other not in found])
-        seen += 1
     return found
 
 

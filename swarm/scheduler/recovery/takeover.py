@@ -210,6 +210,11 @@ class Takeover:
             self.loads[job_id].is_asked = True
             self._background.defer(job_id, is_deferred, now)
 
+    def decide(self, job_id: JobId, completion: Completion, now: float) -> None:
+        """Record and apply a completion that the leader has made up itself, such as a cancellation."""
+        self._records.add_completion(job_id, completion)
+        self.on_completion(job_id, completion, False, now)
+
     def on_completion(self, job_id: JobId, completion: Completion, is_live: bool, now: float) -> None:
         """Apply a completion that has entered a record, unless it must wait for its job to load."""
         job = self._jobs.get(job_id)
