@@ -56,6 +56,11 @@ def short(identity: bytes) -> str:
     return base64.b32encode(identity).decode("ascii").rstrip("=").lower()
 
 
+def name_of(node: NodeId, names: dict[NodeId, str]) -> str:
+    """Return what people call a node: its name if that is known, else its short id."""
+    return names.get(node) or short(node)
+
+
 def ids_beginning(text: str, size_bytes: int) -> tuple[bytes, bytes]:
     """Return the first and the last id of this size whose :func:`short` form begins with `text`.
 

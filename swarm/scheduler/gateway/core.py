@@ -17,7 +17,7 @@ from typing import Final, final
 
 from swarm.core.effects import Effect, Message, SendToClient
 from swarm.core.errors import DecodeError
-from swarm.core.ids import JOB_ID_SIZE, NO_BALLOT, NODE_ID_SIZE, Ballot, JobId, NodeId, ObjectName, short
+from swarm.core.ids import JOB_ID_SIZE, NO_BALLOT, NODE_ID_SIZE, Ballot, JobId, NodeId, ObjectName, name_of
 from swarm.core.released import Released
 from swarm.core.timers import Timers
 from swarm.scheduler.config import SchedulerConfig
@@ -380,7 +380,7 @@ class Gateway:
     def on_accepted(self, token: int, job: JobId, number: int, holders: list[NodeId]) -> None:
         """Take that a part is on the disks of its keepers: tell its client."""
         session, request = self._tokens.pop(token)
-        names: list[object] = [self.names.get(node) or short(node) for node in holders]
+        names: list[object] = [name_of(node, self.names) for node in holders]
         self._send(session, CLIENT_ACCEPTED, [request, job, number, names])
 
     def answer(self, question: Question, value: object) -> None:

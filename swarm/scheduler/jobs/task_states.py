@@ -193,6 +193,10 @@ class Task:
         """Return whether it needs its inputs: it is not final, or is a group that holds its members."""
         return self.state < DONE or (self.spec.kind == KIND_GROUP and self.has_data())
 
+    def output_bytes(self) -> int:
+        """Return the size of its outputs together, 0 while it has none."""
+        return sum([output.size for output in self.outputs or []])
+
     def output_count(self) -> int:
         """Return how many outputs it has: a function that wrote files has more than its spec says."""
         return self.spec.output_count if self.outputs is None else len(self.outputs)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 from typing import Final, final
 
-from swarm.core.ids import AttemptKey, NodeId, short
+from swarm.core.ids import AttemptKey, NodeId, name_of, short
 from swarm.core.resources import resource_words, whole_cores
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.parentage import parent_of
@@ -74,7 +74,7 @@ class Explainer:
         return self._why_held(task) or self._of_class[task.klass]
 
     def _name(self, node: NodeId) -> str:
-        return self._names.get(node) or short(node)
+        return name_of(node, self._names)
 
     def _awaited(self, task: Task) -> str:
         """Return the first input of a task that is not done, and how many others are not."""
@@ -240,7 +240,7 @@ def why_unfit_without(
             if nearest is None:
                 return "none runs tasks"
             why = nearest.why_unfit(options) or _why_unavailable(nearest)
-            return f"{names.get(nearest.node) or short(nearest.node)}: {why}"
+            return f"{name_of(nearest.node, names)}: {why}"
     return ""
 
 

@@ -84,13 +84,13 @@ class Requests:
 
     def answer(self, asked: Request, now: float) -> None:
         """Answer a request, or keep it until the leader knows enough."""
-        sender, request, op = asked.node, asked.number, asked.op
+        op = asked.op
         is_unread = self._term.is_collecting or (len(self._loads) > 0 and self._needs_load(asked, now))
         is_early = self._needs_history(asked) or (not is_unread and self._listings.is_early(asked, now))
         if is_unread or is_early:
             if asked.until <= now:
                 told: dict[str, object] = {"code": CODE_NO_MESH, "message": STILL_READING, "again": True}
-                self._effects.append(Message(sender, ANSWER, [request, False, told]))
+                self._effects.append(asked.reply(False, told))
             elif len(self.waiting) < WAITING_MAX:
                 self.waiting.append(asked)
                 self._retry_at = min(self._retry_at, now + LOOK_S if is_early else asked.until)
@@ -101,12 +101,12 @@ class Requests:
                 asked.args.get("job"), asked.args["task"], asked.args.get("output")
             )
             told = {"code": CODE_NO_MESH, "message": found} if isinstance(found, str) else found
-            self._effects.append(Message(sender, ANSWER, [request, not isinstance(found, str), told]))
+            self._effects.append(asked.reply(not isinstance(found, str), told))
         elif op in PROCESS_OPS or not self._archivist.take_question(asked, now):
             ok, value = _ANSWERS.get(op, Requests.answer_query)(self, asked, now)
             gaps = self._listings.gaps(asked, now)
-            fields: list[object] = [request, ok, value, gaps] if gaps else [request, ok, value]
-            self._effects.append(Message(sender, ANSWER, fields))
+            fields: list[object] = [asked.number, ok, value, gaps] if gaps else [asked.number, ok, value]
+            self._effects.append(Message(asked.node, ANSWER, fields))
 
     def _needs_history(self, asked: Request) -> bool:
         """Return whether a request is about ended jobs that have only been named, and have those go first."""

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from swarm.core.ids import JobId, NodeId, short
+from swarm.core.ids import JobId, NodeId, name_of
 from swarm.core.resources import whole_cores
 from swarm.scheduler.jobs.estimates import family_of
 from swarm.scheduler.jobs.job import Job
@@ -114,7 +114,7 @@ def _alone(job: Job, node: NodeId, run_s: float, scale: float, dispatcher: Dispa
 def _moved_bytes(job: Job) -> int:
     """Return the size of a map's items and results. Shared inputs have moved before its tasks began."""
     tasks = [one for one in job.tasks.unpacked() if len(one.dependents) < 2]
-    return sum([output.size for task in tasks for output in task.outputs or []])
+    return sum([task.output_bytes() for task in tasks])
 
 
 def _work_by_node(job: Job, dispatcher: Dispatcher) -> dict[NodeId, float]:
@@ -175,4 +175,4 @@ def _why_left_out(jobs: list[Job], worker: Worker) -> str:
 
 
 def _name(node: NodeId, dispatcher: Dispatcher) -> str:
-    return dispatcher.names.get(node) or short(node)
+    return name_of(node, dispatcher.names)

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from typing import Final
 
 from swarm.core.effects import Effect, Message, Notify
-from swarm.core.ids import INDEX_MAX, AttemptKey, JobId, NodeId, short
+from swarm.core.ids import INDEX_MAX, AttemptKey, JobId, NodeId, name_of, short
 from swarm.core.rounding import to_ms
 from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.jobs.job import Job
@@ -477,7 +477,7 @@ class Dispatcher:
         """Name the nodes to start. A leader that has not seen the input go names all that are away."""
         away = [node for node in job.lost_with if node not in self.workers]
         away = away or [node for node in self.names if node not in self.workers]
-        names = ", ".join(sorted({self.names.get(node) or short(node) for node in away})[:NAMED_MAX])
+        names = ", ".join(sorted({name_of(node, self.names) for node in away})[:NAMED_MAX])
         return (
             f"waiting: no running node has an input of task {task.spec.name!r}; unless its client sends it "
             f"again, start {names or 'the nodes that are off'}, or cancel the job and submit it again"

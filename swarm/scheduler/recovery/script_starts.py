@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from swarm.core.ids import NODE_ID_SIZE, JobId, short
+from swarm.core.ids import NODE_ID_SIZE, JobId, name_of
 from swarm.scheduler.jobs.parentage import ScriptAttempt
 from swarm.scheduler.recovery.earlier_winners import CHOOSER
 from swarm.scheduler.term import Term
@@ -35,7 +35,7 @@ def record_starts(term: Term, given: list[tuple[JobId, int, int, Worker]], now: 
     is_recorded = len(given) > 0 and lowest_level(term.workers) >= LEVEL_0_3
     for job, task, attempt, worker in given if is_recorded else []:
         why = _why_again(term, term.records.facts_of(job).of_task(task))
-        note = Failure(ERROR_NODE, term.names.get(worker.node) or short(worker.node), why)
+        note = Failure(ERROR_NODE, name_of(worker.node, term.names), why)
         place = worker.node + (worker.instance if isinstance(worker.instance, bytes) else b"")
         fact = Completion(task, START_BASE + attempt, CHOOSER, place, 0.0, None, note)
         offset_s = term.records.archived.wall_offset_s

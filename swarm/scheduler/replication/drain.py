@@ -41,7 +41,7 @@ def only_on(leaving: object, jobs: dict[JobId, Job], workers: dict[NodeId, Worke
                 continue
             if not any([holder in others for holder in task.holders]):
                 results += 1
-                size += sum([output.size for output in task.outputs or []])
+                size += task.output_bytes()
     is_known = node in workers and workers[node].has_reported
     told: dict[str, object] = {"results": results, "bytes": size, "records": records}
     return {**told, "others": len(others), "is_known": is_known}

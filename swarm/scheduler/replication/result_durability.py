@@ -25,7 +25,7 @@ import math
 from typing import Final, final
 
 from swarm.core.effects import Notify
-from swarm.core.ids import JobId, NodeId, short
+from swarm.core.ids import JobId, NodeId, name_of, short
 from swarm.core.rounding import to_ms
 from swarm.core.timers import Timers
 from swarm.scheduler.jobs.job import Job
@@ -227,7 +227,8 @@ class Results(Owner):
         risk = min([holder.loss_rate for holder in holders], default=0.0) * task.lineage_s
         if risk <= 0:
             return math.inf
-        copy_s = COPY_OVERHEAD_S + _size_of(task) / self._experience.links.rate_bytes_s(holders[0].node, True)
+        rate_bytes_s = self._experience.links.rate_bytes_s(holders[0].node, True)
+        copy_s = COPY_OVERHEAD_S + task.output_bytes() / rate_bytes_s
         return to_ms(copy_s / risk)
 
     def _wanted_of_loan(self, job: Job, task: Task) -> int:
@@ -326,7 +327,7 @@ class Results(Owner):
         self.term.touched[job.job] = True
 
     def _name(self, node: NodeId) -> str:
-        return self.term.names.get(node) or short(node)
+        return name_of(node, self.term.names)
 
     # The end of a job
 
@@ -437,12 +438,8 @@ def _is_superseded(job: Job, source: Task) -> bool:
     if source.consumers_left or source.is_kept or _is_for_retry(job, source):
         return False
     stored = [job.tasks[index] for index in source.dependents if not job.tasks.is_packed(index)]
-    is_smaller = sum([_size_of(task) for task in stored]) <= _size_of(source)
+    is_smaller = sum([task.output_bytes() for task in stored]) <= source.output_bytes()
     return is_smaller and all([job.tasks.is_kept(index) for index in source.dependents])
-
-
-def _size_of(task: Task) -> int:
-    return sum([output.size for output in task.outputs or []])
 
 
 def _is_for_retry(job: Job, task: Task) -> bool:

@@ -69,5 +69,5 @@ def _spare_bytes(task: Task) -> int:
     """Return the size of a task's outputs if they are worth keeping, else 0."""
     if not task.is_released or task.has_data() or max(task.lineage_s, task.duration_s) < LINEAGE_MIN_S:
         return 0
-    size = sum([output.size for output in task.outputs or []])
+    size = task.output_bytes()
     return size if task.holders and size <= RESULT_BYTES_MAX else 0

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from swarm.core.ids import NodeId, short
+from swarm.core.ids import NodeId, name_of
 from swarm.scheduler.jobs.tally import NO_AGREEMENT, Tally, Vote
 from swarm.wire.facts import Completion, Failure
 from swarm.wire.messages import ENCODING_PICKLE, ENCODING_RAW, ERROR_RESULT
@@ -53,14 +53,14 @@ def who_answered(tally: Tally, names: dict[NodeId, str]) -> str:
             groups.append([vote])
     texts: list[str] = []
     for group in groups:
-        who = " and ".join(list({_name(vote.node, names): True for vote in group}))
+        who = " and ".join(list({name_of(vote.node, names): True for vote in group}))
         remark = " (invalid)" if tally.is_rejected(group[0]) else ""
         texts.append(f"{who} answered {_value_text(group[0])}{remark}")
     for completion in sorted(tally.errors + tally.faults, key=_order):
         failure = completion.failure
         what = "" if failure is None else failure.type_name or failure.message[:SHOWN_MAX]
         texts.append(
-            f"{_name(completion.node, names)} failed with {what or 'an unreadable comparison result'}"
+            f"{name_of(completion.node, names)} failed with {what or 'an unreadable comparison result'}"
         )
     if tally.complaint:
         texts.append(tally.complaint)
@@ -80,10 +80,6 @@ def _value_text(vote: Vote) -> str:
     if text and len(text) <= SHOWN_MAX:
         return text if len(vote.outputs) == 1 else f"{text} and more (digest {digest})"
     return f"{sum([output.size for output in vote.outputs])} bytes with digest {digest}"
-
-
-def _name(node: NodeId, names: dict[NodeId, str]) -> str:
-    return names.get(node) or short(node)
 
 
 def _order(completion: Completion) -> tuple[int, NodeId]:

@@ -17,7 +17,6 @@ from collections import deque
 from collections.abc import Iterator
 from typing import Final, final
 
-from swarm.core.effects import Message
 from swarm.core.errors import DecodeError
 from swarm.core.ids import NODE_ID_SIZE, JobId, NodeId
 from swarm.scheduler.background import WAIT, Background
@@ -43,7 +42,6 @@ from swarm.wire.files import (
     row_untrusted,
 )
 from swarm.wire.job_part import Read
-from swarm.wire.messages import ANSWER
 
 NAMES_MAX: Final = 500_000
 REQUESTS_MAX: Final = 10_000
@@ -243,7 +241,7 @@ class Files(Part):
         # A writer of 0.3.0 takes only an empty answer for success.
         if isinstance(value, dict) and call.asked.args.get("do") != "write":
             value.update(self._attendance.gaps(self.absences, self.absences.is_amnesiac))
-        self.term.effects.append(Message(call.asked.node, ANSWER, [call.asked.number, ok, value]))
+        self.term.effects.append(call.asked.reply(ok, value))
 
     # Reading
 

@@ -42,6 +42,10 @@ class Request:
         self.at: Final = now
         self.until: Final = now + PATIENCE_S
 
+    def reply(self, ok: bool, value: object) -> Message:
+        """Return the message that answers it."""
+        return Message(self.node, ANSWER, [self.number, ok, value])
+
 
 @final
 class ArchiveReader:
@@ -172,7 +176,7 @@ class ArchiveReader:
                 told: dict[str, object] = {"code": CODE_NO_MESH, "message": f"job {short(job_id)}: {why}"}
                 if now < self._read_at.get(job_id, -math.inf) + PATIENCE_S:
                     told["message"], told["again"] = f"job {short(job_id)} is being read; try again", True
-                self._effects.append(Message(request.node, ANSWER, [request.number, False, told]))
+                self._effects.append(request.reply(False, told))
             elif request.op or (now < math.inf and request.node in self._watches.watchers(job_id)):
                 left.append(request)
         if left:
@@ -197,7 +201,7 @@ class ArchiveReader:
         if ok and isinstance(value, dict) and "wall_s" in value:
             archived: Archived = self._records.archived.jobs[job.job]
             value.update(lasting(archived.summary()))
-        self._effects.append(Message(request.node, ANSWER, [request.number, ok, value]))
+        self._effects.append(request.reply(ok, value))
 
     def _find_holders(self, job: Job, indexes: list[int], only: int) -> None:
         """Give tasks the holders of one output, or with -1 of any as long as none is lost."""

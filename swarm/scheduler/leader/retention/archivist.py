@@ -35,7 +35,7 @@ from swarm.scheduler.workers import lowest_level
 from swarm.wire.codec import Body
 from swarm.wire.facts import digest_of
 from swarm.wire.levels import LEVEL_0_2, LEVEL_0_3
-from swarm.wire.messages import ANSWER, ENCODING_RAW, JOB_FORGET, KIND_DATA, KIND_PYTHON
+from swarm.wire.messages import ENCODING_RAW, JOB_FORGET, KIND_DATA, KIND_PYTHON
 from swarm.wire.orders import InputRef
 
 TICK_S: Final = 1.0
@@ -281,16 +281,16 @@ class Archivist(Owner):
         told: dict[str, object] = (
             {"code": CODE_FAILED, "message": refusal} if refusal else {"job": short(job_id)}
         )
-        self.effects.append(Message(request.node, ANSWER, [request.number, not refusal, told]))
+        self.effects.append(request.reply(not refusal, told))
         return True
 
     def _remove(self, job_id: JobId, now: float) -> str:
         """Drop the results of a job; return why not."""
         name, job = short(job_id), self._jobs.get(job_id)
         verdict = self._records.verdict(job_id) if job is None else job.verdict
-        if job is not None and job.is_loading:
-            verdict = verdict_of(self._records.record(job_id))
         record = self._records.record(job_id)
+        if job is not None and job.is_loading:
+            verdict = verdict_of(record)
         if record is not None and record.is_oversized:
             verdict = verdict_of(record) or VERDICT_CANCELLED
         if not verdict:
