@@ -21,7 +21,8 @@ from typing import Any, Final, NamedTuple, final
 
 from swarm.client.mesh import Mesh
 from swarm.core.errors import StorageError, SwarmError
-from swarm.exec.isolation.freezing import descendants_of, signal_trees
+from swarm.exec.isolation.freezing import signal_trees
+from swarm.exec.isolation.usage import descendants_of
 from swarm.exec.runtime.folders.entered import entered
 from swarm.reservations import reserve
 from swarm.tools.agents import DATA, END, VALUE, Agent, NodeLost, Stream, agent, in_thread

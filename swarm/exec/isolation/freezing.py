@@ -25,7 +25,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Final
 
-from swarm.exec.isolation.usage import process_tree
+from swarm.exec.isolation.usage import descendants_of
 
 PERIOD_S: Final = 1.0
 DEBT_MAX_S: Final = 2.0
@@ -190,8 +190,3 @@ def signal_thread(pid: int, thread: int, number: signal.Signals) -> bool:
     """Signal one thread, on Linux only; return whether that was possible."""
     calls = _TGKILL.get(os.uname().machine[:3])
     return bool(calls and ctypes.CDLL(None).syscall(calls[sys.maxsize > 2**32], pid, thread, number) == 0)
-
-
-def descendants_of(pid: int) -> list[int]:
-    """Return the children of a process, theirs, and so on; empty where /proc does not tell."""
-    return process_tree(pid)[1:]

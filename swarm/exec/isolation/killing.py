@@ -32,10 +32,10 @@ def kill_children(spared: Container[int]) -> int:
     Returns:
         How many processes that were.
     """
-    doomed = _kill_trees(lambda: _children(os.getpid(), spared))
+    doomed = _kill_trees(lambda: children_besides(os.getpid(), spared))
     give_up = time.monotonic() + _PATIENCE_S
     while doomed and time.monotonic() < give_up:
-        children = _children(os.getpid(), spared)
+        children = children_besides(os.getpid(), spared)
         if not children:
             break
         for pid in children:  # those of one that was reaped are ours now
@@ -48,7 +48,7 @@ def kill_children(spared: Container[int]) -> int:
 
 def kill_descendants(parent: int, spared: Container[int]) -> None:
     """Kill all that descends from a process, but `spared` children and what is below them; reap nothing."""
-    _kill_trees(lambda: _children(parent, spared))
+    _kill_trees(lambda: children_besides(parent, spared))
 
 
 def kill_marked(mark: str) -> int:
@@ -102,7 +102,8 @@ def _kill_trees(find: Callable[[], list[int]]) -> list[int]:
     return list(doomed)
 
 
-def _children(parent: int, spared: Container[int]) -> list[int]:
+def children_besides(parent: int, spared: Container[int]) -> list[int]:
+    """Return the child processes of `parent` that are not spared."""
     return [pid for pid in children_of(parent) if pid not in spared]
 
 

@@ -8,7 +8,7 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from swarm.exec.isolation.usage import PROC, process_tree
+from swarm.exec.isolation.usage import PROC, descendants_of
 from swarm.formats.file_names import IS_WINDOWS
 from swarm.trees.descriptors import Inode, inode_of
 
@@ -20,7 +20,7 @@ def open_in_children(paths: list[Path]) -> set[Inode]:
     if not (PROC / "self/fd").is_dir():
         return set(dict(open_in_group("-p", f"^{os.getpid()}")))
     found: set[Inode] = set()
-    for pid in process_tree(os.getpid())[1:]:
+    for pid in descendants_of(os.getpid()):
         with contextlib.suppress(OSError), os.scandir(PROC / f"{pid}/fd") as links:  # it may have ended
             for link in links:
                 with contextlib.suppress(OSError):

@@ -59,6 +59,11 @@ def process_tree(root: int, count_max: int = 0, proc: Path = PROC) -> list[int]:
     return found
 
 
+def descendants_of(pid: int) -> list[int]:
+    """Return the children of a process, theirs, and so on; empty where /proc does not tell."""
+    return process_tree(pid)[1:]
+
+
 def children_of(pid: int, proc: Path = PROC) -> list[int]:
     """Return the child processes of `pid`, zombies too; empty where /proc does not tell."""
     return _listed_children(pid, proc) if _has_lists(pid, proc) else _all_children(proc).get(pid, [])

@@ -17,8 +17,8 @@ from pathlib import Path
 from typing import IO, Any, Final
 
 from swarm.core.errors import DecodeError
-from swarm.exec.isolation.killing import kill_children, kill_marked
-from swarm.exec.isolation.usage import children_of, started_with
+from swarm.exec.isolation.killing import children_besides, kill_children, kill_marked
+from swarm.exec.isolation.usage import started_with
 from swarm.exec.runtime.programs.context import Stream
 from swarm.exec.runtime.programs.process import READS_MAX, TAIL_SIZE_MAX, verdict
 
@@ -147,7 +147,7 @@ class ExternalProcess(ABC):
         self._requests = self._answers = -1
         mark = f"{MARK_VARIABLE}={self._mark}"
         marked = started_with(mark)
-        others = [pid for pid in children_of(os.getpid()) if pid not in marked]
+        others = children_besides(os.getpid(), marked)
         kill_marked(mark)
         with suppress(OSError):
             self.process.send_signal(signal.SIGKILL)

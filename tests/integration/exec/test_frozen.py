@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from swarm.exec.isolation.freezing import PERIOD_S, Freezer, descendants_of, signal_trees
+from swarm.exec.isolation.freezing import PERIOD_S, Freezer, signal_trees
+from swarm.exec.isolation.usage import descendants_of
 from tests.mesh_processes import wait_for
 
 TREE = """

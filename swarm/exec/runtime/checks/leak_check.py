@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final, final
 
 from swarm.exec.isolation.limits import Fence, memory_in_use
-from swarm.exec.isolation.usage import folder_bytes, own_bytes, process_tree
+from swarm.exec.isolation.usage import descendants_of, folder_bytes, own_bytes, process_tree
 
 MEASURE_INTERVAL_S: Final = 0.01
 """Tiny tasks share one measurement: in so short a time they cannot leave much."""
@@ -64,7 +64,7 @@ class Leftovers:
     def measure_memory(self) -> None:
         """Bring `own_bytes` and `children_bytes` up to date."""
         self.own_bytes = memory_in_use()[1]
-        self.children_bytes = own_bytes(process_tree(os.getpid())[1:]) if _may_have_children() else 0
+        self.children_bytes = own_bytes(descendants_of(os.getpid())) if _may_have_children() else 0
 
     def temporary_bytes(self) -> int:
         """Return what the temporary files take on disk."""

@@ -26,7 +26,7 @@ from swarm.exec.ipc.node_requests import (
 )
 from swarm.exec.ipc.submitter import may_go_home
 from swarm.exec.ipc.withdrawal import Withdrawn, before_effect
-from swarm.exec.isolation.killing import kill_children, may_have_left_processes, status_text
+from swarm.exec.isolation.killing import children_besides, kill_children, may_have_left_processes, status_text
 from swarm.exec.isolation.usage import can_measure, children_of, is_ending, process_tree
 from swarm.exec.runtime.cpu_share import CpuShare
 from swarm.exec.runtime.current import current
@@ -355,7 +355,7 @@ class ProgramProcess:
 
     def _stop(self, files: TaskFiles, has_ended: bool) -> bool:
         """Signal the program's processes once, and return whether they have ended or their time is up."""
-        own = [pid for pid in children_of(os.getpid()) if pid not in self._siblings]
+        own = children_besides(os.getpid(), self._siblings)
         alive = [pid for top in own for pid in process_tree(top) if not is_ending(pid)]
         if not (alive or has_ended):
             alive = [self._process.pid]

@@ -31,7 +31,7 @@ from swarm.exec.ipc.script_checkpoints import (
     checkpoint_files,
 )
 from swarm.exec.isolation.freezing import signal_trees
-from swarm.exec.isolation.usage import children_of, process_tree
+from swarm.exec.isolation.usage import children_of, descendants_of
 from swarm.exec.runtime import progress_reporting
 from swarm.exec.runtime.checkpointing import INTERVAL_MIN_S, POLL_S, given_checkpoint
 from swarm.exec.runtime.failures import AttemptFailed
@@ -199,7 +199,7 @@ class ScriptCheckpoints:
     def _note_mappings(self) -> None:
         inodes = {one.st_ino for one in checkpoint_files(self._path).values()}
         if inodes - self._mapped:
-            self._mapped |= mapped_in(process_tree(os.getpid())[1:])
+            self._mapped |= mapped_in(descendants_of(os.getpid()))
         self._mapped &= inodes
 
     def _version(self) -> dict[Path, Version]:
@@ -240,7 +240,7 @@ class ScriptCheckpoints:
 
     def _is_open(self) -> bool:
         """Return whether the script has the state open to write, other than to append."""
-        held = open_in({*process_tree(os.getpid())[1:]}.difference(self._helpers), {})
+        held = open_in({*descendants_of(os.getpid())}.difference(self._helpers), {})
         files = checkpoint_files(self._path).values()
         return not all([held.get((one.st_dev, one.st_ino), True) for one in files])
 
@@ -260,7 +260,7 @@ class ScriptCheckpoints:
     def _has_all_output(self) -> bool:
         """Read the rest of what the stopped script has printed; return whether it fits the present state."""
         if self._is_command:
-            pids = [one for one in process_tree(os.getpid())[1:] if one not in self._helpers]
+            pids = [one for one in descendants_of(os.getpid()) if one not in self._helpers]
             self._writes.buffering = buffering_among(pids) if has_proc() else "the command"
         return self._files.stdout.drain(self._take_note) and self._is_placed
 

@@ -16,7 +16,7 @@ from swarm.core.ids import JOB_ID_SIZE, object_path, parse_short
 from swarm.exec.ipc.cached_files import UNCOPIED, mark_used
 from swarm.exec.ipc.store_quota import check_room
 from swarm.exec.ipc.wheels import wheel_file
-from swarm.exec.isolation.usage import process_tree
+from swarm.exec.isolation.usage import descendants_of
 from swarm.exec.runtime import progress_reporting
 from swarm.exec.runtime.current import current
 from swarm.exec.runtime.data.task_data import OutputWriter
@@ -90,7 +90,7 @@ class TaskSnapshots:
         It is a checkpoint if no file may be `skipped`; see `SnapshotWriter.take`. Its note gets `more`.
         A token there makes the head a request's own, since each client deletes the copy that it has fetched.
         """
-        pids, is_seen = process_tree(os.getpid())[1:], has_proc()
+        pids, is_seen = descendants_of(os.getpid()), has_proc()
         held, mapped = open_in(pids, {}), mapped_in(pids)
         keys = {name: (one.status.st_dev, one.status.st_ino) for name, one in (files or {}).items() if one}
         unsure = {name for name, key in keys.items() if key[1] in mapped or not held.get(key, is_seen)}
