@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from swarm.client.node_rows import feature_level, why_unavailable
 from swarm.core.errors import ConfigError
-from swarm.home.directory import Home, default_home, read_json_file
+from swarm.home.directory import Home, default_home, read_json_file, ready_id
 from swarm.packages.pacing import package_pacer
 from swarm.wire.levels import WORKSPACE_LEVEL
 
@@ -29,7 +29,7 @@ __all__ = [
 
 def own_node_id() -> str:
     """Return the id of the node in this user's home, "" if none runs there; raises ConfigError."""
-    return str((read_json_file(Home(default_home()).ready) or {}).get("id", ""))
+    return ready_id(Home(default_home()))
 
 
 def transport_clock(mesh: Mesh) -> Callable[[], float]:

@@ -30,6 +30,7 @@ from swarm.cli.text import counted, printable
 from swarm.cli.windows_words import local_path, local_paths
 from swarm.core.errors import SwarmError
 from swarm.formats.file_names import LocalNames
+from swarm.trees.walk import absolute
 
 if TYPE_CHECKING:
     from swarm.fs import FileSystem, Info
@@ -103,7 +104,7 @@ def put_command(
     if "" in sources or ("-" in sources and len(sources) > 1):
         raise click.UsageError("name local files and folders, or - alone for standard input")
     sources = tuple(local_paths(sources))
-    names = [Path(os.path.abspath(source)).name for source in sources]  # noqa: PTH100 - a link keeps its name
+    names = [absolute(source).name for source in sources]
     _check_distinct(names)
     sent = 0
     with _files(home, mesh) as files:

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from swarm.core.errors import ConfigError
 from swarm.core.machines import program_architecture
 from swarm.tools.mpi_request import MPICH, OPEN_MPI, Program
+from swarm.trees.walk import absolute
 
 _LIBRARIES: Final = {OPEN_MPI: (b"libmpi.so.40\0",), MPICH: (b"libmpich.so.12\0", b"libmpi.so.12\0")}
 _SPAWNS: Final = re.compile(rb"\0(MPI_Comm_spawn|mpi_comm_spawn)|MPIPoolExecutor\b|\.Spawn(_multiple)?\(")
@@ -135,7 +136,7 @@ def _logical_root() -> str:
 
 
 def _absolute(path: str | Path) -> Path:
-    whole = Path(os.path.abspath(path))  # noqa: PTH100 - a link is sent as a file
+    whole = absolute(path)
     return Path.cwd() / whole.relative_to(_logical_root()) if whole.is_relative_to(_logical_root()) else whole
 
 

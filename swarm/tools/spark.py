@@ -28,6 +28,7 @@ from swarm.tools.commands import run_command
 from swarm.tools.programs import find_program, install_line, output_of, write_script
 from swarm.tools.spark_tables import LOG_SETTING, Tables, logging_of_commits
 from swarm.tools.survey import Site, Unfit, describe, survey
+from swarm.trees.walk import absolute
 
 MIB: Final = 1024 * 1024
 MEMORY_MIN_MIB: Final = 900
@@ -126,7 +127,7 @@ def _relative(words: Sequence[str]) -> list[str]:
             raise ConfigError(f"--jvm starts a Spark of its own; leave out {word}")
         is_value = index > 0 and words[index - 1] in ("--py-files", "--files", "--jars", "--conf", "-c")
         if word.endswith((".py", ".jar")) and not word.startswith("-") and not is_value:
-            path = Path(os.path.abspath(word))  # noqa: PTH100 - a link is sent as a file
+            path = absolute(word)
             if not path.is_file():
                 raise ConfigError(f"there is no program {word!r}")
             if not path.is_relative_to(Path.cwd()):

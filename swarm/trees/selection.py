@@ -25,7 +25,7 @@ from swarm.trees.ignore_files import IgnoreRules, is_cache
 from swarm.trees.listed_paths import paths_listed
 from swarm.trees.mentions import Mentions
 from swarm.trees.privacy import OTHERS_READ, composed, has_public_entry, is_home, is_key
-from swarm.trees.walk import Entry, listed, walk
+from swarm.trees.walk import Entry, absolute, listed, walk
 
 UNASKED_BYTES_MAX: Final = 100_000_000
 UNASKED_COUNT_MAX: Final = 20_000
@@ -93,7 +93,7 @@ class Selection:
         Raises:
             ConfigError: it cannot be read.
         """
-        path = Path(os.path.abspath(path))  # noqa: PTH100 - a link keeps its name
+        path = absolute(path)
         if name is None:
             name = path.relative_to(self._root).as_posix() if path.is_relative_to(self._root) else path.name
         try:

@@ -96,3 +96,8 @@ def listed(names: Sequence[str], count_max: int = 8) -> str:
 def is_in_any(name: str, folders: Container[str]) -> bool:
     """Return whether a relative path lies below one of some folders, which are written with slashes."""
     return any([folder.as_posix() in folders for folder in Path(name).parents])
+
+
+def absolute(path: Path | str) -> Path:
+    """Return a path from the root, without ``..``; a symbolic link keeps its own name."""
+    return Path(os.path.abspath(path))  # noqa: PTH100 - resolve() follows links

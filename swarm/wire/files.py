@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import Final, final
 
 from swarm.core.errors import DecodeError
-from swarm.core.ids import BORROWED_STEP, DIGEST_SIZE, JOB_ID_SIZE, JobId, ObjectName
+from swarm.core.ids import BORROWED_STEP, DIGEST_SIZE, JobId, ObjectName
 from swarm.wire.codec import Body, body_of, list_of, pack, unpack_untrusted
 from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec
 from swarm.wire.levels import LEVEL_0_3

@@ -34,7 +34,7 @@ from array import array
 from typing import Final, TypeAlias, cast, final
 
 from swarm.core.errors import DecodeError
-from swarm.core.ids import DIGEST_SIZE, INDEX_MAX
+from swarm.core.ids import INDEX_MAX
 from swarm.core.records import Record
 from swarm.core.resources import PROCESS_TAG, Resources, resource_words, resources_untrusted, whole_units
 from swarm.core.work import WORK

@@ -24,7 +24,7 @@ from swarm.trees.layout import FOLDERS_VARIABLE, is_within, steps_to
 from swarm.trees.privacy import OTHERS_READ, composed, is_home, is_key
 from swarm.trees.secrets import secrets_among, secrets_line
 from swarm.trees.selection import ELSEWHERE, Selection, mentions_of
-from swarm.trees.walk import listed
+from swarm.trees.walk import absolute, listed
 from swarm.wire.facts import digest_of
 from swarm.workspace.capture import Capture, Rules, entry_of, is_unlisted
 from swarm.workspace.errors import CHANGED
@@ -154,7 +154,7 @@ class Workspace:
 
         The secrets inside a folder are named, and leave only when they are opened or with detached work.
         """
-        added, whole = Selection(), Path(os.path.abspath(path))
+        added, whole = Selection(), absolute(path)
         added.add(whole, name)
         inner = {own.relative_to(whole).as_posix(): place for place, own in added.files.items()}
         top = inner.pop(".", ".")
@@ -273,7 +273,7 @@ class Workspace:
                 self._wanted += [path, *(glob.glob(path) if self.is_detached else ())]
                 self.selection.named.add(composed(path.removeprefix(f"{root}/")))
         for path, why in list(self.selection.withheld.items()):
-            is_added = self._folders.places and self.covers(Path(os.path.abspath(os.path.expanduser(path))))
+            is_added = self._folders.places and self.covers(absolute(os.path.expanduser(path)))
             is_asked = why not in ("hidden", "private") and any(
                 [is_within(path, one) or is_within(one, path) for one in self._asked]
             )
@@ -426,7 +426,7 @@ class Workspace:
         )
 
     def _cure_outside(self, pattern: str) -> str:
-        path = Path(os.path.abspath(os.path.expanduser(pattern)))
+        path = absolute(os.path.expanduser(pattern))
         there = next(filter(os.path.exists, (path, *path.parents)))
         wanted = path_to_send(there, self.root, is_wide=False)
         if not self._can_include:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import time
 from pathlib import Path
 
@@ -10,6 +9,7 @@ import click
 
 from swarm.cli.jobs.detached.missed_data import allow_missing_option
 from swarm.cli.shared import C
+from swarm.trees.walk import absolute
 
 
 def save_options(command: C) -> C:
@@ -39,7 +39,7 @@ def out_dir_option(command: C) -> C:
     """Add ``--out-dir``; the command gets relative paths with slashes."""
 
     def relative(_ctx: click.Context, _option: click.Parameter, folders: tuple[str, ...]) -> list[str]:
-        paths = [Path(os.path.abspath(folder)) for folder in folders]  # noqa: PTH100 - links are kept
+        paths = [absolute(folder) for folder in folders]
         for path in paths:
             if Path.cwd() not in path.parents:
                 cure = f"let the command write to '.' and add --save {path} --tree"

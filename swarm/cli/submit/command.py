@@ -13,7 +13,6 @@ from swarm.cli.jobs.retrying.submissions import note_input
 from swarm.cli.shared import complain
 from swarm.cli.submit.arguments import SubmitArguments
 from swarm.cli.submit.input_files import (
-    absolute,
     piped_input,
     shared_inputs,
     use_workspace,
@@ -26,6 +25,7 @@ from swarm.cli.windows_words import local_path, with_slashes
 from swarm.core.errors import SwarmError
 from swarm.exec.ipc.variables import IN_PLACE_VARIABLE, UNCHECKED_VARIABLE
 from swarm.exec.runtime.workspace.windows_defaults import ENCODING_VARIABLE, windows_encoding
+from swarm.trees.walk import absolute
 from swarm.wire.levels import LEVEL_0_7, LEVEL_0_9
 from swarm.wire.messages import ENCODING_RAW
 
@@ -327,7 +327,7 @@ def _workspace_with_files(words: tuple[str, ...], args: SubmitArguments) -> Work
 def _workspace_of_script(words: tuple[str, ...], payload: dict[str, Any], args: SubmitArguments) -> Workspace:
     """Return the workspace of a script, and move its payload to the script's place there."""
     workspace = _workspace_with_files(words, args)
-    script = absolute(Path(words[0]))
+    script = absolute(words[0])
     script = script.relative_to(Path.cwd()) if script.is_relative_to(Path.cwd()) else script
     modules = {(script.parent / name).as_posix(): data for name, data in payload["files"].items()}
     others = [Path(path).as_posix() for path in args.py_modules]

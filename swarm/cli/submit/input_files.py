@@ -16,6 +16,7 @@ import click
 from swarm.cli.jobs.retrying.submissions import note_input
 from swarm.cli.shared import complain
 from swarm.cli.submit.arguments import JobArguments
+from swarm.trees.walk import absolute, is_in_any, listed, walk
 
 if TYPE_CHECKING:
     from swarm.client.specs.parts import Data
@@ -40,7 +41,6 @@ def shared_inputs(
         UsageError: two would have the same path.
     """
     from swarm.client.specs.local_inputs import read_input
-    from swarm.trees.walk import is_in_any
 
     sources: dict[str, Path] = {}
     program = Path(command[0])
@@ -80,7 +80,6 @@ def writable_among(shared: dict[str, Data], program: str) -> list[str]:
 def _set_aside(folder: Path, place: str, asked: Container[str], workspace: Workspace | None) -> set[str]:
     """Return the names that the archive of a folder goes without, and tell of them and of its secrets."""
     from swarm.trees.secrets import leads_out, secrets_among, secrets_line
-    from swarm.trees.walk import listed, walk
 
     entries = list(walk(folder, is_strict=False))
     links = {entry.name for entry in entries if entry.is_link and leads_out(entry.path, folder)}
@@ -134,7 +133,7 @@ def workspace_for(
 
 def _is_used_by_name(path: Path, mentions: Mentions) -> bool:
     paths = mentions.read | mentions.written
-    if any([absolute(Path(os.path.expanduser(named))).is_relative_to(path) for named in paths]):  # noqa: PTH111 - likewise
+    if any([absolute(os.path.expanduser(named)).is_relative_to(path) for named in paths]):  # noqa: PTH111 - likewise
         return False
     names = {named.partition("/")[0] for named in paths}
     names |= {module.partition(".")[0] for module in mentions.modules}
@@ -147,11 +146,6 @@ def use_workspace(workspace: Workspace | None, options: dict[str, Any]) -> None:
         for line in workspace.report():
             complain(line)
         options["environment"] = workspace.environment(options.get("environment"))
-
-
-def absolute(path: Path) -> Path:
-    """Return a path from the root, without ``..``; a symbolic link keeps its own name."""
-    return Path(os.path.abspath(path))  # noqa: PTH100 - resolve() follows links
 
 
 def piped_input(is_wanted: bool | None) -> bytes | None:

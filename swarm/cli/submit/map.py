@@ -18,7 +18,7 @@ import click
 from swarm.cli.jobs.save_options import out_dir_option
 from swarm.cli.shared import complain
 from swarm.cli.submit.arguments import MapArguments
-from swarm.cli.submit.input_files import absolute, has_piped_input
+from swarm.cli.submit.input_files import has_piped_input
 from swarm.cli.submit.launch import launch
 from swarm.cli.submit.map_items import (
     cell_item,
@@ -35,6 +35,7 @@ from swarm.cli.submit.options import JobCommand, job_options, task_options
 from swarm.cli.windows_words import local_paths, with_slashes
 from swarm.client.shrinking import ShrunkList
 from swarm.exec.placeholders.template import Item, Row, Template, check_syntax, split_sources
+from swarm.trees.walk import absolute
 
 _COMMAND: Final = "swarm.map.command"
 _INSTEAD: Final = {
@@ -278,7 +279,7 @@ def _listed_rows(
 
 def _file_rows(names: Sequence[str], args: MapArguments, has_lists: bool) -> list[Row]:
     here = Path.cwd()
-    is_here = args.in_place and all([here in absolute(Path(name)).parents for name in names])
+    is_here = args.in_place and all([here in absolute(name).parents for name in names])
     items = file_items(names, args.keep_paths or has_lists or is_here)
     return [(_as_typed(item, name, args),) for item, name in zip(items, names, strict=True)]
 

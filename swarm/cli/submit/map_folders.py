@@ -14,10 +14,10 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from pathlib import Path
 from typing import Final, final
 
-from swarm.cli.submit.input_files import SMALL_BYTES_MAX, absolute
+from swarm.cli.submit.input_files import SMALL_BYTES_MAX
 from swarm.cli.submit.map_items import CACHED_MAX, is_below
 from swarm.exec.placeholders.template import Item, Row, Template
-from swarm.trees.walk import walk
+from swarm.trees.walk import absolute, walk
 
 SMALL_COUNT_MAX: Final = 200
 
@@ -123,7 +123,7 @@ class NamedFolders:
             return
         place = posixpath.normpath(path)
         if may_be_folder and self._is_dir(place):
-            if absolute(Path(place)) in self._results:
+            if absolute(place) in self._results:
                 folders += [place] if path.endswith("/") else []
             elif self._is_small(place):
                 self._send(place, sent, folders)

@@ -14,9 +14,9 @@ import click
 
 from swarm.cli.jobs.retrying.submissions import running_update
 from swarm.cli.shared import complain
-from swarm.cli.submit.input_files import absolute
 from swarm.cli.submit.map_tables import check_count
 from swarm.exec.placeholders.template import Item, Row
+from swarm.trees.walk import absolute, listed
 
 NAME_SIZE_MAX: Final = 120
 CACHED_MAX: Final = 4096
@@ -47,8 +47,8 @@ def file_items(names: Sequence[str], keeps_paths: bool = False) -> list[Item]:
     if keeps_paths:
         items = [kept_item(name) for name in names]
     else:
-        top = common_folder(absolute(Path(name)) for name in names)
-        texts = (absolute(Path(name)).relative_to(top).as_posix() for name in names)
+        top = common_folder(absolute(name) for name in names)
+        texts = (absolute(name).relative_to(top).as_posix() for name in names)
         items = [
             Item(text, top, "" if text == posixpath.normpath(name.replace(os.sep, "/")) else name)
             for text, name in zip(texts, names, strict=True)
@@ -107,7 +107,7 @@ def kept_item(name: str) -> Item:
     here = _folder(Path.cwd())
     if is_below(name):
         return Item(name.replace(os.sep, "/"), here)
-    path = absolute(Path(name))
+    path = absolute(name)
     if (typed := _folder(os.environ.get("PWD", "."))) in path.parents and typed.resolve() == here:
         path = here / path.relative_to(typed)  # the shell has entered the folder through a link
     origin = here if here in path.parents else _folder(path.anchor)
@@ -133,9 +133,8 @@ def table_rows(cells: Iterable[Sequence[str]], are_files: bool | None, shared: I
     """
     from swarm.trees.privacy import is_key, leads_to_private
     from swarm.trees.selection import Selection
-    from swarm.trees.walk import listed
 
-    selection, asked = Selection(), [absolute(Path(one)) for one in shared]
+    selection, asked = Selection(), [absolute(path) for path in shared]
     kept: dict[str, None] = {}
     sent: dict[str, None] = {}
 
@@ -173,7 +172,6 @@ def report_private_content(rows: Iterable[Row]) -> None:
     if not folders:
         return
     from swarm.trees.selection import Selection
-    from swarm.trees.walk import listed
 
     selection_in, names = functools.lru_cache(Selection), list[str]()
     for folder, item in folders.items():

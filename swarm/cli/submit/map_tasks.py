@@ -14,7 +14,6 @@ from swarm.cli.shared import complain
 from swarm.cli.submit.arguments import MapArguments
 from swarm.cli.submit.input_files import (
     SMALL_BYTES_MAX,
-    absolute,
     shared_inputs,
     use_workspace,
     workspace_for,
@@ -25,7 +24,7 @@ from swarm.cli.submit.map_files import NamedFiles
 from swarm.cli.submit.map_folders import NamedFolders
 from swarm.cli.submit.map_items import CACHED_MAX, ShortenedPaths, task_names
 from swarm.exec.placeholders.template import Item, Row, Template
-from swarm.trees.walk import is_in_any
+from swarm.trees.walk import absolute, is_in_any, listed
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -131,7 +130,6 @@ class MapTasks:
     def _fill(self, job: ClientJob) -> Kept:
         from swarm.client.packages.status import status
         from swarm.client.progress import is_wanted
-        from swarm.trees.walk import listed
         from swarm.wire.levels import LEVEL_0_7
 
         added = job.table.bare

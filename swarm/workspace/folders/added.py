@@ -13,6 +13,7 @@ from swarm.core.errors import ConfigError
 from swarm.trees.ignore_files import IgnoreRules
 from swarm.trees.layout import Layout, is_within, steps_to
 from swarm.trees.privacy import is_home
+from swarm.trees.walk import absolute
 from swarm.workspace.capture import Capture, Rules, entry_of
 from swarm.workspace.folders.advice import is_users
 from swarm.workspace.folders.identity import identity_of
@@ -162,7 +163,7 @@ class AddedFolders:
             os.environ.get("PWD"),
         )
         is_project = shell and not self._is_partial and Path(shell).resolve() == self._root
-        return [*typed, Path(os.path.abspath(shell or ""))] if typed and is_project else typed
+        return [*typed, absolute(shell or "")] if typed and is_project else typed
 
     def _homes(self) -> list[Path]:
         """Return the spellings of the home folder, the real one last; none if the tree is not to hold it."""

@@ -65,8 +65,8 @@ class Jobs(JavaObject):
 
     def cancel(self, is_meant: Callable[[Properties], bool]) -> None:
         """Cancel the running jobs with certain properties."""
-        for job in list(self._jobs):
-            if job.status == "RUNNING" and is_meant(job.properties):
+        for job in self._active():
+            if is_meant(job.properties):
                 self._datasets.cancel(job.thread)
 
     def getJobIdsForGroup(self, group: str | None) -> list[int]:
@@ -75,11 +75,11 @@ class Jobs(JavaObject):
 
     def getActiveJobIds(self) -> list[int]:
         """Return the running jobs."""
-        return [job.number for job in list(self._jobs) if job.status == "RUNNING"]
+        return [job.number for job in self._active()]
 
     def getActiveStageIds(self) -> set[int]:
         """Return the unfinished stages of running jobs."""
-        stages = [one for job in list(self._jobs) if job.status == "RUNNING" for one in self._stages_of(job)]
+        stages = [one for job in self._active() for one in self._stages_of(job)]
         return {stage.number for stage in stages if stage.done < stage.total}
 
     def getJobInfo(self, number: int) -> Any:
@@ -113,6 +113,9 @@ class Jobs(JavaObject):
         return [
             _getters(host=node["name"], totalOnHeapStorageMemory=node["memory"], **zeros) for node in nodes
         ]
+
+    def _active(self) -> list[_Job]:
+        return [job for job in list(self._jobs) if job.status == "RUNNING"]
 
     def _stages_of(self, job: _Job) -> list[Any]:
         if job.stages is not None:
