@@ -41,7 +41,7 @@ def planted_copy(fault: Bug, folder: Path) -> Path:
     return place
 
 
-def first_failure(place: Path, tests: Sequence[str], marks: str) -> str:
+def first_failure(place: Path, tests: Sequence[str], marks: str, shows_output: bool = False) -> str:
     """Run those of some tests that have the marks; return the first that fails, "" if none does."""
     command = [sys.executable, "-m", "pytest", "-qx", "-rfE", "-p", "no:cacheprovider", "-m", marks, *tests]
     environment = {**os.environ, "PYTHONPATH": str(place), "SWARM_REPOSITORY": str(ROOT)}
@@ -51,6 +51,8 @@ def first_failure(place: Path, tests: Sequence[str], marks: str) -> str:
     failed = re.search(r"^(?:FAILED|ERROR) (tests/\S+::\w+)", ended.stdout, re.MULTILINE)
     if ended.returncode != 1 or failed is None:
         raise SystemExit(f"pytest did not run in {place.name!r}:\n{ended.stdout}{ended.stderr}")
+    if shows_output:
+        print(ended.stdout)
     return failed[1]
 
 
@@ -84,7 +86,7 @@ def main() -> int:
             stages.append(stage)
             catchers.update(filter(None, [test]))
         unchanged = planted_copy(replace(faults[names[0]], name="unchanged", edits=()), Path(folder))
-        if catchers and (test := first_failure(unchanged, sorted(catchers), REGULAR)):
+        if catchers and (test := first_failure(unchanged, sorted(catchers), REGULAR, shows_output=True)):
             raise SystemExit(f"{test} fails without a fault too")
     in_gate, missed = stages.count("gate"), stages.count("MISSED")
     print(f"of {len(names)} faults, the gate catches {in_gate}, and `make test-all` {len(names) - missed}")
