@@ -185,6 +185,21 @@ graph.add_node("reader", task=read)
 with swarm.connect() as mesh:
     print(mesh.run_graph(graph, tags=["os=darwin"]).results()["reader"])
 """
+TUNED = """
+import os, sys, networkx, swarm, tuning
+def rate():
+    import tuning
+    return tuning.RATE
+tuning.RATE = int(sys.argv[1])
+graph = networkx.DiGraph()
+graph.add_node("rate", task=rate)
+graph.add_node("token", task=lambda _: os.urandom(8).hex())
+graph.add_node("wait", task=lambda _: None)
+networkx.add_path(graph, ["rate", "wait", "token"])
+with swarm.connect() as mesh:
+    results = mesh.run_graph(graph, keep=["rate"], tags=["os=darwin"]).results()
+print(results["rate"], results["token"])
+"""
 IN_FOLDER = 'os.read(os.open("notes.txt", os.O_RDONLY, dir_fd=os.open("data", os.O_RDONLY)), 9)'
 BY_ENTRIES = 'sum(entry.stat().st_size for entry in os.scandir("data"))'
 PROGRAM = 'subprocess.getoutput("cat data/notes.txt")'
@@ -296,3 +311,11 @@ def test_steps_avoid_a_mac_that_only_helps_until_it_is_alone():
         house.write("flow.toml", WORKFLOW.replace("gzip {};", "gzip {}; su --version > /dev/null;"))
         house.sh("swarm submit --workspace flow.toml")
         assert house.sh("cat 2.txt")[0] == "1 2 3 4 5 6\n"
+
+
+def test_a_changed_module_reruns_only_the_tasks_that_import_it(house):
+    house.write("tuning.py", "RATE = 1")
+    house.write("graph.py", TUNED)
+    first = house.sh("swarm submit graph.py -- 2")[0].split()
+    second = house.sh("swarm submit --reuse graph.py -- 3")[0].split()
+    assert (first[0], second[0], second[1]) == ("2", "3", first[1])

@@ -7,6 +7,7 @@ import sys
 from importlib.machinery import EXTENSION_SUFFIXES
 from typing import Final
 
+_NATIVE: Final = tuple(EXTENSION_SUFFIXES)
 _OPEN: Final = re.compile(
     r"(?:numpy|pandas|sklearn|matplotlib|contourpy|kiwisolver|yaml|markupsafe|psutil|threadpoolctl"
     r"|scipy(?!\.io\._fast_matrix_market)|PIL(?!\._imagingft)|joblib\.externals\.loky\.backend\.context"
@@ -25,6 +26,7 @@ def has_hidden_code() -> bool:
     """Return whether this process has loaded other native code."""
     standard = sys.stdlib_module_names - {"_dbm", "_gdbm"}
     variables = [getattr(module, "__dict__", {}) for module in sys.modules.copy().values()]
-    specs = [names["__spec__"] for names in variables if names.get("__spec__")]
-    native = [spec.name for spec in specs if str(spec.origin).endswith(tuple(EXTENSION_SUFFIXES))]
+    # A look at the spec of a project's module would count as a use of that module.
+    of_native = [names for names in variables if str(names.get("__file__")).endswith(_NATIVE)]
+    native = [names["__spec__"].name for names in of_native if names.get("__spec__")]
     return not all([name.partition(".")[0] in standard or is_open_library(name) for name in native])

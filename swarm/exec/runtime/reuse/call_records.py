@@ -142,10 +142,13 @@ class CallRecords:
         if attempt.kind != KIND_PYTHON:
             return _joined(_NOTHING, own, may_disagree=True)
         record = _joined(self._remembered, own, may_disagree=self._tree.passes_files)
-        if has_imported:  # libraries look for their settings then; the call itself may have read data
-            sought = [file.name for file in own.node_files if is_import or not file.version]
-            own = own._replace(of_imports=(*own.of_imports, *sought))
-        if self._tree.untraced(self._has_stored) or self._was_stored or is_import:
+        has_stored = self._tree.untraced(self._has_stored) or self._was_stored
+        if has_imported or not has_stored:
+            # The call itself may have read data through Python. The rest are modules and libraries' settings.
+            data = set() if is_import else {name for name in direct | indirect if not name.endswith(".py")}
+            settings = [file.name for file in own.node_files if file.name not in data]
+            own = own._replace(of_imports=(*own.of_imports, *settings))
+        if has_stored or is_import:
             self._remember(own)
             self._has_state |= not has_imported
         elif has_imported or indirect or self._installed:

@@ -49,7 +49,7 @@ class TaskRecord(NamedTuple):
         sources: the files of the project's modules that it may have imported, by module.
         loads_code: whether it has got one of those by its name, as pickle does; its key does not cover that.
         imported: those of `sources` that its own ``import`` statements have named; nor does it cover these.
-        of_imports: the names of those `node_files` that count only because its executor has imported modules.
+        of_imports: the names of those `node_files` that only imports or earlier calls' libraries have used.
     """
 
     node: str
