@@ -217,6 +217,30 @@ def test_a_function_of_a_submitted_graph_fails_by_name(both):
     assert "~/common/rates" in laptop.run("submit", "dag.py", code=1)[1]
 
 
+@pytest.mark.parametrize("path", ["../common/rates", "~/common/rates"])
+@pytest.mark.parametrize("way", ["submit", "python"])
+@OTHER_PATH
+def test_reuse_does_not_hide_that_a_function_has_missed_a_file(both, way, path):
+    laptop, _ = both
+    script = GRAPH.replace("read_text", "exists").replace('"~/common/rates"', f"{path[::-1]!r}[::-1]")
+    script = script.replace("(graph)", "(graph, reuse=True)")
+    if way == "python":
+        script = script.replace("connect()", "connect(workspace=True)")
+    write({"../common/rates": "new", "dag.py": script})
+    for _ in range(2):
+        assert "common/rates" in laptop.run(way, "dag.py", code=1)[1]
+
+
+@OTHER_PATH
+def test_reuse_does_not_hide_that_a_nodes_copy_has_become_stale(both):
+    laptop, owner = both
+    write({owner / "common/rates": "old", "../common/rates": "old", "dag.py": GRAPH})
+    assert laptop.run("submit", "dag.py")[0] == "old\n"
+    write({"../common/rates": "new"})
+    assert "~/common/rates" in laptop.run("submit", "--reuse", "dag.py", code=1)[1]
+    assert laptop.run("submit", "--reuse", "--with", "../common", "dag.py")[0] == "new\n"
+
+
 @OTHER_PATH
 def test_what_python_opens_is_confirmed_on_a_node_that_cannot_trace(both):
     laptop, owner = both

@@ -158,7 +158,7 @@ def test_a_task_before_may_change_a_file_of_the_node(project, tmp_path):
 
 
 def test_settings_that_an_import_has_missed_on_the_node_do_not_stop_a_cutoff(project, tmp_path):
-    library = f"import os; os.path.exists({str(tmp_path / 'absent.cfg')!r})\ndef twice(n): return 2 * n"
+    library = f"import os; os.path.exists({str(tmp_path / '.absent.cfg')!r})\ndef twice(n): return 2 * n"
     body = 'import library\nadd("a", lambda: 2 + 2)\nadd("b", library.twice, after=["a"])'
     project.write({"dag.py": script(body), "library.py": library})
     project.run("submit", "dag.py")

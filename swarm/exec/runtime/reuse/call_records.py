@@ -25,6 +25,7 @@ from swarm.exec.runtime.calls.function_cache import FunctionCache
 from swarm.exec.runtime.current import current
 from swarm.exec.runtime.folders.task_tree import TaskTree
 from swarm.exec.runtime.reuse.audited_uses import AuditedUses
+from swarm.exec.runtime.reuse.client_data import needs_client
 from swarm.exec.runtime.reuse.python_uses import MODULES, PythonUses
 from swarm.exec.runtime.reuse.script_environment import package_version
 from swarm.exec.runtime.reuse.task_record import INHERITED, TaskRecord, behind_links, record_of, watched_by
@@ -174,6 +175,8 @@ class CallRecords:
             own = own._replace(obstacle=own.obstacle or "they write files, or have another effect")
         installed = tuple([one for one in map(str, sys.path) if "-packages" in one])  # compared as packages
         node_files = [one for one in own.node_files if not one.name.startswith(installed)]
+        if not own.obstacle and self._tree.untraced(needs_client, self._tree, self.seen.missed, node_files):
+            own = own._replace(obstacle="they use a path outside their folder that your computer may have")
         # What a task appends to depends on whether the file was there. Its own folders do not count.
         versions = dict.fromkeys(map(header.layout.own_name, begun), ()) | own.versions
         # An ancestor may come to write the file behind a link.
