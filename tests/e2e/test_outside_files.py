@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import socket
 from pathlib import Path
@@ -239,6 +240,40 @@ def test_reuse_does_not_hide_that_a_nodes_copy_has_become_stale(both):
     write({"../common/rates": "new"})
     assert "~/common/rates" in laptop.run("submit", "--reuse", "dag.py", code=1)[1]
     assert laptop.run("submit", "--reuse", "--with", "../common", "dag.py")[0] == "new\n"
+
+
+@pytest.mark.parametrize("reader", ["function", "import", "command", "untraced"])
+@OTHER_PATH
+def test_reuse_does_not_hide_new_settings_in_the_home(both, reader):
+    laptop, _ = both
+    tasks = {
+        "function": "lambda: os.path.exists(os.path.expanduser('~/.toolrc'))",
+        "import": "lambda: __import__('tool').IS_SET",
+        "command": "lambda: not subprocess.call('test -e ~/.toolrc', shell=True)",
+    }
+    tasks["untraced"] = tasks["function"] + ", environment={'env_vars': {'SWARM_WATCH_OPENS': '0'}}"
+    script = re.sub("task=.*", f"task={tasks[reader]})", GRAPH).replace("pathlib", "os, subprocess")
+    write(
+        {"dag.py": script, "tool.py": "import os\nIS_SET = os.path.exists(os.path.expanduser('~/.toolrc'))"}
+    )
+    assert laptop.run("submit", "dag.py")[0] == "False\n"
+    assert "reused 1 of 1" in laptop.run("submit", "--reuse", "dag.py")[1]
+    write({"../.toolrc": "fast"})
+    assert ".toolrc" in laptop.run("submit", "--reuse", "dag.py", code=1)[1]
+    if reader != "untraced":  # added folders need a trace
+        assert laptop.run("submit", "--reuse", "--with", "../.toolrc", "dag.py")[0] == "True\n"
+
+
+@OTHER_PATH
+def test_reuse_does_not_hide_new_settings_beside_an_added_folder(both):
+    laptop, _ = both
+    script = GRAPH.replace("read_text", "exists").replace("common/rates", ".toolrc")
+    write({"dag.py": script, "../common/rates": "new"})
+    line = ("submit", "--reuse", "--with", "../common", "dag.py")
+    assert laptop.run(*line)[0] == "False\n"
+    assert "reused 1 of 1" in laptop.run(*line)[1]
+    write({"../.toolrc": "fast"})
+    assert ".toolrc" in laptop.run(*line, code=1)[1]
 
 
 @OTHER_PATH

@@ -26,6 +26,7 @@ from swarm.exec.runtime.current import current
 from swarm.exec.runtime.folders.task_tree import TaskTree
 from swarm.exec.runtime.reuse.audited_uses import AuditedUses
 from swarm.exec.runtime.reuse.client_data import needs_client
+from swarm.exec.runtime.reuse.node_files import HIDDEN, NodeFile, portable_name
 from swarm.exec.runtime.reuse.python_uses import MODULES, PythonUses
 from swarm.exec.runtime.reuse.script_environment import package_version
 from swarm.exec.runtime.reuse.task_record import INHERITED, TaskRecord, behind_links, record_of, watched_by
@@ -177,6 +178,9 @@ class CallRecords:
         node_files = [one for one in own.node_files if not one.name.startswith(installed)]
         if not own.obstacle and self._tree.untraced(needs_client, self._tree, self.seen.missed, node_files):
             own = own._replace(obstacle="they use a path outside their folder that your computer may have")
+        # With added folders, the client's home lies in the task's tree.
+        meant = [portable_name(header.layout.top + name) for name in self.seen.missed if name[0] != "/"]
+        node_files += [NodeFile(name, "", "") for name in meant if name.startswith(HIDDEN)]
         # What a task appends to depends on whether the file was there. Its own folders do not count.
         versions = dict.fromkeys(map(header.layout.own_name, begun), ()) | own.versions
         # An ancestor may come to write the file behind a link.

@@ -7,20 +7,24 @@ import os
 import shutil
 import sys
 from pathlib import Path
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from swarm.exec.runtime.current import current
 from swarm.exec.runtime.packages.import_hook import SETTINGS
 from swarm.exec.runtime.workspace.locked_opens import unheard
+from swarm.workspace.folders.library_caches import is_of_library
 from swarm.workspace.tracing.builds import build_of
 from swarm.workspace.tracing.trace import Program, Trace
+
+HIDDEN: Final = "~/."
+"""How the names of settings and caches in the home folder begin."""
 
 
 class NodeFile(NamedTuple):
     """A program, or any other path outside the work's folders.
 
     Attributes:
-        name: of a program; else an absolute path.
+        name: of a program; else an absolute path, or in a packed record its :func:`portable_name`.
         search: the folders in which a program was looked for, as in PATH; "" for any other path.
         version: a program's build, or as :func:`version_at` returns it; "" if there was none.
     """
@@ -60,10 +64,16 @@ def uses_packages(trace: Trace) -> bool:
     )
 
 
+def portable_name(path: str) -> str:
+    """Return a path with ``~`` if it is hidden in the home folder, so that any node can check it."""
+    name = path.removeprefix(os.path.expanduser(HIDDEN))  # noqa: PTH111 - it never raises
+    return path if name == path else HIDDEN + name
+
+
 def version_at(path: str) -> str:
     """Return what tells the versions of a file or folder apart, "" if there is none."""
     try:
-        status = Path(path).stat()
+        status = Path(path).expanduser().stat()
     except OSError:
         return ""
     return f"{status.st_size}-{status.st_mtime_ns}"
@@ -73,11 +83,17 @@ def present_versions(files: list[tuple[str, str]]) -> tuple[list[tuple[str, str]
     """Be the task that answers for the name and search of each `NodeFile`, as `NodeCalls` expects it.
 
     Each gets two versions: where the work has looked, and where work on this node would look.
+
+    Settings in the home folder are tested in view of the tracer. So the client confirms them as it did for
+    the work, and this task fails if they differ there now.
     """
+    seen = {name: version_at(name) for name, _ in files if name.startswith(HIDDEN)}
+    # A library's cache has an overlay, which the versions in a record do not show.
+    sent = {name: version for name, version in seen.items() if not is_of_library(name[2:])}
     versions = (
         (_build_in(name, search), _build_in(name, None if os.pathsep in search else search))
         if search
-        else (version_at(name), version_at(name))
+        else (sent.get(name) or version_at(name),) * 2
         for name, search in files
     )
     return current.untraced(unheard, list, versions), ""  # what is not here is no miss of the user's work

@@ -16,7 +16,13 @@ import msgpack
 
 from swarm.core.errors import DecodeError
 from swarm.exec.ipc.variables import NODE_VARIABLE
-from swarm.exec.runtime.reuse.node_files import NodeFile, programs_of, uses_packages, version_at
+from swarm.exec.runtime.reuse.node_files import (
+    NodeFile,
+    portable_name,
+    programs_of,
+    uses_packages,
+    version_at,
+)
 from swarm.trees.layout import Layout, is_within
 from swarm.wire.facts import digest_of
 from swarm.wire.layer_views import Entries, Watched, encoded
@@ -82,7 +88,11 @@ class TaskRecord(NamedTuple):
 
     def packed(self) -> bytes:
         """Return the bytes of the output."""
-        return zlib.compress(msgpack.packb(self, unicode_errors="surrogatepass"))
+        record = self._replace(
+            node_files=tuple([file._replace(name=portable_name(file.name)) for file in self.node_files]),
+            of_imports=tuple(map(portable_name, self.of_imports)),
+        )
+        return zlib.compress(msgpack.packb(record, unicode_errors="surrogatepass"))
 
 
 def task_record_untrusted(data: bytes) -> TaskRecord:

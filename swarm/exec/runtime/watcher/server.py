@@ -165,7 +165,7 @@ class Watcher(TraceServer):
             return ""
         for path in untraced:  # as in `locked_opens.MISSES`
             self._observer.note(Request.of_python(LIST if path[-1] == "/" else LOOK, os.path.normpath(path)))
-            if self._outside is not None and os.path.isfile(path):  # noqa: PTH113 - never raises
+            if self._outside is not None and path[-1] != "/":
                 self._outside.around.note(Request.of_python(OPEN, path), False, self._is_pool())
         header = self.files.header
         # With what earlier steps have removed, and what has appeared on the client's own node.
