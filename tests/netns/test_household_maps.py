@@ -48,8 +48,9 @@ def mapped(house, script, options="--workspace", code=0, boards_first=False):
     process = house.client.spawn("sh", "-ec", f"cd work\n{line}")
     wait_for(lambda: "--tag" in options or all(map(has_begun, house)), 60.0, "a task on each board")
     if boards_first:  # else the laptop may take over the tasks of a board that is slow just now
+        before = {board: board.tasks_done() for board in house}
         set_gates(house, "open", on_laptop=False)
-        wait_for(lambda: not any(map(has_begun, house)), 60.0, "the end of the boards' tasks")
+        wait_for(lambda: all(one.tasks_done() > before[one] for one in house), 60.0, "a result of each board")
     set_gates(house, "open")
     ended, output, errors = finished(process)
     assert ended == code, errors

@@ -67,9 +67,6 @@ class Reporter:
     def receive_message(self, peer: NodeId, payload: bytes) -> None:
         self.tell("message", peer=peer.hex(), size=len(payload), digest=digest(payload))
 
-    def on_peer_connected(self, peer: NodeId) -> None:
-        """Nodes make nothing of this input."""
-
     def on_peer_lost(self, peer: NodeId, was_refused: bool) -> None:
         self.tell("lost", peer=peer.hex(), was_refused=was_refused)
 
@@ -110,9 +107,7 @@ class Station:
             use_multicast=not listen,
             on_hello=inputs.on_hello,
         )
-        self.links = PeerLinks(
-            credentials, reporter.receive_message, reporter.on_peer_lost, reporter.on_peer_connected
-        )
+        self.links = PeerLinks(credentials, reporter.receive_message, reporter.on_peer_lost)
         sessions = Sessions(nothing, nothing, nothing)
         served = ObjectServer(store, inputs.on_object_put, STORE_BYTES_MAX, dict)
         self.server = Server(self.sockets, credentials, self.links, sessions, served)

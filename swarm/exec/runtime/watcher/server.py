@@ -165,7 +165,8 @@ class Watcher(TraceServer):
             return ""
         for path in untraced:  # as in `locked_opens.MISSES`
             self._observer.note(Request.of_python(LIST if path[-1] == "/" else LOOK, os.path.normpath(path)))
-            if self._outside is not None and path[-1] != "/":
+            # The note below leaves out hidden names that were missed.
+            if self._outside is not None and (os.path.isfile(path) or "/." in path):  # noqa: PTH113
                 self._outside.around.note(Request.of_python(OPEN, path), False, self._is_pool())
         header = self.files.header
         # With what earlier steps have removed, and what has appeared on the client's own node.
