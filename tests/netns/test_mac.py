@@ -301,7 +301,7 @@ def test_steps_avoid_a_mac_that_only_helps_until_it_is_alone():
         assert json.loads(house.sh("swarm submit --workspace --json --id once named.json")[0])["job"] == first
         house[-1].restart()
         house.leader()
-        house[0].kill()
+        house.power_off(house[0])  # so it is only suspected at first
         wait_for(lambda: house[-1].node.ask("status")["members"]["alive"] == 1)
         house.clear_work()
         house.write("flow.toml", WORKFLOW)

@@ -98,8 +98,9 @@ def avoid_untraced_helpers(job: ClientJob) -> None:
 
 
 def _tracing_among(machines: list[dict[str, Any]], engine: Engine) -> list[dict[str, Any]]:
-    usable = {short(peer.node) for peer in engine.session.peers if peer.cores and not peer.is_untraced}
-    return [node for node in machines if node["id"] in usable]
+    usable = {short(peer.node) for peer in engine.session.peers if not peer.is_untraced}
+    # Tasks that kept to a suspected node would wait for its return, although others can run them.
+    return [node for node in machines if node["id"] in usable and node["state"] == "alive"]
 
 
 def in_turns(tasks: list[GraphTask], works: Iterable[Call | Program]) -> list[GraphTask]:

@@ -145,7 +145,7 @@ class GraphReuse:
         self._parent = script
         self._rerun = rerun
         self._is_asked = is_asked
-        if self._is_asked and mesh.engine.session.mesh_level < LEVEL_0_9:
+        if is_asked and mesh.engine.session.mesh_level < LEVEL_0_9:
             raise ConfigError("reuse needs swarm 0.9 on all nodes; run `swarm upgrade`")
         with _lock:
             if script and script not in _scripts:

@@ -163,7 +163,8 @@ class CallRecords:
         return record
 
     def _take_own_record(self, attempt: Attempt) -> TaskRecord:
-        header, search = self._tree.header, os.get_exec_path()
+        header = self._tree.header
+        search = os.get_exec_path()
         observed = self._calls.take_call(self._path, search)
         assert observed is not None, "the first record began with this object"
         trace, self.seen, begun, folders = observed
