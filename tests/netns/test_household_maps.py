@@ -49,6 +49,8 @@ def mapped(house, script, options="--workspace", code=0, boards_first=False):
     wait_for(lambda: "--tag" in options or all(map(has_begun, house)), 60.0, "a task on each board")
     if boards_first:  # else the laptop may take over the tasks of a board that is slow just now
         before = {board: board.tasks_done() for board in house}
+        # While the laptop has a shut gate, it does not confirm a board's open one.
+        (house.client.folder / ".host/system/mnt/gate").unlink()
         set_gates(house, "open", on_laptop=False)
         wait_for(lambda: all(one.tasks_done() > before[one] for one in house), 60.0, "a result of each board")
     set_gates(house, "open")
