@@ -276,6 +276,17 @@ def test_reuse_does_not_hide_new_settings_beside_an_added_folder(both):
     assert ".toolrc" in laptop.run(*line, code=1)[1]
 
 
+@pytest.mark.parametrize(
+    "work", ["import sklearn.svm", "from matplotlib import pyplot; pyplot.savefig('a.png')"]
+)
+@OTHER_PATH
+def test_what_libraries_set_up_on_a_new_node_does_not_stop_a_reuse(both, work):
+    laptop, _ = both
+    write({"dag.py": f"def work():\n    {work}\n" + re.sub("task=.*", "task=work)", GRAPH)})
+    laptop.run("submit", "dag.py")
+    assert "reused 1 of 1" in laptop.run("submit", "--reuse", "dag.py")[1]
+
+
 @OTHER_PATH
 def test_what_python_opens_is_confirmed_on_a_node_that_cannot_trace(both):
     laptop, owner = both

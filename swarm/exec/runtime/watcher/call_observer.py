@@ -30,11 +30,12 @@ class CallObserver:
         self._temporary: set[str] = set()
         paths.records_all, activity[0] = True, False
 
-    def note(self, request: Request | None) -> None:
-        """Record a system call that is about to go on."""
+    def note(self, request: Request | None, is_harmless: bool = False) -> None:
+        """Record a system call that is about to go on. A harmless one changes only what is disposable."""
         self.activity[0] = True
         self.paths.note(request)
-        if self._effect or (request and request.given.startswith("/proc/self/")):  # as for a memory limit
+        # The executor writes to /proc/self, as for a memory limit.
+        if self._effect or is_harmless or (request and request.given.startswith("/proc/self/")):
             return
         effect = effect_of(request, self._node_home)
         if effect and not uses_only_scratch(request, self._node_home, self._temporary):

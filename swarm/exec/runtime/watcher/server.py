@@ -34,7 +34,7 @@ from swarm.workspace.inotify import FolderEvents
 from swarm.workspace.manifest import Entry, Header
 from swarm.workspace.observations import Observations
 from swarm.workspace.observer import TaskObserver, installation
-from swarm.workspace.opens import LIST, LOOK, OPEN, VIEW_ACTIONS, Request
+from swarm.workspace.opens import LIST, LOOK, OPEN, Request
 from swarm.workspace.paths import scratch_of
 from swarm.workspace.tracing.trace import Trace
 
@@ -214,8 +214,6 @@ class Watcher(TraceServer):
             return -errno.EIO  # a thread of the refused task
         had_news = self._has_news()
         result = super()._judge(request)
-        if self._call is not None and (request is None or request.action not in VIEW_ACTIONS):
-            self._call.note(request)
         if self.files.steps is not None and request is not None and request.action == LIST:
             self.files.steps.listings.note_listing(request.pid, request.path)
         elif self.files.steps is not None and request is not None:
@@ -225,6 +223,12 @@ class Watcher(TraceServer):
         if not had_news and self._has_news():
             self._raise_alarm()
         return result
+
+    def _note(self, request: Request | None) -> bool:
+        is_harmless = super()._note(request)
+        if self._call is not None:
+            self._call.note(request, is_harmless)
+        return is_harmless
 
     def _has_news(self) -> bool:
         """Return whether :meth:`check` has something to look at."""

@@ -17,8 +17,8 @@ from swarm.workspace.tracing import termux
 _HARMLESS: Final = ("/dev/null", "/dev/tty", "/dev/stdin", "/dev/stdout", "/dev/stderr")
 """A task has no terminal, but shells try to open it."""
 _OF_ONE_RUN: Final = re.compile(
-    r"/dev/shm/(?:sem\.mp-|sem\.loky-|psm_|pym-|joblib_memmapping_)|/tmp/hsperfdata_|/proc/\d+/coredump_filter"  # noqa: S108
-    rf"|{re.escape(termux.SEMAPHORES)}(?:mp-|loky-)|{re.escape(termux.SHARED_MEMORY)}psm_"
+    r"/dev/shm/(?:sem\.(?:mp|loky|joblib)-|psm_|pym-|joblib_memmapping_)|/tmp/hsperfdata_|/proc/\d+/coredump_filter"  # noqa: S108
+    rf"|{re.escape(termux.SEMAPHORES)}(?:mp|loky|joblib)-|{re.escape(termux.SHARED_MEMORY)}psm_"
 )
 """What `multiprocessing`, joblib and Java keep for one run, under a name that no other run has."""
 _NEW_SEMAPHORE: Final = re.compile(r"/dev/shm/sem\.\w{6}")  # noqa: S108

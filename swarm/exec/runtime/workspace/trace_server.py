@@ -63,7 +63,8 @@ class TraceServer:
         self._scratch: Path | None = None  # of the executor, once it has run a command
         self._temporary: set[str] = set()
         self._is_call = False  # whether the executor itself does the recorded work
-        self._effect, self._sites = "", dict[str, int]()
+        self._effect = ""
+        self._sites: dict[str, int] = {}
 
     def serve(self, calls: socket.socket) -> None:
         """Work until the parent hangs up; raises EOFError then."""
@@ -212,11 +213,12 @@ class TraceServer:
     def _fail(self, error: Exception) -> None:
         self._failure = self._failure or error
 
-    def _note(self, request: Request | None) -> None:
+    def _note(self, request: Request | None) -> bool:
+        """Record a call; return whether it changes only what is disposable, such as a library's cache."""
         is_of_executor = request is not None and self._tracer.recorder.is_of_executor(request.pid)
         is_own = is_of_executor and not self._is_call
         if is_own and self._observer is not None and self._observer.records_all:  # it only starts a command
-            return
+            return False
         is_harmless = False
         if self._outside is not None and request is not None:
             self._outside.may_go_home &= not self._effect
@@ -227,6 +229,7 @@ class TraceServer:
                 self._effect = "" if uses_only_scratch(request, self._scratch, self._temporary) else effect
         if self._observer is not None:
             self._observer.note(request)
+        return is_harmless
 
     def _is_pool(self) -> bool:
         """Return whether the executor is a pool's worker, whose calls are confined."""
