@@ -277,7 +277,12 @@ def test_reuse_does_not_hide_new_settings_beside_an_added_folder(both):
 
 
 @pytest.mark.parametrize(
-    "work", ["import sklearn.svm", "from matplotlib import pyplot; pyplot.savefig('a.png')"]
+    "work",
+    [
+        "import sklearn.svm",
+        "from matplotlib import pyplot; pyplot.savefig('a.png')",
+        "import joblib; return joblib.Parallel(2)([joblib.delayed(abs)(-1)] * 2)",
+    ],
 )
 @OTHER_PATH
 def test_what_libraries_set_up_on_a_new_node_does_not_stop_a_reuse(both, work):

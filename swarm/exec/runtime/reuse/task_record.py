@@ -198,10 +198,10 @@ def digest_of_names(names: Iterable[str]) -> bytes:
 
 def digest_of_modules(folder: Path) -> bytes:
     """Return a digest of the names of a folder's modules: an import that fails leaves no trace."""
-    with contextlib.suppress(OSError):
+    names: list[str] = []
+    with contextlib.suppress(OSError):  # a folder that is absent has no modules
         names = os.listdir(folder)  # noqa: PTH208 - there may be many thousands
-        return digest_of_names([name for name in names if name.endswith(".py") and name[0] != "."])
-    return b""
+    return digest_of_names([name for name in names if name.endswith(".py") and name[0] != "."])
 
 
 @functools.cache
