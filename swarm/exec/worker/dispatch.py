@@ -195,9 +195,9 @@ class Dispatcher:
         run.executor = -1
         run.source = 0
 
-    def _take_back(self, run: Run) -> None:
+    def _take_back(self, run: Run, may_have_begun: bool) -> None:
         self._unsend(run)
-        if run.assignment.pin or run.is_withdrawn:
+        if (run.assignment.pin and may_have_begun) or run.is_withdrawn:
             self.interrupted.append(run.order)
         for index, name in enumerate(run.names):  # it has left those that were replaced while it had a copy
             if self._table.rejoin(name, run.order, reference_of(run, index)):
@@ -311,7 +311,7 @@ class Dispatcher:
             run = self.sent.get(handle)
             if run is not None:
                 self.taken_back_count += 1
-                self._take_back(run)
+                self._take_back(run, may_have_begun=False)
         executor.has_ghosts = False
         for handle in executor.queue:
             if handle not in self.sent:
@@ -343,7 +343,7 @@ class Dispatcher:
         for handle in executor.queue:
             run = self.sent.get(handle)
             if run is not None:
-                self._take_back(run)
+                self._take_back(run, may_have_begun=True)
         executor.queue.clear()
 
     def _delay_starts(self, now: float) -> None:

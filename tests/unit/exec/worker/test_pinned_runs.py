@@ -42,3 +42,13 @@ def test_a_leader_that_lacks_the_result_is_told_it_again() -> None:
     node.finish(0)
     order(node, 2)
     assert (node.running(), ends(node)) == ({}, [(1, False), (1, False), (2, True)])
+
+
+def test_a_task_that_an_ending_executor_has_not_begun_runs_in_the_next() -> None:
+    node = FakeNode()
+    order(node, 1)
+    node.start_executors()
+    node.core.on_tasks_recalled(0, [node.queues[0][0].handle], node.now)
+    node.die(0)
+    node.start_executors()
+    assert (list(node.running().values()), ends(node)) == ([[1]], [])
