@@ -163,6 +163,33 @@ def test_a_change_of_anything_that_a_task_has_read_reaches_its_result(project, t
     assert {values(second)[name] for name in ran_again(second, first)} == {"2"}
 
 
+CHILDREN = """
+    import sys
+    def child(folder, setup, module):
+        lines = ["import sys", setup, f"try: from {module} import VALUE", "except ImportError: VALUE = 1"]
+        code = os.linesep.join([*lines, "print(VALUE)"])
+        return token(int(subprocess.check_output([sys.executable, "-c", code], cwd=folder)))
+    add("child", child, *sys.argv[1:])
+"""
+
+
+@pytest.mark.parametrize(
+    ("arguments", "created"),
+    [
+        (("lib", "pass", "side"), "lib/side/__init__.py"),
+        (("lib", "pass", "inner"), "lib/inner.py"),
+        ((".", "sys.path.insert(0, 'lib')", "deep"), "lib/deep.py"),
+        ((".", "pass", "app.fast"), "app/fast/__init__.py"),
+    ],
+)
+def test_a_task_runs_again_if_a_module_appears_that_its_python_has_missed(project, arguments, created):
+    project.write({"dag.py": script(CHILDREN), "lib/README": "", "app/__init__.py": ""})
+    first = project.run("submit", "dag.py", *arguments)
+    assert project.run("submit", "--reuse", "dag.py", *arguments).reused_from(first) == {"child"}
+    project.write({created: "VALUE = 2"})
+    assert values(project.run("submit", "--reuse", "dag.py", *arguments)) == {"child": "2"}
+
+
 TIMES = """
     Path("made").write_text("1")
     def dated(name): return token(Path(name).read_text() + time.ctime(os.path.getmtime(name))[-4:])

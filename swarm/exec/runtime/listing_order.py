@@ -2,6 +2,8 @@
 
 `swarm.workspace.folder_orders` writes the orders. The ``sitecustomize`` of every child Python imports a link
 to this file, so it uses only what Python has loaded at its start.
+
+The importer's own listings are hidden from the tracer, which gets the modules that were missed instead.
 """
 
 # ruff: noqa: PTH116, PTH123 - pathlib would slow the start of each Python
@@ -12,6 +14,7 @@ import sys
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Iterable
     from types import FrameType
     from typing import Any
 
@@ -97,6 +100,21 @@ class _Ordered:
             os.access(f"{_MARK}end", os.F_OK)
 
 
+class _LastFinder:
+    """Is asked for the modules that a child Python has not found."""
+
+    def find_spec(self, name: str, _path: object = None, _target: object = None) -> None:
+        # Installed packages count by their versions.
+        look_for_module(name, [folder for folder in map(str, sys.path) if "-packages" not in folder])
+
+
+def look_for_module(name: str, folders: Iterable[str]) -> None:
+    """Test the files that would provide a module, since the importer's own search leaves no trace."""
+    for folder in folders:
+        for ending in (".py", "/__init__.py"):
+            os.access(f"{folder or '.'}/{name.replace('.', '/')}{ending}", os.F_OK)
+
+
 def _is_matching(frame: FrameType | None) -> bool:
     while frame and frame.f_globals.get("__name__") in ("glob", "pathlib"):
         if frame.f_code.co_name in _MATCHERS:
@@ -142,5 +160,6 @@ def install(orders: str) -> None:
 def install_in_child(folder: str) -> None:
     """Follow the orders and the defaults that are in the folder of that link."""
     install(f"{folder}/orders")
+    sys.meta_path.append(_LastFinder())
     if os.path.lexists(f"{folder}/{WINDOWS_MODULE}.py"):
         __import__(WINDOWS_MODULE).install()

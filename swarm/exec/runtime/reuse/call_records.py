@@ -24,6 +24,7 @@ from swarm.exec.runtime.attempt import Attempt
 from swarm.exec.runtime.calls.function_cache import FunctionCache
 from swarm.exec.runtime.current import current
 from swarm.exec.runtime.folders.task_tree import TaskTree
+from swarm.exec.runtime.listing_order import look_for_module
 from swarm.exec.runtime.reuse.audited_uses import AuditedUses
 from swarm.exec.runtime.reuse.client_data import needs_client
 from swarm.exec.runtime.reuse.node_files import HIDDEN, NodeFile, portable_name
@@ -109,12 +110,10 @@ class CallRecords:
         return seen
 
     def find_spec(self, name: str, _path: object = None, _target: object = None, /) -> None:
-        """Look for a module that no other finder has, since the importer's own search leaves no trace."""
+        """Look for a module that no other finder has."""
         if "." not in name:
             self._missing.add(name)
-        for folder in filter(self._uses.name_in_project, map(str, sys.path)):
-            for ending in (".py", "/__init__.py"):
-                os.access(f"{folder}/{name.replace('.', '/')}{ending}", os.F_OK)
+        look_for_module(name, filter(self._uses.name_in_project, map(str, sys.path)))
 
     def _before_call(self) -> None:
         """Keep what importing a function and its arguments has used apart from what the call itself uses."""
