@@ -264,6 +264,52 @@ def test_reuse_does_not_hide_new_settings_in_the_home(both, reader):
         assert laptop.run("submit", "--reuse", "--with", "../.toolrc", "dag.py")[0] == "True\n"
 
 
+@pytest.mark.parametrize("before", [None, "slow"])
+@OTHER_PATH
+def test_a_node_that_cannot_trace_vouches_for_no_stale_settings(both, before):
+    laptop, owner = both
+    script = GRAPH.replace('"~/common/rates"', '"crloot./~"[::-1]')
+    write({"dag.py": script if before else script.replace("read_text", "exists")})
+    if before:
+        write({owner / ".toolrc": before, "../.toolrc": before})
+    line = ("submit", "--reuse", "--env", "SWARM_WATCH_OPENS=0", "dag.py")
+    assert laptop.run(*line)[0] == f"{before or False}\n"
+    assert "reused 1 of 1" in laptop.run(*line)[1]
+    write({"../.toolrc": "fast"})
+    assert ".toolrc" in laptop.run(*line, code=1)[1]
+
+
+WIDTH = """
+import networkx, swarm
+
+def width():
+    import matplotlib
+    return matplotlib.rcParams["lines.linewidth"]
+
+graph = networkx.DiGraph()
+graph.add_node("width", task=width, cpus=2)
+with swarm.connect(workspace=True) as mesh:
+    for _ in range(2):
+        print(mesh.run_graph(graph).results(return_exceptions=True)["width"])
+"""
+
+
+@OTHER_PATH
+def test_a_library_keeps_no_settings_of_an_earlier_program(both):
+    laptop, _ = both
+    for width in (7.0, 8.0, 9.0):
+        write({"dag.py": WIDTH, "matplotlibrc": f"lines.linewidth: {width}"})
+        assert laptop.run("python", "dag.py")[0].split() == [str(width)] * 2
+
+
+@OTHER_PATH
+def test_refused_settings_are_refused_again(both):
+    laptop, owner = both
+    name = ".config/matplotlib/matplotlibrc"
+    write({"dag.py": WIDTH, owner / name: "lines.linewidth: 2", f"../{name}": "lines.linewidth: 4"})
+    assert laptop.run("python", "dag.py")[0].count("FileUnavailable") == 2
+
+
 @OTHER_PATH
 def test_reuse_does_not_hide_new_settings_beside_an_added_folder(both):
     laptop, _ = both

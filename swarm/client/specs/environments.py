@@ -575,7 +575,9 @@ class JobEnvironments:
                 attachment = self._attachment(workspace)
                 found = attachment.packed_with(environment)
                 if workspace is not None:
-                    description = description._replace(workspace=description.workspace[:DIGEST_SIZE])
+                    # A graph gets no executors of an earlier program, whose libraries may keep old files.
+                    if PASSES_FILES_VARIABLE not in description.variables:
+                        description = description._replace(workspace=description.workspace[:DIGEST_SIZE])
                     shared = attachment.packed_with(description.packed())
                     found = shared if self.workspaces.get(shared, workspace) is workspace else found
                     self.workspaces[found] = workspace

@@ -86,8 +86,8 @@ class TaskTree(TaskFolder):
         layers: those that :meth:`show` has put on it.
         held: as in `Gathered`.
         unrelocated, notes: as in `Writes`, of the files that were gathered last.
-        only_job: how the stems of a job's tasks begin, if it cannot be traced or keeps a file open. Others
-            need a new executor.
+        only_job: how the stems of a job's tasks begin, if it cannot be traced, keeps a file open or was
+            refused one. Others need a new executor.
     """
 
     has_files = True
@@ -386,6 +386,7 @@ class TaskTree(TaskFolder):
         try:
             self.check()
         except BaseException:
+            self.reserve()  # a library may keep the file that was refused
             self.undo_changes()
             raise
         if self.link.is_managed or not self.header.is_in_place:
@@ -409,7 +410,7 @@ class TaskTree(TaskFolder):
         # What is written into a `working_dir` stays, and the warning about it is not worth a walk.
         if not (self.link.events.is_complete or self.header.is_whole) or self.link.has_news():
             return True
-        return self._locked is not None and self._locked.has_news()
+        return self._locked is not None and (bool(self.named) or self._locked.has_news())
 
     def _gather_for_client(self, without: list[str]) -> None:
         """Gather what the task has written for the client, except at some paths."""

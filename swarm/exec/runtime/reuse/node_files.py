@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from swarm.exec.runtime.current import current
+from swarm.exec.runtime.folders.entered import entered
 from swarm.exec.runtime.packages.import_hook import SETTINGS
 from swarm.exec.runtime.workspace.locked_opens import unheard
 from swarm.workspace.folders.library_caches import is_of_library
@@ -88,6 +89,8 @@ def present_versions(files: list[tuple[str, str]]) -> tuple[list[tuple[str, str]
     the work, and this task fails if they differ there now.
     """
     seen = {name: version_at(name) for name, _ in files if name.startswith(HIDDEN)}
+    if entered.tree:  # where nothing traces, no hook hears of those tests
+        entered.tree.named += map(os.path.expanduser, seen)
     # A library's cache has an overlay, which the versions in a record do not show.
     sent = {name: version for name, version in seen.items() if not is_of_library(name[2:])}
     versions = (
