@@ -180,8 +180,8 @@ class ByValuePickler(cloudpickle.Pickler):
         used |= overlooked_variables(function, used)
         for variable in unimportable:
             used.pop(variable, None)
+        cells = function.__closure__ and tuple([self._cells.like(cell) for cell in function.__closure__])
         if self._sent is not None and (imported := self._sent.globals_of(function)) is not None:
-            cells = function.__closure__ and tuple([self._cells.like(cell) for cell in function.__closure__])
             state[1]["__globals__"] = {}
             return make, (code, imported, name, defaults, cells), state, *rest
         self.needs |= needs_of_function(function, used)
@@ -193,7 +193,6 @@ class ByValuePickler(cloudpickle.Pickler):
         if first.get("__name__") != "__main__" or is_shared(function.__globals__):
             first = StandIn(variables_of, self._modules.having(function.__globals__), first)
         state[1]["__globals__"] = self._unfinished.without_waiting(used, setitem, first)
-        cells = function.__closure__ and tuple([self._cells.like(cell) for cell in function.__closure__])
         return make, (code, first, name, defaults, cells), state, *rest
 
     def dump_apart(self, value: object) -> bytes:

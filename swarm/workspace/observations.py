@@ -174,3 +174,10 @@ def lists_as(folder: Path, given: frozenset[str]) -> bool:
     except OSError:  # then its version tells
         return not given
     return given <= names and all([is_unlisted(folder, name) for name in names - given])
+
+
+def names_in(folder: Path | str) -> list[str]:
+    """Return the names in a folder, none if it cannot be listed."""
+    with contextlib.suppress(OSError):
+        return os.listdir(folder)
+    return []

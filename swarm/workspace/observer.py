@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import glob
 import os
 import stat
@@ -12,7 +11,7 @@ from typing import Final, final
 
 from swarm.trees.layout import Layout
 from swarm.workspace.manifest import ENTRIES_MAX, Entry
-from swarm.workspace.observations import Observations, version_of
+from swarm.workspace.observations import Observations, names_in, version_of
 from swarm.workspace.opens import CHANGING_FLAGS, LIST, NETWORK, OPEN, REMOVE, RUN, Request
 from swarm.workspace.paths import UNOBSERVED
 from swarm.workspace.tracing.trace import Trace
@@ -146,7 +145,7 @@ class TaskObserver:
             gone.setdefault(os.path.dirname(name) or ".", []).append(os.path.basename(name))
         listed = dict.fromkeys(having(_LISTED), frozenset[str]())
         for name in listed.keys() & targets.keys():
-            names = [*_names_in(self._root + name), *gone.get(name, ())]
+            names = [*names_in(self._root + name), *gone.get(name, ())]
             listed[name] = frozenset([one for one in names if targets[name] + one in entries])
         read, tested, missed, written, created = map(having, (_READ, _TESTED, _MISSED, _WRITTEN, _CREATED))
         return Observations(
@@ -185,16 +184,16 @@ class TaskObserver:
                 end = None if name in (entries or ()) or os.path.lexists(path) else ""
             elif not is_inside:  # a folder with content keeps its meaning on the node, unless it is swarm's
                 is_above = use & _ABOVE and path.startswith(f"{node_home}/")
-                end = "/*" if (is_above and entries is not None) or not _names_in(path) else None
+                end = "/*" if (is_above and entries is not None) or not names_in(path) else None
             elif not self._layout.covers(name):
-                end = "\0".join(["/*", *_names_in(path)[:_LISTED_NAMES_MAX]])
+                end = "\0".join(["/*", *names_in(path)[:_LISTED_NAMES_MAX]])
             else:
                 end = self._listing(name, use) if entries is None else None
             for place in () if end is None else [name] if is_inside else self._on_client(path, node_home):
                 yield f"{glob.escape(place)}{end}"
 
     def _listing(self, name: str, use: int) -> str | None:
-        names = _names_in(self._root + name)
+        names = names_in(self._root + name)
         # Python lists the folders that it imports from, by absolute paths. A missing module is an error.
         is_import = not use & _BY_RELATIVE_PATH and (
             name == "." or any([one.endswith(".py") for one in names])
@@ -241,9 +240,3 @@ def absolute(given: str, path: str) -> str:
 
 def _is_of_executor(thread: int) -> bool:
     return os.path.exists(f"/proc/{os.getppid()}/task/{thread}")
-
-
-def _names_in(folder: str) -> list[str]:
-    with contextlib.suppress(OSError):
-        return os.listdir(folder)
-    return []

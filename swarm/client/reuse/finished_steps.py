@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import os
 import posixpath
 from collections import defaultdict
 from fnmatch import fnmatchcase
@@ -23,7 +22,7 @@ from swarm.home.directory import Home, default_home
 from swarm.trees.results import has_appended
 from swarm.trees.save_log import SaveLog
 from swarm.wire.messages import ENCODING_RAW
-from swarm.workspace.observations import Seen, digest_at, version_at
+from swarm.workspace.observations import Seen, digest_at, names_in, version_at
 from swarm.workspace.steps.earlier_runs import EarlierRun, packed_runs
 from swarm.workspace.steps.layers import FILE, SAVED_TAIL, TAIL, TAILS, Change, histories
 from swarm.workspace.steps.records import StepRecord
@@ -143,10 +142,8 @@ class FinishedSteps:
             if not one.is_inherited and self._counts_as(one, name, record)
         ]
         for folder, names in record.listed.items():
-            present, patterns = list[str](), record.wildcards.get(folder, ("*",))
-            with contextlib.suppress(OSError):
-                present = os.listdir(self._root / folder)  # noqa: PTH208 - there may be many thousands
-            for last in names.keys() ^ present:
+            patterns = record.wildcards.get(folder, ("*",))
+            for last in names.keys() ^ names_in(self._root / folder):
                 name = posixpath.normpath(f"{folder}/{last}")
                 is_skipped = name in self._histories and not any([fnmatchcase(last, one) for one in patterns])
                 is_own = (name in record.changes or last in names) and self._is_own(name)

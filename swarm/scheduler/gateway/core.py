@@ -441,9 +441,12 @@ class Gateway:
     def _take_answer(self, question: Question, ok: bool, value: object, now: float) -> None:
         """Reply, unless the leader is still reading a large job and has said to ask again."""
         if not ok and isinstance(value, dict) and value.get("again") and question.session in self._sessions:
-            self._timers.set(_TIMER_PAGE, self._enlist(question, now).to_bytes(8, "big"), now + PAGE_PAUSE_S)
+            self._ask_later(question, now)
         else:
             self._reply(question, ok, value)
+
+    def _ask_later(self, question: Question, now: float) -> None:
+        self._timers.set(_TIMER_PAGE, self._enlist(question, now).to_bytes(8, "big"), now + PAGE_PAUSE_S)
 
     def _take_page(self, question: Question, value: object, now: float) -> None:
         """Ask for the next page, or answer with all. Rows wait packed, in a fifth of the memory."""
@@ -453,7 +456,7 @@ class Gateway:
             more = body_of(value["more"])
             question.key, question.page = more.take_text(), more.take_list()
             question.add_rows(value.get("rows"))
-            self._timers.set(_TIMER_PAGE, self._enlist(question, now).to_bytes(8, "big"), now + PAGE_PAUSE_S)
+            self._ask_later(question, now)
         elif not question.row_count:
             self._reply(question, True, value)
         else:

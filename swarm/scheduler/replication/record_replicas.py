@@ -199,8 +199,7 @@ class Custody(Part):
         self._timers.cancel(_TIMER_SPARE, job)
         for key in [key for key in self._copyings if key[0] == job]:
             del self._copyings[key]
-        for key in [key for key in self._refused if key[0] == job]:
-            del self._refused[key]
+        self.forgive(job)
 
     # Ends
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import functools
 import itertools
 import os
@@ -26,7 +25,14 @@ from swarm.exec.runtime.reuse.node_files import (
 from swarm.trees.layout import Layout, is_within
 from swarm.wire.facts import digest_of
 from swarm.wire.layer_views import Entries, Watched, encoded
-from swarm.workspace.observations import UNREADABLE, Observations, Seen, digest_of_version, unobserved
+from swarm.workspace.observations import (
+    UNREADABLE,
+    Observations,
+    Seen,
+    digest_of_version,
+    names_in,
+    unobserved,
+)
 from swarm.workspace.tracing.trace import Trace
 
 _HASHED_BYTES_MAX: Final = 256 * 1024
@@ -198,10 +204,7 @@ def digest_of_names(names: Iterable[str]) -> bytes:
 
 def digest_of_modules(folder: Path) -> bytes:
     """Return a digest of the names of a folder's modules: an import that fails leaves no trace."""
-    names: list[str] = []
-    with contextlib.suppress(OSError):  # a folder that is absent has no modules
-        names = os.listdir(folder)  # noqa: PTH208 - there may be many thousands
-    return digest_of_names([name for name in names if name.endswith(".py") and name[0] != "."])
+    return digest_of_names([name for name in names_in(folder) if name.endswith(".py") and name[0] != "."])
 
 
 @functools.cache
