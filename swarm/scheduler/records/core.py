@@ -1145,14 +1145,16 @@ class JobRecords:
             job = entry.take_id(JOB_ID_SIZE)
             record = self._records.get(job)
             for number in entry.take_list():
-                if isinstance(number, int) and number < 0:
+                if not isinstance(number, int):
+                    continue
+                if number < 0:
                     self.send_page(sender, job, ~number)
-                    self._effects.append(Message(sender, FACTS, [job, [], ~number]))
-                elif record is not None and isinstance(number, int) and number in record.parts:
+                elif record is not None and number in record.parts:
                     fields: list[object] = [job, number, record.parts_total, record.parts[number]]
                     self._effects.append(Message(sender, RECORD_GIVE, fields))
-                elif isinstance(number, int):  # or the leader waits for it, and asks for nothing else
-                    self._effects.append(Message(sender, FACTS, [job, [], ~number]))
+                    continue
+                # A part that is lacking gets this too, or the leader waits for it and asks for nothing else.
+                self._effects.append(Message(sender, FACTS, [job, [], ~number]))
 
     def _on_compare(self, sender: NodeId, rows: list[object]) -> None:
         """Anti-entropy, push and pull (Demers et al. 1987, section 1.3); only the leader begins it."""
