@@ -11,8 +11,11 @@ from pathlib import Path
 import pytest
 
 from tests.e2e.test_added_folders import IN_PLACE, ON_NODES, advice_in
+from tests.e2e.test_files import ALONE
 from tests.e2e.test_laptop_apart import tree, write
 from tests.e2e.test_owners_files import BOTH, OTHER_PATH, SAME_PATH, apart  # noqa: F401 - a fixture
+from tests.leaks import without_leaks
+from tests.mesh_processes import Host
 
 pytestmark = pytest.mark.slow
 
@@ -432,3 +435,19 @@ def test_a_pool_that_uses_fonts_needs_those_of_the_client(both):
     assert (out, "fonts" in errors) == ("False False\n", True)
     write({owner / ".fonts/own.ttf": "font"})
     assert laptop.run(*ON_NODES, "job.py")[0] == "False True\n"
+
+
+@OTHER_PATH
+def test_settings_that_only_the_clients_node_has_used_are_not_missed_on_a_board(both):
+    laptop, _ = both
+    script = GRAPH.replace('"~/common/rates"', '"crloot./~"[::-1]')
+    script = script.replace('"rate", task', '"rate", tags=["node=own"], task')
+    write({"dag.py": script, "../.toolrc": "fast", "../common/rates": "new"})
+    line = ("submit", "--reuse", "--with", "../common", "dag.py")
+    with without_leaks(Host()) as host:
+        node = host.node("own", *ALONE, "--cores", "2")
+        node.begin(laptop.host.nodes[0].ask("invite")["invitation"], environment={"HOME": os.environ["HOME"]})
+        node.wait_ready()
+        assert laptop.run(*line)[0] == "fast\n"
+        output, errors = laptop.run(*line)
+        assert (output, "reused 1 of 1" in errors) == ("fast\n", True), errors
