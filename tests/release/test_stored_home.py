@@ -15,10 +15,11 @@ from tests.release.recorded import RELEASES, read, recorder
 pytestmark = [pytest.mark.e2e, pytest.mark.slow]
 
 OPEN_POOL = """
-import multiprocessing, time
+import multiprocessing, swarm, time
 if __name__ == "__main__":
     with multiprocessing.Pool() as pool:
         pool.map(abs, range(2))
+        swarm.connect().open_job("abandoned").submit(swarm.task(abs, 1, tags=["gate=shut"]))
         time.sleep(3600)
 """
 
@@ -74,6 +75,9 @@ def add_open_pool_and_cancelled_job(node):
     script = submit("--spread open_pool.py")
     wait_for(lambda: job_named(node, "cancelled")["state"] == "cancelled", what="the cancelled job")
     wait_for(lambda: any(job.get("parent") == script and "chunks" in job for job in node.ask("jobs")), 60)
+    wait_for(lambda: any(job["name"] == "abandoned" for job in node.ask("jobs")), 60, "the script's job")
+    node.ask("cancel", {"job": job_named(node, "abandoned")["job"], "abandon": True})
+    assert job_named(node, "abandoned")["is_abandoned"]
 
 
 def test_a_stored_home_opens_and_finishes(stored):
