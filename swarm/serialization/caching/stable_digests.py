@@ -30,6 +30,7 @@ from swarm.serialization.by_value import ByValuePickler, name_class
 from swarm.serialization.hidden_globals import global_names, overlooked_variables
 from swarm.serialization.modules.local_modules import LOCAL_MODULES
 from swarm.serialization.sent_modules import GRAPH, LATE, SENT
+from swarm.serialization.serialize import ATOMS
 from swarm.serialization.source.sources import piece_of
 from swarm.serialization.stand_ins import MOVED
 
@@ -38,7 +39,6 @@ NO_ROOT: Final = "\0"
 BY_NAME, WITHOUT_GLOBALS, WITH_GLOBALS, WITH_MODULES = range(4)
 """How the program's own functions and classes count. The last adds the variables of its own modules."""
 
-_ATOMS: Final = frozenset([int, float, complex, bool, str, bytes, type(None)])
 _CACHED: Final = type(functools.cache(len))
 _LARGE: Final = 256
 _PLACES: Final = ("__file__", "__path__")
@@ -114,9 +114,9 @@ class Fingerprints:
 
     def _encode(self, item: Any) -> bytes:
         kind = type(item)
-        if kind in _ATOMS and kind is not str and kind is not bytes:
+        if kind in ATOMS and kind is not str and kind is not bytes:
             return marshal.dumps(item, 2)  # later versions of the format depend on reference counts
-        if kind not in _ATOMS and kind is not tuple and kind is not frozenset:
+        if kind not in ATOMS and kind is not tuple and kind is not frozenset:
             if id(item) in self._seen:
                 return b"@%d" % self._seen[id(item)][0]
             self._seen[id(item)] = len(self._seen), item
@@ -283,8 +283,8 @@ def _is_sent(module: str) -> bool:
 
 def _is_flat(item: Any) -> bool:
     """Return whether something holds only atoms and tuples of them."""
-    values: Collection[Any] = () if type(item) in _ATOMS else item.items() if type(item) is dict else item
-    while kinds := set(map(type, values)) - _ATOMS:
+    values: Collection[Any] = () if type(item) in ATOMS else item.items() if type(item) is dict else item
+    while kinds := set(map(type, values)) - ATOMS:
         if kinds != {tuple}:
             return False
         values = [inner for one in values if type(one) is tuple for inner in one]

@@ -4,24 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from types import FunctionType
-from typing import Final
 
-from swarm.serialization.serialize import Reference
-
-_ATOMS: Final = frozenset([int, float, complex, bool, str, bytes, type(None)])
+from swarm.serialization.serialize import ATOMS, Reference
 
 
 def may_share(args: tuple[object, ...], kwargs: dict[str, object]) -> bool:
     """Return False if the arguments of a call are sure to have no object in common with anything."""
     kinds = set(map(type, (*args, *kwargs.values())))
-    return not all([kind in _ATOMS or issubclass(kind, Reference) for kind in kinds])
+    return not all([kind in ATOMS or issubclass(kind, Reference) for kind in kinds])
 
 
 def sharing_groups(values: Iterable[object]) -> list[list[object]]:
     """Return the distinct values in groups, so that no mutable object is inside two groups."""
     distinct = list({id(value): value for value in values}.values())
     groups = {position: [value] for position, value in enumerate(distinct)}
-    searched = [position for position, value in enumerate(distinct) if type(value) not in _ATOMS]
+    searched = [position for position, value in enumerate(distinct) if type(value) not in ATOMS]
     if len(searched) < 2:
         return list(groups.values())
     from swarm.serialization.shared_parts import objects_in  # many programs need no cloudpickle
