@@ -190,6 +190,37 @@ def test_a_task_runs_again_if_a_module_appears_that_its_python_has_missed(projec
     assert values(project.run("submit", "--reuse", "dag.py", *arguments)) == {"child": "2"}
 
 
+TWO_GRAPHS = """
+import os, pathlib, networkx, swarm, tuning
+tuning.RATE = int(pathlib.Path("rate").read_text())
+def use(name):
+    if name == "tuned":
+        import tuning
+        return tuning.RATE, os.urandom(6).hex()
+    return 0, os.urandom(6).hex()
+def first(name): return use(name)[0]
+with swarm.connect() as mesh:
+    for function in (first, use):
+        graph = networkx.DiGraph()
+        for name in ("tuned", "plain"):  # one after the other, in one executor
+            graph.add_node(name, task=swarm.task(function, name, tags=["name=pi0"]))
+        graph.add_node("gate", task=swarm.task(lambda _: 0, tags=["name=pi0"]))
+        graph.add_edge("tuned", "gate")
+        graph.add_edge("gate", "plain", order_only=True)
+        results = mesh.run_graph(graph, keep=["tuned"]).results()
+for name, result in results.items():
+    print(name, *result)
+"""
+
+
+def test_a_module_that_a_second_graph_imports_again_counts_only_for_its_users(project):
+    project.write({"dag.py": TWO_GRAPHS, "tuning.py": "RATE = 1", "rate": "2"})
+    first = project.run("submit", "dag.py")
+    project.write({"rate": "3"})
+    second = project.run("submit", "--reuse", "dag.py")
+    assert (values(second)["tuned"], second.reused_from(first)) == ("3", {"plain"}), second.err
+
+
 TIMES = """
     Path("made").write_text("1")
     def dated(name): return token(Path(name).read_text() + time.ctime(os.path.getmtime(name))[-4:])

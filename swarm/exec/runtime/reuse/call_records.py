@@ -14,6 +14,7 @@ import os
 import sys
 import weakref
 from collections.abc import Callable, Mapping
+from importlib.machinery import ModuleSpec
 from pathlib import Path
 from types import ModuleType
 from typing import Any, Final, final
@@ -62,7 +63,7 @@ class CallRecords:
         self._remembered, self._packed = _NOTHING, b""
         self.seen: Observations | None = None
         self._attempt: Attempt | None = None
-        self._module_count = 0
+        self._imports: object = None
         self._installed: dict[str, str] = {}  # the versions of the packages that are imported
         self._missing: set[str] = set()
         self._import_path = sys.path.copy()  # as the node has it, before any task
@@ -117,12 +118,12 @@ class CallRecords:
 
     def _before_call(self) -> None:
         """Keep what importing a function and its arguments has used apart from what the call itself uses."""
-        if self._has_imported or self._module_count != len(sys.modules):
+        if self._has_imported or self._imports != _imports_now():
             self._take_record(is_import=True)
 
     def _after_import(self) -> None:
         """Take new modules as they are now, so that only what the call puts into them counts as stored."""
-        self._was_stored |= self._has_stored()
+        self._was_stored |= self._has_stored(is_importing=True)
         self._note_imports()
         self._has_stored()
 
@@ -226,9 +227,9 @@ class CallRecords:
         return [self._tree.untraced(_index_in, layer.digest, layer.source()) for layer in layers]
 
     def _note_imports(self) -> None:
-        if self._module_count == len(sys.modules):
+        if self._imports == (now := _imports_now()):
             return
-        self._module_count = len(sys.modules)
+        self._imports = now
         self._has_imported = True
         for name, module in sys.modules.copy().items():
             is_own = self._uses.watch(name, module)
@@ -240,14 +241,17 @@ class CallRecords:
             ):
                 self._installed[name] = version
 
-    def _has_stored(self) -> bool:
-        """Return whether a call has left something that the next may use. Its own globals are reset."""
+    def _has_stored(self, is_importing: bool = False) -> bool:
+        """Return whether a call has left something that the next may use. Its own globals are reset.
+
+        While it `is_importing`, new modules do not count, even if an earlier job had one of that name.
+        """
         function = self._attempt and self._attempt.function
         if loaded := function and self._functions.job.functions.get(function.digest):
             caches = [item for _, item in script_objects(loaded.call).values() if type(item) is _CACHED]
             # Those of other functions stay among the roots, so that a change of function changes nothing.
             self._caches.update(dict.fromkeys([*caches, *loaded.of_modules]))
-        before, self._state = self._state, self._reachable(list(self._caches))
+        before, self._state = self._state, self._reachable(list(self._caches), is_importing)
         variables, self._variables = self._variables, _user_variables()
         if variables != self._variables:
             return True
@@ -256,13 +260,14 @@ class CallRecords:
         is_changed = not all(map(operator.is_, before, self._state))
         return is_changed or has_ip_socket() or {*children_of(os.getpid())} > {*self._tree.helper_pids()}
 
-    def _reachable(self, roots: list[object]) -> list[object] | None:
+    def _reachable(self, roots: list[object], is_importing: bool) -> list[object] | None:
         """Return all that some objects and the project's modules refer to, None if that is too much."""
         found, visited, own = list(roots), set[int](), {"__main__"}
         for name, module in sys.modules.copy().items():
             variables = getattr(module, "__dict__", {})
             visited.add(id(variables))
-            if name in self._uses.sources:
+            is_new = is_importing and type(variables.get("__spec__")) is ModuleSpec  # not yet watched
+            if name in self._uses.sources and not is_new:
                 found += [value for key, value in variables.copy().items() if key not in _OF_PYTHON]
                 own.add(name)
         for item in found:
@@ -274,6 +279,11 @@ class CallRecords:
                 if len(found) > _OBJECTS_MAX:
                     return None
         return found
+
+
+def _imports_now() -> object:
+    """Return what changes with each import, also one that replaces a module of an earlier job."""
+    return len(sys.modules), next(reversed(sys.modules.values()))
 
 
 def _user_variables() -> dict[str, str]:
