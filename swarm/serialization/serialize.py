@@ -48,8 +48,6 @@ if TYPE_CHECKING:
 
 PROTOCOL: Final = 5
 """The pickle protocol; every supported Python reads it."""
-ATOMS: Final = frozenset([int, float, complex, bool, str, bytes, type(None)])
-"""The types whose objects never change and refer to no others."""
 RECORDS_HEAD: Final = struct.Struct("<QB")
 """Size and encoding of a batch of records."""
 

@@ -26,6 +26,9 @@ from typing import Any, Final
 
 from swarm.serialization.namespaces import is_shared
 
+ATOMS: Final = frozenset([int, float, complex, bool, str, bytes, type(None)])
+"""The types whose objects never change and refer to no others."""
+
 
 class StandIn:
     """Is loaded as what a function returns; that is called once, however often this is in a pickle."""

@@ -31,10 +31,11 @@ def changed_files(mesh: WorkSession, used: Collection[tuple[str, NodeFile]]) -> 
     nodes = [node for node in mesh.nodes() if not why_not_callable(mesh, node, LEVEL_0_7)]
     names = {node["id"]: node["name"] for node in nodes}
     asked = {
-        node: [(user, file) for user, file in changed if user == name or user not in names.values()]
-        for node, name in names.items()
+        node_id: [(user, file) for user, file in changed if user == name or user not in names.values()]
+        for node_id, name in names.items()
     }
-    calls, ended = NodeCalls(mesh, _ANSWER_S), dict[str, tuple[Any, str]]()
+    calls = NodeCalls(mesh, _ANSWER_S)
+    ended: dict[str, tuple[Any, str]] = {}
     with mesh.open_job("check of programs", auxiliary=True) as job:
         for node in nodes:
             if files := [file[:2] for _, file in asked[node["id"]]]:
@@ -42,8 +43,8 @@ def changed_files(mesh: WorkSession, used: Collection[tuple[str, NodeFile]]) -> 
         while calls.open:
             ended |= calls.take_ended()
         job.close(cancel=calls.has_cancelled)
-    for node, (found, _) in ended.items():
-        for (user, file), (where_used, on_path) in zip(asked[node], found or (), strict=False):
-            if file.version == (where_used if user == names[node] else on_path):
+    for node_id, (found, _) in ended.items():
+        for (user, file), (where_used, on_path) in zip(asked[node_id], found or (), strict=False):
+            if file.version == (where_used if user == names[node_id] else on_path):
                 changed.discard((user, file))
     return changed

@@ -21,7 +21,6 @@ from types import FunctionType, MemberDescriptorType, ModuleType
 from typing import Any, Final, TypeAlias, final
 
 from swarm.pools.sharing import CACHED_FUNCTION
-from swarm.serialization.serialize import ATOMS
 
 Variable: TypeAlias = tuple[str, str, str]
 """A module, a global, and "" or, for a class or function, an attribute or a variable of its closure."""
@@ -30,6 +29,7 @@ Changes: TypeAlias = dict[Variable, bool]
 
 CONTAINERS: Final[tuple[Any, ...]] = (dict, list, tuple, set, frozenset, deque)
 _WRAPPERS: Final = (staticmethod, classmethod, CACHED_FUNCTION)
+_ATOMS: Final = frozenset([int, float, complex, bool, str, bytes, type(None)])
 _ALLOWED: Final = (
     "random.",
     "numpy.random.",
@@ -203,7 +203,7 @@ def _fingerprint(value: object, own: set[str]) -> int:
     found, waiting, room = list[object](), [value], _ITEMS_MAX
     for one in waiting:  # it grows meanwhile
         with contextlib.suppress(Exception):  # another thread may change it, and a metaclass may do anything
-            if (kind := type(one)) in ATOMS or kind is FunctionType or issubclass(kind, (type, ModuleType)):
+            if (kind := type(one)) in _ATOMS or kind is FunctionType or issubclass(kind, (type, ModuleType)):
                 found.append(_mark(one))
             elif not f"{kind.__module__}.".startswith(_ALLOWED):
                 mark, inner, cost = _contents(one, own, max(room, 16))
@@ -212,15 +212,17 @@ def _fingerprint(value: object, own: set[str]) -> int:
                 if set(map(type, inner)) <= {int, float, bool}:
                     found.append(tuple(inner))
                 else:
-                    found.append(tuple([_mark(item) for item in inner[:_OBJECTS_MAX] if type(item) in ATOMS]))
+                    found.append(
+                        tuple([_mark(item) for item in inner[:_OBJECTS_MAX] if type(item) in _ATOMS])
+                    )
                     inner = inner[: _OBJECTS_MAX - len(waiting)]
-                    waiting += [item for item in inner if type(item) not in ATOMS]
+                    waiting += [item for item in inner if type(item) not in _ATOMS]
     return hash(tuple(found))
 
 
 def _mark(one: Any) -> object:
     is_long = type(one) in (str, bytes) and len(one) > _ITEMS_MAX
-    return (len(one), one[-100:]) if is_long else one if type(one) in ATOMS else id(one)
+    return (len(one), one[-100:]) if is_long else one if type(one) in _ATOMS else id(one)
 
 
 def _contents(value: Any, own: set[str], room: int) -> tuple[object, list[Any], int]:

@@ -30,9 +30,8 @@ from swarm.serialization.by_value import ByValuePickler, name_class
 from swarm.serialization.hidden_globals import global_names, overlooked_variables
 from swarm.serialization.modules.local_modules import LOCAL_MODULES
 from swarm.serialization.sent_modules import GRAPH, LATE, SENT
-from swarm.serialization.serialize import ATOMS
 from swarm.serialization.source.sources import piece_of
-from swarm.serialization.stand_ins import MOVED
+from swarm.serialization.stand_ins import ATOMS, MOVED
 
 DIGEST_BYTES: Final = 16
 NO_ROOT: Final = "\0"

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from types import FunctionType
 
-from swarm.serialization.serialize import ATOMS, Reference
+from swarm.serialization.serialize import Reference
+from swarm.serialization.stand_ins import ATOMS
 
 
 def may_share(args: tuple[object, ...], kwargs: dict[str, object]) -> bool:
