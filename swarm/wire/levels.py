@@ -18,7 +18,8 @@ LEVEL_0_6: Final = 6
 LEVEL_0_7: Final = 7
 LEVEL_0_8: Final = 8
 LEVEL_0_9: Final = 9
-LEVEL: Final = LEVEL_0_9
+LEVEL_0_10: Final = 10
+LEVEL: Final = LEVEL_0_10
 """The level of this build."""
 PACKAGES_LEVEL: Final = LEVEL_0_5
 """What work needs that takes along packages, modules or an archive of files, or may ask for a package."""
