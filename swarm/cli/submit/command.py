@@ -74,7 +74,6 @@ class _SubmitCommand(JobCommand):
     help="Wait for standard input, or ignore it (default: send piped input).",
 )
 @click.option("--spread", is_flag=True, help="Run the process pools of a script on all nodes.")
-@click.option("--workspace", is_flag=True, help="Run as if in the current folder, and save files in place.")
 @click.option(
     "--unchecked",
     is_flag=True,
@@ -142,8 +141,6 @@ def _check_combinations(words: tuple[str, ...], args: SubmitArguments, is_script
         _check_reuse(args, is_script, is_workflow)
     if args.unchecked and not (is_workflow or is_script):
         raise click.UsageError("--unchecked is for workflows and scripts; leave it out")
-    if args.workspace and args.working_dir:
-        raise click.UsageError("--workspace sends the current folder; leave out --working-dir")
     if args.is_command:
         return
     if args.stdin and not is_script:

@@ -82,7 +82,6 @@ find logs -name '*.gz' | swarm map --files -- zgrep -c ERROR {}
 """,
 )
 @click.argument("inputs", metavar="[INPUT]... -- COMMAND...", nargs=-1, type=click.Path(readable=False))
-@click.option("--workspace", is_flag=True, help="Run as if in the current folder, and save results in place.")
 @click.option("--range", "numbers", metavar="RANGE", help="One task per number: 1-200, 0-100:10 or 1,5,7-9.")
 @click.option("--lines", type=click.File("rb"), metavar="FILE", help="One task per line of FILE.")
 @click.option("-C", "--colsep", metavar="REGEX", help="Split the lines into columns {1}, {2} and so on.")
@@ -135,8 +134,6 @@ def map_command(ctx: click.Context, /, **values: Any) -> int:
     if not verbatim:
         check_syntax(command)
     if args.workspace:
-        if args.working_dir:
-            raise click.UsageError("--workspace sends the current folder; leave out --working-dir")
         in_place = args.in_place or not (args.save or args.output)
         args = replace(args, keep_paths=True, in_place=in_place)
     options = task_options(args)

@@ -55,6 +55,13 @@ def job_options(command: C) -> C:
     path = click.Path(path_type=Path)
     options = [
         click.option(
+            "--workspace/--no-workspace",
+            default=None,
+            callback=_uses_workspace,
+            help="Run as if in the current folder, and save files there (default), or in an empty folder "
+            "with the declared inputs.",
+        ),
+        click.option(
             "--with",
             "shared",
             multiple=True,
@@ -114,6 +121,11 @@ def job_options(command: C) -> C:
         json_option,
     ]
     return with_options(options, command)
+
+
+def _uses_workspace(ctx: click.Context, _option: click.Parameter, given: bool | None) -> bool:
+    # click handles the options that were typed first, so --working-dir is known when the default applies.
+    return not ctx.params.get("working_dir") if given is None else given
 
 
 def environment_options(command: C) -> C:
@@ -192,6 +204,8 @@ def task_options(args: JobArguments) -> dict[str, Any]:
     """
     from swarm.client.specs.options import make_options
 
+    if args.workspace and args.working_dir:
+        raise click.UsageError("--workspace sends the current folder; leave out --working-dir")
     named = {
         "retries": args.retries,
         "speculative": args.speculative or None,
