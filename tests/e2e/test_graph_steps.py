@@ -249,11 +249,21 @@ def test_each_kind_of_missing_edge_is_named_and_nothing_is_saved():
     Path("look.py").write_text(
         "import glob, os, pathlib, sys\n[*pathlib.Path().glob('*.x')]\neval(sys.argv[1])(sys.argv[2])"
     )
-    flow(*steps, step("harmless", harmless, for_each=[1, 2]))
+    flow(*steps, step("harmless", harmless, for_each=[1, 2]), step("user", "cat both", "both 0", "both 1"))
     before = files(".")
     report = run("submit", "--workspace", "--json", "flow.json", code=1)
     assert report["missing_edges"] == [{"steps": [f"{one} 0", f"{one} 1"], "file": one} for one in pairs]
     assert files(".") == before
+
+
+def test_commands_that_each_write_and_read_a_scratch_file_work_also_a_second_time():
+    flow(
+        step("items", "echo {} > tmp.txt; cat tmp.txt", for_each=[1, 2]),
+        step("other", "echo 3 > tmp.txt; cat tmp.txt > other.txt"),
+        step("last", "echo 4 > tmp.txt; cat other.txt tmp.txt", "other"),
+    )
+    for _ in range(2):
+        assert sorted(run("submit", "--workspace", "flow.json").stdout.split()) == ["1", "2", "3", "4"]
 
 
 @pytest.mark.gate

@@ -1,26 +1,30 @@
 """Finds the edges that a graph lacks, from the records of its steps.
 
 A step sees only the changes of its ancestors. So the records, and the answer, do not depend on timing.
-Sets of steps are the bits of an integer; all items of a fan-out are one step, and are unordered.
+All items of a fan-out are one step, and are unordered.
 """
 
 from __future__ import annotations
 
-import itertools
+import bisect
 import posixpath
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from fnmatch import fnmatchcase
-from typing import Final, NamedTuple, final
+from typing import Final, NamedTuple, TypeAlias, final
 
 from swarm.trees.layout import steps_to
 from swarm.workspace.observations import Seen
 from swarm.workspace.steps.layers import FILE, FOLDER, LINK, REMOVED, TAIL, TAILS
+from swarm.workspace.steps.reachability import Reachability
 from swarm.workspace.steps.records import DECLARED, StepRecord
 from swarm.workspace.steps.wildcards import matches
 
 EDGES_MAX: Final = 20
 _CACHES: Final = frozenset([".cache", ".mypy_cache", ".pytest_cache", ".ruff_cache"])
+
+_Outcome: TypeAlias = tuple[int, bytes]
+"""The kind and digest of what a run has left at a name."""
 
 
 class MissingEdge(NamedTuple):
@@ -45,62 +49,92 @@ class MissingEdge(NamedTuple):
         return f"step {user.name!r} {self.use} {self.file!r}, which step {writer.name!r} {change}; {cure}"
 
 
+class _Use(NamedTuple):
+    """How a run uses a name, and the outcomes or kinds of changes there that make no difference to it."""
+
+    run: StepRecord
+    verb: str
+    name: str
+    harmless: tuple[object, ...] = ()
+
+    def minds(self, outcome: _Outcome) -> bool:
+        return outcome not in self.harmless and outcome[0] not in self.harmless
+
+
 @final
 class _Writers:
-    """The runs that have changed one name, by what they have left there."""
+    """The runs that have changed one name, with their outcomes, by their numbers in a `Reachability`."""
 
-    def __init__(self) -> None:
-        self.steps = 0
-        self.by_outcome: dict[tuple[int, bytes], list[StepRecord]] = {}
+    def __init__(self, changes: Iterable[tuple[StepRecord, _Outcome]], order: Reachability) -> None:
+        self._order = order
+        self._changes = sorted(changes, key=lambda change: order.numbers[change[0].order[0]])
+        self._numbers = [order.numbers[run.order[0]] for run, _ in self._changes]
+        outcomes = [outcome for _, outcome in self._changes]
+        self._new_outcomes = [at for at in range(1, len(outcomes)) if outcomes[at] != outcomes[at - 1]]
+        self._new_outcomes.append(len(outcomes))
+
+    def rival(self, use: _Use) -> StepRecord | None:
+        """Return an unordered run that matters to a use. Ordered and equal ones are skipped in bulk."""
+        step = use.run.order[0]
+        at = 0
+        while at < len(self._changes):
+            other, outcome = self._changes[at]
+            number = self._order.next_unordered(step, self._numbers[at])
+            if number > self._numbers[at]:
+                at = bisect.bisect_left(self._numbers, number)
+            elif not use.minds(outcome):
+                at = self._new_outcomes[bisect.bisect_right(self._new_outcomes, at)]
+            elif other is use.run or (use.verb == "fans out over" and other.order[0] == step):
+                at += 1  # a fan-out has its items before any of them runs
+            else:
+                return other
+        return None
 
 
 def missing_edges(records: Iterable[StepRecord]) -> list[MissingEdge]:
-    """Return the first `EDGES_MAX`, one for each pair of steps. The records include their ancestors'."""
-    runs = sorted(records, key=lambda one: one.order)
-    graph, found = _Graph(runs), dict[frozenset[int], MissingEdge]()
-    for run in runs:
-        for edge in itertools.filterfalse(graph.is_scratch, graph.conflicts_of(run)):
-            found.setdefault(frozenset([run.order[0], edge.writer.order[0]]), edge)
-            if len(found) == EDGES_MAX:
-                return list(found.values())
+    """Return the first `EDGES_MAX`, one for each pair of steps. The records include their ancestors'.
+
+    Unordered runs may change the same file, unless a run reads what another has left there.
+    """
+    graph = _Graph(records)
+    found: dict[frozenset[int], MissingEdge] = {}
+    for edge in graph.conflicts(graph.uses_of):
+        found.setdefault(frozenset([edge.user.order[0], edge.writer.order[0]]), edge)
+        if len(found) == EDGES_MAX:
+            break
     return list(found.values())
 
 
 def scratch_files(records: Iterable[StepRecord]) -> dict[str, MissingEdge]:
-    """Return by name the files whose last version depends on which of two functions runs first."""
-    runs = sorted(records, key=lambda run: run.order)
-    graph = _Graph(runs)
-    last = {name: run for run in runs for name in run.changes}
-    edges = (edge for run in runs for edge in graph.conflicts_of(run) if graph.is_scratch(edge))
-    return {edge.file: edge for edge in edges if edge.user is last[edge.file]}
+    """Return by name the files whose last version depends on which of two steps runs first."""
+    graph = _Graph(records)
+    return {edge.file: edge for edge in graph.conflicts(graph.last_changes_of) if edge.use != "looks for"}
 
 
 def why_unverified(runs: list[StepRecord]) -> str:
     """Name an untraced run that may have needed the files of an unordered one, "" if there is none."""
     untraced = [one for one in runs if one.is_checked and not (one.of_node or one.is_serial)]
-    ordered = _ordered_with(
-        dict(sorted({one.order[0]: one.parents for one in runs}.items())) if untraced else {}
-    )
-    writers = [
-        one
+    if not untraced:
+        return ""
+    changes = [
+        (one, (FILE, b""))
         for one in runs
         if any([kind != FOLDER and digest != DECLARED for kind, digest, _ in one.changes.values()])
     ]
+    writers = _Writers(changes, _order_of(runs, [run for run, _ in changes]))
     for run in untraced:
-        for other in writers:
-            if other is not run and not ordered[run.order[0]] >> other.order[0] & 1:
-                return f"step {run.name!r} was not traced, and may have lacked the files of {other.name!r}"
+        if other := writers.rival(_Use(run, "reads", "")):
+            return f"step {run.name!r} was not traced, and may have lacked the files of {other.name!r}"
     return ""
 
 
 @final
 class _Graph:
-    def __init__(self, runs: list[StepRecord]) -> None:
-        self._ordered = _ordered_with({one.order[0]: one.parents for one in runs})
-        for step in self._ordered.keys() - {one.order[0] for one in runs if one.order[1]}:
-            self._ordered[step] |= 1 << step
-        self._writers = defaultdict[str, _Writers](_Writers)
+    def __init__(self, records: Iterable[StepRecord]) -> None:
+        runs = self._runs = sorted(records, key=lambda run: run.order)
+        self._changes = defaultdict[str, list[tuple[StepRecord, _Outcome]]](list)
         self._by_folder = defaultdict[str, dict[str, None]](dict)  # names that appear or disappear
+        self._matches: dict[tuple[str, tuple[str, ...]], list[str]] = {}
         tags = [name for one in runs for name in (*one.changes, *one.seen) if name.endswith("/CACHEDIR.TAG")]
         caches = set(map(posixpath.dirname, tags))
         self._left = defaultdict[str, dict[int, tuple[str, StepRecord]]](dict)  # by path and step
@@ -113,79 +147,81 @@ class _Graph:
                     self._left[place].setdefault(run.order[0], (path, run))
             for name, (kind, digest, is_renamed) in run.changes.items():
                 if _CACHES.isdisjoint(name.split("/")) and caches.isdisjoint(steps_to(name)):
-                    self._writers[name].steps |= 1 << run.order[0]
-                    self._writers[name].by_outcome.setdefault(_outcome(kind, digest), []).append(run)
+                    self._changes[name].append((run, _outcome(kind, digest)))
                     if is_renamed:
                         self._by_folder[posixpath.dirname(name) or "."][name] = None
 
-    def is_scratch(self, edge: MissingEdge) -> bool:
-        """Return whether a conflict is only that two functions change a file that no other step reads."""
-        are_stacked = edge.user.is_stacked and edge.writer.is_stacked
-        return are_stacked and edge.use in ("writes", "removes") and edge.file not in self._passed_on
+    def conflicts(self, uses_of: Callable[[StepRecord], Iterator[_Use]]) -> Iterator[MissingEdge]:
+        """Yield those of some uses. Most have seen the only version of their name, and need no order."""
+        outcomes = {name: {outcome for _, outcome in changes} for name, changes in self._changes.items()}
+        contested = {
+            use.name
+            for run in self._runs
+            for use in uses_of(run)
+            if any(map(use.minds, outcomes.get(use.name, ())))
+        }
+        targets = [run for name in contested for run, _ in self._changes[name]]
+        targets += [run for run in self._runs if run.left_outside]
+        if not targets:
+            return
+        order = _order_of(self._runs, targets)
+        writers = {name: _Writers(self._changes[name], order) for name in contested}
+        for run in self._runs:
+            for place in run.used_outside:
+                for step, (path, writer) in self._left.get(place, {}).items():
+                    number = order.numbers[step]
+                    if step < run.order[0] and order.next_unordered(run.order[0], number) > number:
+                        yield MissingEdge(run, "looks for", path, writer)
+            for use in uses_of(run):
+                if use.name in writers and (other := writers[use.name].rival(use)):
+                    yield MissingEdge(run, use.verb, use.name, other)
 
-    def conflicts_of(self, run: StepRecord) -> Iterator[MissingEdge]:
-        unordered = ~self._ordered[run.order[0]]
-        for place in run.used_outside:
-            for step, (path, writer) in self._left.get(place, {}).items():
-                if step < run.order[0] and not unordered >> step & 1:
-                    yield MissingEdge(run, "looks for", path, writer)
-        for use, name, harmless in self._uses_of(run):
-            if (writers := self._writers.get(name)) and writers.steps & unordered:
-                # A fan-out has its items before any of them runs.
-                steps = unordered & ~((use == "fans out over") << run.order[0])
-                others = (
-                    other
-                    for outcome, some in writers.by_outcome.items()
-                    if outcome not in harmless and outcome[0] not in harmless
-                    for other in some
-                )
-                if other := next(
-                    (one for one in others if one is not run and steps >> one.order[0] & 1), None
-                ):
-                    yield MissingEdge(run, use, name, other)
+    def last_changes_of(self, run: StepRecord) -> Iterator[_Use]:
+        """Yield the changes of a run that no later one replaces, and no other reads."""
+        for name in run.changes:
+            if name not in self._passed_on and name in self._changes and self._changes[name][-1][0] is run:
+                yield _change_of(run, name)
 
-    def _uses_of(self, run: StepRecord) -> Iterator[tuple[str, str, tuple[object, ...]]]:
-        """Yield each use with its name, and the outcomes or kinds of changes that make no difference."""
+    def uses_of(self, run: StepRecord) -> Iterator[_Use]:
+        """Yield all that an unordered run must not change."""
         own = {*run.made, *run.changes}
         appended = {name for name, change in run.changes.items() if change[0] in TAILS}
         for name, seen in run.seen.items():
             # Programs test their targets. But one that misses a log may begin it with a header.
             is_log = name in appended and (seen.is_read or seen.is_missed)
             if name not in own or is_log or (seen.is_read and seen.version):
-                yield ("reads" if seen.version else "misses"), name, _equal_to(seen)
-        for name, (kind, digest, _) in run.changes.items():
-            yield ("removes" if kind == REMOVED else "writes"), name, (_outcome(kind, digest),)
+                yield _Use(run, "reads" if seen.version else "misses", name, _equal_to(seen))
+        yield from [_change_of(run, name) for name in run.changes if name in self._passed_on]
         for folder, names in run.listed.items():
-            patterns = run.wildcards.get(folder, ("*",))
-            for name in self._by_folder.get(folder, ()):
-                last = name.rpartition("/")[2]
-                if name not in own and any([fnmatchcase(last, one) for one in patterns]):
-                    yield (
-                        "lists the folder of",
-                        name,
-                        (FILE, FOLDER, LINK, TAIL) if last in names else (REMOVED,),
-                    )
+            for name in self._matching(folder, run.wildcards.get(folder, ("*",))):
+                if name not in own:
+                    kinds = (FILE, FOLDER, LINK, TAIL) if posixpath.basename(name) in names else (REMOVED,)
+                    yield _Use(run, "lists the folder of", name, kinds)
         for pattern in run.for_files:
-            for name in [
-                name for some in self._by_folder.values() for name in some if matches(pattern, name)
-            ]:
-                yield "fans out over", name, (FILE, TAIL) * pattern.endswith("/")
+            for name in [name for some in self._by_folder.values() for name in some]:
+                if matches(pattern, name):
+                    yield _Use(run, "fans out over", name, (FILE, TAIL) * pattern.endswith("/"))
+
+    def _matching(self, folder: str, patterns: tuple[str, ...]) -> list[str]:
+        if (folder, patterns) not in self._matches:
+            self._matches[folder, patterns] = [
+                name
+                for name in self._by_folder.get(folder, ())
+                if any([fnmatchcase(posixpath.basename(name), pattern) for pattern in patterns])
+            ]
+        return self._matches[folder, patterns]
 
 
-def _ordered_with(parents: dict[int, tuple[int, ...]]) -> dict[int, int]:
-    """Return the ancestors and descendants of each step, given the steps in topological order."""
-    above, below = defaultdict[int, int](int), defaultdict[int, int](int)
-    for step, some in parents.items():
-        for parent in some:
-            above[step] |= above[parent] | 1 << parent
-    for step, some in reversed(parents.items()):
-        for parent in some:
-            below[parent] |= below[step] | 1 << step
-        above[step] |= below.pop(step, 0)
-    return above
+def _order_of(runs: list[StepRecord], targets: list[StepRecord]) -> Reachability:
+    return Reachability({run.order[0]: run.parents for run in runs}, {run.order[0] for run in targets})
 
 
-def _outcome(kind: int, digest: bytes) -> tuple[int, bytes]:
+def _change_of(run: StepRecord, name: str) -> _Use:
+    kind, digest, _ = run.changes[name]
+    return _Use(run, "removes" if kind == REMOVED else "writes", name, (_outcome(kind, digest),))
+
+
+def _outcome(kind: int, digest: bytes) -> _Outcome:
     return (TAIL, b"") if kind in TAILS else (kind, digest)
 
 
