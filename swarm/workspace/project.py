@@ -199,6 +199,20 @@ class Workspace:
         elif outer and "/." in f"/{place.relative_to(outer[0]).as_posix()}":
             self.add(path, self._folders.name_of(place))
 
+    def include_items(self, place: Path, items: Iterable[Path], may_be_shared: bool) -> None:
+        """Include a path for the sake of some files and folders at or below it, which are sent whole.
+
+        Detached work takes nothing else of it along. With `may_be_shared`, a node that has that very path
+        uses it directly.
+        """
+        if self.is_detached and not self.covers(place):
+            self._folders.unasked.add(place)
+        self.include(place, is_argument=may_be_shared)
+        added = Selection()
+        for item in items:
+            added.add(item, self._folders.name_of(item))
+        self._added.update(added.files)
+
     def include_arguments(self, words: Iterable[str]) -> None:
         """Include the user's folders that are among the arguments of a program."""
         for path in folders_among(words, self.root):

@@ -55,12 +55,14 @@ class AddedFolders:
     Attributes:
         places: the added files and folders without links, and whether each is merely an argument.
         outputs: folders into which tasks write. Their files have names, but their content stays here.
+        unasked: those of `places` whose content stays here likewise.
         skipped: a line for each argument that is too large.
     """
 
     def __init__(self, root: Path, is_partial: bool, watch: Callable[[str, str], object] | None) -> None:
         self.places: Final[dict[Path, bool]] = {}
         self.outputs: Final[set[Path]] = set()
+        self.unasked: Final[set[Path]] = set()
         self.skipped: Final[list[str]] = []
         self._root, self._is_partial, self._watch = root, is_partial, watch
         self._typed: dict[Path, Path] = {}
@@ -135,7 +137,7 @@ class AddedFolders:
         ignore = IgnoreRules.of_project(path) if is_repository else IgnoreRules(path)
         asked = {_name_of(one, path) for one in (*self.places, *self._typed) if path in one.parents}
         own = Rules(ignore, False, asked, {_name_of(self._root, path)}, (), rules.is_on_node, asked)
-        part = _Part(path, self._root, own, self._watch, path not in self.places)
+        part = _Part(path, self._root, own, self._watch, path not in self.places or path in self.unasked)
         try:
             inside = part.capture.entries(len(entries))
         except ConfigError as error:

@@ -53,7 +53,7 @@ def path_to_send(path: Path, project: Path, is_wide: bool) -> Path:
         is_enough = best.is_dir() and (not is_wide or os.path.ismount(best) or len(folder.parts) <= 2)
         if is_enough or project.is_relative_to(folder) or not is_users(folder, project, True):
             break
-        if best.is_dir() and _is_too_large(folder):
+        if best.is_dir() and is_too_large(folder):
             break
         best = folder
     return best
@@ -82,7 +82,8 @@ def is_users(path: Path, project: Path, may_be_temporary: bool = False) -> bool:
 
 
 @functools.lru_cache(64)
-def _is_too_large(folder: Path) -> bool:
+def is_too_large(folder: Path) -> bool:
+    """Return whether a folder has more entries than a workspace can list."""
     count = 0
     for _, folders, files in os.walk(folder):
         if (count := count + len(folders) + len(files)) > manifest.ENTRIES_MAX:
