@@ -47,7 +47,7 @@ from typing import (
 
 import trio
 
-from swarm.client import deprecated, graph_job, submitter
+from swarm.client import graph_job, submitter
 from swarm.client import mesh as sync_mesh
 from swarm.client.jobs import futures, open_job
 from swarm.client.jobs.futures import ALL_COMPLETED, FIRST_COMPLETED, FIRST_EXCEPTION, loop_caller
@@ -92,17 +92,15 @@ T = TypeVar("T")
 
 
 class _Wrapper(Generic[S]):
-    """Has the attributes named in `same` as the wrapped object has them; those in `formerly` warn."""
+    """Has the attributes named in `same` as the wrapped object has them."""
 
     def __init__(self, sync: S) -> None:
         self.sync = sync
 
-    def __init_subclass__(cls, same: str = "", formerly: str = "") -> None:
+    def __init_subclass__(cls, same: str = "") -> None:
         super().__init_subclass__()
         for name in same.split():
             setattr(cls, name, property(operator.attrgetter(f"sync.{name}"), _setter(name), doc=""))
-        for name in formerly.split():
-            setattr(cls, name, deprecated.forwarded(f"sync.{name}"))
 
     def __repr__(self) -> str:
         return repr(self.sync)
@@ -161,11 +159,9 @@ class Future(
     futures.FutureProxy,
     same="add_waker array cancel cancelled done failure index job notify outcome output own_task progress "
     "ran remove_waker running_task supply task task_name unfetched unload wait_done",
-    formerly="as_input fetched leave_behind settle",
 ):
     """A future whose result is awaited. It also has `done`, `cancel`, `progress` and the like."""
 
-    @deprecated.also_accepting(deprecated.init_aio_future)
     def __init__(self, sync: futures.Future[T]) -> None:
         self.sync = sync
 
@@ -269,10 +265,6 @@ class Process(_Wrapper[process.Process], same="pid"):
 @final
 class GraphJob(_Wrapper[graph_job.GraphJob], same="id job state"):
     """A graph that was submitted."""
-
-    @deprecated.also_accepting(deprecated.init_aio_graph_job(graph_job.GraphJob))
-    def __init__(self, sync: graph_job.GraphJob) -> None:
-        super().__init__(sync)
 
     @functools.cached_property
     def futures(self) -> dict[Hashable, Future[Any]]:
@@ -379,17 +371,9 @@ class Mesh(
     _Wrapper[sync_mesh.Mesh],
     same="call_back engine environment name nodes_started on_close shows_output signing_key spawner "
     "use_environment",
-    formerly="fetch fetch_blocking in_session is_running node_name wake want_output",
 ):
     """A connected mesh; made by :func:`connect` and :func:`local`."""
 
-    @deprecated.also_accepting(deprecated.init_aio_mesh(sync_mesh.Mesh))
-    def __init__(self, sync: sync_mesh.Mesh) -> None:
-        self.sync = sync
-
-    keep_results = deprecated.keep_results
-    make_future = _plain(deprecated.make_future, Future)
-    map_with = deprecated.map_with
     add_work = _plain(sync_mesh.Mesh.add_work, Future)
     submit = _plain(sync_mesh.Mesh.submit, Future)
     submit_task = _plain(sync_mesh.Mesh.submit_task, Future)

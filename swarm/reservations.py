@@ -23,7 +23,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any, Final, NamedTuple, Self, TypeAlias, final
 
 from swarm.client.mesh import Mesh, own_mesh
-from swarm.client.node_rows import why_rejects, why_too_old, why_unavailable
+from swarm.client.node_rows import why_rejects, why_unavailable
 from swarm.client.processes.options import ProcessOptions
 from swarm.client.processes.process import ask
 from swarm.client.submitter import Submitter
@@ -40,7 +40,6 @@ from swarm.processes import (
     parent_pid,
     select,
 )
-from swarm.wire.levels import LEVEL
 from swarm.wire.processes import FIND, NODE_LOST
 
 __all__ = ["Bundle", "Reservation", "reserve", "unreserved"]
@@ -367,8 +366,7 @@ def _raise_failure(placed: _Placed, holders: list[Process]) -> None:
         state = holder.look()
         if state["state"] in ("failed", "killed") and state.get("reason") != NODE_LOST:
             reason = state.get("reason") or "it was killed"
-            hint = f" ({old})" if (old := why_too_old(row, LEVEL)) else ""
-            raise SwarmError(f"cannot reserve on {row['name']}: {reason.splitlines()[0]}{hint}")
+            raise SwarmError(f"cannot reserve on {row['name']}: {reason.splitlines()[0]}")
 
 
 def _kill(holders: list[Process]) -> None:
@@ -378,7 +376,7 @@ def _kill(holders: list[Process]) -> None:
 
 
 def holder_of(function: Callable[[], object] | None) -> Callable[[], None]:
-    """Return what the process of a bundle runs. Being nested, it travels to nodes of 0.2.0 by value."""
+    """Return what the process of a bundle runs."""
 
     def reservation() -> None:
         with Sender(parent_pid()) as sender:

@@ -41,7 +41,7 @@ def _detach(name: str, words: list[str], modules: list[str]) -> int:
     """Submit `python -m swarm.compat.spark WORDS` as a script, with the current folder and pyspark."""
     import swarm.compat.spark
     from swarm.cli.submit.arguments import SubmitArguments
-    from swarm.cli.submit.command import submit_command, with_snapshots
+    from swarm.cli.submit.command import submit_command, use_snapshots
     from swarm.cli.submit.launch import Work, launch
     from swarm.cli.submit.options import task_options
     from swarm.client.specs.options import make_options
@@ -62,7 +62,7 @@ def _detach(name: str, words: list[str], modules: list[str]) -> int:
     payload["name"] = "swarm-spark-submit.py"  # it is written beside the user's files
 
     def fill(job: ClientJob) -> Kept:
-        options = with_snapshots(job, payload, make_options(**task_options(args)))
-        return {name: job.builder.add_script(name, payload, options)}
+        use_snapshots(job, payload)
+        return {name: job.builder.add_script(name, payload, make_options(**task_options(args)))}
 
     return launch(Work(name, fill, is_script=True), args)

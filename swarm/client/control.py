@@ -11,10 +11,10 @@ from typing import Any, Final
 
 import trio
 
-from swarm.client.connection.locate import Reach, parse_address
-from swarm.client.node_rows import is_present, why_too_old
+from swarm.client.connection.locate import Reach
+from swarm.client.node_rows import is_present
 from swarm.client.specs.sendable import packed, readable
-from swarm.core.errors import ConnectFailed, SwarmError
+from swarm.core.errors import ConnectFailed
 from swarm.core.ids import NODE_ID_SIZE, Address, NodeId, parse_short
 from swarm.home.api_client import CallRefused
 from swarm.home.directory import Home
@@ -24,7 +24,6 @@ from swarm.net.security.identity import NodeKey
 from swarm.net.security.keys import ALPN_SWARM
 from swarm.net.streams.websocket import LinkLost
 from swarm.wire.codec import unpack_body_untrusted
-from swarm.wire.levels import LEVEL_0_9
 
 DIRECT_TIMEOUT_S: Final = 2.5
 
@@ -46,16 +45,14 @@ def ask_daemon(
     Raises:
         CallRefused: the node says no.
         ConnectFailed: it cannot be reached, or does not answer; it may have acted all the same.
-        SwarmError: its release is too old.
     """
     name = node["name"]
-    if reason := why_too_old(node, LEVEL_0_9):
-        raise SwarmError(f"{name}: {reason}, or run the command on that machine")
     node_id = parse_short(node["id"], NODE_ID_SIZE)
     fields = {"op": op, "args": dict(args), "by": _author(reach), "node": node_id, "timeout_s": timeout_s}
     request = packed(fields, f"the request {op!r}")
     may_relay = is_present(node) and not op.startswith("key_")
-    exchange = functools.partial(_exchange, reach, node_id, _addresses_of(node), may_relay)
+    addresses = [(host, port) for host, port in node["addresses"]]
+    exchange = functools.partial(_exchange, reach, node_id, addresses, may_relay)
     try:
         body = unpack_body_untrusted(trio.run(exchange, request, timeout_s))
     except (ConnectFailed, LinkLost, trio.TooSlowError) as error:
@@ -65,12 +62,6 @@ def ask_daemon(
     if code:
         raise CallRefused(code, f"{name}: {value}")
     return value
-
-
-def _addresses_of(node: Mapping[str, Any]) -> list[Address]:
-    if "addresses" in node:
-        return [(host, port) for host, port in node["addresses"]]
-    return [parse_address(node["address"])] if node["address"] else []  # the row is from an earlier release
 
 
 async def _exchange(

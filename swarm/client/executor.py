@@ -19,7 +19,6 @@ from collections.abc import Callable, Iterable, Iterator
 from queue import Empty, SimpleQueue
 from typing import Any, Final, ParamSpec, Protocol, TypeAlias, TypeVar, final
 
-from swarm.client import deprecated
 from swarm.client.errors import original_errors
 from swarm.client.jobs.futures import Future
 from swarm.core.errors import AttemptsExhausted, ConnectionLost, SwarmError
@@ -72,9 +71,6 @@ class Executor(concurrent.futures.Executor):
     Raises:
         ValueError: `max_workers` is less than 1.
     """
-
-    is_private = deprecated.forwarded("_dispatcher.mesh.is_private", "that of the mesh")
-    shows_output = deprecated.forwarded("_dispatcher.mesh.shows_output", "that of the mesh")
 
     def __init__(
         self,

@@ -7,7 +7,6 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from swarm.client import deprecated
 from swarm.client.connection.locate import Reach
 from swarm.client.connection.transport import NetTransport
 from swarm.client.console.task_output import is_shown
@@ -22,7 +21,6 @@ class LocalMesh(Mesh):
         nodes_started: the nodes.
     """
 
-    @deprecated.also_accepting(deprecated.init_local_mesh)
     def __init__(self, nodes: LocalNodes, environment: Mapping[str, Any] | None, output: bool | None) -> None:
         reach = Reach(nodes.invitation, nodes.addresses(), "swarm.local()")
         super().__init__(NetTransport(reach), reach.addresses, reach.mesh, Path(sys.argv[0]).name or "local")

@@ -28,7 +28,6 @@ from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, cast, overload
 
 import trio
 
-from swarm.client import deprecated
 from swarm.client.callback_thread import CallbackThread
 from swarm.client.connection.engine import Engine
 from swarm.client.connection.idempotency import name_work
@@ -37,7 +36,6 @@ from swarm.client.connection.script_restart import is_submitted
 from swarm.client.connection.session import Session
 from swarm.client.connection.session_loop import SessionLoop
 from swarm.client.connection.transport import NetTransport
-from swarm.client.console.stderr import say_once
 from swarm.client.console.task_output import is_shown
 from swarm.client.executor import Executor
 from swarm.client.graph_job import GraphJob
@@ -73,7 +71,6 @@ from swarm.client.submitter import Start, Submitter
 from swarm.client.waiting import futures_in, wait_for_some
 from swarm.core.errors import ConfigError, ConnectionLost, GraphError, LocalProtocolError, SwarmError
 from swarm.core.ids import GATHERED, JOB_ID_SIZE, Address, JobId, parse_short, short
-from swarm.core.node_names import named_apart
 from swarm.exec.ipc.environment import described
 from swarm.exec.runtime.folders.entered import entered
 from swarm.exec.runtime.progress_reporting import step_aside
@@ -82,7 +79,6 @@ from swarm.home.gaps import warn_of_gaps
 from swarm.serialization.sent_modules import SentModules
 from swarm.serialization.serialize import leave_out_folder
 from swarm.wire.job_part import ALLOWS_FAILURE
-from swarm.wire.levels import LEVEL_0_9
 from swarm.wire.messages import AUXILIARY
 
 if TYPE_CHECKING:
@@ -118,10 +114,6 @@ class Mesh:
         shows_output: whether what tasks print appears on stderr; see `swarm.client.console.task_output`.
         signing_key: signs what is submitted, None for unsigned work.
     """
-
-    keep_results = deprecated.keep_results
-    make_future = deprecated.make_future
-    map_with = deprecated.map_with
 
     def __init__(self, transport: NetTransport, addresses: list[Address], name: str, job_name: str) -> None:
         self.name: Final = name
@@ -203,11 +195,7 @@ class Mesh:
 
     def _folder_layers(self, environment: bytes) -> list[Data]:
         """Return what this script or task has written, for a task that is submitted now."""
-        layers = self._own_folder.layers_for(environment) if self._own_folder else []
-        if layers and self.engine.session.mesh_level < LEVEL_0_9:
-            say_once("warning: tasks do not see what this program has written until all nodes are upgraded")
-            return []
-        return layers
+        return self._own_folder.layers_for(environment) if self._own_folder else []
 
     def submit(
         self, function: Callable[..., Any] | Call | Program, /, *args: Any, **kwargs: Any
@@ -613,7 +601,7 @@ class Mesh:
 
     def nodes(self) -> list[dict[str, Any]]:
         """Return one mapping for each member of the mesh. Members with one name are called NAME-ID."""
-        return named_apart(self.call("nodes"))
+        return list(self.call("nodes"))
 
     def slots(self) -> int:
         """Return how many tasks of one core the living nodes can run at once."""
@@ -899,12 +887,10 @@ class Mesh:
         """Wait until a second node has the uploads of an accepted job; return False if none takes them."""
         return self._loop.call(lambda: self.engine.wait_copied(job))
 
-    def follow(self, job: ClientJob, give_up: Callable[[ClientJob], bool] | None = None) -> None:
-        """Wait until a job has ended; raises as :meth:`wait_accepted`. `give_up` is deprecated."""
+    def follow(self, job: ClientJob) -> None:
+        """Wait until a job has ended; raises as :meth:`wait_accepted`."""
         step_aside()
-        if give_up is not None:
-            deprecated.follow_until(job, give_up)
-        elif not job.is_finished():
+        if not job.is_finished():
             self._loop.call(lambda: self.engine.wait_finished(job))
         if job.error is not None:
             raise job.error
@@ -938,7 +924,7 @@ class Mesh:
         return NodeCaches(nodes)
 
     def allow_groups(self, job: ClientJob) -> None:
-        """Let a job use groups, slices and packs unasked, while the whole mesh knows them."""
+        """Let a job use groups, slices and packs unasked, which makes its tasks depend on the mesh."""
         job.builder.mesh_level = lambda: self.engine.session.mesh_level
         job.builder.memory_free = lambda: self.engine.session.memory_free
 

@@ -1,7 +1,7 @@
 """One task on each of several nodes, started at most once: the fan-out of `swarm run`, `cp` and upgrades.
 
 The leader fails a pinned task whose node is lost (`swarm.scheduler.leader.pinned_tasks`). The node list is
-polled as well: for nodes that are paused, and because a leader before 0.4 lets such a task wait for ever.
+polled as well, for nodes that are paused.
 """
 
 from __future__ import annotations
@@ -23,7 +23,6 @@ from swarm.client.specs.tasks import Call, Program, call_of, program
 from swarm.core.errors import ConnectionLost, SwarmError, TaskFailed
 from swarm.core.ids import NODE_ID_SIZE, parse_short
 from swarm.wire.job_part import TaskOptions
-from swarm.wire.levels import LEVEL_0_1, LEVEL_0_4
 
 if TYPE_CHECKING:
     from swarm.client.management.session import WorkSession
@@ -91,19 +90,16 @@ class NodeCalls:
         self._gone_since: dict[str, float] = {}
         self.has_cancelled = False
 
-    def submit_each(
-        self, nodes: Sequence[Row], submit: Callable[[Row], Future[Any]], level: int = LEVEL_0_1
-    ) -> dict[str, str]:
+    def submit_each(self, nodes: Sequence[Row], submit: Callable[[Row], Future[Any]]) -> dict[str, str]:
         """Submit a task for each node that would run it; return why not, for the others.
 
         Args:
             nodes: rows of :meth:`swarm.Mesh.nodes`.
             submit: takes the present row of a node, and returns the future of a task that is pinned to it.
-            level: the feature level that the task needs.
         """
         refusals = {}
         for node in current_rows(self._mesh, nodes):
-            if reason := why_not_callable(self._mesh, node, level):
+            if reason := why_not_callable(self._mesh, node):
                 refusals[node["id"]] = reason
             else:
                 self.open[node["id"]] = submit(node)
@@ -158,9 +154,8 @@ class NodeCalls:
             self._poll_at = now + POLL_S
         reasons = {node: reason for node in nodes if (reason := why_unavailable(rows.get(node)))}
         self._gone_since = {one: self._gone_since.get(one, now) for one in reasons if reasons[one] == GONE}
-        wait_s = LEADER_S if self._mesh.engine.session.leader_level >= LEVEL_0_4 else 0.0
         return {
-            one: why for one, why in reasons.items() if self._gone_since.get(one, -math.inf) + wait_s <= now
+            one: why for one, why in reasons.items() if self._gone_since.get(one, -math.inf) + LEADER_S <= now
         }
 
     def running(self) -> list[str]:
@@ -235,17 +230,12 @@ class NodeCalls:
 
 
 def call_on_each(
-    mesh: WorkSession, nodes: Sequence[Row], name: str, function: Callable[..., Any], *args: Any, level: int
+    mesh: WorkSession, nodes: Sequence[Row], name: str, function: Callable[..., Any], *args: Any
 ) -> dict[str, tuple[Any, str]]:
-    """Call a function on each node, as a job of that name; return (value, error text) by the node's id.
-
-    `level` is the feature level from which on nodes have the function.
-    """
+    """Call a function on each node, as a job of that name; return (value, error text) by the node's id."""
     calls = NodeCalls(mesh)
     with mesh.open_job(name) as job:
-        refusals = calls.submit_each(
-            nodes, lambda node: job.submit(call_on(node, name, function, *args)), level
-        )
+        refusals = calls.submit_each(nodes, lambda node: job.submit(call_on(node, name, function, *args)))
         outcomes: dict[str, tuple[Any, str]] = {node: (None, reason) for node, reason in refusals.items()}
         while calls.open:
             outcomes.update(calls.take_ended())

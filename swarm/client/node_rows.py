@@ -33,17 +33,8 @@ def why_unavailable(node: Mapping[str, Any] | None) -> str:
 
 
 def feature_level(node: Mapping[str, Any]) -> int:
-    """Return what a node (a row of :meth:`swarm.Mesh.nodes`) understands: 3 for swarm 0.3, and so on."""
+    """Return what a node (a row of :meth:`swarm.Mesh.nodes`) understands: 9 for swarm 0.9, and so on."""
     return level_of(dict(node))
-
-
-def why_too_old(node: Mapping[str, Any], level: int) -> str:
-    """Return that a node lacks a feature level, "" when it has it."""
-    return (
-        "the node runs an older release of swarm; upgrade it with `swarm upgrade`"
-        if feature_level(node) < level
-        else ""
-    )
 
 
 def why_rejects(mesh: WorkSession, node: Mapping[str, Any]) -> str:
@@ -52,6 +43,6 @@ def why_rejects(mesh: WorkSession, node: Mapping[str, Any]) -> str:
     return why_refused("" if key is None else key.id, trusted) if trusted else ""
 
 
-def why_not_callable(mesh: WorkSession, node: Mapping[str, Any], level: int) -> str:
-    """Return why a node would not run this client's task of a feature level now, "" when it would."""
-    return why_unavailable(node) or why_too_old(node, level) or why_rejects(mesh, node)
+def why_not_callable(mesh: WorkSession, node: Mapping[str, Any]) -> str:
+    """Return why a node would not run this client's task now, "" when it would."""
+    return why_unavailable(node) or why_rejects(mesh, node)

@@ -23,7 +23,6 @@ from swarm.core.errors import ConfigError
 from swarm.deploy import receiving
 from swarm.deploy.receiving import Entry
 from swarm.deploy.sources import PIECE_BYTES, PIECES_AHEAD, list_sources, read_piece, spans_of
-from swarm.wire.levels import LEVEL_0_2
 
 
 @dataclasses.dataclass(frozen=True)
@@ -120,7 +119,7 @@ class _Copy:
             self._nodes[node["id"]] = node
             return self._job.submit(call_on(node, "check", receiving.check, *about))
 
-        for key, reason in self.calls.submit_each(list(self._nodes.values()), check, LEVEL_0_2).items():
+        for key, reason in self.calls.submit_each(list(self._nodes.values()), check).items():
             self._fail(key, reason)
         self._wait()
         pieces = []

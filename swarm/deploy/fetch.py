@@ -28,7 +28,6 @@ from swarm.deploy.receiving import Entry, Refusal
 from swarm.deploy.sources import PIECES_AHEAD, Listed, Span, list_sources, read_piece, spans_of
 from swarm.formats.file_names import LocalNames
 from swarm.patterns import local_glob
-from swarm.wire.levels import LEVEL_0_3
 
 
 def copy_from_node(
@@ -54,9 +53,7 @@ def copy_from_node(
         ConnectionLost: no node of the mesh answers any more.
     """
     name, listing = " ".join(["cp", f"{node['name']}:", *sources]), (list_on_node, list(sources), recursive)
-    return fetch_listed(
-        mesh, node, name, listing, LEVEL_0_3, directory, force=force, on_progress=on_progress
-    )[0]
+    return fetch_listed(mesh, node, name, listing, directory, force=force, on_progress=on_progress)[0]
 
 
 def fetch_listed(
@@ -64,7 +61,6 @@ def fetch_listed(
     node: Mapping[str, Any],
     name: str,
     listing: tuple[Any, ...],
-    level: int,
     directory: Path,
     *,
     force: bool,
@@ -76,11 +72,10 @@ def fetch_listed(
         mesh, node, directory, force, on_progress: as for :func:`copy_from_node`.
         name: of the job.
         listing: the function, which returns (`Listed`, error text), and its arguments.
-        level: the feature level from which on nodes have it.
     """
     root = directory.absolute()
     state = NodeCopy(node["name"], node["id"], path=str(root))
-    error = why_not_callable(mesh, node, level)
+    error = why_not_callable(mesh, node)
     if not error:
         job = mesh.open_job(readable(name[:100]))
         fetch = _Fetch(mesh, job, node, state, on_progress or (lambda _states: None))

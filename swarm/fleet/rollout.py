@@ -299,7 +299,7 @@ class Rollout:
     def _call(self, node: Row, step: Callable[..., Any], *args: Any) -> tuple[Any, str]:
         """Run a step on a node; on this machine's own without a task, since it may run none."""
         if node["id"] != self._direct_id:
-            outcomes = call_on_each(self._mesh(), [node], self._action, step, None, *args, level=LEVEL_0_3)
+            outcomes = call_on_each(self._mesh(), [node], self._action, step, None, *args)
             return outcomes[node["id"]]
         try:
             python = call_local(self._home, "maintenance.state")["python"]

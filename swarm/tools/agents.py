@@ -22,7 +22,6 @@ from swarm.client.processes.channels import presence
 from swarm.client.processes.mailbox import current_mailbox
 from swarm.core.errors import SwarmError
 from swarm.processes import Receiver, Sender, parent_pid
-from swarm.wire.levels import LEVEL_0_3
 
 END: Final = 0
 DATA: Final = 1
@@ -212,7 +211,7 @@ class Agent:
         self.lost: NodeLost | None = None
         self._mesh, self._patience_s = mesh, patience_s
         if pid is None:
-            if reason := why_not_callable(mesh, node, LEVEL_0_3):
+            if reason := why_not_callable(mesh, node):
                 raise SwarmError(f"{node['name']}: {reason}")
             pid = mesh.options(cpus=0, tags=[f"id={node['id']}"]).spawn(agent).pid
         self._link, self._numbers, self._lock = _Link(pid), itertools.count(), threading.Lock()

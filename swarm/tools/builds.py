@@ -36,7 +36,6 @@ from swarm.tools.commands import write_all
 from swarm.tools.compilers import SOCKET_VARIABLE, Compiler, find_equal, identify, wrapped_path
 from swarm.tools.distccd import Request, compile_file, has_succeeded, read_request
 from swarm.tools.programs import install_line, shell_status, write_script
-from swarm.wire.levels import LEVEL_0_3
 
 HERE: Final = ""
 """In place of a node's name."""
@@ -239,8 +238,7 @@ class Gateway:
         nodes = {
             row["id"]: {**row, "cores": max(1, int(row["slots"])), "speed": row["speed"] or 0}
             for row in named_apart([row for row in rows if is_present(row)])
-            if (self._chosen is None or row["id"] in self._chosen)
-            and not why_not_callable(mesh, row, LEVEL_0_3)
+            if (self._chosen is None or row["id"] in self._chosen) and not why_not_callable(mesh, row)
         }
         with self._changed:
             self._nodes = nodes

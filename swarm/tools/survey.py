@@ -11,7 +11,6 @@ from swarm.core.errors import SwarmError
 from swarm.net.interfaces import choose_usable, list_interfaces
 from swarm.reservations import host_of
 from swarm.trees.walk import listed
-from swarm.wire.levels import WORKSPACE_LEVEL
 
 NAMES_MAX: Final = 5
 
@@ -48,16 +47,7 @@ def survey(
 
     ``probe(*args)`` runs on each node, and returns its kind and facts or raises `Unfit`.
     """
-    outcomes = call_on_each(
-        mesh,
-        nodes,
-        "survey",
-        _look_around,
-        [host_of(row) for row in nodes],
-        probe,
-        args,
-        level=WORKSPACE_LEVEL,
-    )
+    outcomes = call_on_each(mesh, nodes, "survey", _look_around, [host_of(row) for row in nodes], probe, args)
     kinds: dict[str, list[Site]] = {}
     unfit = {}
     for node in sorted(nodes, key=lambda row: row["name"]):

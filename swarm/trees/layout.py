@@ -26,7 +26,7 @@ class Layout(NamedTuple):
         needs_tracing: whether a node that cannot translate paths has to refuse the tasks.
         places: the names of the folders and files that are described in full.
         inodes: of those, if a node that sees the very same may use them directly.
-        by_name: those that tasks may also read by their base names.
+        by_name: those that ``--with`` has named.
         home_link: the path by which the client knows its home folder, if that leads through a link.
         home_identity: tells that folder from another at the same path.
     """

@@ -17,10 +17,6 @@ class ClientRefused(SwarmError):
     """The client has answered a request with an error."""
 
 
-class NotAwaited(ClientRefused):
-    """The client refuses the files of a task that runs again because its result was lost."""
-
-
 class NeedsPrivileges(SwarmError):
     """A task starts a setuid program or a debugger, which cannot be traced; the message says which."""
 

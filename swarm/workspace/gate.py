@@ -49,7 +49,6 @@ class Gate:
         self.claims: set[str] = set()
         self._stored: dict[str, str] | None = None
         self._roots = tuple([f"{root}/" for root in header.roots.splitlines() if header.is_of_windows])
-        self._by_name = {os.path.basename(one): one for one in header.layout.by_name}
 
     def answer(self, request: Request | None) -> int | None:
         """Make the file of a call ready; see `Tracer`.
@@ -118,14 +117,6 @@ class Gate:
                 return
         raise FileUnavailable(_OTHER_CASE.format(name, stored))
 
-    def _match_base_name(self, request: Request) -> None:
-        """Let a task read an added folder by its base name, under which 0.5.0 put it into the project."""
-        if any([name in request.given for name in self._by_name]) and not os.path.lexists(request.path):
-            layout, root = self._header.layout, self._tree.root
-            first, slash, rest = layout.own_name(self._name_of(request.path)).partition("/")
-            if first in self._by_name and not os.path.lexists(f"{root}/{layout.project}/{first}"):
-                request.redirect(f"{root}/{self._by_name[first]}{slash}{rest}")
-
     def why_misspelled(self, paths: list[str]) -> str:
         """Name the first of the paths that an unwatched task has missed which exists in another case."""
         for name in filter(None, map(self._name_of, dict.fromkeys(paths))):
@@ -136,8 +127,6 @@ class Gate:
     def _prepare(self, request: Request) -> None:
         if self._header.folds_case:
             self._match_case(request)
-        if self._by_name and not request.is_change and request.action != RUN:
-            self._match_base_name(request)
         self._fill_leaving(request)
         tree, action, path, flags = self._tree, request.action, request.path, request.flags
         if action in (LOOK, READ_LINK, USE):

@@ -11,7 +11,6 @@ import pytest
 
 import swarm
 from swarm.client.mesh import current_mesh, default_mesh
-from swarm.client.views.job_model import rough_left_s
 from swarm.client.views.scripts import shown_total
 from swarm.core.errors import LocalProtocolError
 from tests.mesh_processes import wait_for
@@ -129,10 +128,10 @@ def test_reported_items_are_counted_in_place_of_tasks(mesh, capfd):
     wait_for(lambda: any(one["job"] == job.id and one["tasks"]["failed"] for one in mesh.jobs()))
     wait_for(sleeping.running)
     row = row_after(70, None)
-    assert (shown_total(row["tasks"]), rough_left_s(row)) == ("?", None)
+    assert (shown_total(row["tasks"]), row.get("left_s")) == ("?", None)
     row = row_after(100, 400)
     assert (shown_total(row["tasks"]), row["tasks"]["failed"]) == (400, 0)
-    assert rough_left_s(row) == pytest.approx(3 * row["wall_s"], abs=0.06)
+    assert row.get("left_s") == pytest.approx(3 * row["wall_s"], abs=0.06)
     job.report_items(400, 400)
     job.close(cancel=True)
     wait_for(lambda: states(mesh, "items") == ["done"])

@@ -42,7 +42,7 @@ def read_events(monitor: Monitor, view: MeshView) -> Row:
             return accounts[-1]
     if accounts:
         return accounts[0]
-    raise SwarmError("no node tells its events at present; nodes of swarm 0.1.0 never do")
+    raise SwarmError("no node tells its events at present; see `swarm doctor`")
 
 
 def described(logged: list[Row], witness: Row, nodes: list[Row]) -> list[Row]:

@@ -15,7 +15,6 @@ import trio
 from swarm.client.mesh import Mesh
 from swarm.client.monitor import MeshView, Monitor, Row
 from swarm.client.node_rows import is_present
-from swarm.client.views.job_model import rough_left_s
 from swarm.core.errors import SwarmError
 
 INTERVAL_S: Final = 1.0
@@ -105,7 +104,7 @@ class Feed:
 
     def _take(self, view: MeshView) -> None:
         now = round(time.time(), 2)
-        self.view = replace(view, jobs=[{**job, "left_s": rough_left_s(job)} for job in view.jobs])
+        self.view = replace(view, jobs=[{"left_s": None, **job} for job in view.jobs])
         point = point_of(view, now)
         self.history.append(point if point["done"] is None else {**point, "done": self._count_done(view)})
         while self.history and not 0 <= now - self.history[0]["time"] <= HISTORY_S:

@@ -41,12 +41,11 @@ def install_command(
     check_selection(everywhere, selected)
     from swarm.client.node_calls import call_on_each
     from swarm.deploy.ssh_keys import authorize, find_identity, read_keys
-    from swarm.wire.levels import LEVEL_0_2
 
     keys = read_keys(find_identity(identity))
     with connect(home, mesh, "swarm key install") as opened:
         nodes = choose_sorted(opened.nodes(), selected)
-        outcomes = call_on_each(opened, nodes, "key install", authorize, keys, dry_run, level=LEVEL_0_2)
+        outcomes = call_on_each(opened, nodes, "key install", authorize, keys, dry_run)
     rows: list[dict[str, Any]] = []
     for node in nodes:
         value, error = outcomes[node["id"]]

@@ -16,11 +16,10 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple, final
 
 from swarm.cli.doctor.sample import DECLINED, HELPERS
-from swarm.client.node_rows import why_too_old, why_unavailable
+from swarm.client.node_rows import why_unavailable
 from swarm.core.errors import ConfigError
 from swarm.exec.runtime.startup import with_startup
 from swarm.wire.facts import CANNOT_FETCH
-from swarm.wire.levels import WORKSPACE_LEVEL
 
 OK: Final = "ok"
 SKIPPED: Final = "skipped"
@@ -98,7 +97,7 @@ class Trials:
 
     def _on(self, node: dict[str, Any]) -> list[Trial]:
         trials: list[Trial] = []
-        obstacle = why_unavailable(node) or why_too_old(node, WORKSPACE_LEVEL)
+        obstacle = why_unavailable(node)
         for work in _ARGUMENTS:
             if work.startswith("pool") and node["id"] == self._own_id:
                 obstacle = obstacle or "pools use this computer without its node"

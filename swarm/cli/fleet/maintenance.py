@@ -186,19 +186,18 @@ def _show_drain(report: DrainReport, mesh: Mesh, node: dict[str, Any]) -> None:
 
     if report.is_due():
         with contextlib.suppress(SwarmError, TimeoutError, OSError):  # it may have just gone
-            if work := Monitor(mesh).ask_node(node["id"], "tasks"):  # which earlier releases tell too
+            if work := Monitor(mesh).ask_node(node["id"], "tasks"):
                 report.show({"tasks": [task["name"] for task in work["tasks"]]})
 
 
 def _roll(action: str, given: dict[str, Any], act: Callable[[Rollout, Row], str]) -> int:
     """Act on one node after the other until one fails; return the exit code."""
-    from swarm.core.node_names import named_apart
     from swarm.fleet.rollout import Failed, Rollout, Skipped
 
     rollout = Rollout(action, given["home"], given["mesh"], given["drain"], given["timeout"])
     rows: dict[str, dict[str, str]] = {}
     with contextlib.closing(rollout):
-        nodes = choose_nodes(named_apart(rollout.nodes()), given["selected"])
+        nodes = choose_nodes(rollout.nodes(), given["selected"])
         for node in rollout.in_turn(nodes):
             name = node["name"]
             rollout.on_drain = functools.partial(_show_drain, DrainReport(name))

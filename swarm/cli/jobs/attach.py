@@ -20,7 +20,7 @@ from swarm.cli.jobs.unfinished.stdout import ScriptOutput, keeps_stdout
 from swarm.cli.shared import complain, connect, job_argument, json_option, mesh_options
 from swarm.client.management.queries import ENDED, asker, job_details
 from swarm.core.ids import JOB_ID_SIZE, parse_short
-from swarm.wire.levels import LEVEL_0_7
+from swarm.wire.levels import LEVEL
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -105,7 +105,7 @@ def attach_command(
 
 def _count_incomplete(opened: Mesh, job: bytes, received: Counter[int]) -> int:
     """Report the commands of `swarm run` that have printed more than was received; return how many."""
-    sizes = asker(opened)("results", {"job": job, "first": 0, "level": LEVEL_0_7}).get("printed", [])
+    sizes = asker(opened)("results", {"job": job, "first": 0, "level": LEVEL}).get("printed", [])
     incomplete = [task for task, size in sizes if received[task] < int(size or 0)]
     if incomplete:
         complain(f"the log has only part of the output of {len(incomplete)} of the job's commands")

@@ -35,7 +35,6 @@ from swarm.client.management.queries import ENDED, asker, job_row
 from swarm.client.management.results import list_results
 from swarm.core.errors import SwarmError
 from swarm.core.ids import JOB_ID_SIZE, parse_short, short
-from swarm.wire.levels import LEVEL_0_7
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -113,7 +112,7 @@ def retry_command(identity: str, **values: Any) -> int:
         row = job_row(asker(opened), identity)
         if not args.update and (retry := _stored_retry(opened, row)):
             return _run(opened, *retry, row["job"], args)
-        _check_update(opened, row)
+        _check_update(row)
     from swarm.cli.jobs.retrying.update import Update
 
     again = Update(row["job"], args.submitted_at)
@@ -150,11 +149,9 @@ def _stored_retry(opened: Mesh, row: dict[str, Any]) -> tuple[ClientJob, int, by
     return None
 
 
-def _check_update(opened: Mesh, row: dict[str, Any]) -> None:
+def _check_update(row: dict[str, Any]) -> None:
     if row["state"] not in ENDED:
         raise SwarmError(f"job {row['job']} has not ended; wait for it, or `swarm cancel {row['job']}`")
-    if opened.engine.session.mesh_level < LEVEL_0_7:
-        raise SwarmError("--update needs swarm 0.7 on all nodes; run `swarm upgrade`")
 
 
 def _limit_words(args: RetryArguments) -> list[str]:

@@ -68,7 +68,7 @@ class JobStatus:
 
 
 def _own_counts(job: ClientJob) -> ProgressReport:
-    """Return what the subscription says without a report, which a leader before 0.9 does not send."""
+    """Return what the subscription says before the first report."""
     stage = Stage("tasks")
     stage.total, stage.done, stage.failed, stage.running = job.counts
     return ProgressReport(

@@ -21,8 +21,6 @@ def credit_command(wide: bool, home: Path | None, mesh: str, as_json: bool) -> N
     7 idle days.
     """
     nodes = ask("nodes", {}, home, mesh)
-    if any(["credit" not in node for node in nodes]):
-        raise click.ClickException("the node that was asked runs swarm 0.1.0 and keeps no credit; upgrade it")
     rows = [{key: node[key] for key in ("name", "id", "state")} | node["credit"] for node in nodes]
     rows.sort(key=lambda row: (-row["total"], row["name"]))
     if as_json:

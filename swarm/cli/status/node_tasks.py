@@ -76,12 +76,9 @@ def stack_of(mesh: Mesh, node: str, job: str, task: int) -> str:
 
 def _ask(mesh: Mesh, node: str, subject: str) -> dict[str, Any]:
     try:
-        answer = Monitor(mesh).ask_node(node, subject)
+        return dict(Monitor(mesh).ask_node(node, subject))
     except (SwarmError, TimeoutError, OSError) as error:
         raise SwarmError(f"the node cannot be reached from here ({error}); see `swarm doctor`") from None
-    if not isinstance(answer, dict):
-        raise SwarmError("the node runs an older release of swarm, which does not tell this; upgrade it")
-    return answer
 
 
 def task_label(task: Row) -> str:

@@ -23,7 +23,6 @@ from swarm.cli.tables import table_lines
 from swarm.cli.text import counted, printable, state_text
 from swarm.client.monitor import MeshView, Monitor
 from swarm.client.node_rows import is_present
-from swarm.client.views.job_model import rough_left_s
 from swarm.client.views.scripts import folded, shown_total
 from swarm.formats.terminal import seconds_text
 
@@ -178,7 +177,7 @@ def _node_row(node: dict[str, Any], signs: str) -> list[object]:
 
 
 def _job_row(job: dict[str, Any], signs: str) -> list[object]:
-    counts, left_s = job["tasks"], rough_left_s(job)
+    counts, left_s = job["tasks"], job.get("left_s")
     name = str(job["name"])
     return [
         job["job"][:8],

@@ -22,17 +22,15 @@ from swarm.cli.submit.input_files import (
 from swarm.cli.submit.launch import Kept, Work, launch
 from swarm.cli.submit.options import JobCommand, job_options, task_options
 from swarm.cli.windows_words import local_path, with_slashes
-from swarm.core.errors import SwarmError
 from swarm.exec.ipc.variables import IN_PLACE_VARIABLE, UNCHECKED_VARIABLE
 from swarm.exec.runtime.workspace.windows_defaults import ENCODING_VARIABLE, windows_encoding
 from swarm.trees.walk import absolute
-from swarm.wire.levels import LEVEL_0_7, LEVEL_0_9
 from swarm.wire.messages import ENCODING_RAW
+from swarm.wire.snapshots import PAYLOAD_KEY
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
     from swarm.client.specs.parts import Data
-    from swarm.wire.job_part import TaskOptions
     from swarm.workspace.project import Workspace
 
 SCRIPT_ENDINGS: Final = (".py", ".pyw")
@@ -190,32 +188,16 @@ def _command(words: tuple[str, ...], options: dict[str, Any], args: SubmitArgume
     name = Path(words[0]).name
 
     def fill(job: ClientJob) -> Kept:
-        built.has_snapshots = is_live and _use_snapshots(job)
+        if is_live:
+            job.meta[PAYLOAD_KEY] = built.has_snapshots = True
         return {name: job.builder.add_task(built)}
 
     return _with_files(Work(name, fill, is_command=True, words=words), workspace)
 
 
-def _use_snapshots(job: ClientJob) -> bool:
-    """Let the result of a job be a snapshot, unless a member that may lead it would drop the segments."""
-    from swarm.wire.snapshots import PAYLOAD_KEY
-
-    if not 0 < job.builder.mesh_level() < LEVEL_0_7:
-        job.meta[PAYLOAD_KEY] = True
-    return PAYLOAD_KEY in job.meta
-
-
-def with_snapshots(job: ClientJob, payload: dict[str, object], options: TaskOptions) -> TaskOptions:
-    """Have the payload of a script ask for snapshots where that is possible; return its options then."""
-    from swarm.client.specs.options import at_level
-    from swarm.wire.snapshots import PAYLOAD_KEY
-
-    if _use_snapshots(job):
-        payload[PAYLOAD_KEY] = True
-        return at_level(options, LEVEL_0_7)
-    if "checkpoint" in payload:
-        complain("warning: no checkpoint is saved while an older release leads; run `swarm upgrade`")
-    return options
+def use_snapshots(job: ClientJob, payload: dict[str, object]) -> None:
+    """Let the result of a script's job be a snapshot."""
+    job.meta[PAYLOAD_KEY] = payload[PAYLOAD_KEY] = True
 
 
 def _script(words: tuple[str, ...], options: dict[str, Any], args: SubmitArguments) -> Work:
@@ -262,9 +244,8 @@ def _script(words: tuple[str, ...], options: dict[str, Any], args: SubmitArgumen
             job.meta["script"] = readable(str(Path(words[0]).absolute()))  # for `swarm retry` to compare
         _ask_for_reuse(job, args)
         asked = make_options(**{"cpus": 0, **options})
-        return {
-            name: job.builder.add_script(name, payload, with_snapshots(job, payload, asked), _as_input(piped))
-        }
+        use_snapshots(job, payload)
+        return {name: job.builder.add_script(name, payload, asked, _as_input(piped))}
 
     hint = ""
     if re.search(r"^(from|import) pyspark\b", str(payload["source"]), re.MULTILINE):
@@ -278,8 +259,6 @@ def _ask_for_reuse(job: ClientJob, args: SubmitArguments) -> None:
     from swarm.wire.job_part import REUSE
 
     if args.reuse:
-        if job.builder.mesh_level() < LEVEL_0_9:
-            raise SwarmError("--reuse and --rerun need swarm 0.9 on all nodes; run `swarm upgrade`")
         job.meta[REUSE] = {"rerun": list(map(readable, args.rerun)), "is_dry": args.dry_run}
 
 

@@ -103,8 +103,7 @@ def workspace_for(
 ) -> tuple[Workspace, list[Path]]:
     """Return the workspace of a command line, not scanned yet, and what ``--with`` puts into the project.
 
-    A path outside stays where it is. If the work uses its base name instead, as it had to up to 0.5.0, the
-    project gets a copy too.
+    A path outside stays where it is. The project also gets a copy of a file that the work does not name so.
     """
     from swarm.trees.privacy import is_home
     from swarm.trees.selection import mentions_of
@@ -133,11 +132,7 @@ def workspace_for(
 
 def _is_used_by_name(path: Path, mentions: Mentions) -> bool:
     paths = mentions.read | mentions.written
-    if any([absolute(os.path.expanduser(named)).is_relative_to(path) for named in paths]):  # noqa: PTH111 - likewise
-        return False
-    names = {named.partition("/")[0] for named in paths}
-    names |= {module.partition(".")[0] for module in mentions.modules}
-    return path.is_file() or (path.name in names and not os.path.lexists(path.name))
+    return path.is_file() and path not in [absolute(os.path.expanduser(named)) for named in paths]  # noqa: PTH111 - likewise
 
 
 def use_workspace(workspace: Workspace | None, options: dict[str, Any]) -> None:

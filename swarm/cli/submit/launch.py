@@ -33,7 +33,6 @@ from swarm.client.management.misses import allows_missing
 from swarm.client.management.results import STDOUT, Result
 from swarm.core.errors import ConfigError, StorageError, SwarmError
 from swarm.core.ids import short
-from swarm.wire.levels import LEVEL_0_7
 from swarm.wire.messages import INLINE_SIZE_MAX
 
 if TYPE_CHECKING:
@@ -168,8 +167,6 @@ def launch(work: Work, args: JobArguments) -> int:
 
 def _fill(opened: Mesh, job: ClientJob, work: Work, args: JobArguments) -> tuple[Kept, Submission | None]:
     """Add the tasks to a job; under `swarm retry --update`, without those that are reused."""
-    if work.has_steps and opened.engine.session.mesh_level < LEVEL_0_7:
-        raise SwarmError("a workflow with --workspace needs swarm 0.7 on all nodes; run `swarm upgrade`")
     if work.reused_file and not running_update():
         from swarm.cli.jobs.retrying.update import update_latest
 

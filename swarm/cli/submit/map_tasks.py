@@ -130,12 +130,11 @@ class MapTasks:
     def _fill(self, job: ClientJob) -> Kept:
         from swarm.client.packages.status import status
         from swarm.client.progress import is_wanted
-        from swarm.wire.levels import LEVEL_0_7
 
         added = job.table.bare
         # The runs of a quorum have to give equal outputs.
         has_records = len(self._rows) <= RECORDED_TASKS_MAX and not self._args.quorum
-        has_records &= job.builder.mesh_level() >= LEVEL_0_7
+        has_records &= job.builder.mesh_level() > 0
 
         def progress() -> str:
             is_shown = added and is_wanted()  # the first task may show the progress of its packages

@@ -39,7 +39,6 @@ class Cancels:
         table.unsent.extend(tasks[TASKS_MAX:])
         if tasks and not is_left_to_next_attempt(self._job):
             tasks, self._needed, self._is_asking = self._needed + tasks[:TASKS_MAX], [], True
-            # Under "task", not a new name: a leader of 0.1.0 would else cancel the whole job.
             question = {"job": self._job.job, "task": tasks, "parts": self._parts}
             self._session.call("cancel", question, lambda answer: self._on_answer(tasks, answer))
 

@@ -51,7 +51,6 @@ from swarm.net.streams.compression import Compression
 from swarm.net.streams.websocket import WebSocket
 from swarm.net.transfer.batches import BATCH_BYTES_MAX
 from swarm.wire.job_part import AVOID, HOME
-from swarm.wire.levels import LEVEL_0_4, LEVEL_0_9
 from swarm.wire.processes import META_KEY
 
 WELCOME_TIMEOUT_S: Final = 5.0
@@ -125,7 +124,7 @@ class Engine:
             session, self.results, self.call, self._put, self._wait_for_news
         )
         self._backlogs: dict[JobId, Backlog] = {}
-        self._compression: Final = Compression()
+        self.objects.compression = Compression()
         self._thread = 0
         self._unwatched: dict[JobId, bool] = {}
         self._is_urgent = self._was_urgent = False
@@ -568,7 +567,6 @@ class Engine:
 
     async def _upload_all(self, link: WebSocket, outgoing: list[Outgoing]) -> None:
         self._is_uploading = True
-        self.objects.compression = self._compression if self.session.mesh_level >= LEVEL_0_4 else None
         try:
             put_batch = functools.partial(self.objects.put_batch, self.address)
             kinds = {item[1].durability for item in outgoing if not isinstance(item, bytes)}
@@ -741,8 +739,8 @@ class Engine:
             return None
         if backlog is not None and part is not None:
             backlog.add(part, now)
-            # From this level on, the next attempt of a script picks up only parts that are on a disk.
-            part.may_run_first |= "life" in job.meta and self.session.mesh_level >= LEVEL_0_9
+            # The next attempt of a script picks up only parts that are on a disk.
+            part.may_run_first |= "life" in job.meta
         return part
 
     def notify(self) -> None:

@@ -24,7 +24,6 @@ from swarm.core.durability import Durability, Targets, borrowers
 from swarm.core.errors import ConfigError, ConnectionLost, SwarmError
 from swarm.core.ids import Address, JobId, NodeId, short
 from swarm.net.transfer.object_client import ObjectClient
-from swarm.wire.levels import LEVEL_0_4, LEVEL_0_5, LEVEL_0_6
 from swarm.wire.messages import LEND
 
 MEMORY_BYTES_MAX: Final = 128 * 1024 * 1024
@@ -88,9 +87,7 @@ class Loans:
         lent = session.lent().values() if size else ()
         files = [Path(path) for one in uploads if one.file is not None for path in one.file.paths()]
         can_lend = (
-            # An older leader would leave a job with one copy when its node drains.
-            session.mesh_level >= (LEVEL_0_5 if wanted is Durability.LENT else LEVEL_0_4)
-            and all([one.durability is not Durability.REPLICATED for one in uploads])
+            all([one.durability is not Durability.REPLICATED for one in uploads])
             and not (written and any([file.is_relative_to(written) for file in files]))
             and size + sum([len(one.data) for some in lent for one in some.values()]) <= MEMORY_BYTES_MAX
             and self._targets.usable(self._borrowers(wanted), session.node, trio.current_time())
@@ -103,12 +100,12 @@ class Loans:
         session = self._session
         is_large = sum([upload.size for upload in uploads]) >= DEFERRED_BYTES_MIN
         runs_tasks = any([peer.cores for peer in session.peers if peer.node == session.node])
-        return is_large and self.is_near and runs_tasks and session.mesh_level >= LEVEL_0_6
+        return is_large and self.is_near and runs_tasks
 
     def may_lend_calls(self) -> bool:
         """Return whether a job with the durability `SESSION` may lend more calls."""
         size = sum([calls.size for calls in self._session.lent_calls.values()])
-        return self._session.mesh_level >= LEVEL_0_5 and size <= MEMORY_BYTES_MAX
+        return size <= MEMORY_BYTES_MAX
 
     async def put(self, attached: Address, batch: Batch) -> bool:
         """Give a node some lent uploads; return False if the attached one is to get them in the usual way.
@@ -120,7 +117,7 @@ class Loans:
         session, size = self._session, sum([item[1].size for item in batch])
         durability = batch[0][1].durability
         assert durability is not None, "the part of an upload has been taken"
-        while session.mesh_level >= LEVEL_0_4:
+        while True:
             began_at, peers = trio.current_time(), {peer.node: peer for peer in session.peers}
             node = self._targets.choose(self._borrowers(durability), session.node, size, began_at)
             if not node:
@@ -168,7 +165,7 @@ class Loans:
         why += f", and {node}, which has the only copy, is down"
         if upload.durability is Durability.SESSION:
             self._lost.setdefault(job, {})[upload.task] = why
-            return not 0 < self._session.leader_level < LEVEL_0_5
+            return True
         if (job, upload.node) not in self._told:
             self._told.add((job, upload.node))
             say(

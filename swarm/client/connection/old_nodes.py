@@ -11,7 +11,7 @@ from typing import final
 from swarm.client.connection.session import Session
 from swarm.client.jobs.notices.left_out import say_left_out
 from swarm.core.errors import SwarmError
-from swarm.wire.levels import LEVEL_0_5, level_of
+from swarm.wire.levels import level_of
 
 
 @final
@@ -33,16 +33,10 @@ class OldNodes:
                 self._checked = state
 
     def _report(self, rows: object) -> None:
-        session, names = self._session, dict[str, list[str]]()
-        has_lent = any([calls.payloads for calls in session.lent_calls.values()])
-        for row in rows if isinstance(rows, list) else ():
-            level = level_of(row)
-            if level < self._needed and row["state"] in ("alive", "suspect"):
-                why = f"this work needs swarm 0.{self._needed} or later; run `swarm upgrade`"
-                if has_lent and level < LEVEL_0_5 and (row["leader"] or row["name"] == session.node_name):
-                    why = "it is too old to pass on large calls, which wait; run `swarm upgrade`, or stop it"
-                elif not row["slots"]:
-                    continue
-                names.setdefault(why, []).append(row["name"])
-        for why, nodes in names.items():
-            say_left_out(nodes, why)
+        names = [
+            row["name"]
+            for row in (rows if isinstance(rows, list) else ())
+            if level_of(row) < self._needed and row["slots"] and row["state"] in ("alive", "suspect")
+        ]
+        if names:
+            say_left_out(names, f"this work needs swarm 0.{self._needed} or later; run `swarm upgrade`")

@@ -74,8 +74,7 @@ def pick_up_graph(mesh: Caller, job: ClientJob, parent: str, kept: list[int]) ->
     late_modules = [digests[name] for name in sorted(digests) if name]
     content = job.builder.keys.of_graph(kept, job.meta["on_error"], *late_modules)
     question = {"parent": parent, "session": number, "graph": content, **script_attempt()}
-    answer = ask_patiently(mesh, "submitted", question)
-    rows = [row for row in answer if "graph" in row]  # a leader of release 0.7.0 tells only of sessions
+    rows = ask_patiently(mesh, "submitted", question)
     job.meta.update({"session_number": number, "life": len(rows), "graph": content})
     equal = next((found for found in map(found_untrusted, rows) if found.digests), None)
     if equal is not None:

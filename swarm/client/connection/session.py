@@ -28,7 +28,6 @@ from swarm.core.released import Released
 from swarm.wire.checkpoint import Scope
 from swarm.wire.codec import CLIENT_STAMP, Body, body_of, pack_frame, unpack_frame_untrusted
 from swarm.wire.lent_calls import LentCalls
-from swarm.wire.levels import LEVEL_0_4
 from swarm.wire.messages import (
     CLIENT_ACCEPTED,
     CLIENT_CALL,
@@ -147,7 +146,7 @@ class Session:
         peers: the nodes that the last welcome named.
         memory_free: bytes, the least that it and the leader have; 0 when it does not say.
         leader_level, mesh_level: the feature level (`swarm.wire.levels`) of the leader, and the lowest of all
-            members; 0 when unknown: nobody leads, or the attached node is older than 0.3.
+            members; 0 while nobody leads.
         is_mesh_utc: whether no member says that it has another time zone.
         gaps: while the answer to a call is handed on, why it may be incomplete; see `swarm.home.gaps`.
         lent_calls: of the sessions that have lent any.
@@ -510,7 +509,7 @@ class Session:
             call.on_reply(value)
         elif isinstance(value, dict):
             code, message = value.get("code"), str(value.get("message", "refused"))
-            has_ended = value.get("has_ended", " has ended (" in message)  # leaders before 0.4 only say so
+            has_ended = value.get("has_ended")
             call.on_reply(Refused(message, code if isinstance(code, int) else 1, has_ended is True))
         else:
             call.on_reply(Refused(str(value)))
@@ -542,8 +541,7 @@ class Session:
     def _send_part(self, submission: _Submission, is_uploaded: bool = False) -> None:
         part = submission.part
         if not is_uploaded:
-            is_old = self.mesh_level < LEVEL_0_4  # such a node takes no part without its uploads
-            self._outgoing.extend((submission.job, one) for one in part.uploads if is_old or not one.node)
+            self._outgoing.extend((submission.job, one) for one in part.uploads if not one.node)
         self.lend_calls(submission.job, list(part.payloads))
         body: list[object] = [submission.request, submission.job, part.number, part.blob, part.total]
         self._send(CLIENT_SUBMIT, [*body, True] if part.may_run_first else body)

@@ -18,12 +18,12 @@ import trio
 
 from swarm.client.packages.status import status
 from swarm.client.progress import is_wanted
-from swarm.core.errors import ConfigError, ConnectionLost, ProtocolError, StorageError, TransportError
+from swarm.core.errors import ConnectionLost, ProtocolError, StorageError, TransportError
 from swarm.core.ids import Address
 from swarm.exec.ipc.wheels import wheel_name
 from swarm.net.security.keys import Credentials
 from swarm.net.streams.bulk import Span
-from swarm.net.transfer.object_client import NotFound, ObjectClient
+from swarm.net.transfer.object_client import ObjectClient
 from swarm.packages.locks import Wheel
 from swarm.packages.pip import INDEX_TIMEOUT_S
 from swarm.packages.platforms import Platform, assumed_platform
@@ -80,16 +80,8 @@ class Nodes:
         return any([found is None or any([allows(specifier, one) for one in found]) for found in offers])
 
     def _rows(self, subject: str, wait_s: float) -> list[dict[str, Any]]:
-        too_old: set[Address] = set()
-
         async def ask(client: ObjectClient, address: Address) -> Any:
-            if address in too_old:  # a whole round has found no node of 0.4.0 or later
-                raise ConfigError("the nodes run a release that is too old for this; run `swarm upgrade`")
-            try:
-                rows = await client.get_json(b"", [address], f"/packages/{subject}", _ANSWER_SIZE_MAX, wait_s)
-            except NotFound:
-                too_old.add(address)
-                raise
+            rows = await client.get_json(b"", [address], f"/packages/{subject}", _ANSWER_SIZE_MAX, wait_s)
             self._addresses.insert(0, address)
             return rows
 

@@ -42,7 +42,7 @@ class Found(NamedTuple):
     Attributes:
         job: its id.
         parts: how many it has.
-        digests: the keys of its tasks, in order. Release 0.7.0 has digests of their bytes instead.
+        digests: the keys of its tasks, in order.
     """
 
     job: JobId

@@ -20,7 +20,6 @@ from swarm.core.errors import ConfigError
 from swarm.core.ids import short
 from swarm.core.machines import TRACES_TAG
 from swarm.exec.ipc.variables import UNCHECKED_VARIABLE
-from swarm.wire.levels import LEVEL_0_9
 
 if TYPE_CHECKING:
     from swarm.client.connection.engine import Engine
@@ -48,16 +47,11 @@ def choose_mode(job: ClientJob, tasks: list[GraphTask], works: list[Call | Progr
         return ANYWHERE
     session = engine.session
     untraced = {short(peer.node) for peer in session.peers if peer.is_untraced}
-    is_old = session.mesh_level < LEVEL_0_9  # then nodes do not tell
-    if not (untraced or is_old) or UNCHECKED_VARIABLE in os.environ or _is_chain(tasks):
+    if not untraced or UNCHECKED_VARIABLE in os.environ or _is_chain(tasks):
         return ANYWHERE
     machines = machines_of(job.builder.list_nodes)
     names = [node["name"] for node in machines if node["id"] in untraced or node["platform"] == "darwin"]
     why = f"{min(names, default='a node')} cannot trace what they read"
-    if is_old:
-        if names:
-            raise ConfigError(f"unordered steps need swarm 0.9 on all nodes, as {why}; run `swarm upgrade`")
-        return ANYWHERE
     tracing = _tracing_among(machines, engine)
     fits = all(
         options.validation is None and any(meets(node, options) for node in tracing)
@@ -91,7 +85,7 @@ def avoid_untraced_helpers(job: ClientJob) -> None:
 
     Without a tracer they would see the folder at another path, and nothing would show what they lack.
     """
-    if (engine := job.engine) is not None and engine.session.mesh_level >= LEVEL_0_9:
+    if (engine := job.engine) is not None:
         untraced = {peer.node for peer in engine.session.peers if peer.is_untraced}
         if untraced and untraced.isdisjoint(engine.local_nodes()):
             restrict_nodes(job, ON_TRACING_NODES)

@@ -99,10 +99,9 @@ def retry_job(opened: Session, identity: str) -> tuple[ClientJob, int, bytes]:
             inherited = ("keep_s", "origins", "allows_missing", "in_order", STEPS, PAYLOAD_KEY)
             job.meta.update({key: told[key] for key in inherited if told.get(key) is not None})
         part = job_part_untrusted(bytes(told["part"]))
-        sources = told.get("sources") or [(task, 0) for task in told["bring"]]  # a leader of 0.1.0 has none
         brought = {
             int(task): opened.fetch_output(told["job"], *source)
-            for task, source in zip(told["bring"], sources, strict=True)
+            for task, source in zip(told["bring"], told["sources"], strict=True)
         }
         script = next((task.payload for task in part.tasks if task.kind == KIND_SCRIPT), b"")
         if script and (path := opened.call("job", {"job": told["job"]}, ASK_TIMEOUT_S).get("script")):

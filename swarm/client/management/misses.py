@@ -37,7 +37,6 @@ def misses_of(
 
     misses, notes = list[Miss](), list(heard)
     for age, (job, stored) in enumerate([] if allows_missing() else results.jobs()):
-        # A leader of 0.5.0 answers with the last line of the log.
         rows = opened.call("logs", {"job": job, "missed": True, "last": 1}, ASK_TIMEOUT_S)
         notes += [row["data"].decode(errors="replace") for row in rows if row["stream"] == STREAM_NOTES]
         row = job_row(asker(opened), short(job)) if notes else {}

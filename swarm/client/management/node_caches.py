@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple, final
 
 from swarm.client.inference.nodes import Nodes
-from swarm.core.errors import ConfigError, StorageError
+from swarm.core.errors import StorageError
 from swarm.core.ids import NODE_ID_SIZE, parse_short
 from swarm.exec.ipc.node_requests import ERROR, ONLY_STDOUT, PACKING, WITH_FILES
 from swarm.exec.ipc.wheels import wheel_name
@@ -108,14 +108,9 @@ class NodeCaches:
             if answer not in ("", PACKING):
                 digest, _, size = answer.partition(".")
                 try:
-                    head = self.read(Cached(digest, int(size), row))
+                    return self.read(Cached(digest, int(size), row))
                 finally:
                     self._ask(f"remove.{job}.{digest}")
-                if not head.startswith(MAGIC):
-                    raise StorageError(
-                        f"node {row['name']} runs an older release; upgrade it with `swarm upgrade`"
-                    )
-                return head
         return b""
 
     def read(self, cached: Cached) -> bytes:
@@ -143,10 +138,7 @@ class NodeCaches:
         return {task: Cached(digest, size, row) for (task, _, digest, size), row in left}
 
     def _answers(self, question: str) -> list[tuple[Any, dict[str, Any]]]:
-        try:
-            return [(one, row) for row in self._ask(question) for one in row.get("files", ())]
-        except ConfigError:  # nodes before 0.4.0 keep no such files
-            return []
+        return [(one, row) for row in self._ask(question) for one in row.get("files", ())]
 
     def _ask(self, question: str) -> list[dict[str, Any]]:
         return self._nodes._rows(f"all.files.{question}", 15.0)

@@ -52,8 +52,7 @@ def job_details(ask: Ask, identity: str, named: str | None = None, say: Say = wa
         SwarmError: there is no such job or task, or nobody to ask.
     """
     details = dict(ask("job", {"job": identity, "named": named}))
-    # A leader of 0.1.0 lists all tasks, without numbers.
-    rows = [{"number": number, **row} for number, row in enumerate(details["tasks_detail"])]
+    rows = details["tasks_detail"]
     if named is not None:
         by_name = [row for row in rows if named in (row["name"], numbered(row))]
         rows = by_name or [row for row in rows if str(row["task"]) == named]

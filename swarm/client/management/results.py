@@ -15,7 +15,7 @@ from swarm.client.management.queries import ASK_TIMEOUT_S, Say, warn
 from swarm.client.management.stdout import logged_stdout
 from swarm.client.shrinking import Shrunk
 from swarm.core.errors import SwarmError
-from swarm.wire.levels import LEVEL_0_7
+from swarm.wire.levels import LEVEL
 from swarm.wire.messages import ENCODING_DIRECTORY, ENCODING_LAYER, ENCODING_RAW, ENCODING_STEP
 
 if TYPE_CHECKING:
@@ -126,7 +126,7 @@ class _JobResults:
         self.unstarted: Final[list[tuple[int, str]]] = []
         page: dict[str, Any] = {"job": identity, "next": 0}
         while "next" in page:
-            question = {"job": page["job"], "first": page["next"], "level": LEVEL_0_7, "task": only}
+            question = {"job": page["job"], "first": page["next"], "level": LEVEL, "task": only}
             page = dict(opened.call("results", question, ASK_TIMEOUT_S))
             rows = page.pop("results")
             self.unstarted.extend([(task, name) for task, name in page.pop("unstarted", ())])
@@ -308,7 +308,7 @@ def _printed_by(opened: Session, listed: _JobResults, say: Say) -> tuple[Result,
 
 
 def _described(row: dict[str, Any]) -> tuple[int, int, str, str, str, int, int]:
-    role, path = sys.intern(row.get("role", VALUE)), row.get("path", "")  # a leader of 0.1.0 tells neither
+    role, path = sys.intern(row["role"]), row["path"]
     if row["encoding"] in (ENCODING_LAYER, ENCODING_STEP):
         path = row["digest"].hex()  # a step whose result was lost may give another
     return row["task"], row["output"], row["name"], role, path, row["size"], row["encoding"]

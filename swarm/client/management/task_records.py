@@ -31,7 +31,7 @@ class FinishedTask(NamedTuple):
         record: None if it has left none.
         payload, environment: as in its `TaskSpec`; the payload is empty unless it is a program.
         inputs: the objects that it has got, by position.
-        key, name, outputs: only of a script's graph, and from a leader of 0.8 or later.
+        key, name, outputs: only of a script's graph.
         origin: then the job and number of the task that has really run, which may be an earlier one.
     """
 
@@ -67,10 +67,7 @@ def without_origin(record: bytes) -> bytes:
 
 
 def finished_tasks(opened: Session, job: bytes, of_graph: bool = False) -> Iterator[tuple[int, FinishedTask]]:
-    """Yield those of one job with their indexes; with `of_graph`, also those whose results were not kept.
-
-    Raises SwarmError, as a leader before 0.7 may.
-    """
+    """Yield those of one job with their indexes; with `of_graph`, also those whose results were not kept."""
     page: dict[str, Any] = {"next": 0}
     record_in = functools.cache(task_record_untrusted)  # the calls of one executor often have the same
     while "next" in page:

@@ -9,7 +9,6 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final, NamedTuple, Protocol, final
 
-from swarm.client import deprecated
 from swarm.client.errors import CODE_NO_MESH, Refused
 from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.processes.errors import UnknownActor
@@ -75,7 +74,6 @@ class Process:
         pid: its mesh-wide id. Pass that to other processes, not this object.
     """
 
-    @deprecated.also_accepting(deprecated.init_process)
     def __init__(self, mesh: OpenMesh, job: ClientJob, site: Site) -> None:
         self.pid: Final = Pid(job.job)
         self._mesh, self._job, self.site = mesh, job, site

@@ -44,7 +44,6 @@ from swarm.exec.runtime.reuse.script_environment import ANY_MODULE, forget_versi
 from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.wire.batches import cut_rows
 from swarm.wire.job_part import REUSE, STEPS, TaskSpec
-from swarm.wire.levels import LEVEL_0_9
 from swarm.wire.messages import KIND_DATA
 from swarm.workspace.project import Workspace
 
@@ -72,8 +71,6 @@ class _Script:
 
     Attributes:
         request: what its command line has asked for; None if nothing.
-        has_identities: False while its graphs must have the keys of release 0.8.0, by which they find that
-            release's jobs, and that release finds theirs.
         unmatched: the patterns of ``--rerun`` that no graph has matched yet.
     """
 
@@ -84,9 +81,6 @@ class _Script:
         if len(chain) > 1 or len(rows) > 1 or row.get("restarts"):
             rows = jobs_of_scripts(mesh, chain)
         graphs = [[] if _HAS_RESUMED else _graphs_of(rows, parent) for parent in chain]
-        latest = next(filter(None, graphs), [])
-        is_new = all([REUSE in graph for graph in latest])
-        self.has_identities = is_new and mesh.engine.session.mesh_level >= LEVEL_0_9
         self.request: dict[str, Any] | None = row.get(REUSE)
         self.unmatched = set[str]((self.request or {}).get("rerun", ()))
         self._row = row
@@ -127,7 +121,6 @@ class GraphReuse:
         pickling: the block in which the graph is built.
 
     Raises:
-        ConfigError: reuse is asked for in a mesh with an earlier release.
         SwarmError: the mesh is out of reach.
     """
 
@@ -145,21 +138,16 @@ class GraphReuse:
         self._parent = script
         self._rerun = rerun
         self._is_asked = is_asked
-        if is_asked and mesh.engine.session.mesh_level < LEVEL_0_9:
-            raise ConfigError("reuse needs swarm 0.9 on all nodes; run `swarm upgrade`")
         with _lock:
             if script and script not in _scripts:
                 _scripts[script] = _Script(mesh, script)
         self._script = _scripts.get(script)
         self._request = self._script.request if self._script else None
         self._is_dry = dry_run or bool(self._request and self._request.get("is_dry"))
-        has_identities = self._script is None or self._script.has_identities
-        job.builder.keys = TaskKeys(job.builder, is_graph=True, has_identities=has_identities)
-        self.pickling: contextlib.AbstractContextManager[None] = contextlib.nullcontext()
-        if has_identities:
-            pickling = GraphPickling()
-            job.meta[REUSE] = pickling.digests  # which grow while the graph is built
-            self.pickling = pickling.active()
+        job.builder.keys = TaskKeys(job.builder, is_graph=True)
+        pickling = GraphPickling()
+        job.meta[REUSE] = pickling.digests  # which grow while the graph is built
+        self.pickling = pickling.active()
         if not script:
             job.meta["origins"] = [_own_folder()]
             job.builder.environment = _traced(job)

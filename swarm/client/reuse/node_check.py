@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any, Final
 from swarm.client.node_calls import NodeCalls, call_on
 from swarm.client.node_rows import why_not_callable
 from swarm.exec.runtime.reuse.node_files import NodeFile, present_versions
-from swarm.wire.levels import LEVEL_0_7
 
 if TYPE_CHECKING:
     from swarm.client.management.session import WorkSession
@@ -28,7 +27,7 @@ def changed_files(mesh: WorkSession, used: Collection[tuple[str, NodeFile]]) -> 
     changed = set(used)
     if not changed:
         return changed
-    nodes = [node for node in mesh.nodes() if not why_not_callable(mesh, node, LEVEL_0_7)]
+    nodes = [node for node in mesh.nodes() if not why_not_callable(mesh, node)]
     names = {node["id"]: node["name"] for node in nodes}
     asked = {
         node_id: [(user, file) for user, file in changed if user == name or user not in names.values()]

@@ -18,7 +18,6 @@ from swarm.core.sizes import size_of
 from swarm.core.tags import tag_of
 from swarm.serialization.source.python_needs import PYTHON_VERSION, stricter_python
 from swarm.wire.job_part import HINT_MAX_S, Hints, TaskOptions
-from swarm.wire.levels import LEVEL_0_3
 
 QUORUM_OPTIONS: Final = (
     "quorum",
@@ -173,7 +172,7 @@ def _preferring(options: TaskOptions, tag: object) -> TaskOptions:
         raise ConfigError(f"prefer is one tag, such as 'node=pi1', not {shown(tag)}")
     hints = options.hints or Hints(-1.0, ())
     hints = Hints(hints.duration_s, hints.sizes_bytes, (), tags_of(tag)[0])
-    return changed(at_level(options, LEVEL_0_3), hints=hints)
+    return changed(options, hints=hints)
 
 
 def check_option_names(names: Iterable[str]) -> None:

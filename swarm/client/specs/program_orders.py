@@ -6,16 +6,14 @@ from collections.abc import Callable, Sequence
 from posixpath import normpath
 from typing import Final
 
-from swarm.client.specs.options import at_level, with_tag
+from swarm.client.specs.options import with_tag
 from swarm.client.specs.parts import Data
 from swarm.client.specs.sendable import packed
 from swarm.client.specs.tasks import Program
 from swarm.core.machines import ARCH_TAG, PROGRAM_HEAD_SIZE, needed_tag
 from swarm.core.variants import BETWEEN, VARIANTS_TAG
-from swarm.exec.ipc.variables import SLOT_MARK
 from swarm.serialization.serialize import Reference
 from swarm.wire.job_part import RECORD, TaskOptions
-from swarm.wire.levels import LEVEL_0_3, LEVEL_0_7
 from swarm.wire.messages import ENCODING_RAW, KIND_FOREIGN, KIND_PROGRAM
 from swarm.wire.snapshots import PAYLOAD_KEY
 
@@ -105,10 +103,6 @@ def options_of(program: Program) -> TaskOptions:
     architecture, name or id.
     """
     options, first = program.options, program.argv[0]
-    if any([isinstance(word, str) and SLOT_MARK in word for word in program.argv]):
-        options = at_level(options, LEVEL_0_3)
-    if program.has_snapshots or program.has_record:
-        options = at_level(options, LEVEL_0_7)
     if program.variants:
         return with_tag(options, VARIANTS_TAG + BETWEEN.join([one.condition for one in program.variants]))
     if program.executor is not None or program.shell or not isinstance(first, str) or "/" not in first:

@@ -19,7 +19,7 @@ from swarm.client.jobs.graphs import naming_task, nodes_used
 from swarm.client.jobs.tracing import ANYWHERE, SERIAL, avoid_untraced_helpers, choose_mode
 from swarm.client.specs.environments import on_top_of, with_variables
 from swarm.client.specs.local_inputs import read_input
-from swarm.client.specs.options import at_level, changed, make_options
+from swarm.client.specs.options import changed, make_options
 from swarm.client.specs.parts import Data, Inputs
 from swarm.client.specs.tasks import Call, Program, SliceNames, program
 from swarm.client.steps.fan_out import fan_out
@@ -30,7 +30,6 @@ from swarm.exec.ipc.step_orders import CHECK, CHECK_NAME, CONCATENATE, MERGE, ME
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE
 from swarm.exec.runtime.listing_order import STEP_VARIABLE
 from swarm.wire.job_part import STEPS, TaskOptions
-from swarm.wire.levels import LEVEL_0_7, LEVEL_0_8
 from swarm.workspace.steps.records import packed_records
 
 if TYPE_CHECKING:
@@ -270,7 +269,7 @@ class Steps:
     def _read(self, name: str) -> Data | None:
         """Return a submitted file as an input; None if it is sent ahead, or stays until a task opens it."""
         path = None if self._workspace.is_detached else self._workspace.path_on_demand(name)
-        if path is None or self._builder.mesh_level() < LEVEL_0_8:
+        if path is None or not self._builder.mesh_level():
             return None
         entry = self._workspace.entries()[name]
         with contextlib.suppress(ConfigError):  # a task that opens it then hears why
@@ -292,5 +291,4 @@ class Steps:
             whole = whole._replace(file=order.file if file else "")
             return whole.added_to(payload, isinstance(work, Program)), 2 * (order.action == RUN)
 
-        work.options = at_level(work.options, LEVEL_0_7)
         return self._builder.add_task(work, awaited, self._batch, extend)

@@ -15,7 +15,6 @@ from swarm.client.steps.foresight import may_need_trace
 from swarm.client.steps.graph_files import GraphFiles
 from swarm.exec.ipc.environment import described
 from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, PASSES_FILES_VARIABLE
-from swarm.wire.levels import LEVEL_0_7, LEVEL_0_9
 from swarm.workspace.project import Workspace
 
 if TYPE_CHECKING:
@@ -43,17 +42,16 @@ def add_graph_with_files(
     reuse: GraphReuse | None,
 ) -> dict[Hashable, Future[Any]]:
     """Do `add_graph`, as steps if the mesh has a live workspace, or the program has its `own` folder."""
-    level = mesh.engine.session.mesh_level
     workspace = environments.workspace_of(mesh.environment)
     live = workspace if workspace is not None and workspace.is_live else None
-    if live is not None and level >= LEVEL_0_7:
+    if live is not None:
         from swarm.client.steps.live_graph import add_live_graph  # few programs have one
 
         kept = add_live_graph(mesh, job, live, source, keep, defaults, on_error, targets, reuse)
         if kept is not None:
             return kept
     has_working_dir = bool(mesh.environment and described(mesh.environment).working_dir)
-    if level < LEVEL_0_9 or has_working_dir or workspace is not live:
+    if has_working_dir or workspace is not live:
         return add_graph(job, source, keep, defaults, None, targets)
     if own is not None and (live is None or live.root == own.root.resolve()):
         job.files = GraphFiles(mesh, job, own.root)

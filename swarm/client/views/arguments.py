@@ -33,16 +33,15 @@ _SHORT.maxlevel, _SHORT.maxstring, _SHORT.maxother = 2, 60, 60
 def calls_of(
     ask: Callable[[str, dict[str, Any]], Any], job: str | bytes, tasks: Sequence[int]
 ) -> dict[int, tuple[int, str]]:
-    """Return the number and the short arguments of some tasks, by index; a leader of 0.2.0 tells none.
+    """Return the number and the short arguments of some tasks, by index.
 
     Raises:
         SwarmError: there is no such job, or nobody to ask.
     """
     found: dict[int, tuple[int, str]] = {}
     for first in range(0, len(tasks), ASKED_MAX):
-        # With a name that no task has, an older leader lists nothing.
-        question = {"job": job, "calls": list(tasks[first : first + ASKED_MAX]), "named": "\0"}
-        for task, number, *call in ask("job", question).get("calls", []):
+        question = {"job": job, "calls": list(tasks[first : first + ASKED_MAX])}
+        for task, number, *call in ask("job", question)["calls"]:
             found[task] = (number, arguments_text(*call))
     return found
 

@@ -133,23 +133,6 @@ class NodeRuns:
 group_name: Final = functools.lru_cache(maxsize=4096)(stage_name)
 
 
-def rough_left_s(summary: Mapping[str, Any]) -> float | None:
-    """Return the seconds left in a row of ``swarm jobs``.
-
-    A leader before 0.9 gives no estimate; then all tasks are taken to be equally long.
-    """
-    if "left_s" in summary:
-        return None if summary["left_s"] is None else float(summary["left_s"])
-    counts = summary["tasks"]
-    ended = counts["done"] + counts["failed"]
-    is_busy = counts["running"] or "chunks" in summary  # the client works on items too
-    if summary["state"] != "running" or not ended or not is_busy or not summary.get("wall_s"):
-        return None
-    if counts.get("is_total_unknown"):
-        return None
-    return float(summary["wall_s"] * (counts["total"] - ended) / ended)
-
-
 @final
 class JobModel:
     """One job, running, ended or archived, as of the last refresh. For one thread at a time.
@@ -246,7 +229,7 @@ class JobModel:
     @property
     def left_s(self) -> float | None:
         """Estimated seconds until the tasks submitted so far have ended; None when there is no telling."""
-        return rough_left_s(self.summary) if self.summary else None
+        return self.summary.get("left_s")
 
     def span(self) -> tuple[float, float]:
         """Return when the first run or download began and the last one ended, by the leader's clock."""

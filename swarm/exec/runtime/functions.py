@@ -5,7 +5,6 @@ from __future__ import annotations
 import contextlib
 import functools
 import itertools
-import math
 import operator
 import os
 import pickle
@@ -94,8 +93,6 @@ class PythonRunner:
         self._lookups = Lookups(store.parent)
         code_observers[:] = [self._lookups.note_code]
         child_processes.install()
-        if sys.version_info < (3, 15):  # swarm 0.2.0 on a newer Python sends `math.gcd` under this name
-            sys.modules.setdefault("math.integer", math)
 
     def run(
         self,

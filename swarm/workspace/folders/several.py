@@ -50,7 +50,7 @@ class SeveralFolders:
         self._above = {"", *[step for name in layout.places for step in steps_to(name)[:-1]]}
         public = {"/", "/tmp", "/var/tmp", "/dev/shm", temporary, *map(os.path.dirname, shared)}  # noqa: S108
         self._parents = set(map(os.path.dirname, places)) - public
-        # Work that uses folders as with 0.5.0, by base name or on a shared disk, may mean the node's home.
+        # Work that uses a file by its base name, or a folder on a shared disk, may mean the node's home.
         self._reads_node_home = bool(shared or (layout.by_name and not layout.needs_tracing))
         if layout.home and not self._reads_node_home:
             self._parents.add(layout.home)

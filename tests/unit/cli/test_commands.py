@@ -79,7 +79,10 @@ JOB = {
     "wall_s": 1.25,
     "attempts": 4,
     "reason": "task x failed",
-    "tasks_detail": [{"task": 1, "name": "x", "state": "failed", "attempts": 2, "node": "pi", "error": "no"}],
+    "calls": [],
+    "tasks_detail": [
+        {"task": 1, "number": 0, "name": "x", "state": "failed", "attempts": 2, "node": "pi", "error": "no"}
+    ],
 }
 
 
@@ -285,7 +288,7 @@ class FakeMesh:
 
     def call(self, op: str, args: dict[str, Any], timeout: float) -> Any:
         if op == "job":
-            details = [{"task": task, "name": "x"} for task in (1, 2, 3)]
+            details = [{"task": task, "number": task - 1, "name": "x"} for task in (1, 2, 3)]
             return {"job": "jobid", "tasks": {"total": 3}, "tasks_detail": details}
         if op == "logs":
             return []
@@ -303,6 +306,7 @@ class FakeMesh:
             {"task": 2, "output": 1, "name": "a/b", "size": 9, "encoding": ENCODING_RAW, "data": None},
             {"task": 3, "output": 0, "name": "odd", "size": 3, "encoding": ENCODING_PICKLE, "data": b"odd"},
         ]
+        rows = [{**row, "role": "value", "path": ""} for row in rows]
         return {"state": "done", "job": b"j" * 10, "results": rows}
 
     def fetch_output(self, job: bytes, task: int, output: int) -> tuple[bytes, int]:

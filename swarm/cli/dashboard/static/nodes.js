@@ -235,7 +235,7 @@ function detail(node) {
         button("Run a command", () => prepareRun(node)),
       ]),
     isPresent(node) && !node.is_sampled && h("p.banner",
-      "This node sends no samples: it cannot be reached from the dashboard, or runs swarm 0.1.0. These values come from gossip."),
+      "This node sends no samples: it cannot be reached from the dashboard. These values come from gossip."),
     h("dl.card.facts.sheet",
       fact("Host", node.host), fact("Address", node.address), fact("Slots busy", slots(node)), fact("Cores", cores(node)),
       fact("Load average", format.decimal(node.load)), fact("Speed", format.decimal(node.speed)),

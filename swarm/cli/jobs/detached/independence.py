@@ -56,8 +56,6 @@ def _why_not_run(opened: Mesh, job: ClientJob, local: list[bytes]) -> str:
     while (left_s := give_up - time.monotonic()) > 0:
         with contextlib.suppress(Refused):  # its keepers may have the job before the leader does
             answer = opened.call("job", {"job": job.job, "named": "", "without": local}, left_s)
-            if "unfit" not in answer:
-                return f"{_UNKNOWN}, as the leader runs an older release" if local else ""
             if (why := answer["unfit"]) is not None:
                 return f"no other machine can run this job now ({printable(why)})" if why else ""
         time.sleep(POLL_S)

@@ -19,7 +19,6 @@ from swarm.deploy.fetch import fetch_listed
 from swarm.fleet.requests import was_started_here
 from swarm.fleet.written_files import list_written
 from swarm.folders import LastingFolder
-from swarm.wire.levels import LEVEL_0_6
 from swarm.wire.processes import COMMAND_NAMESPACES, LIVING
 
 if TYPE_CHECKING:
@@ -78,7 +77,7 @@ def save_files(opened: Mesh, command: LastingCommand, given: dict[str, Any]) -> 
         place, label = folders.folder_of(number, node["name"]), printable(node["name"])
         made = [folder for folder in (place, root) if not os.path.lexists(folder)]
         copy, files = fetch_listed(
-            opened, node, f"results {name}", (list_written, command.folder.name), LEVEL_0_6, place, force=True
+            opened, node, f"results {name}", (list_written, command.folder.name), place, force=True
         )
         for folder in made:
             with contextlib.suppress(OSError):  # it has files

@@ -35,7 +35,7 @@ from swarm.client.jobs.building.task_keys import BROUGHT, TaskKeys
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.futures import Future, FutureProxy
 from swarm.client.jobs.notices.stall_notice import Standstill
-from swarm.client.specs.options import at_level, changed, make_options, pinned_to_python
+from swarm.client.specs.options import changed, make_options, pinned_to_python
 from swarm.client.specs.parts import (
     PART_TASKS_MAX,
     PART_UPLOAD_BYTES_MAX,
@@ -69,8 +69,6 @@ from swarm.core.durability import Durability
 from swarm.core.errors import GraphError, SwarmError
 from swarm.core.ids import INDEX_MAX
 from swarm.core.machines import TRACES_TAG
-from swarm.exec.ipc.environment import described
-from swarm.exec.ipc.variables import PASSES_FILES_VARIABLE
 from swarm.serialization.sent_modules import SENT, SentModules, sending
 from swarm.serialization.serialize import Reference, dump_plain_call, dump_value, no_input, stable_digest
 from swarm.serialization.source.python_needs import stricter_python
@@ -88,7 +86,6 @@ from swarm.wire.job_part import (
     digest_of_task,
 )
 from swarm.wire.lent_calls import without_payloads
-from swarm.wire.levels import LEVEL_0_3, LEVEL_0_5, LEVEL_0_6, LEVEL_0_9, PACKAGES_LEVEL, WORKSPACE_LEVEL
 from swarm.wire.messages import INLINE_SIZE_MAX, KIND_DATA, KIND_GROUP, KIND_PYTHON, KIND_SCRIPT
 from swarm.wire.orders import REFERRED_BYTES_MIN
 from swarm.wire.ranges import MARK
@@ -276,10 +273,10 @@ class JobBuilder:
     def add_catalog(self) -> None:
         """Let the tasks of a named job tell which of this computer's packages they lack."""
         if self.following is not None and self.following.offered():
-            self.describe_client(self.following.naming_catalog, PACKAGES_LEVEL)
+            self.describe_client(self.following.naming_catalog)
 
-    def describe_client(self, extend: Callable[[bytes], bytes], level: int = 0) -> None:
-        """Extend the environments of a named job's tasks, which then need a level.
+    def describe_client(self, extend: Callable[[bytes], bytes]) -> None:
+        """Extend the environments of a named job's tasks.
 
         It comes after :meth:`content`, so that `pip install` or another shell makes no other job of it.
         """
@@ -288,7 +285,7 @@ class JobBuilder:
             if task.kind not in _UNRUN and not task.options.pin:
                 if task.options not in known:
                     environment = extend(task.options.environment)
-                    known[task.options] = at_level(changed(task.options, environment=environment), level)
+                    known[task.options] = changed(task.options, environment=environment)
                 task.options, self._has_catalog = known[task.options], True
                 if self.signer is not None:
                     self.signer.sign(index, task)
@@ -460,7 +457,7 @@ class JobBuilder:
         """Return whether groups and slices may be used for a task that does not ask for them."""
         if options.validation is not None or options.tolerated:  # a group fails as a whole
             return False
-        return self.is_plain() and self.mesh_level() >= LEVEL_0_3
+        return self.is_plain() and self.mesh_level() > 0
 
     def add_task(
         self,
@@ -494,9 +491,7 @@ class JobBuilder:
             options = self._inside(options, self.following.for_script(named, payload, path))
         inputs = Inputs(self)
         if stdin is not None:
-            payload, options = {**payload, "stdin": inputs.add(stdin)}, at_level(options, LEVEL_0_5)
-        if "checkpoint" in payload:
-            options = at_level(options, LEVEL_0_6)
+            payload = {**payload, "stdin": inputs.add(stdin)}
         content = packed(dict(payload), f"the script {name!r}")
         return self._add(KIND_SCRIPT, checked_text(name, "the name"), None, content, inputs, options, ())
 
@@ -758,8 +753,6 @@ class JobBuilder:
             total = number + 1 if is_last and not self._pending else 0
             size = sum([task.payload_size() + task.upload_size for task in taken])
             self._pending_bytes -= size
-            for task in [task for task in taken if task.kind not in _UNRUN] if lendable else ():
-                task.options = at_level(task.options, LEVEL_0_5)  # all: the leader keeps equal ones in order
             # Under the lock: no task that is added later can use a future that is gone by now.
             specs = [task.spec(self._is_kept(task, index, end)) for index, task in enumerate(taken, first)]
         self.level = max(self.level, *[spec.options.level for spec in specs])
@@ -865,8 +858,8 @@ class JobBuilder:
                 pending.function = self._function_task(function)
             is_call = kind == KIND_PYTHON and not payload.startswith(MARK)  # a range may end in any byte
             slices = slices_asked(payload) if names and is_call else 0
-            if inputs is not None and (self._number(inputs, pending) or slices):
-                pending.options = at_level(pending.options, LEVEL_0_3)
+            if inputs is not None:
+                self._number(inputs, pending)
                 pending.output_count = 1 if slices else pending.output_count
             own_count = len(flat)
             if len(payload) >= REFERRED_BYTES_MIN and self.is_checkpointed and self.is_plain() and not names:
@@ -892,7 +885,7 @@ class JobBuilder:
             for position, source in enumerate(inputs.sources)
             if isinstance(source, tuple) and source[0] in self.tolerated
         ]
-        return at_level(changed(options, tolerated=tuple(positions)), LEVEL_0_9) if positions else options
+        return changed(options, tolerated=tuple(positions)) if positions else options
 
     def _key(
         self,
@@ -911,10 +904,7 @@ class JobBuilder:
         return keys.of_task(task, call, function, inputs, files)
 
     def _layers_for(self, task: PendingTask) -> list[Data]:
-        layers = self.folder_layers(task.options.environment) if self.folder_layers else []
-        if layers:
-            task.options = at_level(task.options, LEVEL_0_9)
-        return layers
+        return self.folder_layers(task.options.environment) if self.folder_layers else []
 
     def _layer_inputs(self, layers: list[Data]) -> list[int]:
         return [number for layer in layers for number in (self._append_data(layer, False), 0)]
@@ -927,15 +917,14 @@ class JobBuilder:
             options = changed(options, environment=self.environment)
         return self._placed(self._with_catalog(self._with_settings(options)))
 
-    def _number(self, inputs: Inputs, task: PendingTask) -> bool:
-        """Give a task its inputs, appending the data and groups among them; return whether it has a group."""
+    def _number(self, inputs: Inputs, task: PendingTask) -> None:
+        """Give a task its inputs, appending the data and groups among them."""
         may_share = len(inputs.sources) >= MEMBERS_MIN and self._may_group(task.options)
-        has_group = bool(inputs.groups)
         keys: set[bytes] = set()
         for kind, run in itertools.groupby(inputs.sources, type):
             if kind is tuple:
                 results = cast("list[tuple[int, int]]", list(run))
-                has_group |= self.groups.number(results, task.inputs, may_share, self.is_checkpointed)
+                self.groups.number(results, task.inputs, may_share, self.is_checkpointed)
                 continue
             for data in cast("Iterable[Data]", run):
                 if data.key in keys:  # equal results of two futures
@@ -943,10 +932,7 @@ class JobBuilder:
                     self._packs.members.pop(data.key, None)
                 keys.add(data.key)
                 task.inputs.extend((self._append_input(data), 0))
-        if packs := self._packs.inputs_for(task.inputs):
-            task.options = at_level(task.options, LEVEL_0_5)
-            task.inputs.extend(packs)
-        return has_group
+        task.inputs.extend(self._packs.inputs_for(task.inputs))
 
     def _inputs_of(self, environment: bytes, manifest: Data | None) -> list[int]:
         found = self._job_environments().inputs_of(environment, manifest)
@@ -977,14 +963,14 @@ class JobBuilder:
             self.expect_writes(future.index, workspace, future, sources, version)
 
     def _placed(self, options: TaskOptions) -> TaskOptions:
-        """Return options with their environment as the mesh gets it, and with the level that this needs."""
+        """Return options with their environment as the mesh gets it."""
         if options.environment:
             options = changed(options, environment=self._job_environments().placed(options.environment))
-        return _at_level_of_environment(options)
+        return options
 
     def _append_input(self, data: Data) -> int:
         """Return the task of an input. A session needs no packs: its backlog and checkpoints bound it."""
-        may_pack = self._meta.get("session") is not True and self.mesh_level() >= LEVEL_0_5
+        may_pack = self._meta.get("session") is not True and self.mesh_level() > 0
         members = self._packs.members
         if may_pack and data.key not in members and data.key not in self._data:
             if self._packs.takes(data, self.memory_free()):
@@ -1015,7 +1001,7 @@ class JobBuilder:
         self.run_count += pending.kind not in _UNRUN
         if self._found is not None:
             found = self._found[index] if index < len(self._found) else b""
-            if found != key and found != digest_of_task(pending.spec(False)):  # release 0.7.0 has no keys
+            if found != key:
                 raise Diverged
             if key != BROUGHT and pending.kind != KIND_DATA:
                 self.found_runs.append(index)
@@ -1127,21 +1113,6 @@ class JobBuilder:
 def _pending_of(spec: TaskSpec, is_kept: bool | None) -> PendingTask:
     work = (spec.kind, spec.name, spec.function, spec.payload, spec.inputs, spec.output_count)
     return PendingTask(*work, spec.options, is_kept, spec.signature)
-
-
-def _at_level_of_environment(options: TaskOptions) -> TaskOptions:
-    if not options.environment:
-        return options
-    description = described(options.environment)
-    if PASSES_FILES_VARIABLE in description.variables:
-        return at_level(options, LEVEL_0_9)
-    if description.workspace:
-        return at_level(options, WORKSPACE_LEVEL)
-    return (
-        at_level(options, PACKAGES_LEVEL)
-        if description.asks_client or description.archive_count()
-        else options
-    )
 
 
 def _on_any_mesh(task: PendingTask) -> PendingTask:

@@ -48,8 +48,8 @@ class JobGroups:
         self._by_first: dict[Source, tuple[Source, ...]] = {}
         self._seen: dict[Source, tuple[tuple[Source, ...], int]] = {}
 
-    def number(self, sources: list[Source], flat: list[int], may_share: bool, is_kept: bool) -> bool:
-        """Append inputs as numbers of task and output in turn; return whether a group is among them.
+    def number(self, sources: list[Source], flat: list[int], may_share: bool, is_kept: bool) -> None:
+        """Append inputs as numbers of task and output in turn.
 
         Args:
             sources: consecutive inputs of a task.
@@ -57,10 +57,10 @@ class JobGroups:
             may_share: whether results that are no slices may go through groups.
             is_kept: whether the mesh keeps new groups until :meth:`forget` returns them.
         """
-        sliced, start = self.sliced, len(flat)
+        sliced = self.sliced
         if not sliced and not may_share:
             flat += chain.from_iterable(sources)
-            return False
+            return
         runs = (
             groupby(sources, lambda source: source[1] if source[0] in sliced else -1)
             if sliced
@@ -72,7 +72,6 @@ class JobGroups:
                 flat += (self._task_of((True, tuple([(task, 0) for task, _ in same])), is_kept), number)
             else:
                 flat += self._shared(same, is_kept) if may_share else chain.from_iterable(same)
-        return not self._keys.keys().isdisjoint(flat[start::2])
 
     def members_of(self, task: int) -> list[int]:
         """Return the tasks in a group, none for any other task."""

@@ -44,25 +44,21 @@ _NAMES_MODULE: Final = imported.__module__.encode()
 _OF_THE_NODE: Final = ("TZ", RULE_VARIABLE, SUBMITTER_VARIABLE)
 """Variables that describe where the script runs."""
 _OF_THE_RELEASE: Final = (PASSES_FILES_VARIABLE, AS_SUBMITTED_VARIABLE)
-"""Release 0.8.0 did not set these for a graph of functions, which must still be found after an upgrade."""
+"""Variables that do not count for a graph of functions; the keys of stored graphs leave them out."""
 
 
 @final
 class TaskKeys:
     """The keys of one job.
 
-    Args:
-        has_identities: False gives a graph the keys of release 0.8.0, which cover all ancestors.
-
     Attributes:
         by_task: the key of each task that was added.
     """
 
-    def __init__(self, job: Sources, is_graph: bool, has_identities: bool = False) -> None:
+    def __init__(self, job: Sources, is_graph: bool) -> None:
         self.by_task: Final[list[bytes]] = []
         self._job: Final = job
         self._is_graph: Final = is_graph
-        self._has_identities: Final = has_identities
         self._settings: Final[list[bytes]] = []  # of a graph: each key, followed by what it leaves out
         self._counts: Final = Counter[bytes]()
         self._functions: Final[dict[bytes, bytes]] = {}
@@ -73,9 +69,9 @@ class TaskKeys:
         """Return the digest of a function and its arguments, b"" if they have none."""
         if pickled.key not in self._functions:
             folder = split_folder(pickled.data)[1]
-            digest = stable_digest((function, folder), self._of_reference, self._has_identities)
+            digest = stable_digest((function, folder), self._of_reference, self._is_graph)
             self._functions[pickled.key] = digest or pickled.key + self._of_modules
-        digest = stable_digest(arguments, self._of_reference, self._has_identities)
+        digest = stable_digest(arguments, self._of_reference, self._is_graph)
         return self._functions[pickled.key] + digest if digest else b""
 
     def of_task(
@@ -101,10 +97,7 @@ class TaskKeys:
         settings = self._of_options(task.options, has_own_workspace=bool(files)) + files
         if not self._is_graph:
             return self.numbered(digest + settings)
-        if self._has_identities:
-            key = self.numbered(task.name.encode())[:LABEL_SIZE] + digest[:LABEL_SIZE]
-        else:
-            key = self.numbered(digest)
+        key = self.numbered(task.name.encode())[:LABEL_SIZE] + digest[:LABEL_SIZE]
         self._settings.append(key + settings)
         return key
 
@@ -138,7 +131,7 @@ class TaskKeys:
     @functools.cached_property
     def _of_modules(self) -> bytes:
         """What counts besides a pickle, which has only the names of a module's functions."""
-        if not self._has_identities:
+        if not self._is_graph:
             return b""
         from swarm.workspace.observations import digest_at  # few graphs need it
 
@@ -153,7 +146,7 @@ class TaskKeys:
         if not isinstance(source, tuple):
             return source.key + self._of_modules if _NAMES_MODULE in source.data else source.key
         key = self.by_task[source[0]]
-        return b"%b%d" % (key[:LABEL_SIZE] if self._has_identities else key, source[1])
+        return b"%b%d" % (key[:LABEL_SIZE] if self._is_graph else key, source[1])
 
     def _of_options(self, options: TaskOptions, has_own_workspace: bool) -> bytes:
         if options not in self._options:

@@ -60,10 +60,7 @@ def fetch_task(mesh: Session, job: str, name: str | None, store: Path, say: Say)
     """
     ask = asker(mesh)
     job, row = _first_failed(ask, job) if name is None else locate_task(ask, job, name, say)
-    # An older leader ignores ``task``, and answers as for ``records``.
     answer = ask("again", {"job": job, "task": row["task"], "records": True})
-    if "inputs" not in answer:
-        raise SwarmError("the leader runs a swarm before 0.9, which tells no inputs; run `swarm upgrade`")
     if answer["kind"] not in (KIND_PYTHON, KIND_PROGRAM) or answer["payload"].startswith(MARK):
         raise SwarmError(
             f"{row['name']!r} is no single function or command; for a script, use `python -m pdb SCRIPT`"

@@ -5,9 +5,8 @@ from __future__ import annotations
 from contextvars import ContextVar
 from typing import Final
 
-from swarm.client.specs.options import at_level, changed
+from swarm.client.specs.options import changed
 from swarm.wire.job_part import READS_MAX, Hints, Read, TaskOptions
-from swarm.wire.levels import LEVEL_0_3
 
 READS: Final[ContextVar[dict[Read, None] | None]] = ContextVar("reads", default=None)
 
@@ -22,6 +21,6 @@ def note_read(path: str = "", start: int = 0, end: int = 0) -> None:
 def with_reads(options: TaskOptions, found: dict[Read, None]) -> TaskOptions:
     """Return the options of a call that has noted reads."""
     reads = sorted([read for read in found if read[1] < read[2]], key=lambda read: read[1] - read[2])
-    options, hints = at_level(options, LEVEL_0_3), options.hints or Hints(-1.0, ())
+    hints = options.hints or Hints(-1.0, ())
     located = Hints(hints.duration_s, hints.sizes_bytes, tuple(reads[:READS_MAX]), hints.prefer)
     return changed(options, hints=located) if reads else options

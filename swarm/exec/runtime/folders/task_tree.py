@@ -35,7 +35,7 @@ from swarm.trees.walk import listed, walk
 from swarm.wire.facts import CANNOT_FETCH, Failure, digest_of
 from swarm.wire.messages import ENCODING_RAW, ERROR_TASK, KIND_PROGRAM, KIND_PYTHON
 from swarm.workspace import opens
-from swarm.workspace.errors import NeedsPrivileges, NotAwaited
+from swarm.workspace.errors import NeedsPrivileges
 from swarm.workspace.folder_orders import ORDERS
 from swarm.workspace.folders.identity import shared_places
 from swarm.workspace.manifest import Header, folder_name_untrusted
@@ -445,7 +445,7 @@ class TaskTree(TaskFolder):
         except AttemptFailed as error:
             names = [entry.name for entry in walk(self._returned) if not entry.is_folder] or [*originals]
             text = f"the changes to {listed(names) or 'folders'} are not saved: {error.failure.message}"
-            if not is_done or error.failure.type_name == NotAwaited.__name__:
+            if not is_done:
                 progress_reporting.warn(text)
             else:
                 raise AttemptFailed(Failure(ERROR_TASK, "StorageError", sendable(text))) from None

@@ -1,7 +1,7 @@
 """Installing requirements with the node's own pip, where the client has made no lock.
 
-The client then has no package index, or the mesh has a release before 0.4. An archive of wheels takes the
-lock's place. A hidden task of the job may make it: :func:`collect_wheels`.
+The client then has no package index. An archive of wheels takes the lock's place. A hidden task of the job
+may make it: :func:`collect_wheels`.
 """
 
 from __future__ import annotations

@@ -15,16 +15,12 @@ from swarm.trees.originals import Original, pack_originals
 from swarm.wire.codec import pack
 from swarm.workspace.errors import (
     ClientGone,
-    ClientRefused,
-    NotAwaited,
 )
 from swarm.workspace.source import WRITES
 from swarm.workspace.tracer import Tracer
 from swarm.workspace.tracer_process import receive, send
 
 _PIECE_BYTES: Final = 2 * 1024 * 1024
-_NOT_AWAITED: Final = "the task has ended elsewhere"
-"""How a client of 0.5.0 says `NotAwaited`. Later ones take such files and drop them."""
 
 
 class ClientAccess(NamedTuple):
@@ -115,10 +111,6 @@ class Transfers:
                 for offset in range(0, size := packed.stat().st_size, _PIECE_BYTES):
                     piece = pack([*about, offset, size, file.read(_PIECE_BYTES)])
                     self.ask_client(WRITES, piece, "to return the files that it wrote")
-        except ClientRefused as error:
-            if str(error).startswith(_NOT_AWAITED):
-                raise NotAwaited(str(error)) from None
-            raise
         finally:
             packed.unlink(missing_ok=True)
 

@@ -1,4 +1,4 @@
-"""Tasks by name and by number, also with a leader of 0.1.0, which lists them all and numbers none."""
+"""Tasks by name and by number."""
 
 from __future__ import annotations
 
@@ -10,7 +10,8 @@ from swarm.core.errors import ConfigError, SwarmError
 
 
 def ask(_op, _args):
-    rows = [{"task": 2 * at + 1, "name": name} for at, name in enumerate(["f050", "0", "twin", "twin"])]
+    names = ["f050", "0", "twin", "twin"]
+    rows = [{"task": 2 * at + 1, "number": at, "name": name} for at, name in enumerate(names)]
     return {"job": "jobid", "tasks_detail": rows}
 
 

@@ -16,7 +16,6 @@ from swarm.client.specs.parts import Part, Upload
 from swarm.client.specs.source_files import SourceFile
 from swarm.core.durability import AVOID_S, Durability, Targets
 from swarm.core.errors import ConfigError, ConnectionLost
-from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4, LEVEL_0_5, LEVEL_0_6
 
 JOB = b"j" * 10
 REPLICATED, LENT, SESSION, DEFERRED = Durability
@@ -43,7 +42,6 @@ def test_a_node_that_fails_or_is_slow_is_left_out_for_a_while():
 
 def lending(upload):
     session = Session()
-    session.mesh_level = session.leader_level = LEVEL_0_5
     session.node = b"a"
     session.peers = [Peer(node, node.decode(), (node.decode(), 1), cores) for node, cores in CORES.items()]
     session.peers.append(Peer(b"paused", "paused", ("paused", 1)))
@@ -67,25 +65,17 @@ def test_what_cannot_be_kept_is_not_lent():
     assert choice(loans, SESSION, Upload(1, b"", 0, durability=REPLICATED)) is REPLICATED
     assert choice(loans, LENT, file, Path("/small")) is LENT
     assert choice(loans, LENT, file, Path("/photos")) is REPLICATED
-    session.mesh_level = LEVEL_0_4
-    assert [choice(loans, LENT, file), choice(loans, SESSION, file)] == [REPLICATED, SESSION]
-    session.mesh_level = LEVEL_0_3
-    assert choice(loans, SESSION, file) is REPLICATED
+    assert choice(loans, SESSION, file) is SESSION
 
 
 @pytest.mark.parametrize(
-    ("size", "is_near", "level", "expected"),
-    [
-        (10**7, True, LEVEL_0_6, DEFERRED),
-        (10**5, True, LEVEL_0_6, REPLICATED),
-        (10**7, False, LEVEL_0_6, REPLICATED),
-        (10**7, True, LEVEL_0_5, REPLICATED),
-    ],
+    ("size", "is_near", "expected"),
+    [(10**7, True, DEFERRED), (10**5, True, REPLICATED), (10**7, False, REPLICATED)],
 )
-def test_large_inputs_begin_on_the_clients_own_node(size, is_near, level, expected):
+def test_large_inputs_begin_on_the_clients_own_node(size, is_near, expected):
     session = lending(file := Upload(1, b"", 0, file=SourceFile("/photos/cat", size, 0, b"")))
     loans = Loans(session, None, None)
-    loans.is_near, session.mesh_level = is_near, level
+    loans.is_near = is_near
     assert choice(loans, LENT, file, Path("/photos")) is expected
 
 

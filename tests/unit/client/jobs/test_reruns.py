@@ -22,7 +22,7 @@ from swarm.client.steps.saving import FileSaver
 from swarm.core.errors import DecodeError, TaskCancelled
 from swarm.core.ids import DIGEST_SIZE, JOB_ID_SIZE, short
 from swarm.serialization import serialize
-from swarm.wire.job_part import KEYS, JobPart, digest_of_task
+from swarm.wire.job_part import KEYS, JobPart
 from swarm.wire.messages import INLINE_SIZE_MAX
 from tests.unit.client.client_harness import FakeOwner, call, failure, success, take, tell
 
@@ -74,13 +74,6 @@ def test_another_order_another_argument_and_more_are_new(words: tuple[str, ...])
     with pytest.raises(Diverged):
         call(job, str.upper, words[len(same)])
     assert not job.builder.has_pending()
-
-
-def test_the_digests_of_an_older_release_are_found_too() -> None:
-    first = ClientJob(OLD, {}, FakeOwner())
-    call(first, str.upper, "a")
-    job = second_life([digest_of_task(spec) for spec in take(first).tasks])
-    assert call(job, str.upper, "a").task == 1
 
 
 def test_another_function_of_the_same_name_is_other_work() -> None:
@@ -211,7 +204,7 @@ def test_the_files_of_a_graph_wait_for_a_leader(tmp_path) -> None:
 
 def graph_job(*words: str) -> tuple[ClientJob, dict[Any, Any], list[int]]:
     job = ClientJob(NEW, {"on_error": "fail"}, FakeOwner())
-    job.builder.keys = TaskKeys(job.builder, is_graph=True, has_identities=True)
+    job.builder.keys = TaskKeys(job.builder, is_graph=True)
     graph = networkx.DiGraph()
     for word in words:
         graph.add_node(word, task=swarm.task(str.upper if word < "c" else str.title, word * 2))
