@@ -7,8 +7,9 @@ import re
 import shlex
 import time
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, ClassVar, Final
+from typing import TYPE_CHECKING, Any, ClassVar, Final, TypeVar
 
 import click
 
@@ -21,6 +22,8 @@ from swarm.cli.submit.arguments import EnvironmentArguments, JobArguments
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
     from swarm.exec.ipc.submitter import Submitter
+
+A = TypeVar("A", bound=JobArguments)
 
 KEEP_MAX_S: Final = 3650 * 86400.0
 
@@ -194,6 +197,13 @@ def _redundancy(args: JobArguments) -> dict[str, Any]:
     if quorum is None and any([value is not None for value in named.values()]):
         raise click.UsageError("the options of redundant runs need --quorum, for example --quorum 2")
     return named
+
+
+def with_destination(args: A) -> A:
+    """Return the options with the place of a workspace's files: one tree, by default the current folder."""
+    if not args.workspace or (args.output and not args.save):
+        return args
+    return replace(args, save=args.save or Path(), is_tree=True)
 
 
 def task_options(args: JobArguments) -> dict[str, Any]:
