@@ -57,6 +57,7 @@ from swarm.client.local_nodes import LocalNodes
 from swarm.client.management import handle
 from swarm.client.processes import handles, process
 from swarm.client.remote import remote
+from swarm.client.specs.session_folder import WorkspaceOption
 from swarm.client.tasks import as_file, program, result_of, task
 from swarm.client.waiting import checked_count, futures_in, split_ready
 from swarm.core.errors import SwarmError
@@ -491,9 +492,12 @@ def connect(
     name: str = "",
     environment: Mapping[str, Any] | None = None,
     output: bool | None = None,
+    workspace: WorkspaceOption = None,
 ) -> contextlib.AbstractAsyncContextManager[Mesh]:
     """Connect to a mesh, as :func:`swarm.connect`, for the time of an ``async with`` block."""
-    return _running(lambda: sync_mesh.unopened_mesh(address, mesh, home, name, environment, output))
+    return _running(
+        lambda: sync_mesh.unopened_mesh(address, mesh, home, name, environment, output, workspace)
+    )
 
 
 @contextlib.asynccontextmanager
@@ -505,12 +509,13 @@ async def local(
     resources: Mapping[str, int] | None = None,
     environment: Mapping[str, Any] | None = None,
     output: bool | None = None,
+    workspace: WorkspaceOption = None,
 ) -> AsyncIterator[Mesh]:
     """Start a mesh of this host only, as :func:`swarm.local`, for the time of the block."""
     started = LocalNodes(nodes, cores, tags, resources or ())
     try:
         await trio.to_thread.run_sync(started.start)
-        async with _running(lambda: LocalMesh(started, environment, output)) as mesh:
+        async with _running(lambda: LocalMesh(started, environment, output, workspace)) as mesh:
             yield mesh
     finally:
         with trio.CancelScope(shield=True):

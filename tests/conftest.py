@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import gc
 import math
 import os
 import signal
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -49,6 +51,13 @@ if sys.platform == "darwin":
 # started by tests would inherit that; a handler of our own is not inherited.
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _empty_current_folder(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
+    """Keep the checkout from being the workspace of the meshes that tests open, in which tasks save files."""
+    with contextlib.chdir(tmp_path_factory.mktemp("current")):
+        yield
 
 
 @pytest.fixture(params=["untimed", pytest.param("timed", marks=pytest.mark.bench)])

@@ -112,7 +112,7 @@ def mesh_or_local(cores: float | None = None) -> Iterator[Mesh]:
         try:
             mesh = stack.enter_context(default_mesh())
         except ConnectFailed:
-            mesh = make_private(stack.enter_context(local(nodes=1, cores=cores)))
+            mesh = make_private(stack.enter_context(local(nodes=1, cores=cores, workspace="inherit")))
         if mesh.is_private:
             mesh.shows_output = os.environ.get(OUTPUT_VARIABLE) != "0"
         yield mesh

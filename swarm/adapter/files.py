@@ -78,9 +78,4 @@ def workspace_environment(mesh: Mesh, workspace: object) -> dict[str, Any] | Non
 
     It is None if they have no workspace, and empty if they have that of the mesh.
     """
-    from swarm.client.specs.environments import with_live_workspace, workspace_of
-
-    own = workspace_of(mesh.environment)
-    if own is not None and own.is_in_place and isinstance(workspace, bool):
-        return {}
-    return None if workspace is False else with_live_workspace({"inherit": mesh.environment}, workspace)
+    return mesh.environment_for(workspace) or ({} if mesh.has_folder else None)

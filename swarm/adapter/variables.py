@@ -16,18 +16,13 @@ from swarm.client.inference.variables import (
 )
 from swarm.exec.ipc.submitter import enter_locale
 from swarm.exec.ipc.time_zones import zone_variables
-from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE, LIBRARIES_VARIABLE
+from swarm.exec.ipc.variables import AS_SUBMITTED_VARIABLE
 from swarm.trees.scripts import variables_used as variables_used  # noqa: PLC0414 - for adapters
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
 
 _PLACE: Final = re.compile(r"[/\\]|[A-Za-z]:\\")
-
-
-def sent_libraries(*names: str) -> dict[str, str]:
-    """Return the variables for tasks that mark these packages among `py_modules` as not the user's code."""
-    return {LIBRARIES_VARIABLE: " ".join(names)}
 
 
 def files_as_submitted() -> dict[str, str]:

@@ -98,7 +98,7 @@ def _stream(words: list[str], home: Path | None, invitation: str) -> None:
             if is_wanted or swarm.adapter.is_mesh_known():
                 raise
             _log("No mesh is known, so the job runs on this computer")
-            mesh, has_files = stack.enter_context(swarm.local(nodes=1)), False
+            mesh, has_files = stack.enter_context(swarm.local(nodes=1, workspace="inherit")), False
         try:
             resolve_paths(job, mesh, has_files)
             run_job(job, mesh, _log)

@@ -137,7 +137,7 @@ def connect(home: Path | None, mesh: str, name: str = "") -> Mesh:
     load_client()
     from swarm.client.mesh import connect as connect_mesh
 
-    return connect_mesh(mesh=mesh, home=home, name=name, output=False)
+    return connect_mesh(mesh=mesh, home=home, name=name, output=False, workspace="inherit")
 
 
 @functools.cache

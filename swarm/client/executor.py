@@ -45,7 +45,10 @@ class Host(Protocol):
     """
 
     on_close: list[Callable[[bool], object]]
-    environment: bytes
+    is_embedded: bool
+
+    def environment_for(self, workspace: object) -> dict[str, Any] | None:
+        """Return the environment of calls with their own option `workspace`, None if it is the mesh's."""
 
     def slots(self) -> int:
         """Return how many tasks the mesh can run at once."""
@@ -66,7 +69,7 @@ class Executor(concurrent.futures.Executor):
         mesh: where calls run.
         max_workers: how many may run at once; None for as many as the mesh has slots.
         release: called when the executor has ended.
-        workspace: as for `swarm.connect`.
+        workspace: as for `swarm.connect`; by default that of the mesh.
 
     Raises:
         ValueError: `max_workers` is less than 1.
@@ -77,7 +80,7 @@ class Executor(concurrent.futures.Executor):
         mesh: Host,
         max_workers: int | None,
         release: Callable[[], object] = tuple,
-        workspace: object = False,
+        workspace: object = None,
     ) -> None:
         if max_workers is not None and max_workers <= 0:
             raise ValueError("max_workers must be greater than 0")
@@ -98,9 +101,7 @@ class Executor(concurrent.futures.Executor):
             RuntimeError: the executor is shut down, or its mesh is closed.
         """
         promise: concurrent.futures.Future[T] = concurrent.futures.Future()
-        self._dispatcher.put(
-            (promise, fn, args, kwargs, self._dispatcher.mesh.in_callers_folder(self._dispatcher.environment))
-        )
+        self._dispatcher.put((promise, fn, args, kwargs, self._dispatcher.place()))
         step_aside()  # a task cannot tell its node when it waits for such a future
         return promise
 
@@ -145,13 +146,15 @@ class _Dispatcher:
         self.limit = max_workers or CALLS_PER_SLOT * max(mesh.slots(), 1)
         self._count_at = float("inf") if max_workers else time.monotonic() + SLOTS_AGE_S
         self.mesh = mesh
-        options, self.environment = {}, b""
-        if workspace is not False:
-            from swarm.client.specs.environments import packed_environment, with_live_workspace
+        self._has_folder = workspace is not False
+        self._environment = b""
+        is_at_home = mesh.is_embedded and workspace in (None, True)  # then they need no copy of the folder
+        environment = mesh.environment_for(False if is_at_home else workspace)
+        if environment is not None:
+            from swarm.client.specs.environments import packed_environment
 
-            options["environment"] = with_live_workspace({"inherit": mesh.environment}, workspace)
-            self.environment = packed_environment(options["environment"], self)
-        self._submit = mesh.options(**options).submit
+            self._environment = packed_environment(environment, self)
+        self._submit = mesh.options(environment=environment).submit
         self._release = release
         self._lock = threading.RLock()  # a done callback may submit
         self._is_open = True
@@ -162,6 +165,12 @@ class _Dispatcher:
         mesh.on_close.append(self._on_close)
         _dispatchers.add(self)
         self._thread.start()
+
+    def place(self) -> _Place:
+        """Return the block in which to submit a call that the program makes now."""
+        if not self._has_folder:
+            return contextlib.nullcontext()
+        return self.mesh.in_callers_folder(self._environment)
 
     def put(self, call: _Call) -> None:
         """Start a call or queue it; RuntimeError after the shutdown."""

@@ -12,6 +12,7 @@ from swarm.client.local_nodes import LocalNodes
 
 if TYPE_CHECKING:
     from swarm.client.local_mesh import LocalMesh
+    from swarm.client.specs.session_folder import WorkspaceOption
 
 __all__ = ["LocalMesh", "LocalNodes", "local"]
 
@@ -24,6 +25,7 @@ def local(
     resources: Mapping[str, int] | None = None,
     environment: Mapping[str, Any] | None = None,
     output: bool | None = None,
+    workspace: WorkspaceOption = None,
 ) -> LocalMesh:
     """Start a mesh of this host only and connect to it; everything is gone when it is closed.
 
@@ -32,7 +34,7 @@ def local(
         cores: of each node; None shares this host's among them.
         tags: ``key=value`` words that every node gets.
         resources: units that every node has, such as ``{"gpu": 1}``.
-        environment, output: as for :func:`swarm.connect`.
+        environment, output, workspace: as for :func:`swarm.connect`.
 
     Returns:
         An open mesh; use it as a context manager.
@@ -50,7 +52,7 @@ def local(
 
         prepare()  # else the first call would wait for it
         started.start()
-        mesh = LocalMesh(started, environment, output).open()
+        mesh = LocalMesh(started, environment, output, workspace).open()
     except BaseException:
         started.stop()
         raise

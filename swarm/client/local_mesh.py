@@ -12,6 +12,7 @@ from swarm.client.connection.transport import NetTransport
 from swarm.client.console.task_output import is_shown
 from swarm.client.local_nodes import LocalNodes
 from swarm.client.mesh import Mesh
+from swarm.client.specs.session_folder import WorkspaceOption
 
 
 class LocalMesh(Mesh):
@@ -21,13 +22,19 @@ class LocalMesh(Mesh):
         nodes_started: the nodes.
     """
 
-    def __init__(self, nodes: LocalNodes, environment: Mapping[str, Any] | None, output: bool | None) -> None:
+    def __init__(
+        self,
+        nodes: LocalNodes,
+        environment: Mapping[str, Any] | None,
+        output: bool | None,
+        workspace: WorkspaceOption = None,
+    ) -> None:
         reach = Reach(nodes.invitation, nodes.addresses(), "swarm.local()")
         super().__init__(NetTransport(reach), reach.addresses, reach.mesh, Path(sys.argv[0]).name or "local")
         self.is_embedded = True
         self.following.infers = False  # its nodes have this Python
         self.shell_settings = None  # and these variables
-        self.use_environment(environment)
+        self.use_workspace(workspace, environment)
         self.shows_output = is_shown(output)
         self.nodes_started: Final = nodes
 

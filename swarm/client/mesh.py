@@ -21,7 +21,6 @@ from collections.abc import (
     Iterable,
     Iterator,
     Mapping,
-    Sequence,
 )
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar, cast, overload
@@ -63,6 +62,7 @@ from swarm.client.session_jobs import CLOSED, SessionJobs
 from swarm.client.specs.pickling.snapshots import running_in
 from swarm.client.specs.sendable import checked_text, readable
 from swarm.client.specs.sent_code import modules_of
+from swarm.client.specs.session_folder import INHERIT, SessionFolder, WorkspaceOption
 from swarm.client.specs.shared_future import SharedFuture
 from swarm.client.specs.signatures import open_parameters
 from swarm.client.specs.signing import SigningKey, chosen_key
@@ -72,7 +72,6 @@ from swarm.client.waiting import futures_in, wait_for_some
 from swarm.core.errors import ConfigError, ConnectionLost, GraphError, LocalProtocolError, SwarmError
 from swarm.core.ids import GATHERED, JOB_ID_SIZE, Address, JobId, parse_short, short
 from swarm.exec.ipc.environment import described
-from swarm.exec.runtime.folders.entered import entered
 from swarm.exec.runtime.progress_reporting import step_aside
 from swarm.exec.runtime.this_task import is_in_task, this_task
 from swarm.home.gaps import warn_of_gaps
@@ -110,6 +109,7 @@ class Mesh:
         environment: of tasks that name none; see `TaskOptions`.
         following: adds the packages and modules that tasks import to their environments.
         desk: answers what tasks ask of this program.
+        has_folder: whether tasks see the program's folder, and their files return to it.
         is_embedded: whether all its nodes run on this host for this program, as after `swarm.local`.
         shows_output: whether what tasks print appears on stderr; see `swarm.client.console.task_output`.
         signing_key: signs what is submitted, None for unsigned work.
@@ -118,7 +118,7 @@ class Mesh:
     def __init__(self, transport: NetTransport, addresses: list[Address], name: str, job_name: str) -> None:
         self.name: Final = name
         self.environment = b""
-        self.shows_output = self.is_private = self.is_embedded = False
+        self.shows_output = self.is_private = self.is_embedded = self.has_folder = False
         self.signing_key: SigningKey | None = None
         self.engine: Final = Engine(Session(), transport, addresses, name)
         session = self.engine.session
@@ -142,6 +142,7 @@ class Mesh:
         self._transport = transport
         self._files: SessionFiles | None = None
         self._own_folder: OwnFolder | None = None
+        self._folder = SessionFolder(INHERIT)
         self._spawner = Spawner(self, self._site)
         self._callbacks = CallbackThread()
         self._loop = SessionLoop(self.engine)
@@ -182,16 +183,30 @@ class Mesh:
         Raises:
             ConfigError: names the faulty value.
         """
-        if environment or "SWARM_ENVIRONMENT" in os.environ or entered.tree is not None:
-            from swarm.client.specs import environments
-            from swarm.client.specs.own_folder import own_folder
+        self._folder.use(environment)
+        self.environment = self._folder.environment
+        self.has_folder = self._folder.has_folder
+        self._own_folder = self._folder.own
 
-            environments.forget_environments()
-            self.environment = environments.packed_environment(environment, self)
-            self.environment = self.environment or environments.inherited_environment()
-            self._own_folder = own_folder()
-            if self._own_folder is not None and not self.environment:
-                self.environment = environments.in_own_folder(b"", self._own_folder.entered, self)
+    def use_workspace(self, workspace: WorkspaceOption, environment: Mapping[str, Any] | None) -> None:
+        """Take those two arguments of :func:`connect`, before anything is submitted."""
+        self._folder = SessionFolder(workspace)
+        self.use_environment(environment)
+
+    def environment_for(self, workspace: object) -> dict[str, Any] | None:
+        """Return the environment of calls with their own option `workspace`, None if it is the mesh's."""
+        return self._folder.for_calls(workspace)
+
+    def process_environment(self, is_lasting: bool) -> bytes:
+        """Return that of a process which is started now; one that `is_lasting` outlives this program."""
+        self._follow_folder()
+        return self._folder.lasting() if is_lasting and self.has_folder else self.environment
+
+    def _follow_folder(self) -> None:
+        """Give the work that is submitted next the current folder, which the program may have changed."""
+        if self._folder.follows and (environment := self._folder.current()) is not self.environment:
+            self.environment = self._folder.environment = environment
+            self._jobs.current().builder.use_environment(environment)
 
     def _folder_layers(self, environment: bytes) -> list[Data]:
         """Return what this script or task has written, for a task that is submitted now."""
@@ -329,6 +344,7 @@ class Mesh:
             ConfigError: a faulty option, or an id that is no word.
             SerializationError: something in it cannot travel.
         """
+        self._follow_folder()
         job = new_job(
             self,
             name,
@@ -405,6 +421,7 @@ class Mesh:
         detached: bool = False,
         owner: str = "",
         auxiliary: bool = False,
+        workspace: bool = True,
     ) -> OpenJob:
         """Return a new job for tasks and values that are cancelled and freed together.
 
@@ -421,6 +438,7 @@ class Mesh:
                 that opens it has ended, until the owner ends. It is still cancelled with that function.
             auxiliary: the program can do the work without the mesh. The job then expires 3 s after its
                 client has gone, and nothing is printed about its waits or errors.
+            workspace: False keeps the workspace that this connection has made from its tasks.
 
         Raises:
             LocalProtocolError: the mesh is closed.
@@ -434,7 +452,11 @@ class Mesh:
             more[AUXILIARY] = True
         on_error = "fail" if fail_fast else "continue"
         self.following.may_leave |= detached
+        self._follow_folder()
         job = new_job(self, name, is_session=not detached, on_error=on_error, more=more)
+        if not workspace:
+            job.builder.environment = self._folder.bare
+            job.builder.shares_folder = False
         return self._jobs.open(job)
 
     def share(self, future: concurrent.futures.Future[Any]) -> SharedFuture:
@@ -517,16 +539,18 @@ class Mesh:
     def in_callers_folder(self, environment: bytes = b"") -> contextlib.AbstractContextManager[None]:
         """Return a block whose calls run in the present current directory, as those of a process pool do.
 
-        It has no effect unless the mesh is embedded and has no `working_dir`. In a workspace, the calls see
-        the files as they are now. `environment` is theirs, if it is not the mesh's.
+        On an embedded mesh without a `working_dir` they run in the very folder. In a workspace, they see the
+        files as they are now. `environment` is theirs, if it is not the mesh's.
         """
-        folder, environment = "", environment or self.environment
-        if environment and described(environment).workspace:
+        self._follow_folder()
+        folder = ""
+        given = described(environment or (self._folder.bare if self.is_embedded else self.environment))
+        if given.workspace:
             from swarm.client.specs.environments import seeing, workspace_of
 
-            workspace = workspace_of(environment)
+            workspace = workspace_of(given.packed())
             return running_in("") if workspace is None else seeing(workspace, workspace.refresh())
-        if self.is_embedded and not (self.environment and described(self.environment).working_dir):
+        if self.is_embedded and not given.working_dir:
             with contextlib.suppress(OSError):  # it was deleted
                 folder = os.getcwd()  # noqa: PTH109 - quicker
         return running_in(folder)
@@ -826,6 +850,7 @@ class Mesh:
 
     def add_work(self, add: Callable[..., Any], *arguments: Any) -> Future[Any]:
         """Call `add` with the builder of the session's job and the arguments, and return its future."""
+        self._follow_folder()
         return self._jobs.add_work(add, *arguments)
 
     def fetch_blocking(self, job: FutureSource, task: int, output: int, timeout: float | None) -> bytes:
@@ -961,7 +986,7 @@ def connect(
     name: str = "",
     environment: Mapping[str, Any] | None = None,
     output: bool | None = None,
-    workspace: bool | Sequence[str | Path] = False,
+    workspace: WorkspaceOption = None,
 ) -> Mesh:
     """Connect to a mesh: to the node of this host, else to known addresses, else to whoever answers nearby.
 
@@ -975,8 +1000,10 @@ def connect(
             `py_modules`, `working_dir`, `env_vars`; see `swarm.client.specs.environments`.
         output: show on standard error what tasks print, each line behind its task's name. By default only
             scripts that `swarm submit` runs do, and programs started with ``SWARM_OUTPUT=1``.
-        workspace: each call sees the current folder as it is when the call is submitted, and what it wrote is
-            there when its result arrives. A list also names hidden, ignored or private paths to send.
+        workspace: by default, each task sees the current folder as it is when the task is submitted, and what
+            it wrote is there when its result arrives. A list also names hidden, ignored or private paths to
+            send. False gives tasks an empty folder with their declared inputs. ``"inherit"`` is for adapters:
+            it is False, except that tasks of a submitted script or of a task see the folder of that.
 
     Returns:
         An open mesh; use it as a context manager.
@@ -985,11 +1012,7 @@ def connect(
         ConfigError: a faulty invitation, address, name or environment.
         ConnectFailed: no mesh is known, or no node of it can be reached.
     """
-    if workspace is not False:
-        from swarm.client.specs.environments import with_live_workspace
-
-        environment = with_live_workspace(environment, workspace)
-    return unopened_mesh(address, mesh, home, name, environment, output).open()
+    return unopened_mesh(address, mesh, home, name, environment, output, workspace).open()
 
 
 def unopened_mesh(
@@ -999,12 +1022,13 @@ def unopened_mesh(
     name: str = "",
     environment: Mapping[str, Any] | None = None,
     output: bool | None = None,
+    workspace: WorkspaceOption = INHERIT,
 ) -> Mesh:
     """Return the mesh of :func:`connect` before it is connected."""
     reach = find_reach(address, mesh, None if home is None else Path(home))
     opened = Mesh(NetTransport(reach), reach.addresses, reach.mesh, session_name(name))
     opened.signing_key = chosen_key(home)
-    opened.use_environment(environment)
+    opened.use_workspace(workspace, environment)
     opened.shows_output = is_shown(output)
     return opened
 
@@ -1033,12 +1057,12 @@ def own_mesh() -> Mesh:
     if is_in_task() and not process_box:
         return current_mesh()
     with _opening:
-        return _innermost() or connect()
+        return _innermost() or connect(workspace=INHERIT)
 
 
 @contextlib.contextmanager
 def default_mesh() -> Iterator[Mesh]:
-    """Give the innermost open mesh, else a connection as by :func:`connect` that is closed at the end.
+    """Give the innermost open mesh, else a connection with ``workspace="inherit"`` that ends with the block.
 
     That connection is nobody else's innermost mesh: it might be closed while they use it.
 

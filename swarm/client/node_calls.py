@@ -234,7 +234,7 @@ def call_on_each(
 ) -> dict[str, tuple[Any, str]]:
     """Call a function on each node, as a job of that name; return (value, error text) by the node's id."""
     calls = NodeCalls(mesh)
-    with mesh.open_job(name) as job:
+    with mesh.open_job(name, workspace=False) as job:
         refusals = calls.submit_each(nodes, lambda node: job.submit(call_on(node, name, function, *args)))
         outcomes: dict[str, tuple[Any, str]] = {node: (None, reason) for node, reason in refusals.items()}
         while calls.open:

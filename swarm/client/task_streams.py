@@ -65,7 +65,7 @@ class TaskStream:
 
     def _run(self) -> Iterator[Any]:
         function, args, kwargs, options, name = self._call
-        with connect() as mesh:  # whoever stops before the end cancels the task by this
+        with connect(workspace="inherit") as mesh:  # whoever stops before the end cancels the task by this
             yield from mesh.submit_task(Call(function, args, kwargs, TaskOptions(*options), name)).stream()
 
 

@@ -26,7 +26,7 @@ class MeshExecutor(Executor):
             has this many slots, by default one for each core.
         initializer: is called with `initargs` in each executor process before its first call. Globals then
             last from call to call there. If it raises, the calls raise `BrokenProcessPool`.
-        workspace: calls read and write the files of the current folder; see :func:`swarm.connect`.
+        workspace: as for :func:`swarm.connect`. By default, calls read and write the current folder.
 
     Raises:
         ValueError: `max_workers` is less than 1.
@@ -39,7 +39,7 @@ class MeshExecutor(Executor):
         *,
         initializer: Callable[..., object] | None = None,
         initargs: Iterable[Any] = (),
-        workspace: bool | Sequence[str | Path] = False,
+        workspace: bool | Sequence[str | Path] | None = None,
     ) -> None:
         if max_workers is not None and max_workers <= 0:  # before a node is started
             raise ValueError("max_workers must be greater than 0")
@@ -47,6 +47,9 @@ class MeshExecutor(Executor):
         self._setup = b"" if initializer is None else dump_function(partial(initializer, *initargs))[0]
         with contextlib.ExitStack() as stack:
             mesh = stack.enter_context(mesh_or_local(max_workers))
+            if mesh.is_private and not mesh.is_embedded:
+                mesh.use_workspace(workspace, None)
+                workspace = None
             release = contextlib.ExitStack()
             super().__init__(mesh, max_workers, release.close, workspace)
             release.push(stack.pop_all())

@@ -81,7 +81,7 @@ def copy_to_nodes(
         raise ConfigError(f"{directory!r} looks like HOST:PATH; {cure}")
     listed = list_sources(sources, recursive)
     names = [entry.path for _, entry in listed if "/" not in entry.path]
-    job = mesh.open_job(readable(" ".join(["cp", *names])[:100]))
+    job = mesh.open_job(readable(" ".join(["cp", *names])[:100]), workspace=False)
     copy = _Copy(mesh, job, nodes, on_progress, is_cancelled or (lambda: False))
     is_clean = False
     try:

@@ -77,7 +77,7 @@ def fetch_listed(
     state = NodeCopy(node["name"], node["id"], path=str(root))
     error = why_not_callable(mesh, node)
     if not error:
-        job = mesh.open_job(readable(name[:100]))
+        job = mesh.open_job(readable(name[:100]), workspace=False)
         fetch = _Fetch(mesh, job, node, state, on_progress or (lambda _states: None))
         try:
             paths, is_changed = fetch.run(listing, root, force)

@@ -98,6 +98,6 @@ def _add_missing(copies: Copies) -> bool:
     if copies.missing(nodes, processes, this_task().job):
         from swarm.client.mesh import connect
 
-        with connect() as mesh:
+        with connect(workspace="inherit") as mesh:
             copies.add(mesh, this_task().job)
     return True

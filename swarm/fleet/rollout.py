@@ -332,7 +332,9 @@ class Rollout:
     def _mesh(self) -> Mesh:
         if self._opened is None:
             name = f"swarm {self._action}"
-            self._opened = connect(mesh=self._invitation, home=self._home.root, name=name, output=False)
+            self._opened = connect(
+                mesh=self._invitation, home=self._home.root, name=name, output=False, workspace="inherit"
+            )
             self._opened.following.infers = False  # orders need no packages, and must reach old nodes
         return self._opened
 

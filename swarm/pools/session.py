@@ -169,7 +169,7 @@ def current_session() -> Session:
             if _failures and time.monotonic() < _failures[0][0]:
                 raise _failures[0][1]
             try:
-                mesh = make_private(swarm.connect(output=False))
+                mesh = make_private(swarm.connect(output=False, workspace="inherit"))
                 without_secrets(mesh, {}, options.variables, "add --env {0}")
             except swarm.SwarmError as error:
                 _failures[:] = [(time.monotonic() + _RECONNECT_S, error)]

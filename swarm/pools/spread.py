@@ -63,7 +63,7 @@ def _dask_scheduler() -> Any:
         say(f"running on this computer only: {error}")
         return importlib.import_module("dask.threaded").get
     if session.mesh.is_private:  # else the program has opened one
-        workspace: Any = can_use_workspace(session.mesh) and new_workspace(Path.cwd())
+        workspace: Any = new_workspace(Path.cwd()) if can_use_workspace(session.mesh) else "inherit"
         mesh = swarm.connect(workspace=workspace, output=True)
         atexit.register(mesh.close)
     from swarm.compat.dask import get_like_threads

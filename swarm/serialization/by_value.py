@@ -53,7 +53,7 @@ from swarm.serialization.imports import Imports
 from swarm.serialization.instances import reduce_instance
 from swarm.serialization.lazy_imports import resolve_for, resolve_variables
 from swarm.serialization.modules.needed_modules import needs_of_function
-from swarm.serialization.namespaces import code_observers, is_shared, is_special, note_class, shared_module
+from swarm.serialization.namespaces import is_shared, is_special, note_class, shared_module
 from swarm.serialization.sent_modules import GRAPH, LATE, SENT, imported_class
 from swarm.serialization.source.python_needs import PYTHON_VERSION, note_cause, stricter_python
 from swarm.serialization.source.sources import Piece, compiled, note_piece, piece_of, python_for
@@ -269,8 +269,6 @@ def load_code(bytecode: str, data: bytes, file: str, name: str, source: tuple[An
             ) from None
     if piece is not None:
         note_piece(code, piece, file)
-    for observe in code_observers:
-        observe(" ".join(code.co_names) if piece is None else piece.text)
     return code
 
 

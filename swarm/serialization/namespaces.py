@@ -11,15 +11,11 @@ arguments are loaded into the modules of the function, and add only the variable
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
 from contextvars import ContextVar
 from types import ModuleType
 from typing import Any, Final, Self, final
 
 _loading: Final[ContextVar[Namespaces | None]] = ContextVar("loading", default=None)
-
-code_observers: Final[list[Callable[[str], None]]] = []
-"""Each is given the source of every function that is loaded, or the names in one without source."""
 
 
 def note_class(kind: type) -> None:

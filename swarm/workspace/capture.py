@@ -80,6 +80,20 @@ def is_unlisted(root: Path, name: str) -> bool:
     return any([_is_litter(step) or (os.path.isdir(step) and is_cache(step)) for step in steps])
 
 
+def is_too_large(root: Path, ignore: IgnoreRules) -> bool:
+    """Return whether a folder has more entries than a workspace may. It reads only names, so it is quick."""
+    waiting, room = [root], manifest.ENTRIES_MAX
+    for folder in waiting:
+        with contextlib.suppress(OSError), os.scandir(folder) as found:
+            entries = list(itertools.islice(found, room + 1))
+            room -= len(entries)
+            if room < 0:
+                return True
+            inner = [Path(one) for one in entries if one.is_dir(follow_symlinks=False) and one.name[0] != "."]
+            waiting += [path for path in inner if not (is_cache(path) or ignore.is_excluded(path))]
+    return False
+
+
 def _is_litter(path: Path) -> bool:
     if path.name in _LITTER or path.name.startswith(_LITTER_PREFIXES):
         return True

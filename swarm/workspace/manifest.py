@@ -93,6 +93,7 @@ class Header(NamedTuple):
         layout: where its folders lie, if it has several.
         spelled_out: the names in the folder that the work's text gives by their absolute paths.
         home: the client's home folder; "" for work that is aimed at nodes, and keeps their files.
+        why_partial: the folder, and why tasks see only its named files; "" if they see all.
     """
 
     roots: str = ""
@@ -108,6 +109,7 @@ class Header(NamedTuple):
     layout: Layout = Layout()
     spelled_out: tuple[str, ...] = ()
     home: str = ""
+    why_partial: str = ""
 
     @property
     def is_of_windows(self) -> bool:
@@ -150,13 +152,15 @@ class Manifest(NamedTuple):
             more["spelled_out"] = self.header.spelled_out
         if self.header.home:
             more["home"] = self.header.home
+        if self.header.why_partial:
+            more["why_partial"] = self.header.why_partial
         names = steps_to(layout.project)
         rows = [*[Entry(stat.S_IFDIR | 0o755)] * len(names), *entries.values()]
         names += map(layout.tree_name, entries) if layout.top else entries
         columns: list[Any] = [list(map(operator.itemgetter(at), rows)) for at in range(len(Entry._fields))]
         columns[2] = [after - before for before, after in itertools.pairwise((0, *columns[2]))]
         more["ranks"] = columns.pop()
-        fields = [self.header[:-4], self.cached, names, columns, more]
+        fields = [self.header[:-5], self.cached, names, columns, more]
         return zlib.compress(msgpack.packb(fields, unicode_errors="surrogatepass"), 3)
 
 
@@ -174,7 +178,11 @@ def manifest_untrusted(data: bytes, base: dict[str, Entry] | None = None) -> Man
         header, cached, names, columns = fields[:4]
         more = fields[4] if len(fields) > 4 else {}
         header += [more.get("folds_case", False), layout_untrusted(more.get("layout", ()))]
-        header += [tuple(map(str, more.get("spelled_out", ()))), more.get("home", "")]
+        header += [
+            tuple(map(str, more.get("spelled_out", ()))),
+            more.get("home", ""),
+            more.get("why_partial", ""),
+        ]
         columns[2] = list(itertools.accumulate(columns[2]))
         for column, example in zip(columns, Entry(0)[:-1], strict=True):
             _require({*map(type, column)} <= {type(example)})

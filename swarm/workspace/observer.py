@@ -38,6 +38,7 @@ class TaskObserver:
         skipped: beginnings of outside paths at which only writes count; by default the node's installation.
         is_full: record everything, and not only what :meth:`lacking` needs.
         layout: of the workspace at `root`.
+        is_partial: the client's folder has files that the workspace does not list.
 
     Attributes:
         has_news: whether :meth:`lacking` is worth calling.
@@ -50,7 +51,9 @@ class TaskObserver:
         skipped: tuple[str, ...] | None = None,
         is_full: bool = False,
         layout: Layout | None = None,
+        is_partial: bool = False,
     ) -> None:
+        self._is_partial = is_partial
         self.is_full, self.records_all, self.has_news = is_full, False, False
         self._root = f"{root}/"
         self._skipped = _VIRTUAL + (installation() if skipped is None else skipped)
@@ -123,7 +126,7 @@ class TaskObserver:
             if before & _EMPTIED and not self.is_full:  # a command reads only what it has written
                 use &= ~(_READ | _TESTED * bool(before & _CREATED))
             self._uses[name] = before | (use & ~_REPLACED if before & _CREATED else use)
-            self.has_news |= bool(
+            self.has_news |= self._is_partial or bool(
                 use & _MISSED or (use & _LISTED and (name == path or not self._layout.covers(name)))
             )
 
@@ -176,6 +179,9 @@ class TaskObserver:
         """
         for name, use in self._uses.items():
             path, is_inside = os.path.join(self._root, name), name[0] != "/"
+            if is_inside and self._is_partial:
+                yield from self._lacking_inside(name, use)
+                continue
             # A task that empties a folder beside the added ones and makes it anew has not seen its files.
             is_unseen = use & _LISTED and name in (entries or ()) and not self._layout.covers(name)
             if (use & _WRITTEN and not is_unseen) or not use & (_MISSED | _LISTED):
@@ -191,6 +197,16 @@ class TaskObserver:
                 end = self._listing(name, use) if entries is None else None
             for place in () if end is None else [name] if is_inside else self._on_client(path, node_home):
                 yield f"{glob.escape(place)}{end}"
+
+    def _lacking_inside(self, name: str, use: int) -> list[str]:
+        """Return patterns for a name in a partial workspace, at which the client may have anything."""
+        if use & _LISTED:
+            names = names_in(self._root + name)
+            is_import = not use & _BY_RELATIVE_PATH and any([one.endswith(".py") for one in names])
+            return [] if is_import else ["\0".join([f"{glob.escape(name)}/*", *names])]
+        is_kept = use & _CREATED and not use & _EMPTIED  # as a database is, if it exists
+        is_needed = (use & _MISSED or is_kept) and not use & _NEW_FOLDER
+        return [glob.escape(name)] if is_needed and not name.endswith(".py") else []  # tracebacks seek those
 
     def _listing(self, name: str, use: int) -> str | None:
         names = names_in(self._root + name)

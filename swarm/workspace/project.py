@@ -26,7 +26,7 @@ from swarm.trees.secrets import secrets_among, secrets_line
 from swarm.trees.selection import ELSEWHERE, Selection, mentions_of
 from swarm.trees.walk import absolute, listed
 from swarm.wire.facts import digest_of
-from swarm.workspace.capture import Capture, Rules, entry_of, is_unlisted
+from swarm.workspace.capture import Capture, Rules, entry_of, is_too_large, is_unlisted
 from swarm.workspace.errors import CHANGED
 from swarm.workspace.folder_orders import ORDERS
 from swarm.workspace.folders.added import AddedFolders, folders_among, is_above
@@ -117,9 +117,10 @@ class Workspace:
             IgnoreRules(self.root) if whole else IgnoreRules.of_project(self.root)
         )
         self.serial: Final = os.urandom(8)
-        self._flag, self._is_partial = flag, not whole and is_home(self.root)
+        self._flag = flag
+        self._why_partial = "is no project folder" if not whole and is_home(self.root) else ""
         self._can_include = relocate and flag == "--with"  # snapshots and adapters have one folder
-        self._relocates = relocate and not self._is_partial
+        self._relocates = relocate and not self.is_partial
         self._added: dict[str, Path] = {}
         self._secrets: dict[str, str] = {}  # of the added names, with what the user is told
         self._given: set[str] = set()  # added folders of the project, in which files may yet appear
@@ -135,7 +136,7 @@ class Workspace:
         self._inputs: set[str] = set()
         self._entries: dict[str, Entry] | None = None
         self._events = FolderEvents() if live else None
-        self._folders = AddedFolders(self.root, self._is_partial, self._events and self._events.watch)
+        self._folders = AddedFolders(self.root, self.is_partial, self._events and self._events.watch)
         self._asked: set[str] = set()  # folders of the project that are arguments
         self._scan_due_s = 0.0
         self._skipped_at = 0.0  # when a task last got a version that was not checked
@@ -148,6 +149,18 @@ class Workspace:
         return f"<workspace {self.serial.hex()} of {self.root}>"
 
     # What the work names
+
+    @property
+    def is_partial(self) -> bool:
+        """Whether tasks see only the files that are named, as in a home folder."""
+        return bool(self._why_partial)
+
+    def narrow_if_huge(self) -> None:
+        """Make it partial if the folder has too many entries, which is else an error; call this first."""
+        if not self.is_partial and is_too_large(self.root, self.ignore):
+            self._why_partial = f"has more than {ENTRIES_MAX:,} files and folders"
+            self._relocates = False
+            self._folders = AddedFolders(self.root, True, self._events and self._events.watch)
 
     def add(self, path: Path | str, name: str | None = None) -> None:
         """Send a file or folder even if it is hidden, ignored, private or outside; see `Selection.add`.
@@ -186,7 +199,7 @@ class Workspace:
             if is_argument:
                 return
             raise ConfigError(f"cannot send {str(path)!r}: {why}")
-        inner = [one for one in (real, path) if self.root in one.parents and not self._is_partial]
+        inner = [one for one in (real, path) if self.root in one.parents and not self.is_partial]
         if inner and real.is_dir():
             self._asked.add(name := self._folders.name_of(inner[0]))
             self.selection.named.add(composed(name))
@@ -232,7 +245,7 @@ class Workspace:
 
     def covers(self, path: Path) -> bool:
         """Return whether an absolute path lies in the project, or in what was included."""
-        places = [*[self.root] * (not self._is_partial), *self._folders.places, *self._folders.outputs]
+        places = [*[self.root] * (not self.is_partial), *self._folders.places, *self._folders.outputs]
         return any(map(path.is_relative_to, places)) or any(map(path.resolve().is_relative_to, places))
 
     def would_lose(self, path: Path) -> bool:
@@ -384,7 +397,7 @@ class Workspace:
     def report(self) -> list[str]:
         """Return the lines to show before the work starts; ConfigError if the folder has too many entries."""
         ahead, rest = self.listing()
-        lines = self.selection.report(self._is_partial, self._cure_outside, self._folder_of)
+        lines = self.selection.report(self.is_partial, self._cure_outside, self._folder_of)
         lines += self._folders.skipped
         if self.is_whole:
             lines += self._report_whole([*ahead, *rest])
@@ -394,8 +407,8 @@ class Workspace:
         made = [name for name in made if not os.path.isabs(name) and os.path.lexists(self.root / name)]
         if made:
             lines.append(f"tasks do not see {listed(made)} (the script creates it); {self._cure(made[0])}")
-        if self._is_partial:
-            lines.append(f"{self.root} is no project folder, so tasks see only the files that are named")
+        if self.is_partial:
+            lines.append(f"{self.root} {self._why_partial}, so tasks see only the files that are named")
         elif self.is_detached and rest:
             why = "detached work cannot fetch files, and fails if it opens one"
             lines.append(f"not sending {listed(rest)} ({why}); {self._cure(self._to_send(rest[0]))}")
@@ -492,13 +505,16 @@ class Workspace:
             self.is_in_place or self.is_live or has_local_paths or folds_case or not is_complete,
             self.is_in_place,
             self.is_whole,
-            self.is_whole or self.is_live or any([name.endswith(".py") for name in self.selection.files]),
+            self.is_whole
+            or (self.is_live and not self.is_partial)
+            or any([name.endswith(".py") for name in self.selection.files]),
             folds_names,
             self.is_live,
             folds_case,
             layout,
             tuple(sorted(self._spelled_out - {""})),
             os.path.expanduser("~") if self.is_live or self._can_include else "",
+            f"{self.root} {self._why_partial}" if self.is_partial else "",
         )
 
     def _roots(self) -> set[str]:
@@ -687,7 +703,11 @@ class Workspace:
                 self._touched.add(name)
                 if self.is_live and not (path := self.root / name).is_symlink():
                     # A capture leaves these out, but later calls must find them.
-                    if name.rpartition("/")[0] in self._added or is_unlisted(self.root, name):
+                    if (
+                        self.is_partial
+                        or name.rpartition("/")[0] in self._added
+                        or is_unlisted(self.root, name)
+                    ):
                         self._added.setdefault(name, path)
             self._touched.add("")  # also appends and deletions make a new version due
 
@@ -696,22 +716,18 @@ class Workspace:
     def _capture(self) -> dict[str, Entry]:
         accented = [PurePosixPath(name) for name in self.selection.files if not name.isascii()]
         spelled = {str(step) for path in accented for step in (path, *path.parents)}
-        trees = [one for one in (self.root, *self.root.parents) if one.name.startswith(TREE_PREFIX)]
-        is_on_node = FOLDERS_VARIABLE in os.environ or any(
-            [os.path.isdir(one.parent / ORDERS) for one in trees]
-        )
         rules = Rules(
             self.ignore,
             self.is_whole,
             self.selection.named,
             self._left_out,
             spelled,
-            is_on_node,
+            is_in_tree(self.root),
             self._asked | self._given,
             self._given,
         )
         entries, self._capturing = {}, None
-        if self._is_partial:
+        if self.is_partial:
             self._added.update(self.selection.files)
         else:
             capture = Capture(str(self.root), rules, self._events.watch if self._events else None)
@@ -784,7 +800,7 @@ class Workspace:
         if self.is_detached:
             steps.append((self._of_folders(sizes, True), AHEAD_BYTES_MAX))
         if self.is_detached and self._can_include:
-            added = () if self._is_partial else self._added.keys() & sizes.keys()
+            added = () if self.is_partial else self._added.keys() & sizes.keys()
             self._keep_all({*added, *self._of_folders(sizes, False)}, entries, sizes)
         if self.is_whole or (self.is_detached and self._is_project()):
             steps.append((list(sizes), AHEAD_BYTES_MAX if self.is_whole else UNASKED_BYTES_MAX))
@@ -867,6 +883,12 @@ class Workspace:
     def _is_project(self) -> bool:
         marks = [self.root / "pyproject.toml", self.root / ".swarmignore", self.ignore.top / ".git"]
         return any(map(os.path.lexists, marks))
+
+
+def is_in_tree(folder: Path) -> bool:
+    """Return whether a folder belongs to a node's copy of a workspace."""
+    trees = [one for one in (folder, *folder.parents) if one.name.startswith(TREE_PREFIX)]
+    return FOLDERS_VARIABLE in os.environ or any([os.path.isdir(one.parent / ORDERS) for one in trees])
 
 
 def _reuse(

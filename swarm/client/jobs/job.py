@@ -172,6 +172,7 @@ class ClientJob(FutureSource):
         self.table: Final = FutureTable()
         self.builder: Final = JobBuilder(self, self.meta, self.table, owner.wake)
         self.builder.environment = owner.environment
+        self.builder.shares_folder = getattr(owner, "has_folder", False)
         self.builder.list_nodes = getattr(owner, "nodes", list)  # a dry run has no mesh
         self.builder.sent_modules = getattr(owner, "sent_modules", self.builder.sent_modules)
         self.engine: Final = getattr(owner, "engine", None)

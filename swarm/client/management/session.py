@@ -38,7 +38,7 @@ class WorkSession(Session, Protocol):
     def nodes(self) -> list[dict[str, Any]]:
         """Return a row for each member."""
 
-    def open_job(self, name: str, *, auxiliary: bool = False) -> OpenJob:
+    def open_job(self, name: str, *, auxiliary: bool = False, workspace: bool = True) -> OpenJob:
         """Return a new job that ends with this session."""
 
     def wait_copied(self, job: ClientJob) -> bool:

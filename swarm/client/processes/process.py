@@ -37,6 +37,9 @@ class OpenMesh(Owner, Protocol):
     def run_trio(self, function: Callable[[], Awaitable[None]]) -> None:
         """Run an async function in the session's thread."""
 
+    def process_environment(self, is_lasting: bool) -> bytes:
+        """Return that of a process which is started now."""
+
     def start_job(self, job: ClientJob) -> None:
         """Send a job and follow it."""
 

@@ -35,7 +35,7 @@ def changed_files(mesh: WorkSession, used: Collection[tuple[str, NodeFile]]) -> 
     }
     calls = NodeCalls(mesh, _ANSWER_S)
     ended: dict[str, tuple[Any, str]] = {}
-    with mesh.open_job("check of programs", auxiliary=True) as job:
+    with mesh.open_job("check of programs", auxiliary=True, workspace=False) as job:
         for node in nodes:
             if files := [file[:2] for _, file in asked[node["id"]]]:
                 calls.open[node["id"]] = job.submit(call_on(node, "check", present_versions, files))

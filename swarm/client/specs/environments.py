@@ -54,7 +54,13 @@ from swarm.exec.ipc.environment import (
     is_locked,
 )
 from swarm.exec.ipc.submitter import umask_variables
-from swarm.exec.ipc.variables import IN_PLACE_VARIABLE, NODE_VARIABLE, PASSES_FILES_VARIABLE, RECORDS_VARIABLE
+from swarm.exec.ipc.variables import (
+    IN_PLACE_VARIABLE,
+    NO_WORKSPACE_VARIABLE,
+    NODE_VARIABLE,
+    PASSES_FILES_VARIABLE,
+    RECORDS_VARIABLE,
+)
 from swarm.packages import catalog
 from swarm.serialization.folders.archives import packed_files
 from swarm.serialization.modules.needed_modules import LAZY, OPTIONAL, needs_in
@@ -62,7 +68,7 @@ from swarm.serialization.serialize import dump_plain_call
 from swarm.trees.ignore_files import IGNORE_FILE, IgnoreRules, files_unasked
 from swarm.trees.layout import Layout
 from swarm.trees.secrets import files_naming_secrets
-from swarm.trees.selection import Selection
+from swarm.trees.selection import Selection, mentions_of
 from swarm.trees.walk import listed
 from swarm.wire.facts import digest_of
 from swarm.wire.job_part import TaskOptions
@@ -84,6 +90,7 @@ _UNASKED_SIZE_MAX: Final = 100_000_000
 _ATTACHED_BYTES_MAX: Final = 1024 * 1024
 _PICKLES: Final = (".pkl", ".pickle", ".joblib", ".sav")
 _PICKLES_MAX: Final = 16
+_STANDARD_LIBRARY: Final = f"{Path(os.__file__).parent}{os.sep}"
 
 _archives: Final[dict[bytes, list[Data]]] = {}
 _holders: Final[dict[bytes, WeakSet[object]]] = {}
@@ -253,25 +260,69 @@ def module_digests(environment: bytes) -> dict[str, bytes]:
     }
 
 
-def with_live_workspace(environment: Mapping[str, Any] | None, more: object) -> dict[str, Any]:
-    """Return an environment for ``workspace=True``, or for a list of further paths; raises ConfigError."""
-    paths = [] if more is True or isinstance(more, Workspace) else more
+def program_workspace(root: Path | None = None, is_live: bool = True) -> Workspace:
+    """Return a new workspace for the tasks of this program, by default of the current folder."""
+    workspace = Workspace(root, in_place=is_live, live=is_live, flag="workspace=[{!r}]")
+    workspace.narrow_if_huge()
+    return workspace
+
+
+def named_by_program() -> list[str]:
+    """Return the files of the current folder that this program's script mentions."""
+    named = Selection()
+    named.add_mentioned(mentions_of(sys.argv))
+    return list(named.files)
+
+
+def with_live_workspace(
+    environment: Mapping[str, Any] | None, more: object, paths: object = True
+) -> dict[str, Any]:
+    """Return an environment for ``workspace=True``, or for a list of further paths; raises ConfigError.
+
+    If `more` is the workspace itself, `paths` is that option.
+    """
+    paths = paths if isinstance(more, Workspace) else more
+    paths = [] if paths is True else paths
     if not isinstance(paths, list | tuple) or not all([isinstance(one, str | os.PathLike) for one in paths]):
-        raise ConfigError(f"workspace is True, or a list of further paths to send, not {more!r}")
+        raise ConfigError(f"workspace is True, False, or a list of further paths to send, not {paths!r}")
     forget_environments()
-    workspace = (
-        more if isinstance(more, Workspace) else Workspace(in_place=True, live=True, flag="workspace=[{!r}]")
-    )
+    workspace = more if isinstance(more, Workspace) else program_workspace()
     for path in paths:
         workspace.add(os.path.expanduser(path))  # noqa: PTH111 - a Path may raise
     files = [str(getattr(one, "__dict__", {}).get("__file__")) for one in list(sys.modules.values())]
-    workspace.send_ahead([file for file in files if file.endswith(".py") and "-packages" not in file])
-    for line in workspace.report():
+    own = [file for file in files if "-packages" not in file and not file.startswith(_STANDARD_LIBRARY)]
+    workspace.send_ahead([file for file in own if file.endswith(".py")])
+    for line in workspace.skipped():
         say_line(line)
     given = dict(environment or {})
     if isinstance(variables := given.get("env_vars") or {}, Mapping):  # else packing names the fault
         given["env_vars"] = {**umask_variables(), **variables}
     return workspace.environment(given)
+
+
+def with_workspace_of(source: bytes, environment: bytes, holder: object) -> bytes:
+    """Return an environment with the workspace and the umask of `source`; for b"", with no workspace."""
+    own = described(environment)
+    if source:
+        given = described(source)
+        umask = {name: given.variables[name] for name in given.variables.keys() & umask_variables().keys()}
+        own = own._replace(variables=umask | own.variables, workspace=given.workspace, asks_client=True)
+    else:
+        own = own._replace(workspace=b"")
+    packed = own.packed() if any(own) else b""
+    _archives[_held(packed, holder)] = archives_of(environment)
+    return packed
+
+
+def working_dir_error() -> ConfigError:
+    """Return the error for a workspace beside a `working_dir`."""
+    return ConfigError("an environment has no 'workspace'; pass workspace=True, without a working_dir")
+
+
+def pinned_folder() -> str:
+    """Return the folder of the workspace that this thread is `seeing`, else ""."""
+    pinned = _pinned.get()
+    return str(pinned[0].root) if pinned else ""
 
 
 @contextlib.contextmanager
@@ -387,7 +438,7 @@ def _pack(environment: Mapping[str, Any]) -> bytes:
 def _workspace_in(environment: Mapping[str, Any]) -> Workspace | None:
     workspace, folder = environment.get("workspace"), environment.get("working_dir")
     if workspace is not None and (folder or not isinstance(workspace, Workspace)):
-        raise ConfigError("an environment has no 'workspace'; pass workspace=True, without a working_dir")
+        raise working_dir_error()
     # A script that starts again on another node must submit the same bytes, as only an archive has them.
     if folder and not isinstance(folder, Selection) and NODE_VARIABLE not in os.environ:
         root = _folder_of(folder)
@@ -566,6 +617,13 @@ class JobEnvironments:
         self._append = append
         self._inputs: dict[bytes, list[int]] = {}
         self._wheels: dict[bytes, tuple[list[str], Data | None] | None] = {}
+
+    def in_folder_of(self, source: bytes, environment: bytes) -> bytes:
+        """Return the environment that a task names, with the workspace of its job unless it has a folder."""
+        own = described(environment)
+        if own.workspace or own.working_dir or NO_WORKSPACE_VARIABLE in own.variables:
+            return environment
+        return with_workspace_of(source, environment, self)
 
     def placed(self, environment: bytes) -> bytes:
         """Return an environment as the mesh gets it."""

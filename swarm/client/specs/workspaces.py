@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import os
 import threading
+import time
 from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, final
@@ -16,6 +17,7 @@ from swarm.client.specs.incoming_writes import IncomingWrites
 from swarm.client.specs.parts import Data
 from swarm.client.specs.source_files import SourceFile
 from swarm.core.errors import ConfigError, StorageError, SwarmError
+from swarm.exec.ipc.missed_files import advice_for, misses_in
 from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.home.directory import default_home
@@ -29,7 +31,7 @@ from swarm.workspace.folders.added import is_above
 from swarm.workspace.manifest import AHEAD, Entry, Manifest
 from swarm.workspace.packs import chunks_in, pack_start, record_of, split_digests
 from swarm.workspace.project import Workspace
-from swarm.workspace.source import CHUNKS, CONFIRM, EXISTING, RECIPES, VERSION, WRITES
+from swarm.workspace.source import CHUNKS, CONFIRM, EXISTING, MISSED, RECIPES, VERSION, WRITES
 
 if TYPE_CHECKING:
     from swarm.trees.results import ResultWriter
@@ -74,6 +76,7 @@ class SessionFiles:
         local_nodes: Callable[[], list[bytes]] = list,
     ) -> None:
         handlers.update({RECIPES: self._recipes, CHUNKS: self._chunks, WRITES: self._take_writes})
+        handlers[MISSED] = self._missed
         handlers.update({VERSION: self._version, EXISTING: self._existing, CONFIRM: self._confirm})
         self._holders_of_writes: dict[tuple[str, int], HeldWrites] = {}
         self._held_packs, self._peers, self._local_nodes = held_packs, peers, local_nodes
@@ -292,6 +295,23 @@ class SessionFiles:
         if os.environ.get(ALLOW_MISSING_VARIABLE) == "1":
             verdicts = [TOLERATED if verdict == DIFFERENT else verdict for verdict in verdicts]
         return bytes(verdicts)
+
+    def _missed(self, payload: bytes) -> bytes:
+        fields: Any = unpack_untrusted(payload)
+        inode, note = fields
+        workspace = next(workspace for workspace in list(self._packs) if workspace.header.inode == inode)
+        is_allowed = os.environ.get(ALLOW_MISSING_VARIABLE) == "1"
+        for miss in () if is_allowed else misses_in(note, [str(workspace.root)], time.time()):
+            is_inside = workspace.is_partial and miss.path.is_relative_to(workspace.root)
+            is_relative = not miss.pattern.startswith(("/", "~/"))
+            if miss.name in workspace.returned or not (miss.is_data or (is_inside and is_relative)):
+                continue
+            why = f"{workspace.header.why_partial}; " if is_inside else "it is outside the workspace; "
+            cure = advice_for([miss])
+            if is_inside and (miss.path.is_dir() or "\0" in miss.pattern or not is_relative):
+                cure = "start in a smaller folder, or name files in workspace=[...] and use relative paths"
+            return os.fsencode(f"the task has looked in vain for {miss.name!r}: {why}{cure}")
+        return b""
 
     def _recipes(self, payload: bytes) -> bytes:
         fields: Any = unpack_untrusted(payload)

@@ -28,12 +28,13 @@ def start_embedded() -> Tree:
     if wanted and wanted not in FORMATS:
         raise ConfigError(f"{FORMAT_VARIABLE} is {' or '.join(FORMATS)}, not {wanted!r}")
     program = script_payload(Path(sys.argv[0]), sys.argv[1:]) if wanted else None
-    mesh = swarm.local(nodes=1, output=False)
+    mesh = swarm.local(nodes=1, output=False, workspace="inherit")
     if program is not None:
         with mesh:
             sys.exit(0 if deploy(mesh, program, wanted == "json", folder=str(Path.cwd())) else 1)
     monitor = Monitor(mesh, Path(sys.argv[0]).name or "program", Printer(as_json=False))
-    own = swarm.connect(mesh=mesh.nodes_started.invitation.to_text(), output=False)  # its pid ends with it
+    invitation = mesh.nodes_started.invitation.to_text()
+    own = swarm.connect(mesh=invitation, output=False, workspace="inherit")  # its pid ends with it
     is_over = threading.Event()
 
     def watch() -> None:

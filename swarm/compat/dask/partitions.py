@@ -32,7 +32,7 @@ class _SharedJob:
     """
 
     def __init__(self, mesh: swarm.Mesh) -> None:
-        self.job = mesh.open_job("dask", in_order=True)
+        self.job = _new_job(mesh)
         self.partitions: weakref.WeakSet[Partition] = weakref.WeakSet()
         self.computations = 0
         self._mesh = mesh
@@ -79,6 +79,11 @@ class Partition:
         return partial, (toolz.identity, self.future if job and job.owns(self.future) else self())
 
 
+def _new_job(mesh: swarm.Mesh) -> OpenJob:
+    # The tasks of an embedded mesh run in the caller's very folder, as those of Dask's own schedulers do.
+    return mesh.open_job("dask", in_order=True, workspace=not mesh.is_embedded)
+
+
 @contextlib.contextmanager
 def job_for(mesh: swarm.Mesh, is_persisting: bool) -> Iterator[OpenJob]:
     """Give the job of a computation: a new one, or the one that keeps partitions, since it may need them."""
@@ -90,7 +95,7 @@ def job_for(mesh: swarm.Mesh, is_persisting: bool) -> Iterator[OpenJob]:
         if shared is not None:
             shared.computations += 1
     if shared is None:
-        with mesh.open_job("dask", in_order=True) as job:
+        with _new_job(mesh) as job:
             yield job
         return
     try:

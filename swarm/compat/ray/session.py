@@ -195,7 +195,8 @@ def mesh() -> swarm.Mesh:
     shows_output = scope().context.shows_output
     with _lock:
         if _state.mesh is None:
-            _state.mesh = adapter.make_private(swarm.connect())  # later tasks here may be of other programs
+            # Later tasks here may be of other programs.
+            _state.mesh = adapter.make_private(swarm.connect(workspace="inherit"))
         if scope().kind != "driver":
             _state.mesh.shows_output = shows_output
         return _state.mesh
@@ -322,10 +323,15 @@ def _open(
     try:
         if address != "local":
             target = "" if address in (None, "auto") else str(address)
-            return swarm.connect(target, environment=environment, output=output), True, ""
+            return (
+                swarm.connect(target, environment=environment, output=output, workspace="inherit"),
+                True,
+                "",
+            )
     except ConnectFailed as error:
         if address is not None:
             raise ConnectionError(str(error)) from None
         if adapter.is_mesh_known():
             say(f"swarm: running on this machine only, because {error}\n")
-    return swarm.local(1, **node, environment=environment, output=output), True, str(Path.cwd())
+    embedded = swarm.local(1, **node, environment=environment, output=output, workspace="inherit")
+    return embedded, True, str(Path.cwd())

@@ -41,6 +41,8 @@ HASH_SEED_VARIABLE: Final = "SWARM_HASH_SEED"
 POOL_VARIABLE: Final = "SWARM_POOL"
 """In the environment of a pool's batches: tells apart those that must not share an executor."""
 
+NO_WORKSPACE_VARIABLE: Final = "SWARM_NO_WORKSPACE"
+"""Marks the environment of calls that are to do without the workspace of their session."""
 IN_PLACE_VARIABLE: Final = "SWARM_IN_PLACE"
 """Set for a script whose files are to be saved in place: a task of it fails rather than lose a file."""
 RECORDS_VARIABLE: Final = "SWARM_RECORDS"
@@ -62,8 +64,6 @@ FREE_MIN_VARIABLE: Final = "SWARM_FREE_BYTES_MIN"
 FOLDERS_VARIABLE: Final = "SWARM_FOLDERS"
 """In the environment of every task: where the lasting folders of submitters are."""
 
-LIBRARIES_VARIABLE: Final = "SWARM_SENT_LIBRARIES"
-"""From an adapter: the packages among `py_modules` that it has added. They are not the user's code."""
 
 GUESTS_VARIABLE: Final = "SWARM_GUESTS"
 """The home for functions that are clients of the mesh; from the daemon to its fork server only."""

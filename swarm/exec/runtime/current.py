@@ -34,7 +34,6 @@ class Executor:
         made_folders: likewise; keeps what pip downloads and installs.
         return_files: in a workspace, gives the client what an actor has written so far.
         is_traced: whether a watcher sees the system calls of its functions.
-        sees_misses: whether a watcher or hooks see each path that they miss.
         untraced: in a function's thread, calls something so that the watcher does not take it for the task's.
         ticket: admits the attempt to its client's desk; b"" if no client waits for it.
         is_retiring: whether it ends after the attempt.
@@ -49,7 +48,7 @@ class Executor:
         self.attempt: Attempt | None = None
         self.teller: Teller | None = None
         self.return_files: Callable[[], None] | None = None
-        self.is_traced = self.sees_misses = False
+        self.is_traced = False
         self.untraced: Callable[..., Any] = operator.call
         self.ticket = b""
         self.is_retiring = False

@@ -213,7 +213,10 @@ class ExecutorEnvironment:
         others = [place for place in sys.path if place not in places]
         library = [place for place in others if place.startswith(_LIBRARY) and "-packages" not in place]
         rest = [place for place in others if place not in library]
-        sys.path[:] = [*library, *places, *rest] if tree.header.is_importable else [*sys.path, places[0]]
+        if tree.header.is_importable:
+            sys.path[:] = [*library, *places, *rest]
+        elif not (tree.header.is_live and tree.header.why_partial):  # listing that counts as a miss
+            sys.path.append(places[0])
         unload_shadowed([tree.folder] * tree.header.is_importable)
         serialize.take_as_installed(tree.folder)
         self.folder = entered.tree = tree

@@ -11,7 +11,6 @@ import pickle
 import signal
 import sys
 import tempfile
-import time
 import traceback
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
@@ -24,10 +23,6 @@ from swarm.exec.runtime.attempt import Attempt
 from swarm.exec.runtime.calls import child_processes
 from swarm.exec.runtime.calls.function_cache import FunctionCache, LoadedFunction
 from swarm.exec.runtime.calls.log_levels import set_levels
-from swarm.exec.runtime.calls.lookups import Lookups
-from swarm.exec.runtime.calls.named_paths import has_paths, paths_in
-from swarm.exec.runtime.calls.outside_writes import note_writes
-from swarm.exec.runtime.current import current
 from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.data.files import InputFiles, is_plain_bytes, wrong
 from swarm.exec.runtime.data.group_inputs import GroupValues, Records
@@ -41,7 +36,7 @@ from swarm.exec.runtime.teller import Teller
 from swarm.serialization.buffers import Piece
 from swarm.serialization.labels import Labelled, in_order
 from swarm.serialization.modules.leading_imports import SIZE_MAX, LeadingImports
-from swarm.serialization.namespaces import Namespaces, code_observers
+from swarm.serialization.namespaces import Namespaces
 from swarm.serialization.serialize import PROTOCOL, InputId, dump_pieces, function_name, load_call
 from swarm.serialization.shared_parts import part_of
 from swarm.wire.facts import Failure, Output, digest_of
@@ -58,7 +53,6 @@ from swarm.wire.slices import slices_asked
 _KEYS_SHOWN_MAX: Final = 8
 _SURPLUS_MAX: Final = 10_000
 _GLOBAL_OPCODE: Final = pickle.STACK_GLOBAL[0]
-_SLASH: Final = ord("/")
 _NUMBERS: Final = frozenset([int, float, bool, type(None)])
 
 
@@ -90,8 +84,6 @@ class PythonRunner:
         self._is_forked = self._is_with_caller = False
         os.register_at_fork(after_in_child=self._on_forked)
         task_umask[0] = own_umask()
-        self._lookups = Lookups(store.parent)
-        code_observers[:] = [self._lookups.note_code]
         child_processes.install()
 
     def run(
@@ -155,13 +147,10 @@ class PythonRunner:
 
     def _enter_job(self, job: str) -> None:
         self._functions.enter(job)
-        current.untraced(self._lookups.enter_job, self._functions.project)
         self._job = f"{job}."
         self._log_levels = None
 
     def _load_function(self, name: str, function: TaskInput) -> LoadedFunction:
-        lookups = self._lookups
-        lookups.tests_paths = False
         try:
             loaded = self._functions.load(function)
             self._is_with_caller = bool(loaded.folder)
@@ -175,13 +164,9 @@ class PythonRunner:
         if loaded.log_levels != self._log_levels:
             set_levels(loaded.log_levels)
             self._log_levels = loaded.log_levels
-        if loaded.tests_paths is None:
-            lookups.note_code(function_name(loaded.call))  # such as `glob.glob` itself
-            loaded.tests_paths = lookups.tests_paths
+        if loaded.is_new:
+            loaded.is_new = False
             self._on_loaded()
-        if lookups.is_active:
-            lookups.tests_paths = loaded.tests_paths
-            lookups.begin()
         return loaded
 
     def _call(
@@ -201,9 +186,6 @@ class PythonRunner:
             prefix = f"the arguments of {name!r} cannot be loaded here: "
             raise AttemptFailed(failure_of(error, ERROR_FUNCTION, prefix, with_cure=True)) from None
         self._functions.before_call()
-        is_given_paths = _SLASH in payload and has_paths(payload)
-        paths = loaded.paths + paths_in((args, kwargs), loaded.call) if is_given_paths else loaded.paths
-        began_ns = time.time_ns() if paths else 0
         try:
             result = loaded.call(*args, **kwargs)
             if type(result) in FOLDED:
@@ -221,21 +203,13 @@ class PythonRunner:
             if signal.setitimer(signal.ITIMER_REAL, 0.0)[0] > 0.0:  # it would ring in a later task
                 signal.signal(signal.SIGALRM, signal.SIG_DFL)
             os.umask(task_umask[0])
-        if self._is_forked or self._lookups.is_active:
-            self._after_call((loaded.call, args, kwargs))
-        if paths:
-            current.untraced(note_writes, paths, began_ns, self._store.parent)
+        if self._is_forked:
+            _end_fork(SystemExit())
         del args, kwargs
         if given is not None and given.files is not None:
             given.check_unchanged(name)
             given.close_files()
         return result
-
-    def _after_call(self, held: object) -> None:
-        if self._is_forked:
-            _end_fork(SystemExit())
-        if missed := self._lookups.end(held):
-            self._teller.tell_note(missed)
 
     def _failure_of(self, error: BaseException) -> Failure:
         if self._is_forked:
@@ -267,8 +241,7 @@ class PythonRunner:
             self._functions.job.warned.add(name)
             self._teller.tell_note(
                 f"{WARNING}files that {name!r} leaves in its folder on the node are deleted; "
-                f"to keep one, return swarm.stage({path!r}), or write to a swarm.localfiles.share(); "
-                "swarm.connect(workspace=True), or --workspace for a workflow file, keeps all"
+                f"to keep one, return swarm.stage({path!r}), or write to a swarm.localfiles.share()"
             )
 
 

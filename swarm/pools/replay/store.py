@@ -193,7 +193,7 @@ def current_store() -> Store | None:
 def _opened() -> Store | None:
     try:
         # On a connection of its own, no batch waits behind a segment, and the program cannot close it.
-        journal = Journal(make_private(swarm.connect(output=False)), script_id())
+        journal = Journal(make_private(swarm.connect(output=False, workspace="inherit")), script_id())
         store = Store(journal, min(BYTES_MAX, shutil.disk_usage(".").free // _DISK_SHARE))
         if store.index.left or journal.is_restart():
             atexit.register(store.report)

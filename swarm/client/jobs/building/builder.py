@@ -132,6 +132,7 @@ class JobBuilder:
         fan_outs: the nodes among those that may have further tasks.
         tolerated: the tasks whose failures the next ones take as inputs.
         environment: of tasks that name none; see `TaskOptions`.
+        shares_folder: whether tasks that name an environment still have the workspace of that one.
         brings_foreign: whether futures of other jobs may be arguments: they are waited for, and become data.
         keys: by which a script that runs again knows its tasks; None outside of submitted scripts.
         found_runs: those of an earlier attempt's tasks that were asked for again, apart from data.
@@ -172,6 +173,7 @@ class JobBuilder:
         self.fan_outs: Final[set[Hashable]] = set()
         self.tolerated: set[int] = set()
         self.environment, self.brings_foreign = b"", False
+        self.shares_folder = False
         self.keys: TaskKeys | None = None
         self.found_runs: Final[list[int]] = []
         self.signer: JobSigner | None = None
@@ -227,6 +229,12 @@ class JobBuilder:
         self._is_recorded = False
         self._older: Sequence[FutureSource] = ()
         self._environments: JobEnvironments | None = None
+
+    def use_environment(self, environment: bytes) -> None:
+        """Give the next tasks another :attr:`environment`."""
+        self.environment = environment
+        self._last_completed = (None, make_options())
+        self._last_call = self._last_inside = None
 
     def record(self, older: Sequence[FutureSource]) -> None:
         """Let a script that runs again find these tasks: all results are kept, equal data is one task.
@@ -915,6 +923,9 @@ class JobBuilder:
     def _completed(self, options: TaskOptions) -> TaskOptions:
         if self.environment and not options.environment:
             options = changed(options, environment=self.environment)
+        elif self.shares_folder and not options.pin:
+            environment = self._job_environments().in_folder_of(self.environment, options.environment)
+            options = changed(options, environment=environment)
         return self._placed(self._with_catalog(self._with_settings(options)))
 
     def _number(self, inputs: Inputs, task: PendingTask) -> None:

@@ -46,7 +46,7 @@ class Client:
     def __init__(self, address: str, port: int | str) -> None:
         try:
             node = find_node(address, port)
-            self._mesh: Mesh = swarm.connect(node.address, mesh=node.invitation)
+            self._mesh: Mesh = swarm.connect(node.address, mesh=node.invitation, workspace="inherit")
         except SwarmError as error:
             raise RainException(f"cannot connect to {address}:{port}: {error}") from error
         self._name = f"{socket.gethostname()}:{os.getpid()}"

@@ -49,7 +49,7 @@ def stored_chunks(given: DataInstance, sizes: list[int] | None) -> Iterator[byte
 
 def live_chunks(report: SharedFuture, data: SharedFuture) -> Iterator[bytes]:
     """Yield the chunks of a task that may still run, given its first two outputs."""
-    with swarm.connect() as mesh:
+    with swarm.connect(workspace="inherit") as mesh:
         producer, count = mesh.borrow(report), 0
         for chunk in producer.heard_items():
             count += 1

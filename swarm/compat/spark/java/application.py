@@ -23,7 +23,7 @@ import pyspark
 from pyspark.accumulators import _accumulatorRegistry
 
 import swarm.adapter
-from swarm.adapter.variables import sent_libraries, settings_besides, without_secrets
+from swarm.adapter.variables import settings_besides, without_secrets
 from swarm.compat.spark import closures, worker
 from swarm.compat.spark.barrier import MeetingPoint
 from swarm.compat.spark.errors import ILLEGAL_ARGUMENT, JavaObject, JobFailed, java_errors
@@ -207,7 +207,6 @@ class Application(JavaObject):
         if self._program:  # an embedded node has this Python, this disk and all variables
             self._name_other_variables(self._inherited.named | given)
             self._modules = environment["py_modules"] = self._modules or pyspark_modules(self.home)
-            environment["env_vars"] |= sent_libraries("pyspark", "py4j")
             return self._program.environment(self.files, environment)
         return environment
 

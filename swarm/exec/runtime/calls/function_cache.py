@@ -18,7 +18,6 @@ from types import ModuleType
 from typing import Any, Final, final
 
 from swarm.exec.isolation.limits import memory_in_use
-from swarm.exec.runtime.calls.named_paths import paths_in
 from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.worker.function_table import RecentFunctions
@@ -52,9 +51,8 @@ class LoadedFunction:
         folder: the submitter's current directory if it runs there, else "".
         namespaces: its modules and classes.
         of_modules: those of its classes that belong to modules which can be imported.
-        paths: the absolute paths that it holds.
         size: what it counts for in the cache, in bytes.
-        tests_paths: whether it asks if paths exist; None before its first call.
+        is_new: whether it has not been called yet.
     """
 
     def __init__(self, data: bytes) -> None:
@@ -67,8 +65,7 @@ class LoadedFunction:
         self._whole = whole
         self.call: Callable[..., Any] = whole.func if isinstance(whole, WithParts) else whole
         self.parts = whole.parts if isinstance(whole, WithParts) else []
-        self.paths = paths_in(whole)
-        self.tests_paths: bool | None = None
+        self.is_new = True
         self.size = max(len(data), _SIZE_MIN)
         self._members = {kind: dict(vars(kind)) for kind in self.namespaces.classes}
         self.of_modules = [kind for kind in self._members if is_importable(kind)]

@@ -9,7 +9,6 @@ from typing import Final, final
 
 from swarm.exec.ipc.variables import NODE_VARIABLE
 from swarm.exec.runtime import progress_reporting
-from swarm.exec.runtime.current import current
 from swarm.exec.runtime.failures import AttemptFailed, node_failure, sendable
 from swarm.exec.runtime.watcher.server import Watcher
 from swarm.exec.runtime.workspace import locked_opens
@@ -58,12 +57,12 @@ class LockedTree:
             self._hooks.mkdir(parents=True)
             if header.is_in_place:
                 (self._hooks / locked_opens.TREE).symlink_to(self._root)
-            if self._checks_case or current.sees_misses:
+            if self._checks_case or header.is_in_place:
                 (self._hooks / locked_opens.MISSES).touch()
             (self._hooks / "sitecustomize.py").symlink_to(locked_opens.__file__)
             places = [str(self._hooks), os.environ.get("PYTHONPATH")]
             os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, places))
-            if self._locked or self._checks_case or current.sees_misses or header.is_in_place:
+            if self._locked or self._checks_case or header.is_in_place:
                 locked_opens.install(str(self._hooks))
             (self._hooks / locked_opens.MISSES).touch()  # for the Pythons that tasks start
 

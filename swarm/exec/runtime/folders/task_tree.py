@@ -225,7 +225,7 @@ class TaskTree(TaskFolder):
             self.link.trace_this_thread()
             more = opens.VIEW_ACTIONS if can_have_client_paths(self.header) else ()
             opens.install_filter((*opens.TREE_ACTIONS, *more), self.header.is_watched or bool(more))
-            current.is_traced = current.sees_misses = True
+            current.is_traced = True
             (self.home / ORDERS).with_name(sitecustomize.TRACED).touch()
             self._threads = threads
         except OSError as error:
@@ -278,7 +278,6 @@ class TaskTree(TaskFolder):
     def _lock(self, reason: str, is_of_task: bool) -> None:
         if self._threads:
             self._threads.is_tracing = False
-        current.sees_misses |= self.passes_files
         self._locked = LockedTree(reason, self.root, self.watcher, is_of_task)
         self._locked.lock(self.header)
 
@@ -391,8 +390,7 @@ class TaskTree(TaskFolder):
             raise
         if self.link.is_managed or not self.header.is_in_place:
             return min(self.watcher.changes.reset(self.header.is_whole, may_return=False), default="")
-        # A staged file is a result. Under a script, it has never been saved under its own name as well.
-        staged = () if self.header.is_live else self.link.attempt.staged
+        staged = self.link.attempt.staged  # these are results, and are not saved under their names as well
         self._gather_for_client([os.path.relpath(path, self.seen_folder) for path in staged])
         return ""
 

@@ -13,7 +13,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, final
 
-from swarm.exec.ipc.missed_files import PLACEHOLDER
+from swarm.exec.ipc.missed_files import PLACEHOLDER, missed_note
 from swarm.exec.ipc.node_requests import is_stop_announced
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime.data.task_data import TaskInput
@@ -26,7 +26,8 @@ from swarm.exec.runtime.watcher.verdicts import Verdicts
 from swarm.exec.runtime.watcher.workspace_files import WorkspaceFiles
 from swarm.exec.runtime.workspace.outside_files import OutsideFiles
 from swarm.exec.runtime.workspace.trace_server import TraceServer
-from swarm.workspace.errors import FileUnavailable
+from swarm.wire.codec import pack
+from swarm.workspace.errors import ClientGone, FileUnavailable
 from swarm.workspace.findings import DIFFERENT
 from swarm.workspace.folders.identity import is_same
 from swarm.workspace.folders.view import ANCESTORS
@@ -36,6 +37,7 @@ from swarm.workspace.observations import Observations
 from swarm.workspace.observer import TaskObserver, installation
 from swarm.workspace.opens import LIST, LOOK, OPEN, Request
 from swarm.workspace.paths import scratch_of
+from swarm.workspace.source import MISSED
 from swarm.workspace.tracing.trace import Trace
 
 if TYPE_CHECKING:
@@ -82,6 +84,7 @@ class Watcher(TraceServer):
         )
         self._store = store
         self._refusal: FileUnavailable | None = None  # of all later functions, which may keep what was read
+        self._harmless: set[str] = set()  # patterns at which the client has nothing
         self._tree = self.files.tree
         self._alarm = alarm
         self._skipped = (*installation(), *own)
@@ -96,7 +99,10 @@ class Watcher(TraceServer):
         lacking = self.files.load(job, ticket, first, manifest, passes_files)
         self.forget_observations()
         header = self.files.header
-        if (is_new or self._outside is None) and header.home and (header.roots or not header.is_live):
+        if is_new:
+            self._harmless.clear()
+        has_paths = header.roots or header.why_partial or not header.is_live
+        if (is_new or self._outside is None) and header.home and has_paths:
             ask = Verdicts(self.transfers, self._store, job, header.inode).of
             self._outside = OutsideFiles(self.view.surroundings(), ask, header.cure, _beside(header))
             self._refusal = None
@@ -153,7 +159,9 @@ class Watcher(TraceServer):
         self._observer = self._observer_for(self._tree.root)
 
     def _observer_for(self, _folder: str, /) -> TaskObserver:
-        return TaskObserver(self._tree.root, self._skipped, layout=self.files.header.layout)
+        header = self.files.header
+        is_partial = header.is_live and bool(header.why_partial)
+        return TaskObserver(self._tree.root, self._skipped, layout=header.layout, is_partial=is_partial)
 
     def _entries(self) -> Mapping[str, Entry]:
         return self._tree.entries
@@ -180,9 +188,26 @@ class Watcher(TraceServer):
         if self._outside is not None and not self.confined.is_pool:
             self._refuse_functions(self._outside)
         cure = f"to send {PLACEHOLDER}, {header.cure}" if header.is_whole else header.cure
-        return self._note_about(
-            self.files.job, patterns, cure.replace("{!r}", "'{}'").replace("{}", PLACEHOLDER)
-        )
+        cure = cure.replace("{!r}", "'{}'").replace("{}", PLACEHOLDER)
+        if header.is_live and header.home and self.transfers.ticket and not self.confined.is_pool:
+            self._refuse_misses(patterns, cure)
+        return self._note_about(self.files.job, patterns, cure)
+
+    def _refuse_misses(self, patterns: list[str], cure: str) -> None:
+        """Fail a task that has done without a file which the client has, and the workspace does not list."""
+        header = self.files.header
+        inside = tuple([f"{glob.escape(root)}/" for root in header.roots.splitlines()])
+        asked = [one for one in patterns if one not in self._harmless and not one.startswith(inside)]
+        if not asked:
+            return
+        request = pack([header.inode, missed_note(asked, "a node", cure)])
+        with contextlib.suppress(ClientGone):  # the job's log has the note
+            if why := self.transfers.ask_client(MISSED, request, "the files that it has looked for"):
+                error = FileUnavailable(os.fsdecode(why))
+                # The client's own node finds what lies at an absolute path.
+                error.is_of_node = all([one.startswith(("/", "~/")) for one in asked])
+                raise error
+            self._harmless.update(asked)
 
     def _refuse_functions(self, outside: OutsideFiles) -> None:
         """Fail a function that has used the wrong files, since no leader reviews it."""
