@@ -35,7 +35,7 @@ from swarm.client.jobs.building.task_keys import BROUGHT, TaskKeys
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.futures import Future, FutureProxy
 from swarm.client.jobs.notices.stall_notice import Standstill
-from swarm.client.specs.options import changed, make_options, pinned_to_python
+from swarm.client.specs.options import at_level, changed, make_options, pinned_to_python
 from swarm.client.specs.parts import (
     PART_TASKS_MAX,
     PART_UPLOAD_BYTES_MAX,
@@ -86,6 +86,7 @@ from swarm.wire.job_part import (
     digest_of_task,
 )
 from swarm.wire.lent_calls import without_payloads
+from swarm.wire.levels import LEVEL_0_10
 from swarm.wire.messages import INLINE_SIZE_MAX, KIND_DATA, KIND_GROUP, KIND_PYTHON, KIND_SCRIPT
 from swarm.wire.orders import REFERRED_BYTES_MIN
 from swarm.wire.ranges import MARK
@@ -976,7 +977,11 @@ class JobBuilder:
     def _placed(self, options: TaskOptions) -> TaskOptions:
         """Return options with their environment as the mesh gets it."""
         if options.environment:
-            options = changed(options, environment=self._job_environments().placed(options.environment))
+            environments = self._job_environments()
+            options = changed(options, environment=environments.placed(options.environment))
+            workspace = environments.workspaces.get(options.environment)
+            if workspace is not None and workspace.is_live and workspace.is_partial:
+                options = at_level(options, LEVEL_0_10)  # an older node would miss files in silence
         return options
 
     def _append_input(self, data: Data) -> int:
