@@ -64,7 +64,6 @@ class Mentions:
         streamed: what Spark itself brings to the tasks.
         modules: the dotted names that are imported.
         scripts: the Python files that are run, not just imported.
-        code: the files and folders of modules and scripts.
         makes_unknown: something is created like `made`, but its name is computed.
     """
 
@@ -76,7 +75,6 @@ class Mentions:
         self.streamed: Final[set[str]] = set()
         self.modules: Final[set[str]] = set()
         self.scripts: Final[set[str]] = set()
-        self.code: Final[set[str]] = set()
         self.makes_unknown = False
         self._arguments, self._script = arguments, ""
         self._bound: dict[str, list[ast.expr]] = {name: [ast.Constant(text)] for name, text in _OF_OS.items()}
@@ -140,12 +138,6 @@ class Mentions:
             for statement in self._trees.pop().body:
                 with contextlib.suppress(RecursionError):
                     self._visit(statement, False)
-
-    def keep_code(self) -> None:
-        """Forget all paths but those of modules and scripts."""
-        self.read.intersection_update(self.code)
-        for paths in (self.adrift, self.written, self.streamed):
-            paths.clear()
 
     def _note_names(self, node: ast.AST) -> None:
         match node:

@@ -344,7 +344,6 @@ def mentions_of(words: Sequence[str], variables: Iterable[str] = ()) -> Mentions
                 folders.add(posixpath.dirname(name) or ".")
                 mentions.scripts.add(name)
         folders.update(filter(os.path.isdir, filter(_is_below, new)))  # it may be added to sys.path
-    mentions.code.update(modules, mentions.scripts)
     is_started = not mentions.scripts.isdisjoint(map(posixpath.normpath, words[:1]))
     if not is_started and not any([_PYTHON.fullmatch(posixpath.basename(word)) for word in seen]):
         mentions.scripts.clear()  # they are data, as for wc or a linter

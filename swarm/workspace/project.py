@@ -219,11 +219,11 @@ class Workspace:
         uses it directly.
         """
         if self.is_detached and not self.covers(place):
-            self._folders.unasked.add(place)
+            self._folders.unasked.add(place.resolve())
         self.include(place, is_argument=may_be_shared)
         added = Selection()
         for item in items:
-            added.add(item, self._folders.name_of(item))
+            added.add(item, self._folders.name_of(item.parent.resolve() / item.name))
         self._added.update(added.files)
 
     def include_arguments(self, words: Iterable[str]) -> None:

@@ -99,21 +99,64 @@ def tree(root):
 
 
 @pytest.mark.gate
-def test_a_table_and_a_list_send_their_files_and_the_named_folder_gets_the_results(laptop):
+def test_a_map_over_a_table_and_a_list_sees_the_folder_and_saves_there(laptop):
     write({"in/a b.txt": "A", "in/c.txt": "C", "out/old": "old"})
     words = ("--csv", "--header", "--lines", "-", "--", "cp", "{file}", "out/{name}-{3}", ":::", "1", "2")
     err = laptop.run("map", *words, stdin="file;name\r\nin/a b.txt;x\r\nin/c.txt;y\r\n")[1]
     assert tree("out") == {"old": "old", "x-1": "A", "x-2": "A", "y-1": "C", "y-2": "C"}
-    assert "its results are in out\n" in err
+    assert "its results are in this folder\n" in err
     assert sorted(path.name for path in Path().iterdir()) == ["in", "out"]
 
 
-def test_a_detached_map_says_how_to_fill_its_output_folder(laptop):
-    write({"a.txt": "A", "out/keep": "kept"})
-    job, err = laptop.run("map", "a.txt", "--detach", "--", "cp", "{}", "out")
-    assert f"`swarm results {job.strip()} --out-dir out` saves the files" in err
-    laptop.run("attach", job.strip(), "--out-dir", "out")
-    assert tree(".") == {"a.txt": "A", "out/a.txt": "A", "out/keep": "kept"}
+def like_a_loop(laptop, top, items, script, *flags):
+    """Check that a map prints and leaves below a folder what a loop does, and return its messages."""
+    before = tree(top)
+    printed = [subprocess.check_output(["sh", "-c", script, item], text=True) for item in items]
+    right = tree(top)
+    for name in right.keys() - before.keys():
+        (top / name).unlink()
+    write({top / name: text for name, text in before.items()})
+    out, err = laptop.run("map", *flags, *items, "--", "sh", "-c", script, "{}")
+    if "--detach" in flags:
+        out = laptop.run("attach", out.strip())[0]
+    assert (out, tree(top)) == ("".join(printed), right), err
+    return err
+
+
+@pytest.mark.parametrize("flags", [(), ("--detach",), ("--quorum", "2")])
+def test_a_map_uses_inputs_outside_its_folder_where_they_are(laptop, monkeypatch, flags):
+    top = laptop.project
+    write({"work/own": "0", "data/a": "1", "data/.b": "2", "data/in/c": "3", "d": "4", "far/set/e": "5"})
+    Path("link").symlink_to("far")
+    monkeypatch.chdir("work")
+    items = [f"{top}/work/own", f"{top}/data/a", "../data/.b", "../data/in/c", "../d", "../link/set/e"]
+    like_a_loop(laptop, top, items, 'wc -c "$0"; cp "$0" "$0.copy"; echo more >> "$0"', *flags)
+    (top / "link").unlink()
+
+
+def test_a_detached_map_takes_along_only_the_outside_files_that_it_names(laptop, monkeypatch):
+    write({"work/own": "", "data/a.txt": "1", "data/a.json": "2", "data/diary": "3"})
+    monkeypatch.chdir("work")
+    words = ("--detach", "../data/a.txt", "--", "cat", "{}", "{.}.json")
+    files = json.loads(laptop.run("map", "--dry-run", "--json", *words)[0])["files"]
+    assert files["sent"] == ["../data/a.json", "../data/a.txt"]
+    assert laptop.run("attach", laptop.run("map", *words)[0].strip())[0] == "12"
+
+
+@pytest.mark.parametrize("flags", [(), ("--detach",)])
+def test_a_map_in_the_home_folder_gets_what_its_command_names(laptop, monkeypatch, flags):
+    write({"a": "1", "in/b": "2", "in/c": "3", "gain": "4", "out/keep": "kept", "diary": "5"})
+    monkeypatch.setenv("HOME", str(laptop.project))
+    like_a_loop(laptop, laptop.project, ["a", "in/b"], 'cat "$0" gain; cp "$0" out/$(cat "$0")', *flags)
+    like_a_loop(laptop, laptop.project, [f"{laptop.project}/in/c"], 'wc -c "$0"; mv "$0" "$0.done"', *flags)
+    assert "diary" not in laptop.run("map", *flags, "--dry-run", "a", "--", "cat")[0]
+
+
+def test_without_the_workspace_a_task_has_only_its_declared_inputs(laptop):
+    write({"in/a": "1", "in/a.json": "2", "given": "3", "named": "4", "value": "5"})
+    words = ("in/a", "--with", "given", "--", "sh", "-c", "find * -type f; touch new", "named", "{1}.json")
+    out = laptop.run("map", "--no-workspace", "--save", "r", "--tree", *words, ":::", "value")[0]
+    assert (out.split(), tree("r")) == (["given", "in/a"], {"new": ""})
 
 
 @pytest.mark.slow
@@ -165,21 +208,23 @@ def test_files_are_changed_in_place_and_nothing_is_overwritten_by_another_task(l
     Path("d/1/a").chmod(0o600)
     os.utime("d/1/a", (1e9, 1e9))
     script = 'stat -c "%n %Y" "$1"; echo more >> "$1"; cp "$1" "$1.bak"; echo "$1" > log'
-    out, err = laptop.run("map", "d/1/a", "d/2/a", "--in-place", "--", "sh", "-c", script, "sh", "{}")
+    out, err = laptop.run("map", "d/1/a", "d/2/a", "--", "sh", "-c", script, "sh", "{}")
     assert out.startswith("d/1/a 1000000000\nd/2/a ")
     assert tree("d/1") == {"a": "one\nmore\n", "a.bak": "one\nmore\n"}
     assert Path("d/1/a").stat().st_mode & 0o777 == 0o600
     assert sorted(path.read_text() for path in Path().glob("log*")) == ["d/1/a\n", "d/2/a\n"]
     assert "several tasks wrote log" in err
-    laptop.run("results", job_in(err), "--save", "again", "--tree")
-    assert tree("again/d") == tree("d")
+    before = tree("d")
+    laptop.run("map", "d/1/a", "d/2/a", "--save", "again", "--", "sh", "-c", 'echo last >> "$0"')
+    assert tree("again/d") == {"1/a": "one\nmore\nlast\n", "2/a": "two\nmore\nlast\n"}
+    assert tree("d") == before
 
 
 def test_what_is_written_outside_arrives(laptop):
     far = laptop.host.folder / "far.txt"
     words = ("touch", "../up", f"{laptop.project}/{{}}.here", str(far))
     err = laptop.run("map", "--range", "1", "--tag", "node=online", "--save", "r", "--", *words)[1]
-    assert sorted(tree("r")) == ["1/1.here", "1/_parent/up"]
+    assert sorted(tree("r")) == ["1.here", "_parent/up"]
     assert (far.exists(), far.name in err) == (True, False), "it is on the client's own disk"
 
 
@@ -211,13 +256,11 @@ def test_results_are_saved_while_the_job_runs_and_slots_differ(laptop):
     )
     with laptop.start("map", *words) as running:
         try:
-            wait_for(
-                lambda: Path("r/2/slot").exists() and tree("r")["2/slot"], 60.0, "the second task's file"
-            )
+            wait_for(lambda: Path("r/slot").exists() and tree("r")["slot"], 60.0, "the second task's file")
         finally:
             running.send_signal(signal.SIGTERM)
             running.communicate()
-    assert {tree("r")["2/slot"], Path(f"{held}1").read_text()} == {"1\n", "2\n"}
+    assert {tree("r")["slot"], Path(f"{held}1").read_text()} == {"1\n", "2\n"}
     with swarm.connect(mesh=laptop.invitation) as mesh:
         for job in [row for row in mesh.jobs() if row["state"] == "running" and row["name"] == "map sh"]:
             mesh.call("cancel", {"job": job["job"]})
@@ -278,36 +321,38 @@ def test_an_offline_node_gets_packages_from_whoever_has_an_index(laptop, downloa
 
 def test_files_that_a_map_appends_to_or_that_change_meanwhile_keep_their_content(laptop):
     write({"in/a": "a\n", "out/log": "old\n", "out/a.log": "older\n"})
-    err = laptop.run("map", "in/a", "--", "sh", "-c", "md5sum {}; cat {} >> out/log; cat {} >> out/{}.log")[1]
+    laptop.run("map", "in/a", "--", "sh", "-c", "md5sum {}; cat {} >> out/log; cat {} >> out/{/}.log")
     assert tree("out") == {"log": "old\na\n", "a.log": "older\na\n"}
-    assert "tasks see 'in/a' as 'a'; add --keep-paths" in err
     started, edited = laptop.host.folder / "started", laptop.host.folder / "edited"
     script = f"echo task > $1; touch {started}; until [ -e {edited} ]; do sleep 0.1; done"
-    with laptop.start("map", "in/a", "--save", "in", "--", "sh", "-c", script, "sh", "{}") as running:
+    with laptop.start("map", "in/a", "--", "sh", "-c", script, "sh", "{}") as running:
         try:
             wait_for(started.exists, 60.0, "the task")
             write({"in/a": "edited\n"})
         finally:
             edited.touch()
         err = running.communicate()[1]
-    assert tree("in") == {"a": "edited\n", "a.a": "task\n"}
+    assert tree("in") == {"a": "edited\n", "a.in_a": "task\n"}
     assert "in/a has changed since the job was submitted" in err
-    laptop.run("results", job_in(err), "--save", "in", "--tree", "--keep-newer", "2020-01-01T00:00:00")
-    assert tree("in") == {"a": "edited\n", "a.a": "task\n"}
+    laptop.run("results", job_in(err), "--save", ".", "--tree", "--keep-newer", "2020-01-01T00:00:00")
+    assert tree("in") == {"a": "edited\n", "a.in_a": "task\n"}
 
 
 def test_a_map_replaces_its_earlier_outputs_and_no_file_that_tasks_lacked(laptop):
     write({"out/1.log": "old\n"})
     for text in ("first", "new"):
         laptop.run("map", "--range", "1", "--", "sh", "-c", f"echo {text} > $0; echo new > $0.log", "out/{}")
-    assert tree("out") == {"1": "new\n", "1.log": "old\n", "1.1.log": "new\n"}
+    assert tree("out") == {"1": "new\n", "1.log": "new\n"}
+    words = ("--no-workspace", "--save", ".", "--tree", "--range", "1")
+    laptop.run("map", *words, "--", "sh", "-c", "mkdir out; echo blind > out/{}.log")
+    assert tree("out") == {"1": "new\n", "1.log": "new\n", "1.1.log": "blind\n"}
 
 
 def test_results_of_a_detached_map_keep_what_its_tasks_lacked(laptop, monkeypatch):
     write({"in/a": "a", "in/b": "b", "in/table": "rows"})
-    job = laptop.run("map", "in/a", "in/b", "--detach", "--", "sh", "-c", "printf + | tee -a {} table")[
-        0
-    ].strip()
+    monkeypatch.chdir("in")
+    words = ("a", "b", "--no-workspace", "--detach", "--", "sh", "-c", "printf + | tee -a {} table")
+    job = laptop.run("map", *words)[0].strip()
     monkeypatch.chdir(laptop.host.folder)
     for command in ("attach", "results"):
         laptop.run(command, job, "--save", str(laptop.project / "in"), "--tree")
@@ -322,7 +367,7 @@ def test_results_of_a_detached_map_keep_what_its_tasks_lacked(laptop, monkeypatc
 
 def test_an_input_does_not_hide_its_neighbours(laptop):
     write({"runs/a": "a", "runs/gain": "10"})
-    words = ("runs/a", "--keep-paths", "--working-dir", ".", "--", "sh", "-c", "cat {//}/*")
+    words = ("runs/a", "--working-dir", ".", "--", "sh", "-c", "cat {//}/*")
     assert laptop.run("map", *words)[0] == "a10"
 
 
@@ -354,13 +399,14 @@ def test_variables_the_time_zone_and_piped_input_follow(laptop, monkeypatch):
     assert subprocess.check_output([sys.executable, "job.py"], env=variables, input=b"") == b"7 None 12 0\n"
 
 
-def test_a_plain_map_gets_the_files_and_modules_that_its_command_names(laptop):
+def test_a_detached_map_gets_the_files_and_modules_that_its_command_names(laptop):
     write({"in/a b.txt": "1", "in/a b.json": "2", "reads/a b_R1": "3", ".key": "4", "a b.json": "no"})
-    write({"out/a b": "edited", "out/.env": "5", "util.py": "N = 6", "run.py": "import util; print(util.N)"})
-    script = 'cat {} {.}.json "reads/{.}_R1" .key out/.e*; python3 run.py; [ -e out/{.} ] || cp {} out/{.}'
-    out, err = laptop.run("map", "in/a b.txt", "--", "sh", "-c", f"{script}; cp {{}} out/")
-    assert (out, tree("out")) == ("1236\n", {"a b": "edited", ".env": "5", "a b.txt": "1"})
-    assert all(name in err.partition("not sending")[2].splitlines()[0] for name in (".key", "out/.env"))
+    write({"out/a b": "edited", "util.py": "N = 6", "run.py": "import util; print(util.N)"})
+    script = 'cat {} {.}.json "reads/{/.}_R1"; python3 run.py; [ -e out/{/.} ] || cat .key; cp {} out/'
+    job, err = laptop.run("map", "--detach", "in/a b.txt", "--", "sh", "-c", script)
+    out = laptop.run("attach", job.strip())[0]
+    assert (out, tree("out")) == ("1236\n", {"a b": "edited", "a b.txt": "1"})
+    assert "not sending .key" in err
 
 
 def test_the_outputs_of_a_map_do_not_change_its_id(laptop):

@@ -97,8 +97,5 @@ class MapArguments(JobArguments):
     is_csv: bool
     header: bool
     are_files: bool | None
-    keep_paths: bool
-    in_place: bool
-    out_dir: list[str]
     verbatim: bool
     fail_fast: bool

@@ -6,36 +6,31 @@ import itertools
 import math
 import os
 import re
-import shlex
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import IO, Any, Final
 
 import click
 
-from swarm.cli.jobs.save_options import out_dir_option
 from swarm.cli.shared import complain
 from swarm.cli.submit.arguments import MapArguments
 from swarm.cli.submit.input_files import has_piped_input
 from swarm.cli.submit.launch import launch
 from swarm.cli.submit.map_items import (
     cell_item,
-    common_folder,
     file_items,
-    is_below,
     range_items,
     report_private_content,
     table_rows,
 )
 from swarm.cli.submit.map_tables import check_count, read_lines, read_table
 from swarm.cli.submit.map_tasks import MapTasks
-from swarm.cli.submit.options import JobCommand, job_options, task_options
+from swarm.cli.submit.options import JobCommand, job_options, task_options, with_destination
 from swarm.cli.windows_words import local_paths, with_slashes
 from swarm.client.shrinking import ShrunkList
 from swarm.exec.placeholders.template import Item, Row, Template, check_syntax, split_sources
-from swarm.trees.walk import absolute
 
 _COMMAND: Final = "swarm.map.command"
 _INSTEAD: Final = {
@@ -75,7 +70,7 @@ class _MapCommand(JobCommand):
     "map",
     cls=_MapCommand,
     epilog="""\b
-swarm map --workspace photos/*.jpg -- convert {} -resize 25% {.}.png
+swarm map photos/*.jpg -- convert {} -resize 25% {.}.png
 swarm map -- python sim.py --rate {1} --seed {2} ::: 0.1 0.5 ::: 1 2 3
 swarm map --lines runs.csv --csv --header -- ./fit.sh {input} out/{name}.json
 find logs -name '*.gz' | swarm map --files -- zgrep -c ERROR {}
@@ -94,9 +89,6 @@ find logs -name '*.gz' | swarm map --files -- zgrep -c ERROR {}
     help="The lines are paths of files to send. By default only columns and ::: values are sent, if they "
     "name a file below the current directory.",
 )
-@click.option("--keep-paths", is_flag=True, help="Tasks see their files under the paths that you gave.")
-@click.option("--in-place", is_flag=True, help="Save new and changed files beside the inputs, overwriting.")
-@out_dir_option
 @click.option(
     "--verbatim", is_flag=True, help="Replace only {}, {.}, {/}, {//}, {/.} and {#} in the command."
 )
@@ -104,7 +96,7 @@ find logs -name '*.gz' | swarm map --files -- zgrep -c ERROR {}
 @click.option(
     "--unchecked",
     is_flag=True,
-    help="With --workspace, do not compare the first results of other nodes with this computer's.",
+    help="Do not compare the first results of other nodes with this computer's.",
 )
 @job_options
 @click.pass_context
@@ -118,9 +110,8 @@ def map_command(ctx: click.Context, /, **values: Any) -> int:
     node. {1}, {2.} and so on are columns or lists. Without a placeholder the item is appended. No shell is
     involved, and in the script of `sh -c` the values stay text.
 
-    With --workspace, tasks see the current folder, and what they write appears in it. Otherwise each has a
-    folder with the files that its command names. What it writes is saved in a new folder, in that of --save,
-    or in a folder that the command names, such as out/.
+    Tasks see the current folder, and what they write is saved in it, or in the folder of --save. With
+    --no-workspace, each has an empty folder with its input files and those of --with.
 
     Standard output is printed in input order. Failed tasks do not stop the others; they are listed at the end
     and the exit code is 1.
@@ -133,9 +124,9 @@ def map_command(ctx: click.Context, /, **values: Any) -> int:
     _check_command(command)
     if not verbatim:
         check_syntax(command)
-    if args.workspace:
-        in_place = args.in_place or not (args.save or args.output)
-        args = replace(args, keep_paths=True, in_place=in_place)
+    args = with_destination(args)
+    if not (args.workspace or args.working_dir):  # a value is a file only if the user says so
+        args = replace(args, are_files=bool(args.are_files))
     options = task_options(args)
     has_columns = bool(lists) or args.colsep is not None or args.is_csv
     rows, names = _rows(args, lists)
@@ -145,9 +136,8 @@ def map_command(ctx: click.Context, /, **values: Any) -> int:
     for doubt in dict.fromkeys([*template.doubts, *template.doubts_of(rows)]):
         complain(doubt)
     _warn_of_cells(rows, template.columns, args.colsep is not None and not args.is_csv)
-    args = _choose_layout(args, rows, has_columns)
     report_private_content(rows)
-    return launch(MapTasks(template, rows, options, args, has_columns).work(), args)
+    return launch(MapTasks(template, rows, options, args).work(), args)
 
 
 def _check_command(command: list[str]) -> None:
@@ -185,33 +175,6 @@ def _warn_of_cells(rows: Sequence[Row], columns: set[int], is_split: bool) -> No
                 return
 
 
-def _choose_layout(args: MapArguments, rows: Sequence[Row], has_columns: bool) -> MapArguments:
-    """Return the options with ``--in-place`` turned into ``--save`` and ``--tree``."""
-    from swarm.trees.privacy import is_home
-
-    def files() -> Iterator[Item]:
-        return (item for row in rows for item in row if item.origin)
-
-    if not args.in_place:
-        first = next(files(), None) if args.save else None
-        if first and args.save and absolute(args.save / first.place) == first.file:
-            return replace(args, is_tree=True)  # the inputs have the names that the tasks' folders would have
-        return args
-    if args.save or args.output:
-        raise click.UsageError("--in-place saves beside the inputs; leave out --save and -o")
-    here = Path.cwd()
-    outside = [item.file for item in files() if item.origin != here]
-    if outside and (has_columns or args.keep_paths):
-        cure = "run it from there"
-        if args.workspace:
-            folder = common_folder(outside)
-            cure = cure if is_home(folder) else f"to send it, add --with {shlex.quote(str(folder))}"
-        flag = "--workspace" if args.workspace else "--in-place"
-        raise click.UsageError(f"{flag} needs {outside[0]} inside the current directory; {cure}")
-    save = common_folder(item.file for item in files()) if outside else Path()
-    return replace(args, save=save, is_tree=True)
-
-
 def _rows(args: MapArguments, lists: list[list[str]]) -> tuple[Sequence[Row], list[str]]:
     """Return a row for each task, and the names of the columns."""
     inputs, numbers, lines = args.inputs, args.numbers, args.lines
@@ -226,7 +189,7 @@ def _rows(args: MapArguments, lists: list[list[str]]) -> tuple[Sequence[Row], li
         )
     names: list[str] = []
     if inputs:
-        first = _file_rows(inputs, args, bool(lists))
+        first = _file_rows(inputs)
     elif numbers is not None:
         if args.are_files:
             raise click.UsageError("--files applies to --lines and standard input, not to --range")
@@ -239,19 +202,15 @@ def _rows(args: MapArguments, lists: list[list[str]]) -> tuple[Sequence[Row], li
             )
         first = [()]
     else:
-        first, names = _listed_rows(lines, args, is_table, bool(lists))
+        first, names = _listed_rows(lines, args, is_table)
     if lists and len(set(map(len, first))) > 1:
         raise click.UsageError("the rows have different numbers of columns, so ':::' cannot add one")
     check_count(len(first) * math.prod(map(len, lists)))
-    items = [
-        [_as_typed(cell_item(value, args.are_files), value, args) for value in values] for values in lists
-    ]
+    items = [[cell_item(value, args.are_files) for value in values] for values in lists]
     return ShrunkList((*row, *more) for row in first for more in itertools.product(*items)), names
 
 
-def _listed_rows(
-    lines: IO[bytes] | None, args: MapArguments, is_table: bool, has_lists: bool
-) -> tuple[list[Row], list[str]]:
+def _listed_rows(lines: IO[bytes] | None, args: MapArguments, is_table: bool) -> tuple[list[Row], list[str]]:
     if lines is None and (sys.stdin is None or sys.stdin.isatty()):
         raise click.UsageError("give INPUT files, --range or --lines, or pipe lines to standard input")
     file = lines or sys.stdin.buffer
@@ -260,12 +219,8 @@ def _listed_rows(
     if is_table:
         cells, names = read_table(file, args.colsep, args.is_csv, args.header)
         rows = table_rows(cells, args.are_files, args.shared)
-        if args.workspace and args.are_files:
-            rows = [
-                tuple(map(_as_typed, *pair, itertools.repeat(args))) for pair in zip(rows, cells, strict=True)
-            ]
     elif args.are_files:
-        rows = _file_rows(read_lines(file), args, has_lists)
+        rows = _file_rows(read_lines(file))
     else:
         rows = [(Item(line),) for line in read_lines(file)]
     if not rows:
@@ -274,23 +229,5 @@ def _listed_rows(
     return rows, names
 
 
-def _file_rows(names: Sequence[str], args: MapArguments, has_lists: bool) -> list[Row]:
-    here = Path.cwd()
-    is_here = args.in_place and all([here in absolute(name).parents for name in names])
-    items = file_items(names, args.keep_paths or has_lists or is_here)
-    return [(_as_typed(item, name, args),) for item, name in zip(items, names, strict=True)]
-
-
-def _as_typed(item: Item, name: str, args: MapArguments) -> Item:
-    """Return an input as a task with the workspace gets it: in an added folder, it is plain text."""
-    if not args.workspace or item.origin is None or is_below(name):
-        return item
-    from swarm.trees.privacy import is_home
-    from swarm.workspace.folders.added import folders_among
-
-    if item.origin == Path.cwd():  # on a node, the path of a home folder does not lead to the workspace
-        return item if is_home(item.origin) else item._replace(spelled=name.replace(os.sep, "/"))
-    added = [os.path.realpath(os.path.expanduser(given)) for given in args.shared]  # noqa: PTH111 - a Path may raise
-    is_added = any(map((item.file.parent.resolve() / item.file.name).is_relative_to, added))
-    is_argument = args.in_place and folders_among([name], Path.cwd())
-    return Item(name.replace(os.sep, "/")) if is_added or is_argument else item
+def _file_rows(names: Sequence[str]) -> list[Row]:
+    return [(item,) for item in file_items(names)]

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import functools
 import os
-import posixpath
 import re
 from collections.abc import Iterable, Sequence
 from pathlib import Path
-from typing import Final, final
+from typing import Final
 
 import click
 
@@ -21,7 +20,6 @@ from swarm.trees.walk import absolute, listed
 NAME_SIZE_MAX: Final = 120
 CACHED_MAX: Final = 4096
 """Paths of which a map remembers what it has found out."""
-_SEARCHED_BYTES: Final = 4096
 
 _RANGE: Final = re.compile(
     r"\s*(\d{1,18})\s*(?:(?:-|\u2013|\.\.)\s*(\d{1,18})\s*(?::\s*(\d{1,18})\s*)?)?", re.ASCII
@@ -30,10 +28,8 @@ _folder: Final = functools.lru_cache(16)(Path)  # items share their origin
 _THOUSANDS: Final = re.compile(r"(?<!\d)[1-9]\d{0,2},0\d\d(?!\d)")
 
 
-def file_items(names: Sequence[str], keeps_paths: bool = False) -> list[Item]:
-    """Return files and directories, each under its path below the directory that contains them all.
-
-    With `keeps_paths` each has the path that it was given by; see :func:`kept_item`.
+def file_items(names: Sequence[str]) -> list[Item]:
+    """Return files and directories, as :func:`kept_item` does.
 
     Raises:
         UsageError: one does not exist, or its name is not UTF-8.
@@ -44,52 +40,13 @@ def file_items(names: Sequence[str], keeps_paths: bool = False) -> list[Item]:
                 f"the input {name!r} does not exist; "
                 "for values that are not files, use --lines or --range without --files"
             )
-    if keeps_paths:
-        items = [kept_item(name) for name in names]
-    else:
-        top = common_folder(absolute(name) for name in names)
-        texts = (absolute(name).relative_to(top).as_posix() for name in names)
-        items = [
-            Item(text, top, "" if text == posixpath.normpath(name.replace(os.sep, "/")) else name)
-            for text, name in zip(texts, names, strict=True)
-        ]
+    items = list(map(kept_item, names))
     for name, item in zip(names, items, strict=True):
         try:
             item.text.encode()
         except UnicodeEncodeError:
             raise click.UsageError(f"the name of the input {name!r} is not UTF-8; rename it") from None
     return items
-
-
-@final
-class ShortenedPaths:
-    """Says once that the output names a file by a shorter path than it was given by, unlike GNU parallel's.
-
-    Args:
-        rows: of all tasks.
-        shows_folder: the command has ``{//}``, which differs whatever is printed.
-    """
-
-    def __init__(self, rows: Sequence[Row], shows_folder: bool) -> None:
-        self._rows, self._shows_folder, self._is_said = rows, shows_folder, False
-
-    def check(self, position: int, output: bytes) -> None:
-        """Take the standard output of the task of a row."""
-        item = self._rows[position][0]
-        if self._is_said or not item.given or not output:
-            return
-        name = re.escape(item.text.encode())
-        if self._shows_folder or re.search(rb"(?<![\w/.-])%b(?![\w.-])" % name, output[:_SEARCHED_BYTES]):
-            self._is_said = True
-            complain(f"tasks see {item.given!r} as {item.text!r}; add --keep-paths to keep the folders")
-
-
-def common_folder(paths: Iterable[Path]) -> Path:
-    """Return the deepest directory that contains all of some absolute paths."""
-    folders = {str(path.parent) for path in paths}
-    if len({Path(folder).anchor for folder in folders}) > 1:
-        raise click.UsageError("the inputs are on different drives; map those of one drive at a time")
-    return Path(os.path.commonpath(list(folders)) if folders else "")
 
 
 def is_below(text: str) -> bool:
@@ -101,8 +58,8 @@ def is_below(text: str) -> bool:
 def kept_item(name: str) -> Item:
     """Return a file under the path that it was given by.
 
-    An absolute path, or one with ``..``, becomes relative: to the current directory if it is inside, else to
-    the root.
+    The place of an absolute path, or of one with ``..``, is relative: to the current directory if it is
+    inside, else to the root.
     """
     here = _folder(Path.cwd())
     if is_below(name):
@@ -111,7 +68,7 @@ def kept_item(name: str) -> Item:
     if (typed := _folder(os.environ.get("PWD", "."))) in path.parents and typed.resolve() == here:
         path = here / path.relative_to(typed)  # the shell has entered the folder through a link
     origin = here if here in path.parents else _folder(path.anchor)
-    return Item(path.relative_to(origin).as_posix(), origin)
+    return Item(path.relative_to(origin).as_posix(), origin, spelled=name.replace(os.sep, "/"))
 
 
 def cell_item(text: str, are_files: bool | None) -> Item:
@@ -179,7 +136,7 @@ def report_private_content(rows: Iterable[Row]) -> None:
         if selection.reasons_to_keep(folder.name):  # it was asked for, so only its content is judged
             selection = selection_in(root=folder)
         for path in selection.private_in(folder):
-            names.append(Path(item.given or item.text, path.relative_to(folder)).as_posix())
+            names.append(Path(item.spelled or item.text, path.relative_to(folder)).as_posix())
     if names:
         complain(f"also sending {listed(names)} (hidden, ignored or private), as an input folder goes whole")
 
@@ -214,7 +171,7 @@ def task_names(rows: Sequence[Row]) -> list[str]:
     """Return a name for each row's task: its text, shortened if long and numbered if it repeats."""
     names: dict[str, None] = {}
     for number, row in enumerate(rows, 1):
-        text = " ".join([item.text for item in row]) or str(number)
+        text = " ".join([item.spelled or item.text for item in row]) or str(number)
         name = text if len(text) <= NAME_SIZE_MAX else f"{text[:NAME_SIZE_MAX]}…"
         while name in names:
             name = f"{name}-{number}"

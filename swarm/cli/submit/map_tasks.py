@@ -21,10 +21,9 @@ from swarm.cli.submit.input_files import (
 )
 from swarm.cli.submit.launch import Kept, Work
 from swarm.cli.submit.map_files import NamedFiles
-from swarm.cli.submit.map_folders import NamedFolders
-from swarm.cli.submit.map_items import CACHED_MAX, ShortenedPaths, task_names
+from swarm.cli.submit.map_items import CACHED_MAX, task_names
 from swarm.exec.placeholders.template import Item, Row, Template
-from swarm.trees.walk import absolute, is_in_any, listed
+from swarm.trees.walk import is_in_any, listed
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -34,7 +33,6 @@ if TYPE_CHECKING:
 BUNDLE_TASKS: Final = 500
 RECORDED_TASKS_MAX: Final = 20_000
 """The leader keeps a few hundred bytes in memory for the record of each."""
-_HINT: Final = "tasks get only the files that the command names; with --workspace they see the whole folder"
 
 
 @final
@@ -46,59 +44,59 @@ class MapTasks:
         rows: the items of each task.
         options: what each task asks for.
         args: the options of the command line.
-        has_columns: the rows come from a table or from ``:::``.
     """
 
     def __init__(
-        self,
-        template: Template,
-        rows: Sequence[Row],
-        options: dict[str, Any],
-        args: MapArguments,
-        has_columns: bool,
+        self, template: Template, rows: Sequence[Row], options: dict[str, Any], args: MapArguments
     ) -> None:
         from swarm.client.specs.local_inputs import read_input
         from swarm.trees.privacy import is_home
-        from swarm.trees.selection import Selection
 
         self._template = template
         self._rows = rows
         self._options = options
         self._args = args
         self._read = functools.lru_cache(CACHED_MAX)(read_input)  # combinations repeat their files
-        self._selection = Selection()
-        self._is_plain = not (args.working_dir or args.workspace)
-        has_values = args.are_files is not False
-        self._files = NamedFiles(template, self._selection, has_values, args.idempotency_key)
+        self._files = NamedFiles(template, args.are_files is not False, args.idempotency_key)
         self._workspace: Workspace | None = None
         shared: Sequence[Path] = args.shared
         if args.workspace:
-            self._workspace, shared = workspace_for(self._files.words_to_scan(rows), args, args.in_place)
+            in_place = args.save is not None and args.save.resolve() == Path.cwd()
+            self._workspace, shared = workspace_for(self._files.words_to_scan(rows), args, in_place)
         self._shared = shared_inputs(shared, template.words, self._workspace)
         self._writable = writable_among(self._shared, template.words[0]) if self._workspace else []
-        results = [folder for folder in (args.save, args.output) if folder is not None]
-        is_guessed = self._is_plain and not args.verbatim
-        self._folders = NamedFolders(
-            template,
-            self._shared,
-            args.out_dir,
-            results,
-            is_guessed,
-            has_columns and has_values,
-            self._selection.may_send,
-        )
-        self._others: dict[str, list[Item]] = {}
+        self._is_partial = args.workspace and is_home(Path.cwd())
+        self._included: set[Path] = set()
         if self._workspace is not None:
+            self._include_outside(self._workspace)
             self._scan(self._workspace)
-        # Tasks that cannot fetch a file get it as an input.
-        self._sends_named = self._is_plain or bool(
-            self._workspace and (self._workspace.is_detached or is_home(Path.cwd()))
-        )
         use_workspace(self._workspace, options)
-        if self._is_plain:
-            self._files.add_scripts(rows)
-            if self._selection.files:
-                options["environment"] = self._selection.environment(options.get("environment"))
+
+    def _include_outside(self, workspace: Workspace) -> None:
+        from swarm.cli.submit.map_outside import include_items
+
+        paths: list[Path] = []
+        outside: list[Item] = []
+        for number, row in enumerate(self._rows, 1):
+            if items := [item for item in row if item.spelled and not self._is_in_project(item)]:
+                outside += items
+                paths += [*[item.file for item in items], *self._files.beside(row, number)]
+        self._included = include_items(workspace, dict.fromkeys(paths), self._is_partial)
+        for item in outside:
+            if item.file not in self._included and item.origin != workspace.root:
+                complain(
+                    f"tasks get {item.spelled!r} and its like as {item.text!r} in this folder, since their "
+                    "own folder cannot be sent; to keep the paths, move them into a smaller one"
+                )
+                return
+
+    def _is_in_project(self, item: Item) -> bool:
+        return bool(self._workspace and item.origin == self._workspace.root and not self._is_partial)
+
+    def _as_given(self, item: Item) -> Item:
+        """Return an item as its task gets it: by the user's own path, if that leads to it on a node too."""
+        is_reached = not item.spelled or self._is_in_project(item) or item.file in self._included
+        return item if is_reached else item._replace(spelled="")
 
     def _scan(self, workspace: Workspace) -> None:
         if self._args.are_files is not False:
@@ -108,6 +106,8 @@ class MapTasks:
         workspace.note_inputs([item.place for row in self._rows for item in row if item.origin])
         for number, row in enumerate(self._rows, 1) if workspace.is_detached else ():
             workspace.note_inputs([item.place for item in self._files.of_task(row, number)])
+        for number, row in enumerate(self._rows, 1) if self._is_partial else ():
+            workspace.add_files(self._files.folders_of_task(row, number), ".", {})
 
     def work(self) -> Work:
         """Return what is submitted."""
@@ -117,14 +117,8 @@ class MapTasks:
             self._fill,
             "fail" if self._args.fail_fast else "continue",
             is_map=True,
-            hint=_HINT if self._is_plain else "",
-            folders=self._folders.returned,
-            outputs=lambda: self._files.outputs | {f"{folder}/" for folder in self._args.out_dir},
-            was_sent=self._was_sent,
             workspace=self._workspace,
             words=words,
-            origins=(self._rows[0][0].origin or Path(),),
-            on_stdout=ShortenedPaths(self._rows, any(["//}" in word for word in words])).check,
         )
 
     def _fill(self, job: ClientJob) -> Kept:
@@ -134,7 +128,6 @@ class MapTasks:
         added = job.table.bare
         # The runs of a quorum have to give equal outputs.
         has_records = len(self._rows) <= RECORDED_TASKS_MAX and not self._args.quorum
-        has_records &= job.builder.mesh_level() > 0
 
         def progress() -> str:
             is_shown = added and is_wanted()  # the first task may show the progress of its packages
@@ -142,14 +135,15 @@ class MapTasks:
 
         with status(progress):
             for number, (name, row) in enumerate(zip(task_names(self._rows), self._rows, strict=True), 1):
-                built = self._program(name, row, number)
+                built = self._program(name, tuple(map(self._as_given, row)), number)
                 built.has_record = has_records
                 job.table.leave_bare(job.builder.add_task(built))
                 if number % BUNDLE_TASKS == 0 or number == len(self._rows):
                     job.builder.bundle()
-        for name in [name for name in self._selection.withheld if _is_in(name, self._shared)]:
-            del self._selection.withheld[name]
-        for line in self._selection.report():
+        selection = self._files.selection
+        for name in [name for name in selection.withheld if _is_in(name, self._shared)]:
+            del selection.withheld[name]
+        for line in selection.report():
             complain(line)
         if self._files.private:
             complain(f"also sending {listed(self._files.private)} (private); --no-files takes values as text")
@@ -159,17 +153,12 @@ class MapTasks:
         from swarm.client.specs.program_orders import CREATED
         from swarm.client.specs.tasks import program
 
-        argv, more, empty = self._folders.prepare(row, number)
-        places = {*self._shared, *[item.place for item in (*row, *more) if item.origin]}
-        named = self._files.of_task(row, number) if self._sends_named else []
-        if self._workspace:
-            named = [item for item in named if item.place not in self._workspace.selection.files]
-            empty = [folder for folder in empty if not Path(folder).is_dir()]
-        state = Path(self._args.checkpoint or "").as_posix()  # each task begins without one
-        more += [item for item in named if not _is_in(item.place, places) and item.place != state]
-        if more:
-            self._others[name] = more
-        files = {item.place: item.file for item in (*row, *more) if item.origin}
+        template = self._template
+        argv = [word for at in range(len(template.words)) for word in template.word_at(at, row, number)]
+        inputs = [item for item in row if item.origin and not (item.spelled and item.file in self._included)]
+        places = {*self._shared, *[item.place for item in inputs]}
+        more = [item for item in self._named(row, number) if not _is_in(item.place, places)]
+        files = {item.place: item.file for item in (*inputs, *more)}
         if running_update():
             files = {place: path for place, path in files.items() if path.exists()}
         own = {place: self._read(path) for place, path in files.items()}
@@ -181,7 +170,7 @@ class MapTasks:
         } - places
         built = program(
             argv,
-            inputs={**{folder: {} for folder in empty}, **self._shared, **own},  # later, they'd lock files
+            inputs={**self._shared, **own},
             outputs={"files": CREATED},
             write=[place for place in own if place not in large] + self._writable,
             checkpoint=self._args.checkpoint,
@@ -192,16 +181,14 @@ class MapTasks:
             built.times = {place: path.stat().st_mtime_ns for place, path in files.items()}
         return built
 
-    @functools.cached_property
-    def _positions(self) -> dict[str, int]:
-        return {name: position for position, name in enumerate(task_names(self._rows))}
-
-    def _was_sent(self, task: str, name: str, path: Path) -> bool:
-        return path.exists() and any(
-            item.file / Path(name).relative_to(item.place) == absolute(path)
-            for item in (*self._rows[self._positions[task]], *self._others.get(task, ()))
-            if item.origin and Path(name).is_relative_to(item.place)
-        )
+    def _named(self, row: Row, number: int) -> list[Item]:
+        """Return the files that a command names, if its task could not fetch them."""
+        workspace = self._workspace
+        if workspace is None or not (workspace.is_detached or self._is_partial):
+            return []
+        state = Path(self._args.checkpoint or "").as_posix()  # each task begins without one
+        named = self._files.of_task(row, number)
+        return [item for item in named if item.place != state and item.place not in workspace.selection.files]
 
 
 def _is_in(name: str, places: Collection[str]) -> bool:

@@ -46,14 +46,12 @@ class Item(NamedTuple):
     Attributes:
         text: replaces a placeholder; of a file, its path in the task's folder.
         origin: the folder of this computer that this path starts from, None for a number or line.
-        given: the path that it was given by, if that has been shortened.
         is_withheld: it spells a file that stays on this computer.
         spelled: replaces a placeholder instead of `text`, since tasks find the file by the user's own path.
     """
 
     text: str
     origin: Path | None = None
-    given: str = ""
     is_withheld: bool = False
     spelled: str = ""
 

@@ -59,13 +59,14 @@ def test_lines_in_their_ordinary_variants(encoding, end):
     assert read_lines(io.BytesIO(end.join(["a b", "", "ü", ""]).encode(encoding))) == ["a b", "ü"]
 
 
-def test_files_keep_their_path_below_what_they_have_in_common(tmp_path):
+def test_files_keep_their_paths(tmp_path, monkeypatch):
     for name in ("2023/data.csv", "2024/data.csv"):
         (tmp_path / name).parent.mkdir()
         (tmp_path / name).touch()
     both = [f"{tmp_path}/2023/data.csv", f"{tmp_path}/2023/../2024/data.csv"]
+    monkeypatch.chdir(tmp_path)
     assert [item.text for item in file_items(both)] == ["2023/data.csv", "2024/data.csv"]
-    assert [item.text for item in file_items(both[:1])] == ["data.csv"]
+    assert [item.spelled for item in file_items(both)] == both
 
 
 def test_every_task_has_a_name_of_its_own():

@@ -12,7 +12,7 @@ import pytest
 from click.testing import CliRunner
 
 from swarm.cli.jobs.follow import Follower
-from swarm.cli.submit import launch, map_files, map_folders, map_tasks
+from swarm.cli.submit import launch, map_files, map_tasks
 from swarm.cli.submit import map as command
 from swarm.client.jobs.graphs import new_job
 from swarm.client.management.results import CREATED, STDOUT, Result, list_results
@@ -50,7 +50,7 @@ def finish(job, task):
 def listing_of(job):
     def call(_op, args, _timeout_s):
         tasks = [task for task in job.table.bare if task >= args["first"]][: PAGE_TASKS + 1]
-        row = {"size": 0, "encoding": ENCODING_RAW, "data": b""}
+        row = {"size": 0, "encoding": ENCODING_RAW, "data": b"", "role": STDOUT, "path": ""}
         rows = [
             {**row, "task": task, "output": output, "name": job.task_name(task)}
             for task in tasks[:PAGE_TASKS]
@@ -68,7 +68,7 @@ def run_map(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("SWARM_HOME", str(tmp_path / "home"))
     monkeypatch.setattr(map_tasks, "BUNDLE_TASKS", 50)
-    for module in (map_files, map_folders, map_tasks):
+    for module in (map_files, map_tasks):
         monkeypatch.setattr(module, "CACHED_MAX", 10)
     (tmp_path / "in").mkdir()
 
@@ -105,7 +105,7 @@ def test_few_objects_are_kept_for_each_item(run_map):
         assert lent
         assert [results[0].task for results in listing] == list(delivery.task_names) == list(job.table.bare)
 
-    for count in (20, 100, 600):  # the first is for imports
+    for count in (600, 100, 600):  # the first is for imports, and fills the folder that is described
         run_map(count, follow)
     growth = [(more - less) / 500 for less, more in zip(retained[2:4], retained[4:], strict=True)]
     assert 0 < min(growth) <= max(growth) <= ITEM_BLOCKS_MAX
@@ -124,7 +124,7 @@ def test_bundles_change_neither_the_parts_nor_the_id_of_a_job(run_map):
         blobs = [part.blob for part in parts_of(bundled)]
         assert blobs == [part.blob for part in parts_of(plain)]
         tasks = [task for blob in blobs for task in job_part_untrusted(blob).tasks]
-        assert [task.name for task in tasks if task.is_kept] == list(map(str, range(120)))
+        assert [task.name for task in tasks if task.is_kept] == [f"in/{number}" for number in range(120)]
         assert [bundled.task_name(task) for task in range(len(tasks))] == [task.name for task in tasks]
 
     run_map(120, compare, repeats=1)
