@@ -17,12 +17,12 @@ SHORT_HELP: Final = {
         ],
     ),
     "submit": (
-        "--wait --spread --workspace --with --env --save --cpus --memory --retries --timeout",
+        "--wait --spread --with --env --save --cpus --memory --retries --timeout",
         [
             ("swarm submit dag.py", "Run a script and its tasks."),
             ("swarm submit train.py -- --seed 7", "Pass arguments to a script."),
             ("swarm submit --detach dag.py", "Leave it running; see `swarm attach`."),
-            ("swarm submit --workspace flow.toml", "Run a workflow as if in this folder."),
+            ("swarm submit flow.toml", "Run a workflow."),
         ],
     ),
     "map": (

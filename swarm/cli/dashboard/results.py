@@ -7,12 +7,14 @@ from pathlib import Path
 from typing import Final
 
 from swarm.cli.dashboard.http import HttpError
-from swarm.client.management.queries import asker
+from swarm.cli.jobs.delivery import Delivery, default_folder
+from swarm.client.management.queries import asker, job_row
 from swarm.client.management.result_files import ResultFolder, file_name
-from swarm.client.management.results import CREATED, FILE, Result, is_text, list_results
+from swarm.client.management.results import CREATED, FILE, Result, has_files, is_text, list_results
 from swarm.client.mesh import Mesh
 from swarm.client.monitor import Row
 from swarm.client.views.arguments import calls_of
+from swarm.wire.job_part import HAS_WORKSPACE
 
 LISTED_MAX: Final = 200
 PREVIEW_SIZE_MAX: Final = 200
@@ -43,9 +45,13 @@ def result_list(mesh: Mesh, job: str, search: str) -> Row:
     return {"results": rows, "found": len(found), "count": len(tasks), "size": size}
 
 
+def _is_file(result: Result) -> bool:
+    return result.role in (FILE, CREATED)
+
+
 def _preview(result: Result) -> str:
-    if result.role in (FILE, CREATED) or result.data is None:
-        return result.key() if result.size and result.role in (FILE, CREATED) else ""
+    if _is_file(result) or result.data is None:
+        return result.key() if result.size and _is_file(result) else ""
     value = result.value()
     if isinstance(value, bytes):
         return value.decode().strip() if is_text(value) else "binary data"
@@ -67,7 +73,18 @@ def save_download(mesh: Mesh, job: str, task: str, folder: Path) -> Path:
     tasks = [results for results in list_results(mesh, job, True)[1] if task in ("", str(results[0].order))]
     root = folder / "results"
     saved = ResultFolder(root)
-    for results in tasks:
+    row = job_row(asker(mesh), job)
+    if HAS_WORKSPACE in row and any(map(has_files, tasks)):
+        tree = Delivery(root, None, as_json=False, is_quiet=True, is_tree=True)
+        tree.deliver_steps(mesh, tasks[0][0].job, row["state"], tasks)
+        tree.deliver(mesh, [files for results in tasks if (files := list(filter(_is_file, results)))])
+        if tree.lost or tree.missing_edges:
+            raise HttpError(409, f"some files are lost or stale; `swarm results {job} --save DIR` says why")
+        saved = ResultFolder(root / default_folder(tasks[0][0].job))  # a task may be named like a file
+        others = [[result for result in results if not _is_file(result)] for results in tasks]
+    else:
+        others = tasks
+    for results in filter(None, others):
         saved.save([result.fetched(mesh) for result in results])
     files = [path for path in root.rglob("*") if not path.is_dir()]
     if not files:

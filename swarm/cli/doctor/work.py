@@ -123,11 +123,11 @@ class Trials:
             return self._sample(work), with_startup(environment, {"remote": True, "node": node})
         options = [f"--tag=node={node}", f"--name=doctor {work}", "--keep=1h"]
         if work == "map":
-            words = ["map", "--workspace", *options, *[f"in/{name}" for name in _INPUTS]]
+            words = ["map", *options, *[f"in/{name}" for name in _INPUTS]]
             words += ["--", "sh", "-c", "tr a-z A-Z < {} > out/{/}"]
         else:
             options += ["--with=../data"] * (work == "added folder")
-            words = ["submit", "--no-stdin", "--save=.", "--tree", *options, "--", *self._sample(work)]
+            words = ["submit", "--no-stdin", *options, "--", *self._sample(work)]
         return ["-m", "swarm", *words], self._environment
 
     def _judge(self, work: str, run: _Run, can_trace: bool) -> tuple[str, str]:

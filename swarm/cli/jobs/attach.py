@@ -12,7 +12,7 @@ from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.detached.destinations import restore_destination
 from swarm.cli.jobs.ending import show_end
 from swarm.cli.jobs.follow import follow_jobs
-from swarm.cli.jobs.save_options import keep_newer_option, out_dir_option, save_options
+from swarm.cli.jobs.save_options import keep_newer_option, save_options
 from swarm.cli.jobs.status import JobStatus
 from swarm.cli.jobs.task_names import TaskNames
 from swarm.cli.jobs.terminal import Terminal
@@ -30,7 +30,6 @@ if TYPE_CHECKING:
 @click.command("attach")
 @job_argument
 @save_options
-@out_dir_option
 @keep_newer_option
 @mesh_options
 @json_option
@@ -38,7 +37,6 @@ def attach_command(
     identity: str,
     save: Path | None,
     is_tree: bool,
-    out_dir: list[str],
     submitted_at: float,
     output: Path | None,
     home: Path | None,
@@ -50,22 +48,15 @@ def attach_command(
     Prints the output so far, follows new output, then delivers the results as `swarm submit` does. Ctrl-C
     detaches again. Exits with 1 if the job failed.
 
-    In the folder where the job was submitted, files go where that command would have saved them, unless
-    options name another place.
+    Files go where the job's submission would have saved them, unless options name another place. On another
+    computer they go into a new folder, swarm-JOB.
     """
-    delivery = Delivery(
-        save,
-        output,
-        as_json,
-        is_quiet=output is not None,
-        is_tree=is_tree,
-        folders=out_dir,
-        submitted_at=submitted_at,
-    )
+    is_quiet = output is not None
+    delivery = Delivery(save, output, as_json, is_quiet, is_tree=is_tree, submitted_at=submitted_at)
     with connect(home, mesh, "swarm attach") as opened:
         details = job_details(asker(opened), identity)
         job_id = parse_short(details["job"], JOB_ID_SIZE)
-        restore_destination(job_id, delivery)
+        restore_destination(details, delivery)
         delivery.prepare()
         labelled = (2,) if details["tasks"]["total"] > 1 else ()
         terminal = Terminal(TaskNames(asker(opened), details).label, labelled, as_json)

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from swarm.cli.jobs.delivery import Delivery, default_folder
-from swarm.cli.jobs.detached.destinations import remember_destination
+from swarm.cli.jobs.detached.destinations import note_saved, remember_destination
 from swarm.cli.jobs.detached.missed_data import report_missed
 from swarm.cli.jobs.retrying.submissions import running_update, submission_of
 from swarm.cli.jobs.stale_reads import report_stale_reads
@@ -18,8 +18,7 @@ from swarm.cli.jobs.unfinished.partial import drop_partial_files
 from swarm.cli.shared import complain, print_json, to_json
 from swarm.cli.text import counted, printable
 from swarm.client.management.queries import asker, job_details, job_row, started_jobs, with_work
-from swarm.client.management.result_files import file_name
-from swarm.client.management.results import Listing, list_results
+from swarm.client.management.results import Listing, has_files, list_results
 from swarm.client.views.scripts import Row, as_one, shown_total
 from swarm.client.views.usage import job_usage_line
 from swarm.core.errors import AttemptsExhausted, SwarmError
@@ -52,14 +51,12 @@ def show_detached(opened: Mesh, job: ClientJob, delivery: Delivery) -> None:
         advice = "" if why else "; you can close this computer"
         complain(f"job {name} is submitted ({counted(count, 'task')}){advice}")
         if is_remembered:
-            complain(f"`swarm attach {name}` in this folder waits for it and saves its files")
+            complain(f"`swarm attach {name}` waits for it and saves its files")
         else:
             complain(
                 f"wait for it with `swarm attach {name}`, or later run `swarm results {name} --save DIR`"
             )
-    if options := delivery.options():
-        complain(f"without waiting, `swarm results {name}{options}` saves the files so far")
-    elif delivery.has_destination() and not is_remembered:
+    if delivery.has_destination() and not is_remembered:
         complain(f"nothing is saved with --detach; give the directory to `swarm attach {name}`")
     if crowded := why_one_copy(opened):
         complain(f"warning: {crowded}")
@@ -86,8 +83,6 @@ def show_end(
 ) -> int:
     """Deliver the results of a job that has ended and say how it went; return the exit code.
 
-    Files that tasks created go into a new folder unless ``--save`` names one.
-
     Args:
         opened, job: the mesh and the job.
         delivery: where the results go.
@@ -106,10 +101,10 @@ def show_end(
         delivery.deliver_steps(opened, job.job, job.state, tasks)
         delivery.deliver(opened, tasks)
     except (SwarmError, TimeoutError, KeyboardInterrupt):
-        command = f"swarm results {name}{delivery.options() or ' --save DIR'}"
-        complain(f"job {name} has ended and keeps its results; `{command}` saves them")
+        complain(f"job {name} has ended and keeps its results; `swarm results {name} --save DIR` saves them")
         raise
     delivery.report_fetched(opened, tasks)
+    note_saved(name, delivery)
     cause = _show_failures(opened, job, shows_output, bool(delivery.missing_edges)) if failed else ""
     if failed or job.state == "cancelled":
         save_failed_files(opened, name, delivery.save)
@@ -136,7 +131,7 @@ def show_end(
     if job.state != "done":
         _show_failed_end(opened, job, row, delivery, tasks, cause, hint if failed else "")
         return 1
-    where = _saved_where(job, delivery, tasks) or _how_to_fetch(name, tasks, shows_output)
+    where = _saved_where(delivery, tasks) or _how_to_fetch(name, tasks, shows_output, delivery.is_tree)
     if tolerated:
         complain(_joined(f"{_summary(row, job.state, delivery, 'has failed tasks')}: {tolerated}", where))
         return 1
@@ -174,7 +169,7 @@ def _show_failed_end(
     """Say why a job has not succeeded, and what to do next."""
     outcome = "was cancelled" if job.state == "cancelled" else job.state
     summary = _summary(row, job.state, delivery, outcome) + _whole_cause(opened, job, row, delivery, failure)
-    advice = _joined(_saved_where(job, delivery, tasks), _next_step(job, delivery, hint))
+    advice = _joined(_saved_where(delivery, tasks), _next_step(job, delivery, hint))
     if row.get("work", {}).get("tasks", {}).get("failed"):
         advice = _joined(f"`swarm debug {row['job']}` stops at the task's error", advice)
     # A single task's error stands right above, and must not be buried; a tolerated one may be far above.
@@ -295,22 +290,19 @@ def _summary(row: Row, state: str, delivery: Delivery, outcome: str) -> str:
     return line if is_lone and not delivery.runs else f"{line} ({_counts(row, state, delivery)})"
 
 
-def _saved_where(job: ClientJob, delivery: Delivery, tasks: Listing) -> str:
+def _saved_where(delivery: Delivery, tasks: Listing) -> str:
     """Return where the results have been saved, "" if there is nothing to say."""
     if delivery.missing_edges and delivery.is_tree:
         return "no files were saved, since they may be stale"
-    first = next((result for task in tasks for result in task if result.size), None)
-    places = delivery.places()
-    if first is None or not places:
-        return ""
-    if job.counts[0] == 1 and places == [str(default_folder(job.job))] and not delivery.is_tree:
-        folder = default_folder(job.job) / file_name(first.name)
-        return f"its files are in {folder}; --workspace would save them in this folder"
-    return f"its results are in {delivery.places_text()}"
+    if delivery.is_tree:
+        is_saved = any(map(has_files, tasks))
+    else:
+        is_saved = any(result.size for task in tasks for result in task)
+    return f"its results are in {delivery.places_text()}" if is_saved and delivery.places() else ""
 
 
-def _how_to_fetch(name: str, tasks: Listing, shows_output: bool) -> str:
-    if any(result.size for task in tasks for result in task):
+def _how_to_fetch(name: str, tasks: Listing, shows_output: bool, is_tree: bool) -> str:
+    if not is_tree and any(result.size for task in tasks for result in task):
         return f"`swarm results {name} --save DIR` saves its results"
     return "" if shows_output else f"`swarm logs {name}` shows its output"
 
@@ -332,7 +324,7 @@ def _next_step(job: ClientJob, delivery: Delivery, hint: str) -> str:
     needs_fix = job.state == "done" or lacks_file or delivery.missing_edges
     can_update = submission_of(name) is not None
     if not needs_fix and (is_from_outside or job.is_named or (done and not can_update)):
-        return f"`swarm retry {name}{delivery.options()}` runs the tasks that did not succeed"
+        return f"`swarm retry {name}` runs the tasks that did not succeed"
     step = (
         f"after a fix, `swarm retry --update {name}` goes on"
         if can_update

@@ -9,6 +9,7 @@ import click
 from swarm.cli.jobs.retrying.submissions import forget_submission
 from swarm.cli.shared import complain, connect, json_option, mesh_options, print_json
 from swarm.client.management.control import remove_jobs
+from swarm.client.management.destinations import forget_destination
 
 
 @click.command("rm")
@@ -25,6 +26,7 @@ def rm_command(identities: tuple[str, ...], home: Path | None, mesh: str, as_jso
         removed = remove_jobs(opened, identities, lambda error: complain(str(error)))
     for job in removed:
         forget_submission(job)
+        forget_destination(job)
     if as_json:
         print_json({"removed": removed})
     else:

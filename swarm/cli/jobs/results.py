@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import contextlib
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from swarm.cli.jobs.delivery import Delivery, default_folder
+from swarm.cli.jobs.delivery import Delivery
+from swarm.cli.jobs.detached.destinations import note_saved, restore_destination
 from swarm.cli.jobs.detached.missed_data import report_missed
 from swarm.cli.jobs.result_text import described
-from swarm.cli.jobs.save_options import keep_newer_option, out_dir_option, save_options
+from swarm.cli.jobs.save_options import keep_newer_option, save_options
 from swarm.cli.jobs.service_names import AMBIGUOUS_LENGTH_MAX
 from swarm.cli.jobs.stale_reads import report_stale_reads
 from swarm.cli.jobs.unfinished.failed import fetch_failed_files
@@ -27,9 +28,11 @@ from swarm.cli.shared import (
 )
 from swarm.cli.text import counted
 from swarm.client.errors import Refused
+from swarm.client.management.destinations import destination_of
 from swarm.client.management.queries import asker, job_details, job_row, job_with_task, task_rows
-from swarm.client.management.results import CREATED, FILE, Result, list_results, stored_results
+from swarm.client.management.results import Result, has_files, list_results, stored_results
 from swarm.core.ids import short
+from swarm.wire.job_part import HAS_WORKSPACE
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
@@ -54,7 +57,6 @@ _WHY_SOME_RESULTS: Final = {
 @click.option("--exec", "command", metavar="COMMAND", help="Run this shell command once for each ended task.")
 @click.option("--restart", is_flag=True, help="With --exec: also handle the tasks that were handled before.")
 @save_options
-@out_dir_option
 @keep_newer_option
 @mesh_options
 @json_option
@@ -66,7 +68,6 @@ def results_command(
     restart: bool,
     save: Path | None,
     is_tree: bool,
-    out_dir: list[str],
     submitted_at: float,
     output: Path | None,
     home: Path | None,
@@ -74,6 +75,8 @@ def results_command(
     as_json: bool,
 ) -> int:
     """Show or save the results of a job, or of one TASK.
+
+    Files that are not saved yet, as those of a detached job, go where its submission would have saved them.
 
     The results of a script are its standard output and the files that it wrote. While a script or
     command runs, its files so far are saved in swarm-JOB-partial, and a later call fetches only what has
@@ -89,14 +92,10 @@ def results_command(
     if restart and command is None:
         raise click.UsageError("--restart applies only to --exec")
     if follow or command is not None:
-        if task is not None or output is not None or is_tree or out_dir:
+        if task is not None or output is not None or is_tree:
             cure = "use --save DIR for files"
-            raise click.UsageError(f"--follow and --exec take no TASK, -o, --tree or --out-dir; {cure}")
+            raise click.UsageError(f"--follow and --exec take no TASK, -o or --tree; {cure}")
         return _stream(identity, command, restart, follow, save, home, mesh, as_json)
-    is_quiet = (save is not None and not is_tree) or output is not None
-    delivery = Delivery(
-        save, output, as_json, is_quiet, is_tree=is_tree, folders=out_dir, submitted_at=submitted_at
-    )
     with connect(home, mesh, "swarm results") as opened:
         if len(identity) <= AMBIGUOUS_LENGTH_MAX and (code := _save_lasting(opened, identity)) is not None:
             return code
@@ -108,17 +107,21 @@ def results_command(
                 raise
             return code
         tasks = list(listing) if task is None else _of_task(opened, identity, task, list(listing))
-        delivery.default = default_folder(tasks[0][0].job) if out_dir and tasks else None
+        row = job_row(asker(opened), identity)
+        delivery = Delivery(save, output, as_json, is_tree=is_tree, submitted_at=submitted_at)
+        _choose_place(delivery, row, tasks, is_whole=task is None)
         delivery.prepare()
         delivery.deliver_steps(opened, listing.jobs()[0][0], state if task is None else "done", tasks)
         delivery.deliver(opened, tasks)
-        unfinished = None if state == "done" else _save_unfinished(opened, identity, task, delivery)
-        if state == "done" and tasks and save is not None and not delivery.lost:
-            drop_partial_files(short(tasks[0][0].job), save)
+        unfinished = None if state == "done" else _save_unfinished(opened, row, task, delivery)
+        if state == "done" and tasks and delivery.save is not None and not delivery.lost:
+            drop_partial_files(short(tasks[0][0].job), delivery.save)
         if task is None and state != "running":
             delivery.report_fetched(opened, tasks)
+            note_saved(row["job"], delivery)
         missed = report_missed(opened, listing)
-        missed += report_stale_reads(opened, listing, save, delivery.contested) if save else []
+        if delivery.save:
+            missed += report_stale_reads(opened, listing, delivery.save, delivery.contested)
         missed += delivery.report_unrelocated()
     if as_json:
         rows = [described(result, value) for pairs in delivery.values for result, value in pairs]
@@ -128,6 +131,18 @@ def results_command(
         _show_summary(identity, state, task, tasks, delivery)
     may_be_stale = delivery.missing_edges or delivery.is_unverified
     return 1 if delivery.lost or missed or listing.why_cut or may_be_stale else 0
+
+
+def _choose_place(delivery: Delivery, row: dict[str, Any], tasks: list[list[Result]], is_whole: bool) -> None:
+    """Complete what the options say by the job's own layout and, if its files are not saved, their place."""
+    recorded = destination_of(row["job"]) if is_whole else None
+    if delivery.save is not None:
+        # Without files a tree would be empty, so standard output is saved by task, but not among the user's.
+        is_merged = any(map(has_files, tasks)) or delivery.save.resolve() == Path.cwd()
+        delivery.is_tree |= HAS_WORKSPACE in row and is_merged
+    elif recorded is not None and not recorded.is_saved:
+        restore_destination(row, delivery)
+    delivery.is_quiet = (delivery.save is not None and not delivery.is_tree) or delivery.output is not None
 
 
 def _of_task(opened: Mesh, identity: str, task: str, tasks: list[list[Result]]) -> list[list[Result]]:
@@ -150,9 +165,10 @@ def _save_lasting(opened: Mesh, name: str, with_ended: bool = False) -> int | No
     return None if found is None else save_files(opened, found, click.get_current_context().params)
 
 
-def _save_unfinished(opened: Mesh, identity: str, task: str | None, delivery: Delivery) -> Path | None:
+def _save_unfinished(opened: Mesh, row: dict[str, Any], task: str | None, delivery: Delivery) -> Path | None:
     """Save the files of scripts and commands that have not succeeded, and return where they are."""
-    row, folder = job_row(asker(opened), identity), delivery.save or delivery.output
+    identity = row["job"]
+    folder = delivery.save or delivery.output
     is_single = row["tasks"]["total"] == 1 or "script" in row
     if folder is None and (delivery.as_json or not is_single):
         return None
@@ -167,7 +183,7 @@ def _save_unfinished(opened: Mesh, identity: str, task: str | None, delivery: De
 def _show_summary(
     identity: str, state: str, task: str | None, tasks: list[list[Result]], delivery: Delivery
 ) -> None:
-    save, output, is_tree, out_dir = delivery.save, delivery.output, delivery.is_tree, delivery.folders
+    save, output = delivery.save, delivery.output
     if task is not None and not tasks:
         complain(f"task {task!r} has no stored results; see `swarm job {identity}`")
     elif task is None and (why := (_WHY_SOME_RESULTS if tasks else _WHY_NO_RESULTS).get(state)):
@@ -175,17 +191,15 @@ def _show_summary(
     if output is not None:
         click.echo(f"{sum([len(results) for results in tasks])} results are in {output}")
     is_empty = bool(tasks) and not any([result.size for row in tasks for result in row])
-    if save is not None and is_empty:
+    are_files = any(map(has_files, tasks))
+    if save is not None and delivery.is_tree:
+        if are_files:
+            complain(f"the job's files are in {delivery.places_text()}")
+    elif save is not None and is_empty:
         complain(f"nothing was saved, as the results are empty; `swarm logs {identity}` shows the output")
     elif save is not None:
-        click.echo(
-            f"saved the results of {counted(len(tasks) - delivery.lost, 'task')} in {save}", err=is_tree
-        )
-    elif places := delivery.places() if out_dir else None:
-        complain(f"saved the files in {' and '.join(places)}")
-    elif output is None and any(
-        [result.role in (FILE, CREATED) and result.size for row in tasks for result in row]
-    ):
+        click.echo(f"saved the results of {counted(len(tasks) - delivery.lost, 'task')} in {save}")
+    elif output is None and are_files:
         complain(f"save the files with `swarm results {identity} --save DIR`")
     elif output is None and is_empty:
         complain(f"the results are empty; `swarm logs {identity}` shows the output")

@@ -13,7 +13,7 @@ from swarm.cli.jobs.detached.destinations import remember_destination, restore_d
 from swarm.cli.jobs.ending import show_detached, show_end
 from swarm.cli.jobs.follow import Follower
 from swarm.cli.jobs.retrying.submissions import remember_submission, submission_of
-from swarm.cli.jobs.save_options import keep_newer_option, out_dir_option, save_options
+from swarm.cli.jobs.save_options import keep_newer_option, save_options
 from swarm.cli.jobs.status import JobStatus
 from swarm.cli.jobs.terminal import Terminal
 from swarm.cli.jobs.unfinished.stdout import ScriptOutput
@@ -34,7 +34,7 @@ from swarm.client.management.misses import allows_missing
 from swarm.client.management.queries import ENDED, asker, job_row
 from swarm.client.management.results import list_results
 from swarm.core.errors import SwarmError
-from swarm.core.ids import JOB_ID_SIZE, parse_short, short
+from swarm.core.ids import short
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
@@ -62,7 +62,6 @@ class RetryArguments:
     save: Path | None
     is_tree: bool
     output: Path | None
-    out_dir: list[str]
     submitted_at: float
     home: Path | None
     mesh: str
@@ -88,7 +87,6 @@ class RetryArguments:
 @click.option("--retries", type=click.IntRange(0, 1000), metavar="N", help="Retry a task N times.")
 @wait_option
 @save_options
-@out_dir_option
 @keep_newer_option
 @mesh_options
 @json_option
@@ -111,13 +109,11 @@ def retry_command(identity: str, **values: Any) -> int:
     with connect(args.home, args.mesh, "swarm retry") as opened:
         row = job_row(asker(opened), identity)
         if not args.update and (retry := _stored_retry(opened, row)):
-            return _run(opened, *retry, row["job"], args)
+            return _run(opened, *retry, row, args)
         _check_update(row)
     from swarm.cli.jobs.retrying.update import Update
 
     again = Update(row["job"], args.submitted_at)
-    if args.out_dir and again.earlier.command != "map":
-        raise click.UsageError("with --update, --out-dir is only for maps; use --save . --tree")
     if args.rerun and again.earlier.command == "map":
         raise click.UsageError("--rerun is for graphs; to run a map's items again, submit them anew")
     replaced: dict[str, Any] = {
@@ -169,7 +165,6 @@ def _other_words(args: RetryArguments, folder: Path) -> list[str]:
     """Return the options that the job's own command takes over, as it needs them in its folder."""
     paths: list[tuple[str, Path | str | None]] = [("save", args.save), ("output", args.output)]
     paths += [("with", path) for path in args.shared]
-    paths += [("out-dir", path) for path in args.out_dir]
     start = Path() if Path.cwd() == folder else Path.cwd()
     words = [f"--{name}={start / path}" for name, path in paths if path]
     words += [f"--env={variable}" for variable in args.env]
@@ -197,21 +192,19 @@ def _set_limits(job: ClientJob, args: RetryArguments) -> None:
         job.builder.change_options(lambda options: changed(options, **fields))
 
 
-def _run(opened: Mesh, job: ClientJob, total: int, script: bytes, earlier: str, args: RetryArguments) -> int:
-    """Start the retry of an earlier job, and return the exit code."""
+def _run(
+    opened: Mesh, job: ClientJob, total: int, script: bytes, row: dict[str, Any], args: RetryArguments
+) -> int:
+    """Start the retry of the job that has a row, and return the exit code."""
     from swarm.cli.jobs.retrying.stored_files import StoredFiles
 
+    earlier = row["job"]
     output, as_json, submission = args.output, args.as_json, submission_of(earlier)
+    is_quiet = output is not None
     delivery = Delivery(
-        args.save,
-        output,
-        as_json,
-        is_quiet=output is not None,
-        is_tree=args.is_tree,
-        folders=args.out_dir,
-        submitted_at=args.submitted_at,
+        args.save, output, as_json, is_quiet, is_tree=args.is_tree, submitted_at=args.submitted_at
     )
-    restore_destination(parse_short(earlier, JOB_ID_SIZE), delivery)
+    restore_destination(row, delivery)
     _set_limits(job, args)
     remember_submission(job.job, submission and submission.with_options(_limit_words(args)))
     if not as_json:

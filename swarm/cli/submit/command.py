@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import tempfile
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -20,7 +21,7 @@ from swarm.cli.submit.input_files import (
     writable_among,
 )
 from swarm.cli.submit.launch import Kept, Work, launch
-from swarm.cli.submit.options import JobCommand, job_options, task_options
+from swarm.cli.submit.options import JobCommand, job_options, task_options, with_destination
 from swarm.cli.windows_words import local_path, with_slashes
 from swarm.exec.ipc.variables import IN_PLACE_VARIABLE, UNCHECKED_VARIABLE
 from swarm.exec.runtime.workspace.windows_defaults import ENCODING_VARIABLE, windows_encoding
@@ -99,12 +100,12 @@ class _SubmitCommand(JobCommand):
 def submit_command(words: tuple[str, ...], **values: Any) -> int:
     """Run a script (.py), a workflow (.json, .toml) or, with --command, a program in the mesh.
 
-    A script or command sees the current folder, and so does a workflow with --workspace. Other folders, and
-    hidden, ignored and private files, need --with.
+    The work sees the current folder, and the files that it writes are saved there, or where --save says.
+    Other folders, and hidden, ignored and private files, need --with. With --no-workspace it has only the
+    script, its modules and the files of --with, and its files are saved in a new folder.
 
     A script's output is printed here. Output of the tasks it submits goes to standard error, prefixed with
-    the task name. Files that a script or command writes into its folder are saved in a new folder, in the
-    one given with --save, or with --workspace in the current one.
+    the task name.
 
     The job keeps running if this computer sleeps or disconnects; Ctrl-C cancels it. Exits with 1 if the job
     failed.
@@ -119,12 +120,14 @@ def submit_command(words: tuple[str, ...], **values: Any) -> int:
     in_place = [f"{IN_PLACE_VARIABLE}=1"] if is_script and args.workspace else []
     options = task_options(replace(args, env=(*args.env, *in_place)))
     _check_combinations(words, args, is_script)
-    if args.workspace and not (args.save or args.output):
-        args = replace(args, save=Path(), is_tree=True)
+    if is_script and args.dry_run and args.reuse:  # only the script can tell which graph it builds
+        work = _script(words, options, args)
+        return launch(work, replace(args, dry_run=False, save=None, output=None, is_tree=False))
+    args = with_destination(args)
     if args.is_command:
         return launch(_command(words, options, args), args)
-    if is_script:  # only the script can tell which graph it builds, so a dry run of reuse starts it
-        return launch(_script(words, options, args), replace(args, dry_run=args.dry_run and not args.reuse))
+    if is_script:
+        return launch(_script(words, options, args), args)
     return launch(_workflow(words, options, args), args)
 
 
@@ -143,10 +146,10 @@ def _check_combinations(words: tuple[str, ...], args: SubmitArguments, is_script
         return
     if args.stdin and not is_script:
         raise click.UsageError("--stdin needs a script or --command")
-    if args.shared and (args.working_dir or not (is_script or args.workspace)):
-        raise click.UsageError(
-            "--with does not go with --working-dir, and for a workflow it needs --workspace"
-        )
+    if args.shared and args.working_dir:
+        raise click.UsageError("--with does not go with --working-dir; put the files into that folder")
+    if args.shared and not (is_script or args.workspace):
+        raise click.UsageError("with --no-workspace, a workflow's tasks name their files in 'inputs'")
     if args.checkpoint is not None and not is_script:
         raise click.UsageError(
             "--checkpoint needs --command or a script; in a workflow, give the task a 'checkpoint'"
@@ -155,7 +158,7 @@ def _check_combinations(words: tuple[str, ...], args: SubmitArguments, is_script
 
 def _check_reuse(args: SubmitArguments, is_script: bool, is_workflow: bool) -> None:
     if not (is_script or (is_workflow and args.workspace)):
-        raise click.UsageError("--reuse and --rerun are for scripts, and for workflows with --workspace")
+        raise click.UsageError("--reuse and --rerun are for scripts, and for workflows in the workspace")
     if args.idempotency_key:
         raise click.UsageError(
             "--id returns the earlier job as a whole; leave out --id, or --reuse and --rerun"
@@ -168,7 +171,7 @@ def _command(words: tuple[str, ...], options: dict[str, Any], args: SubmitArgume
     from swarm.client.specs.program_orders import CREATED
     from swarm.client.specs.tasks import program
 
-    workspace, shared = (None, args.shared) if args.working_dir else workspace_for(words, args)
+    workspace, shared = workspace_for(words, args) if args.workspace else (None, args.shared)
     inputs = shared_inputs(shared, words, workspace)
     if workspace is not None:
         workspace.scan(words, args.env, list(inputs))
@@ -208,27 +211,23 @@ def _script(words: tuple[str, ...], options: dict[str, Any], args: SubmitArgumen
     from swarm.client.specs.source.module_script import module_payload
     from swarm.client.specs.tasks import check_checkpoint
 
-    if options.get("speculative"):
-        raise click.UsageError(
-            "--speculative does not apply to a script; submit its tasks with mesh.options(speculative=True)"
-        )
-    if options.get("quorum"):
-        raise click.UsageError(
-            "--quorum does not apply to a script; submit its tasks with mesh.options(quorum=2)"
-        )
+    for option, value in (("speculative", True), ("quorum", 2)):
+        if options.get(option):
+            cure = f"submit its tasks with mesh.options({option}={value})"
+            raise click.UsageError(f"--{option} does not apply to a script; {cure}")
     name = Path(words[0]).name
     if args.is_module:
         payload, words = module_payload(words[0], list(words[1:])), ("python", "-m", *words)
-        workspace = None if args.working_dir else _workspace_with_files(words, args)
-        if workspace is not None:
-            workspace.scan(words, args.env)
     else:
         payload = script_payload(Path(words[0]), list(words[1:]))
-        workspace = None if args.working_dir else _workspace_of_script(words, payload, args)
+    workspace = None if args.working_dir else _workspace_of_script(words, payload, args)
     use_workspace(workspace, options)
     if args.spread:
         payload["spread"] = True
-    if (checkpoint := args.checkpoint) is not None:
+    is_dry = args.dry_run and args.reuse
+    if is_dry:  # so the node returns none of its files, and no command can save them
+        del payload["created"]
+    elif (checkpoint := args.checkpoint) is not None:
         payload["checkpoint"] = checkpoint and Path(checkpoint).as_posix()
         check_checkpoint(payload["checkpoint"], {}, ())
     switches = {OUTPUT_VARIABLE: args.shows_output, UNCHECKED_VARIABLE: args.unchecked}
@@ -244,7 +243,8 @@ def _script(words: tuple[str, ...], options: dict[str, Any], args: SubmitArgumen
             job.meta["script"] = readable(str(Path(words[0]).absolute()))  # for `swarm retry` to compare
         _ask_for_reuse(job, args)
         asked = make_options(**{"cpus": 0, **options})
-        use_snapshots(job, payload)
+        if not is_dry:
+            use_snapshots(job, payload)
         return {name: job.builder.add_script(name, payload, asked, _as_input(piped))}
 
     hint = ""
@@ -293,16 +293,37 @@ def _as_input(piped: bytes | None) -> Data | None:
     return Data(piped, ENCODING_RAW, "stdin") if piped else None
 
 
-def _workspace_with_files(words: tuple[str, ...], args: SubmitArguments) -> Workspace:
-    workspace, shared = workspace_for(words, args)
-    for path in shared:
+def _declared_workspace(words: tuple[str, ...], payload: dict[str, Any], args: SubmitArguments) -> Workspace:
+    """Return a folder with only a script, its modules and the files of ``--with``."""
+    from swarm.client.specs.scripts import imported_modules
+    from swarm.workspace.project import Workspace
+
+    empty = click.get_current_context().with_resource(tempfile.TemporaryDirectory(prefix="swarm-"))
+    workspace = Workspace(empty, detached=True, relocate=False)
+    if args.is_module:
+        folder = Path()
+        names = list(imported_modules(Path("__main__.py"), f"import {words[2].replace('-', '_')}.__main__"))
+    else:
+        folder = Path(words[0]).resolve().parent
+        names = list(payload["files"])
+        workspace.add(words[0], payload["name"])
+    for name in names:
+        workspace.add(folder / name, name)
+    for path in args.shared:
         workspace.add(path)
     return workspace
 
 
 def _workspace_of_script(words: tuple[str, ...], payload: dict[str, Any], args: SubmitArguments) -> Workspace:
-    """Return the workspace of a script, and move its payload to the script's place there."""
-    workspace = _workspace_with_files(words, args)
+    """Return the workspace of a script or module, and move a script's payload to its place there."""
+    if not args.workspace:
+        return _declared_workspace(words, payload, args)
+    workspace, shared = workspace_for(words, args)
+    for path in shared:
+        workspace.add(path)
+    if args.is_module:
+        workspace.scan(words, args.env)
+        return workspace
     script = absolute(words[0])
     script = script.relative_to(Path.cwd()) if script.is_relative_to(Path.cwd()) else script
     modules = {(script.parent / name).as_posix(): data for name, data in payload["files"].items()}
@@ -317,13 +338,10 @@ def _workspace_of_script(words: tuple[str, ...], payload: dict[str, Any], args: 
 
 
 def _with_files(work: Work, workspace: Workspace | None) -> Work:
-    """Let some work know what is sent; `workspace` is None with --working-dir."""
-    files = workspace.selection.files if workspace else {}
+    """Give the work of one task its workspace, if it has one."""
     if workspace is not None:
         workspace.is_for_one_task = True
-    return replace(
-        work, workspace=workspace, was_sent=lambda _task, name, path: files.get(name) == absolute(path)
-    )
+    return replace(work, workspace=workspace)
 
 
 def _workflow(words: tuple[str, ...], options: dict[str, Any], args: SubmitArguments) -> Work:

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, TypeAlias, TypeVar, final
 
 from swarm.cli.jobs.delivery import Delivery, default_folder
-from swarm.cli.jobs.detached.destinations import forget_destination, remember_destination
+from swarm.cli.jobs.detached.destinations import remember_destination
 from swarm.cli.jobs.ending import show_detached, show_end
 from swarm.cli.jobs.follow import Follower
 from swarm.cli.jobs.repeated_errors import RepeatedErrors
@@ -33,6 +33,7 @@ from swarm.client.management.misses import allows_missing
 from swarm.client.management.results import STDOUT, Result
 from swarm.core.errors import ConfigError, StorageError, SwarmError
 from swarm.core.ids import short
+from swarm.wire.job_part import HAS_WORKSPACE
 from swarm.wire.messages import INLINE_SIZE_MAX
 
 if TYPE_CHECKING:
@@ -117,6 +118,8 @@ def launch(work: Work, args: JobArguments) -> int:
         job.is_awaited = not job.builder.is_detached
         job.builder.is_named = bool(args.idempotency_key)
         opened.following.may_leave = args.is_detached
+        if args.workspace:
+            job.meta[HAS_WORKSPACE] = True
         if args.keep is not None:
             job.meta["keep_s"] = args.keep
         if not args.idempotency_key:  # else its id follows from its content, on any mesh
@@ -150,7 +153,7 @@ def launch(work: Work, args: JobArguments) -> int:
         more: dict[str, object] = {"wall_s": round(stopwatch.wall_s(), 3)}
         if work.is_script:
             more["results"] = {}
-        code = show_end(
+        return show_end(
             opened,
             job,
             delivery,
@@ -160,9 +163,6 @@ def launch(work: Work, args: JobArguments) -> int:
             stopwatch=stopwatch,
             is_reused=is_reused,
         )
-        if not code:
-            forget_destination(job.job)
-        return code
 
 
 def _fill(opened: Mesh, job: ClientJob, work: Work, args: JobArguments) -> tuple[Kept, Submission | None]:
@@ -312,7 +312,7 @@ def _interrupt(opened: Mesh, job: ClientJob, delivery: Delivery, home: Path | No
     if is_sending:
         complain(f"job {name} is cancelled before all of its tasks were sent")
     else:
-        complain(f"job {name} is cancelled; `swarm retry {name}{delivery.options()}` runs the rest")
+        complain(f"job {name} is cancelled; `swarm retry {name}` runs the rest")
     delivery.keep_up(opened, job, is_last=True)
     if job.counts[1] and delivery.places():
         complain(f"the results so far are in {delivery.places_text()}")

@@ -130,7 +130,7 @@ class JobHandle:
         return [_task_result([one.fetched(self._session) for one in task]) for task in self._listed()[1]]
 
     def save(self, folder: str | os.PathLike[str]) -> int:
-        """Write its results as ``folder/TASK/FILE``, as `swarm results --save` does; count the tasks.
+        """Write its results as ``folder/TASK/FILE``, and count the tasks.
 
         Files of these names are replaced. It warns as :meth:`results` does.
 

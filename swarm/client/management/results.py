@@ -314,6 +314,11 @@ def _described(row: dict[str, Any]) -> tuple[int, int, str, str, str, int, int]:
     return row["task"], row["output"], row["name"], role, path, row["size"], row["encoding"]
 
 
+def has_files(results: list[Result]) -> bool:
+    """Return whether a task has written or declared a file."""
+    return any([result.role == FILE or (result.role == CREATED and result.size) for result in results])
+
+
 def is_text(data: bytes) -> bool:
     """Return whether bytes are UTF-8 text."""
     try:

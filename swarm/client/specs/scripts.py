@@ -39,12 +39,12 @@ def script_payload(path: Path, arguments: list[str]) -> dict[str, object]:
     for word in arguments:
         checked_text(word, "the argument")
     source = _read(path)
-    files = _siblings(path, source)
+    files = imported_modules(path, source)
     files.pop(path.name, None)
     return {"name": path.name, "source": source, "args": arguments, "env": {}, "files": files, "created": 0}
 
 
-def _siblings(path: Path, source: str) -> dict[str, bytes]:
+def imported_modules(path: Path, source: str) -> dict[str, bytes]:
     """Return the modules that a script imports from its folder, by their relative paths."""
     folder = path.resolve().parent
     files: dict[str, bytes] = {}

@@ -1,84 +1,72 @@
-"""Where the results of a job belong, so that `attach` and `retry` save them as its submission would have.
-
-The record stays on the submitting computer: its paths mean nothing elsewhere, and a job with ``--id`` must
-have the same content whoever submits it.
-"""
+"""Lets `attach`, `results` and `retry` save the files of a job where its submission would have."""
 
 from __future__ import annotations
 
-import contextlib
-import json
+import os
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any
 
 from swarm.cli.shared import complain, is_given
-from swarm.core.errors import StorageError
+from swarm.client.management.destinations import (
+    Destination,
+    destination_of,
+    forget_destination,
+    record_destination,
+)
 from swarm.core.ids import short
-from swarm.home.directory import Home, read_json_file, write_private
+from swarm.wire.job_part import HAS_WORKSPACE
 
 if TYPE_CHECKING:
     from swarm.cli.jobs.delivery import Delivery
-
-RECORDS_MAX: Final = 2000
 
 
 def remember_destination(job: bytes, delivery: Delivery) -> bool:
     """Record where a job's results go; return False if they have no place, or it cannot be recorded."""
     if not delivery.has_destination():
-        forget_destination(job)  # of an earlier submission with the same --id
+        forget_destination(short(job))  # of an earlier submission with the same --id
         return False
-    record = {
-        "folder": Path.cwd(),
-        "save": delivery.save,
-        "output": delivery.output,
-        "is_tree": delivery.is_tree,
-        "is_quiet": delivery.is_quiet,
-        "folders": list(delivery.folders),
-        "outputs": None if delivery.outputs is None else list(delivery.outputs),
-        "origins": delivery.origins,
-        "submitted_at": delivery.submitted_at,
-    }
-    path = _path_of(job)
+    destination = Destination(
+        str(Path.cwd()),
+        delivery.origins,
+        delivery.submitted_at,
+        None if delivery.save is None else str(delivery.save),
+        None if delivery.output is None else str(delivery.output),
+        delivery.is_tree,
+        delivery.is_quiet,
+    )
+    return record_destination(short(job), destination)
+
+
+def restore_destination(row: dict[str, Any], delivery: Delivery) -> None:
+    """Give a delivery the layout of a job, and its place unless options name one.
+
+    The folder of the submission becomes the current one then.
+    """
+    recorded = None if delivery.save or delivery.output else destination_of(row["job"])
+    delivery.is_tree |= HAS_WORKSPACE in row and delivery.output is None
+    if recorded is None:
+        return
     try:
-        for folder in (path.parent.parent, path.parent):
-            folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        write_private(path, json.dumps(record, default=str))
-    except (OSError, StorageError):
-        return False
-    with contextlib.suppress(OSError):  # another command removes some too
-        for old in sorted(path.parent.iterdir(), key=lambda one: one.stat().st_mtime_ns)[:-RECORDS_MAX]:
-            old.unlink()
-    return True
-
-
-def restore_destination(job: bytes, delivery: Delivery) -> None:
-    """Give a delivery the recorded destination, unless options name one or this is another folder."""
-    record = None if delivery.has_destination() else read_json_file(_path_of(job))
-    if record is None:
+        if not Path().samefile(recorded.folder):
+            os.chdir(recorded.folder)
+            complain(f"working in {recorded.folder}, where the job was submitted")
+    except OSError as error:
+        complain(f"the job's files cannot go to {recorded.folder}, where it was submitted: {error.strerror}")
         return
-    if not _is_current(record["folder"]):
-        complain(f"job {short(job)} was submitted in {record['folder']}; only there do its files go in place")
-        return
-    delivery.save, delivery.output = [record[key] and Path(record[key]) for key in ("save", "output")]
-    delivery.is_tree, delivery.is_quiet = record["is_tree"], record["is_quiet"]
-    delivery.folders, delivery.origins = set(record["folders"]), tuple(record["origins"])
-    delivery.outputs = None if record["outputs"] is None else set(record["outputs"])
+    delivery.save = None if recorded.save is None else Path(recorded.save)
+    delivery.output = None if recorded.output is None else Path(recorded.output)
+    delivery.is_tree |= recorded.is_tree
+    delivery.is_quiet = recorded.is_quiet
+    delivery.origins = tuple(recorded.origins)
     if not is_given("submitted_at"):
-        delivery.submitted_at = record["submitted_at"]
+        delivery.submitted_at = recorded.submitted_at
 
 
-def forget_destination(job: bytes) -> None:
-    """Delete the record of a job, if there is one."""
-    with contextlib.suppress(OSError):
-        _path_of(job).unlink()
-
-
-def _path_of(job: bytes) -> Path:
-    return Home().destinations / f"{short(job)}.json"
-
-
-def _is_current(folder: str) -> bool:
-    try:
-        return Path().samefile(folder)
-    except OSError:
-        return False
+def note_saved(job: str, delivery: Delivery) -> None:
+    """Record that an ended job's files are where they belong, if the delivery has put them all there."""
+    recorded = destination_of(job)
+    if recorded is None or delivery.lost:
+        return
+    place = Path(recorded.folder, recorded.save or recorded.output or "")
+    if place.resolve() == (delivery.save or delivery.output or Path(os.devnull)).resolve():
+        record_destination(job, recorded._replace(is_saved=True))

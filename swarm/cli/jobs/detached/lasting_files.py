@@ -56,7 +56,7 @@ def save_files(opened: Mesh, command: LastingCommand, given: dict[str, Any]) -> 
         given: the parameters of `swarm results`; its TASK names a node.
     """
     name, only = command.name, given["task"]
-    if given["is_tree"] or given["out_dir"] or given["output"]:
+    if given["is_tree"] or given["output"]:
         raise click.UsageError(f"the files of {name!r} are saved as DIR/NODE/FILE; use only --save DIR")
     root = given["save"] or Path(f"swarm-{file_name(name)}")
     members = sorted(opened.nodes(), key=lambda row: (row["name"], row["id"]))
