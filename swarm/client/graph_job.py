@@ -15,7 +15,7 @@ from swarm.client.jobs.futures import Future
 from swarm.client.jobs.reruns import is_left_to_next_attempt
 from swarm.client.jobs.task_errors import fresh
 from swarm.client.progress import Progress
-from swarm.core.errors import GraphError
+from swarm.core.errors import GraphError, SwarmError, TaskCancelled
 from swarm.core.ids import short
 from swarm.exec.runtime.progress_reporting import step_aside
 from swarm.serialization.serialize import load_value
@@ -71,6 +71,8 @@ class GraphJob:
         self.job: Final = job
         self._futures: Final = dict(kept)
         self.mesh = mesh
+        self._is_told = False
+        job.unretrieved.keep_only(lambda _task: False)  # to be another task's input is not to be read
 
     @property
     def futures(self) -> dict[Hashable, Future[Any]]:
@@ -85,7 +87,7 @@ class GraphJob:
         return self.job.state
 
     def wait(self, timeout: float | None = None) -> str:
-        """Wait until the job has ended and return its state.
+        """Wait until the job has ended and return its state. That does not retrieve a failure.
 
         Raises:
             TimeoutError: it has not ended in time; it goes on.
@@ -118,14 +120,28 @@ class GraphJob:
             TimeoutError: not done in time.
         """
         self.wait(timeout)
+        self._is_told = True
         if return_exceptions:
             return {key: future.exception() or self._value(future) for key, future in self._futures.items()}
-        is_tolerated = ALLOWS_FAILURE in self.job.meta and not any(
-            map(Future.failure, self._futures.values())
-        )
-        if self.job.failures and self.job.state != "done" and not is_tolerated:
-            raise fresh(next(iter(self.job.failures.values())))
+        if (failure := self._failure()) is not None:
+            raise fresh(failure)
         return {key: self._value(future) for key, future in self._futures.items()}
+
+    def _failure(self) -> SwarmError | None:
+        errors = map(Future.failure, self._futures.values())
+        is_tolerated = ALLOWS_FAILURE in self.job.meta and not any(errors)
+        if self.job.state == "done" or is_tolerated:
+            return None
+        return next(iter(self.job.failures.values()), None)
+
+    def unread_failure(self) -> SwarmError | None:
+        """Return why the ended job has not succeeded, unless the program has cancelled it or got an error."""
+        failed = [future for future in self._futures.values() if future.failure() is not None]
+        if self._is_told or any([self.job.unretrieved.is_dismissed(future.index) for future in failed]):
+            return None
+        if self.job.state == "cancelled":
+            return self._failure() or TaskCancelled(f"job {self.id} was cancelled before it had ended")
+        return self.job.error or self._failure()
 
     @node_first
     def result(self, timeout: float | None = None, *, node: Hashable = None) -> Any:
@@ -159,6 +175,7 @@ class GraphJob:
 
     def cancel(self) -> None:
         """Cancel the job: running tasks are killed, no others start."""
+        self._is_told = True
         if self.job.builder.is_found():
             self.mesh.run_trio(self._abandon)
         elif not is_left_to_next_attempt(self.job):
@@ -187,9 +204,8 @@ class GraphJob:
         names = builder.output_names(task)
         outputs = range(1 if self.job.is_sliced(task) else len(names) or 1)  # slices load as one list
         failures = self.job.failures
-        if error := failures.get(task) or failures.get(
-            -1
-        ):  # the latter is the whole job's, as a missing edge
+        if error := failures.get(task) or failures.get(-1):  # the whole job's, as a missing edge
+            self._is_told = True
             raise fresh(error)
         with contextlib.suppress(Refused):
             if node not in builder.fan_outs:
@@ -198,6 +214,7 @@ class GraphJob:
                 ]
                 return values[0] if len(values) == 1 else _combined(names, values)
         if failures:
+            self._is_told = True
             raise fresh(next(iter(failures.values())))
         raise GraphError(f"the result of {node!r} is not stored; use run_graph(..., keep=[{node!r}])")
 

@@ -77,7 +77,7 @@ from swarm.exec.runtime.this_task import is_in_task, this_task
 from swarm.home.gaps import warn_of_gaps
 from swarm.serialization.sent_modules import SentModules
 from swarm.serialization.serialize import leave_out_folder
-from swarm.wire.job_part import ALLOWS_FAILURE
+from swarm.wire.job_part import ALLOWS_FAILURE, HAS_WORKSPACE
 from swarm.wire.messages import AUXILIARY
 
 if TYPE_CHECKING:
@@ -101,7 +101,7 @@ class Mesh:
     """A connected mesh; made by :func:`connect` and :func:`swarm.local`.
 
     As a context manager it is closed at the end: after a normal end it waits for everything that was
-    submitted, after an exception it cancels what is left.
+    submitted, after an exception it cancels what is left. The end of the program does the same.
 
     Attributes:
         engine: keeps the session connected.
@@ -146,7 +146,9 @@ class Mesh:
         self._spawner = Spawner(self, self._site)
         self._callbacks = CallbackThread()
         self._loop = SessionLoop(self.engine)
-        self._jobs: Final = SessionJobs(self, self.engine, self._loop, readable(job_name))
+        self._jobs: Final = SessionJobs(
+            self, self.engine, self._loop, readable(job_name), lambda: self.is_private
+        )
 
     def open(self) -> Self:
         """Connect.
@@ -377,6 +379,8 @@ class Mesh:
         except GraphError as error:  # the fault is in the graph, so swarm's own frames would only bury it
             error.__traceback__ = None
             raise
+        if job.files is not None:
+            job.meta[HAS_WORKSPACE] = True
         job.table.pin([future.index for future in kept.values()])  # the job outlives its handle
         if id is not None:
             name_work(job, id, keep)
@@ -384,14 +388,14 @@ class Mesh:
                 if job.job not in self._once:
                     self.start_job(job)
                     self._once[job.job] = GraphJob(self, job, kept)
-            return self._once[job.job]
+            return self._jobs.await_graph(self._once[job.job])
         if reusing is not None:
             reusing.prepare([future.index for future in kept.values() if not future.done()])
         if dry_run:
             job.fail(GraphError("a dry run has no results; leave out dry_run=True"))
-        else:
-            self._jobs.start_graph(job)
-        return GraphJob(self, job, kept)
+            return GraphJob(self, job, kept)
+        self._jobs.start_graph(job)
+        return self._jobs.await_graph(GraphJob(self, job, kept))
 
     def _begin_graph(
         self, job: ClientJob, reuse: bool, rerun: Iterable[Hashable], dry_run: bool
@@ -752,15 +756,18 @@ class Mesh:
     def close(self, cancel: bool = False) -> None:
         """Wait for everything submitted (or cancel it) and end the session; harmless the second time.
 
-        While another thread closes it, this waits for that one, or ends its waiting with `cancel`. Graphs are
-        jobs of their own: they are waited for only until the mesh has them, and go on. Done callbacks have
-        run when this returns. Results that are held can be read afterwards, large ones up to a bound.
+        The files of graphs are saved and done callbacks have run when this returns. Results that are held can
+        be read afterwards, large ones up to a bound. While another thread closes it, this waits for that one,
+        or ends its waiting with `cancel`.
 
         Raises:
+            TaskError: a graph has failed and nothing has retrieved its error, or a task whose future is gone.
             Refused: the mesh did not take a graph.
             ConnectionLost: the mesh went away while it was waited for.
         """
         try:
+            if not cancel:
+                self._jobs.wait_for_graphs()
             for finish in list(self.on_close):
                 finish(cancel)
         except BaseException:  # an interrupt: nothing is waited for any more
@@ -782,6 +789,7 @@ class Mesh:
             if not was_closing and not cancel and self._loop.is_running():
                 self._loop.call(self._jobs.secure_results)
                 self._spawner.close(cancel=False)
+                self._jobs.raise_unread()
         finally:
             self._spawner.close(cancel=True)
             if self in open_meshes:
@@ -803,6 +811,7 @@ class Mesh:
             if not cancel:
                 await self._jobs.secure_results()
                 is_patient = True
+                self._jobs.raise_unread()
         finally:
             if self._site in open_sites:
                 try:
@@ -820,10 +829,12 @@ class Mesh:
 
     def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
         try:
-            self.close(cancel=error is not None)
-        except SwarmError:
-            if error is None:
-                raise
+            if isinstance(error, SystemExit) and not error.code:  # exit code 0 says that the files are saved
+                self._jobs.wait_for_graphs()
+                self._jobs.raise_unread()
+        finally:
+            with contextlib.suppress(*([] if error is None else [SwarmError])):
+                self.close(cancel=error is not None)
 
     def in_session(self, function: Callable[[], object]) -> None:
         """Have a function called in the session's thread, soon; of one that has ended, never."""

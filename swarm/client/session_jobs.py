@@ -1,4 +1,4 @@
-"""The jobs that end with a session: the one that takes its tasks, and those from `Mesh.open_job`."""
+"""The jobs that end with a session: the one that takes its tasks, graphs, and those from `Mesh.open_job`."""
 
 from __future__ import annotations
 
@@ -9,10 +9,12 @@ from typing import Any, Final, final
 
 import trio
 
+from swarm.client import program_end
 from swarm.client.connection.engine import Engine
 from swarm.client.connection.script_restart import ask_patiently
 from swarm.client.connection.session_loop import SessionLoop
 from swarm.client.errors import Diverged
+from swarm.client.graph_job import GraphJob
 from swarm.client.jobs.closing import (
     CANCEL_TIMEOUT_S,
     cancel_job,
@@ -26,10 +28,13 @@ from swarm.client.jobs.futures import Future
 from swarm.client.jobs.graphs import new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.open_job import OpenJob
-from swarm.client.jobs.reruns import Rerun, caller
+from swarm.client.jobs.reruns import Rerun, caller, is_left_to_next_attempt
 from swarm.client.jobs.shown_output import show_output
+from swarm.client.jobs.task_errors import fresh
 from swarm.client.management.session import Session
 from swarm.core.errors import LocalProtocolError, SwarmError
+from swarm.exec.runtime.progress_reporting import step_aside
+from swarm.exec.runtime.this_task import is_in_task
 
 CLOSED: Final = "this mesh is closed; open another with swarm.connect(), as a forked child has to"
 
@@ -41,13 +46,17 @@ class SessionJobs:
     Args:
         mesh, engine, loop: the mesh, and what runs its session.
         name: of the job that takes the session's tasks.
+        is_private: returns whether the mesh is an adapter's, which decides itself what an exit waits for.
 
     Attributes:
         script: the job of the script that this program is, if that may run again; else "".
         is_closing: whether new work is refused.
     """
 
-    def __init__(self, mesh: Session, engine: Engine, loop: SessionLoop, name: str) -> None:
+    def __init__(
+        self, mesh: Session, engine: Engine, loop: SessionLoop, name: str, is_private: Callable[[], bool]
+    ) -> None:
+        self._is_private: Final = is_private
         self.script = ""
         self.is_closing = False
         self._mesh: Final = mesh
@@ -56,6 +65,7 @@ class SessionJobs:
         self.name = name
         self._current: ClientJob | None = None
         self._open_jobs: Final[dict[ClientJob, bool]] = {}
+        self._graphs: Final[dict[ClientJob, GraphJob]] = {}  # until they have succeeded
         self._reports: Final[dict[object, int]] = {}
         self._rerun: Rerun | None = None
         self._closer = 0
@@ -75,6 +85,25 @@ class SessionJobs:
         self._mesh.start_job(job)
         if self.script:
             self._mesh.wait_accepted(job)
+
+    def await_graph(self, graph: GraphJob) -> GraphJob:
+        """Let the end of the session wait for a graph that was started, and return that."""
+        for job in list(self._graphs):  # the failures of some have been retrieved since
+            if job.is_finished() and (ended := self._graphs.get(job)) and ended.unread_failure() is None:
+                self._graphs.pop(job, None)
+        self._graphs[graph.job] = graph
+        graph.job.on_change.append(self._forget_if_done)
+        self._forget_if_done(graph.job)
+        self._finish_at_exit()
+        return graph
+
+    def _forget_if_done(self, job: ClientJob) -> None:
+        if job.state == "done" and job.is_finished():
+            self._graphs.pop(job, None)
+
+    def _finish_at_exit(self) -> None:
+        if not is_in_task():  # an executor outlives its tasks
+            program_end.unfinished[self] = self._finish
 
     def _follow(self, job: ClientJob) -> None:
         if self._mesh.shows_output:
@@ -97,6 +126,7 @@ class SessionJobs:
         with self._lock:
             was_closing, self.is_closing = self.is_closing, True
             self._closer = self._closer or threading.get_ident()
+        program_end.unfinished.pop(self, None)
         return was_closing, self._closer
 
     def leave_behind(self, error: SwarmError) -> None:
@@ -136,6 +166,7 @@ class SessionJobs:
 
     def _next(self, before: ClientJob | None) -> ClientJob:
         """Start a job of the session; a script that runs again finds those that it had before."""
+        self._finish_at_exit()
         if not self.script:
             job = new_job(self._mesh, self.name, is_session=True, more=caller())
             self._mesh.start_job(job)
@@ -179,19 +210,89 @@ class SessionJobs:
         older = [] if self._rerun is None else self._rerun.older
         return [job for job in [*older, self._current] if job is not None]
 
-    async def end(self, cancel: bool) -> None:
-        """Wait for the jobs, or cancel them."""
-        for job in list(self._open_jobs):
-            await self._end_open_job(job, cancel and not goes_on(job))
+    def wait_for_graphs(self) -> None:
+        """Wait until the graphs have ended and their files are saved; not in the session's thread."""
+        for graph in self._running_graphs():
+            if self._loop.is_running():
+                graph.wait()
+
+    def _running_graphs(self) -> list[GraphJob]:
+        graphs = self._graphs.copy().values()
+        return [
+            graph for graph in graphs if not (graph.job.is_finished() or is_left_to_next_attempt(graph.job))
+        ]
+
+    async def _cancel_graphs(self) -> None:
+        for graph in self._running_graphs():
+            if not graph.job.is_named:  # others may wait for that job, and it could not be submitted again
+                with trio.move_on_after(CANCEL_TIMEOUT_S):  # a cancel that overtakes its job is refused
+                    await self._engine.wait_accepted(graph.job)
+                await cancel_job(self._engine, graph.job)
+        self._graphs.clear()
+
+    async def _end_graphs(self, cancel: bool) -> None:
+        try:
+            for graph in [] if cancel else self._running_graphs():
+                step_aside()
+                await self._engine.wait_finished(graph.job)
+        except trio.Cancelled:
+            cancel = True
+            raise
+        finally:
+            if cancel:
+                with trio.CancelScope(shield=True):
+                    await self._cancel_graphs()
+
+    async def _end_own(self, cancel: bool) -> None:
         for job in self._all():
             close = close_found if job.builder.is_found() else close_job
             await (cancel_job if cancel else close)(self._engine, job)
 
+    async def end(self, cancel: bool) -> None:
+        """Wait for the jobs, or cancel them."""
+        await self._end_graphs(cancel)
+        for job in list(self._open_jobs):
+            await self._end_open_job(job, cancel and not goes_on(job))
+        await self._end_own(cancel)
+
     async def secure_results(self) -> None:
-        """Fetch the results that are held, and wait until the mesh has the graphs, which go on alone."""
+        """Fetch the results that are held, and wait until the mesh has the jobs that go on alone."""
         for job in self._all():
             await keep_results(job)
         for job in self._engine.unaccepted_jobs():
             await self._engine.wait_accepted(job)
             if job.error is not None:
                 raise job.error
+
+    def raise_unread(self) -> None:
+        """Raise the first failure of a graph that was not retrieved, or of a task whose future is gone.
+
+        The error of a future that is held may yet be read. If it never is, the program exits with 1.
+        """
+        failures = [
+            graph.unread_failure() for graph in self._graphs.copy().values() if graph.job.is_finished()
+        ]
+        self._graphs.clear()
+        for job in self._all():
+            if (task := job.unretrieved.first_dropped) is not None:
+                failures.append(job.failures.get(task) or next(iter(job.failures.values())))
+        for failure in filter(None, failures):
+            raise fresh(failure)
+        if not is_in_task():
+            program_end.unread.extend(
+                [job.unretrieved for job in self._all() if job.unretrieved.has_unread()]
+            )
+
+    def _finish(self, cancel: bool) -> None:
+        """End the work of a program that exits. The session stays open for other exit hooks."""
+        if self._is_private() or not self._loop.is_running():
+            return
+        try:
+            if not cancel:
+                self.wait_for_graphs()
+                self._loop.call(lambda: self._end_own(cancel=False))
+                self._loop.call(self.secure_results)
+                self.raise_unread()
+        finally:
+            self._loop.call(self._cancel_graphs)
+            self._current = None

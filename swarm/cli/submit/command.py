@@ -203,6 +203,13 @@ def use_snapshots(job: ClientJob, payload: dict[str, object]) -> None:
     job.meta[PAYLOAD_KEY] = payload[PAYLOAD_KEY] = True
 
 
+def _check_script(args: SubmitArguments) -> None:
+    for option, is_given, value in (("speculative", args.speculative, True), ("quorum", args.quorum, 2)):
+        if is_given:
+            cure = f"submit its tasks with mesh.options({option}={value})"
+            raise click.UsageError(f"--{option} does not apply to a script; {cure}")
+
+
 def _script(words: tuple[str, ...], options: dict[str, Any], args: SubmitArguments) -> Work:
     from swarm.client.console.task_output import OUTPUT_VARIABLE
     from swarm.client.specs.options import make_options
@@ -211,10 +218,7 @@ def _script(words: tuple[str, ...], options: dict[str, Any], args: SubmitArgumen
     from swarm.client.specs.source.module_script import module_payload
     from swarm.client.specs.tasks import check_checkpoint
 
-    for option, value in (("speculative", True), ("quorum", 2)):
-        if options.get(option):
-            cure = f"submit its tasks with mesh.options({option}={value})"
-            raise click.UsageError(f"--{option} does not apply to a script; {cure}")
+    _check_script(args)
     name = Path(words[0]).name
     if args.is_module:
         payload, words = module_payload(words[0], list(words[1:])), ("python", "-m", *words)

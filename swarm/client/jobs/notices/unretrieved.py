@@ -18,12 +18,16 @@ class UnretrievedErrors:
     """The errors of one job or actor, from their arrival until they are retrieved or printed.
 
     Those whose futures are held to the end are printed when this is collected, or the program exits.
+
+    Attributes:
+        first_dropped: the first task whose error was printed since its last future is gone.
     """
 
     def __init__(self) -> None:
         self._texts: dict[int, str] = {}  # by task; "" when its error is not to be printed
         self._printed: set[str] = set()
         self._finalizer: object = None
+        self.first_dropped: int | None = None
 
     def add(self, task: int, error: SwarmError) -> None:
         """Record the error of a task, unless that was dismissed; a cancellation is none."""
@@ -46,6 +50,16 @@ class UnretrievedErrors:
         if text := self._texts.get(task):
             self.dismiss(task)
             _print(text, self._printed)
+            if self.first_dropped is None:
+                self.first_dropped = task
+
+    def is_dismissed(self, task: int) -> bool:
+        """Return whether somebody has taken care of a task's error."""
+        return self._texts.get(task) == ""
+
+    def has_unread(self) -> bool:
+        """Return whether an error was printed, or would be if the program ended now."""
+        return bool(self._printed) or any(self._texts.copy().values())
 
     def forget(self, task: int) -> None:
         """Report a task of which no more news will come."""

@@ -1,0 +1,69 @@
+"""The end of a program waits for the work of its open meshes, and fails if a failure was never retrieved."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+import threading
+import traceback
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final, final
+
+if TYPE_CHECKING:
+    from swarm.client.jobs.notices.unretrieved import UnretrievedErrors
+
+unfinished: Final[dict[object, Callable[[bool], object]]] = {}
+"""For each open session with work, what waits for that or, given True, cancels it."""
+unread: Final[list[UnretrievedErrors]] = []
+"""Of closed sessions. The program holds the futures, and may yet read their errors."""
+
+
+@final
+class _FailingExit:
+    """Ends the process with code 1 when it is deleted.
+
+    Python ignores what exit hooks raise, and `os._exit` in one would skip the others and leave open files
+    unflushed. The attributes of `sys` are deleted after all that.
+    """
+
+    def __del__(self, leave: Callable[[int], object] = os._exit) -> None:
+        leave(1)
+
+
+def _other_threads() -> list[threading.Thread]:
+    alive = [thread for thread in threading.enumerate() if thread.is_alive() and not thread.daemon]
+    return [thread for thread in alive if thread is not threading.current_thread()]
+
+
+def _finish() -> None:
+    while others := _other_threads():  # they may yet submit work, or read results
+        others[0].join()
+    is_interactive = hasattr(sys, "ps1")
+    has_crashed = hasattr(sys, "last_value") and not is_interactive
+    has_failed = False
+    for finish in list(unfinished.values()):
+        try:
+            finish(has_crashed)
+        except BaseException as error:  # also Ctrl-C; the other meshes have to end as well
+            traceback.print_exception(error.with_traceback(None))
+            has_failed = True
+    if not has_crashed and (has_failed or any([errors.has_unread() for errors in unread])):
+        vars(sys)["swarm_exit"] = _FailingExit()
+
+
+def _at_exit() -> None:
+    if not (unfinished or unread):
+        return
+    if _other_threads():  # some end only when a later hook tells them to
+        threading.Thread(target=_finish, name="swarm exit").start()
+    else:
+        _finish()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=unfinished.clear)
+    os.register_at_fork(after_in_child=unread.clear)
+# Under `atexit` no thread could save files, and other hooks would have stopped the nodes.
+with contextlib.suppress(RuntimeError):  # first imported while Python exits
+    threading._register_atexit(_at_exit)  # type: ignore[attr-defined]  # private
