@@ -77,7 +77,7 @@ from swarm.exec.runtime.this_task import is_in_task, this_task
 from swarm.home.gaps import warn_of_gaps
 from swarm.serialization.sent_modules import SentModules
 from swarm.serialization.serialize import leave_out_folder
-from swarm.wire.job_part import ALLOWS_FAILURE, HAS_WORKSPACE
+from swarm.wire.job_part import ALLOWS_FAILURE
 from swarm.wire.messages import AUXILIARY
 
 if TYPE_CHECKING:
@@ -317,9 +317,10 @@ class Mesh:
         reuse: bool = False,
         rerun: Iterable[Hashable] = (),
         dry_run: bool = False,
+        detach: bool = False,
         **defaults: Any,
     ) -> GraphJob:
-        """Submit a graph as a job of its own and return it.
+        """Submit a graph as a job of its own and return it. Closing the mesh waits for it.
 
         Args:
             graph: a networkx.DiGraph whose nodes have the attribute "task", a workflow as a mapping, or
@@ -338,6 +339,8 @@ class Mesh:
                 were run with `reuse` or by a submitted script.
             rerun: nodes that run in any case, or patterns with ``*`` and ``?``. It implies `reuse`.
             dry_run: print what would run with `reuse`, and why. The job is not submitted, and has no results.
+            detach: it goes on without this program, and closing waits only until the mesh has it. Like one
+                with an `id`, it cannot fetch files later. `swarm results` saves its files.
             defaults: options (cpus, memory, retries, …) of nodes that do not say theirs.
 
         Raises:
@@ -346,16 +349,13 @@ class Mesh:
             ConfigError: a faulty option, or an id that is no word.
             SerializationError: something in it cannot travel.
         """
+        if detach and self.is_embedded:
+            raise ConfigError("the nodes of swarm.local() end with it; for detach=True, use swarm.connect()")
         self._follow_folder()
-        job = new_job(
-            self,
-            name,
-            is_session=False,
-            on_error=on_error,
-            priority=priority,
-            more=caller() if id is None else None,
-        )
-        keep, job.builder.is_detached, job.is_graph = list(keep), id is not None, True
+        is_alone = detach or id is not None
+        more = None if is_alone else caller()
+        job = new_job(self, name, is_session=False, on_error=on_error, priority=priority, more=more)
+        keep, job.builder.is_detached, job.is_graph = list(keep), is_alone, True
         chosen: dict[Hashable, None] = {}
         if targets is not None:
             keep = [*([targets] if isinstance(targets, str) else targets), *keep]
@@ -379,8 +379,9 @@ class Mesh:
         except GraphError as error:  # the fault is in the graph, so swarm's own frames would only bury it
             error.__traceback__ = None
             raise
+        origins = cast("list[str]", job.meta.get("origins", []))  # a job with an id does not keep them
         if job.files is not None:
-            job.meta[HAS_WORKSPACE] = True
+            job.meta["has_workspace"] = True
         job.table.pin([future.index for future in kept.values()])  # the job outlives its handle
         if id is not None:
             name_work(job, id, keep)
@@ -388,14 +389,14 @@ class Mesh:
                 if job.job not in self._once:
                     self.start_job(job)
                     self._once[job.job] = GraphJob(self, job, kept)
-            return self._jobs.await_graph(self._once[job.job])
+            return self._jobs.take_graph(self._once[job.job], detach, origins)
         if reusing is not None:
             reusing.prepare([future.index for future in kept.values() if not future.done()])
         if dry_run:
             job.fail(GraphError("a dry run has no results; leave out dry_run=True"))
             return GraphJob(self, job, kept)
         self._jobs.start_graph(job)
-        return self._jobs.await_graph(GraphJob(self, job, kept))
+        return self._jobs.take_graph(GraphJob(self, job, kept), detach, origins)
 
     def _begin_graph(
         self, job: ClientJob, reuse: bool, rerun: Iterable[Hashable], dry_run: bool

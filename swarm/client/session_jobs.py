@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import threading
+import time
 from collections.abc import Callable
 from typing import Any, Final, final
 
@@ -31,6 +32,7 @@ from swarm.client.jobs.open_job import OpenJob
 from swarm.client.jobs.reruns import Rerun, caller, is_left_to_next_attempt
 from swarm.client.jobs.shown_output import show_output
 from swarm.client.jobs.task_errors import fresh
+from swarm.client.management.destinations import Destination, record_destination
 from swarm.client.management.session import Session
 from swarm.core.errors import LocalProtocolError, SwarmError
 from swarm.exec.runtime.progress_reporting import step_aside
@@ -86,15 +88,24 @@ class SessionJobs:
         if self.script:
             self._mesh.wait_accepted(job)
 
-    def await_graph(self, graph: GraphJob) -> GraphJob:
-        """Let the end of the session wait for a graph that was started, and return that."""
+    def take_graph(self, graph: GraphJob, is_detached: bool, origins: list[str]) -> GraphJob:
+        """Let the end of the session wait for a graph that was started, or leave it to go on; return it.
+
+        Args:
+            graph, is_detached: which, and how.
+            origins: the user's folder, if the graph's files belong there.
+        """
+        self._finish_at_exit()
+        if is_detached:
+            if origins and graph.job.files is not None:
+                record_destination(graph.id, Destination(origins[0], tuple(origins), time.time()))
+            return graph
         for job in list(self._graphs):  # the failures of some have been retrieved since
             if job.is_finished() and (ended := self._graphs.get(job)) and ended.unread_failure() is None:
                 self._graphs.pop(job, None)
         self._graphs[graph.job] = graph
         graph.job.on_change.append(self._forget_if_done)
         self._forget_if_done(graph.job)
-        self._finish_at_exit()
         return graph
 
     def _forget_if_done(self, job: ClientJob) -> None:
@@ -223,10 +234,13 @@ class SessionJobs:
         ]
 
     async def _cancel_graphs(self) -> None:
+        # A cancel that overtakes its job is refused, and a detached graph has to arrive in any case.
+        with trio.move_on_after(CANCEL_TIMEOUT_S):
+            for job in self._engine.unaccepted_jobs():
+                if job.is_graph:
+                    await self._engine.wait_accepted(job)
         for graph in self._running_graphs():
             if not graph.job.is_named:  # others may wait for that job, and it could not be submitted again
-                with trio.move_on_after(CANCEL_TIMEOUT_S):  # a cancel that overtakes its job is refused
-                    await self._engine.wait_accepted(graph.job)
                 await cancel_job(self._engine, graph.job)
         self._graphs.clear()
 

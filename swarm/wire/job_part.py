@@ -60,8 +60,6 @@ STEPS: Final = "steps"
 """Likewise True for a graph in the workspace (`swarm.client.steps.building`)."""
 ALLOWS_FAILURE: Final = "allows_failure"
 """Likewise True for a graph in which some tasks have `TaskOptions.tolerated` inputs."""
-HAS_WORKSPACE: Final = "has_workspace"
-"""Likewise True if the tasks have run as if in the submitter's folder, so that their files are one tree."""
 KEYS: Final = "keys"
 """In the meta of any part that a script submits: those of its tasks (the client's `task_keys`)."""
 KEYS_MAX: Final = 50_000

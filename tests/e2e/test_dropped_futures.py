@@ -111,8 +111,13 @@ def broken_actor_without_calls(mesh):
         (broken_actor_without_calls, "no such port"),
     ],
 )
-def test_an_error_that_nobody_retrieves_is_printed_once(mesh, capsys, work, word):
+def test_an_error_that_nobody_retrieves_is_printed_once_and_raised_at_the_close(mesh, capsys, work, word):
     work(mesh)
+    # Actors and open jobs serve adapters, whose systems only print such errors.
+    if word == "ValueError" and work is not dropped_task_of_an_open_job:
+        gc.collect()
+        with pytest.raises(ValueError, match="invalid literal"):
+            mesh.close()
     text = printed(mesh, capsys)
     assert text.count(NOTICE) == 1
     assert word in text
@@ -148,9 +153,9 @@ def test_errors_that_were_retrieved_are_not_printed(mesh, capsys):
 def test_an_error_that_is_held_to_the_end_is_printed_at_exit(nodes):
     code = "import swarm, sys\nwith swarm.connect(home=sys.argv[1]) as mesh: held = mesh.submit(int, 'x')"
     done = subprocess.run(
-        [sys.executable, "-c", code, nodes.homes[0].root], capture_output=True, text=True, check=True
+        [sys.executable, "-c", code, nodes.homes[0].root], capture_output=True, text=True, check=False
     )
-    assert done.stderr.count(NOTICE) == 1
+    assert (done.returncode, done.stderr.count(NOTICE)) == (1, 1)
 
 
 @pytest.mark.parametrize("kind", ["function", "method", "standard futures"])

@@ -31,7 +31,7 @@ endless.add_node("sleep", task=swarm.task(time.sleep, 600))
 ENDINGS = {
     "block": "with swarm.connect() as mesh:\n    mesh.run_graph(graph)",
     "wait": "with swarm.connect() as mesh:\n    mesh.run_graph(graph, keep=['extract']).wait()",
-    "id": "with swarm.connect() as mesh:\n    mesh.run_graph(graph, id=str(time.time()))",
+    "id": "with swarm.connect(workspace=['raw.csv']) as mesh:\n    mesh.run_graph(graph, id=str(time.time()))",
     "exit": "with swarm.connect() as mesh:\n    mesh.run_graph(graph)\n    sys.exit(0)",
     "unclosed": "swarm.connect().run_graph(graph)",
     "thread": "mesh = swarm.connect()\nmesh.put(1)\nthreading.Timer(0.3, mesh.run_graph, [graph]).start()",
@@ -138,6 +138,24 @@ def test_an_exception_cancels_the_graphs(project, opening):
     dag = project(f"{opening}\n    print(mesh.run_graph(endless).id)\n    raise KeyError('typo')")
     job, _ = dag.python("dag.py", code=1)
     wait_for(lambda: dag.state_of(job) == "cancelled")
+
+
+def test_a_detached_graph_goes_on_alone_and_results_saves_its_files(project, tmp_path):
+    gate = tmp_path / "gate"
+    gate.touch()
+    dag = project(f"""
+        graph.add_node("gate", command="while [ -e {gate} ]; do sleep 0.1; done")
+        graph.add_edge("gate", "extract", order_only=True)
+        with swarm.connect() as mesh:
+            print(mesh.run_graph(graph, detach=True).id)
+            raise KeyError("typo")
+    """)
+    job = dag.python("dag.py", code=1)[0].strip()
+    gate.unlink()
+    assert wait_for(lambda: (state := dag.state_of(job)) != "running" and state, 60) == "done"
+    assert dag.made() == {}
+    dag.swarm("results", job)
+    assert dag.made() == {"clean.csv": "A,B", "report.txt": "A,B"}
 
 
 WRITING = "pathlib.Path('note.txt').write_text('new')\n" + ENDINGS["block"]

@@ -14,7 +14,6 @@ from swarm.client.management.results import CREATED, FILE, Result, has_files, is
 from swarm.client.mesh import Mesh
 from swarm.client.monitor import Row
 from swarm.client.views.arguments import calls_of
-from swarm.wire.job_part import HAS_WORKSPACE
 
 LISTED_MAX: Final = 200
 PREVIEW_SIZE_MAX: Final = 200
@@ -74,7 +73,7 @@ def save_download(mesh: Mesh, job: str, task: str, folder: Path) -> Path:
     root = folder / "results"
     saved = ResultFolder(root)
     row = job_row(asker(mesh), job)
-    if HAS_WORKSPACE in row and any(map(has_files, tasks)):
+    if "has_workspace" in row and any(map(has_files, tasks)):
         tree = Delivery(root, None, as_json=False, is_quiet=True, is_tree=True)
         tree.deliver_steps(mesh, tasks[0][0].job, row["state"], tasks)
         tree.deliver(mesh, [files for results in tasks if (files := list(filter(_is_file, results)))])

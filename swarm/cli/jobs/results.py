@@ -32,7 +32,6 @@ from swarm.client.management.destinations import destination_of
 from swarm.client.management.queries import asker, job_details, job_row, job_with_task, task_rows
 from swarm.client.management.results import Result, has_files, list_results, stored_results
 from swarm.core.ids import short
-from swarm.wire.job_part import HAS_WORKSPACE
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
@@ -139,7 +138,7 @@ def _choose_place(delivery: Delivery, row: dict[str, Any], tasks: list[list[Resu
     if delivery.save is not None:
         # Without files a tree would be empty, so standard output is saved by task, but not among the user's.
         is_merged = any(map(has_files, tasks)) or delivery.save.resolve() == Path.cwd()
-        delivery.is_tree |= HAS_WORKSPACE in row and is_merged
+        delivery.is_tree |= "has_workspace" in row and is_merged
     elif recorded is not None and not recorded.is_saved:
         restore_destination(row, delivery)
     delivery.is_quiet = (delivery.save is not None and not delivery.is_tree) or delivery.output is not None

@@ -33,7 +33,6 @@ from swarm.client.management.misses import allows_missing
 from swarm.client.management.results import STDOUT, Result
 from swarm.core.errors import ConfigError, StorageError, SwarmError
 from swarm.core.ids import short
-from swarm.wire.job_part import HAS_WORKSPACE
 from swarm.wire.messages import INLINE_SIZE_MAX
 
 if TYPE_CHECKING:
@@ -119,7 +118,7 @@ def launch(work: Work, args: JobArguments) -> int:
         job.builder.is_named = bool(args.idempotency_key)
         opened.following.may_leave = args.is_detached
         if args.workspace:
-            job.meta[HAS_WORKSPACE] = True
+            job.meta["has_workspace"] = True
         if args.keep is not None:
             job.meta["keep_s"] = args.keep
         if not args.idempotency_key:  # else its id follows from its content, on any mesh

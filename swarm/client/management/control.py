@@ -79,7 +79,7 @@ def retry_job(opened: Session, identity: str) -> tuple[ClientJob, int, bytes]:
         SwarmError: there is no such job, or nothing of it to run again, or nobody to ask.
     """
     from swarm.client.jobs.graphs import new_job
-    from swarm.wire.job_part import HAS_WORKSPACE, STEPS, job_part_untrusted
+    from swarm.wire.job_part import STEPS, job_part_untrusted
     from swarm.wire.messages import KIND_SCRIPT
     from swarm.wire.snapshots import PAYLOAD_KEY
 
@@ -96,7 +96,15 @@ def retry_job(opened: Session, identity: str) -> tuple[ClientJob, int, bytes]:
                 priority=int(told["priority"]),
                 more={"retry_of": told["job"], "shift": told.get("shift", 0)},
             )
-            inherited = ("keep_s", "origins", "allows_missing", "in_order", HAS_WORKSPACE, STEPS, PAYLOAD_KEY)
+            inherited = (
+                "keep_s",
+                "origins",
+                "allows_missing",
+                "in_order",
+                "has_workspace",
+                STEPS,
+                PAYLOAD_KEY,
+            )
             job.meta.update({key: told[key] for key in inherited if told.get(key) is not None})
         part = job_part_untrusted(bytes(told["part"]))
         brought = {

@@ -20,7 +20,7 @@ from swarm.scheduler.placement.dispatch import Dispatcher
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.recovery.loading import verdict_of
 from swarm.scheduler.recovery.script_starts import restarts_of
-from swarm.wire.job_part import ALLOWS_FAILURE, HAS_WORKSPACE, REUSE
+from swarm.wire.job_part import ALLOWS_FAILURE, REUSE
 from swarm.wire.messages import AUXILIARY, KIND_SCRIPT
 from swarm.wire.processes import META_KEY
 from swarm.wire.snapshots import PAYLOAD_KEY
@@ -62,8 +62,8 @@ def row_of(job: Job, records: JobRecords, now: float) -> dict[str, object]:
     if job.is_map():
         row["is_map"] = True
     row.update({ALLOWS_FAILURE: True} if ALLOWS_FAILURE in job.meta else {})
-    if HAS_WORKSPACE in job.meta:
-        row[HAS_WORKSPACE] = True
+    if "has_workspace" in job.meta:  # so its files are one tree
+        row["has_workspace"] = True
     _add_reuse(row, job)
     if is_script(job):
         row["script"] = path[:1000] if isinstance(path, str) else ""

@@ -14,7 +14,6 @@ from swarm.client.management.destinations import (
     record_destination,
 )
 from swarm.core.ids import short
-from swarm.wire.job_part import HAS_WORKSPACE
 
 if TYPE_CHECKING:
     from swarm.cli.jobs.delivery import Delivery
@@ -43,7 +42,7 @@ def restore_destination(row: dict[str, Any], delivery: Delivery) -> None:
     The folder of the submission becomes the current one then.
     """
     recorded = None if delivery.save or delivery.output else destination_of(row["job"])
-    delivery.is_tree |= HAS_WORKSPACE in row and delivery.output is None
+    delivery.is_tree |= "has_workspace" in row and delivery.output is None
     if recorded is None:
         return
     try:
