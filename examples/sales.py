@@ -1,10 +1,10 @@
 """A pipeline of pandas functions that pass files: clean each month's sales, sum them up, and report.
 
-    swarm submit --workspace examples/sales.py
+    swarm submit examples/sales.py
 
 Then change `TOP`, a function, or a file in sales/raw, and run only what the edit affects:
 
-    swarm submit --workspace --reuse examples/sales.py
+    swarm submit --reuse examples/sales.py
 """
 
 import random

@@ -81,7 +81,7 @@ def test_the_tutorial(host):
                 reader.type(line, shown)
                 if line == "swarm stop":
                     wait_for(lambda: has_finished(attic, reader.job), 60.0, "the end of the night's job")
-    assert reader.failed == ["swarm submit --workspace --reuse sales.py", f"swarm debug {JOB}"]
+    assert reader.failed == ["swarm submit --reuse sales.py", f"swarm debug {JOB}"]
     assert (reader.folder / "sales/revenue-2026-05.csv").exists()
 
 
