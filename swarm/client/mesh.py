@@ -349,10 +349,10 @@ class Mesh:
             ConfigError: a faulty option, or an id that is no word.
             SerializationError: something in it cannot travel.
         """
-        if detach and self.is_embedded:
-            raise ConfigError("the nodes of swarm.local() end with it; for detach=True, use swarm.connect()")
         self._follow_folder()
         is_alone = detach or id is not None
+        if is_alone:
+            self._prepare_to_leave(detach)
         more = None if is_alone else caller()
         job = new_job(self, name, is_session=False, on_error=on_error, priority=priority, more=more)
         keep, job.builder.is_detached, job.is_graph = list(keep), is_alone, True
@@ -397,6 +397,14 @@ class Mesh:
             return GraphJob(self, job, kept)
         self._jobs.start_graph(job)
         return self._jobs.take_graph(GraphJob(self, job, kept), detach, origins)
+
+    def _prepare_to_leave(self, detach: bool) -> None:
+        """Let a graph that cannot ask this program for files take them along."""
+        from swarm.client.specs.environments import take_files_along  # most commands need none of it
+
+        if detach and self.is_embedded:
+            raise ConfigError("the nodes of swarm.local() end with it; for detach=True, use swarm.connect()")
+        take_files_along(self.environment)
 
     def _begin_graph(
         self, job: ClientJob, reuse: bool, rerun: Iterable[Hashable], dry_run: bool

@@ -353,6 +353,16 @@ class Workspace:
                 self._put_ahead(name, entries)
             return entries
 
+    def take_along(self, names: Iterable[str]) -> str:
+        """Send ahead from now on what detached work takes, given what it names; return a line on the rest."""
+        with self._lock:
+            entries = self._entries = self.version_with(names)
+            if self._is_project():
+                sizes = {name: entries[name].size for name in self.listing()[1]}
+                self._entries = self.version_with(smallest_first(sizes, UNASKED_BYTES_MAX))
+            rest = self.listing()[1]
+            return self._left_behind(rest) if rest else ""
+
     def environment(self, given: dict[str, Any] | None = None) -> dict[str, Any]:
         """Return an environment whose tasks run in this workspace."""
         return {**(given or {}), "workspace": self}
@@ -410,9 +420,12 @@ class Workspace:
         if self.is_partial:
             lines.append(f"{self.root} {self._why_partial}, so tasks see only the files that are named")
         elif self.is_detached and rest:
-            why = "detached work cannot fetch files, and fails if it opens one"
-            lines.append(f"not sending {listed(rest)} ({why}); {self._cure(self._to_send(rest[0]))}")
+            lines.append(self._left_behind(rest))
         return lines
+
+    def _left_behind(self, names: list[str]) -> str:
+        why = "detached work cannot fetch files, and fails if it opens one"
+        return f"not sending {listed(names)} ({why}); {self._cure(self._to_send(names[0]))}"
 
     def _report_whole(self, sent: list[str]) -> list[str]:
         rules, entries = IgnoreRules.of_project(self.root), self.entries()

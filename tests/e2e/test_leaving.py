@@ -31,7 +31,7 @@ endless.add_node("sleep", task=swarm.task(time.sleep, 600))
 ENDINGS = {
     "block": "with swarm.connect() as mesh:\n    mesh.run_graph(graph)",
     "wait": "with swarm.connect() as mesh:\n    mesh.run_graph(graph, keep=['extract']).wait()",
-    "id": "with swarm.connect(workspace=['raw.csv']) as mesh:\n    mesh.run_graph(graph, id='a')",
+    "id": "with swarm.connect() as mesh:\n    mesh.run_graph(graph, id='a')",
     "exit": "with swarm.connect() as mesh:\n    mesh.run_graph(graph)\n    sys.exit(0)",
     "unclosed": "swarm.connect().run_graph(graph)",
     "thread": "mesh = swarm.connect()\nmesh.put(1)\nthreading.Timer(0.3, mesh.run_graph, [graph]).start()",

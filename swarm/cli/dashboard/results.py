@@ -76,7 +76,7 @@ def save_download(mesh: Mesh, job: str, task: str, folder: Path) -> Path:
     if "has_workspace" in row and any(map(has_files, tasks)):
         tree = Delivery(root, None, as_json=False, is_quiet=True, is_tree=True)
         tree.deliver_steps(mesh, tasks[0][0].job, row["state"], tasks)
-        tree.deliver(mesh, [files for results in tasks if (files := list(filter(_is_file, results)))])
+        tree.deliver(mesh, [own for results in tasks if (own := list(filter(_is_file, results)))])
         if tree.lost or tree.missing_edges:
             raise HttpError(409, f"some files are lost or stale; `swarm results {job} --save DIR` says why")
         saved = ResultFolder(root / default_folder(tasks[0][0].job))  # a task may be named like a file

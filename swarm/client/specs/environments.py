@@ -274,6 +274,13 @@ def named_by_program() -> list[str]:
     return list(named.files)
 
 
+def take_files_along(environment: bytes) -> None:
+    """Prepare the live workspace of an environment, if it has one, for a graph that cannot fetch files."""
+    workspace = workspace_of(environment)
+    if workspace is not None and workspace.is_live and (line := workspace.take_along(named_by_program())):
+        say_line(line)
+
+
 def with_live_workspace(
     environment: Mapping[str, Any] | None, more: object, paths: object = True
 ) -> dict[str, Any]:
