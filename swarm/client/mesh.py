@@ -193,6 +193,7 @@ class Mesh:
     def use_workspace(self, workspace: WorkspaceOption, environment: Mapping[str, Any] | None) -> None:
         """Take those two arguments of :func:`connect`, before anything is submitted."""
         self._folder = SessionFolder(workspace)
+        self._jobs.prepare = self._folder.take_files_of
         self.use_environment(environment)
 
     def environment_for(self, workspace: object) -> dict[str, Any] | None:
@@ -202,7 +203,12 @@ class Mesh:
     def process_environment(self, is_lasting: bool) -> bytes:
         """Return that of a process which is started now; one that `is_lasting` outlives this program."""
         self._follow_folder()
-        return self._folder.lasting() if is_lasting and self.has_folder else self.environment
+        return self._folder.for_process(is_lasting)
+
+    def folder_as_now(self) -> contextlib.AbstractContextManager[None]:
+        """Return a block whose tasks see the folder as it is now."""
+        self._follow_folder()
+        return self._folder.as_now()
 
     def _follow_folder(self) -> None:
         """Give the work that is submitted next the current folder, which the program may have changed."""
@@ -470,6 +476,8 @@ class Mesh:
         if not workspace:
             job.builder.environment = self._folder.bare
             job.builder.shares_folder = False
+        elif not (detached or owner or auxiliary):
+            self._folder.take_files_of(job)
         return self._jobs.open(job)
 
     def share(self, future: concurrent.futures.Future[Any]) -> SharedFuture:

@@ -52,6 +52,7 @@ class SessionJobs:
 
     Attributes:
         script: the job of the script that this program is, if that may run again; else "".
+        prepare: is given each job that takes the session's tasks, before it starts.
         is_closing: whether new work is refused.
     """
 
@@ -60,6 +61,7 @@ class SessionJobs:
     ) -> None:
         self._is_private: Final = is_private
         self.script = ""
+        self.prepare: Callable[[ClientJob], object] = id
         self.is_closing = False
         self._mesh: Final = mesh
         self._engine: Final = engine
@@ -180,6 +182,7 @@ class SessionJobs:
         self._finish_at_exit()
         if not self.script:
             job = new_job(self._mesh, self.name, is_session=True, more=caller())
+            self.prepare(job)
             self._mesh.start_job(job)
             return job
         if self._rerun is None:
@@ -194,10 +197,12 @@ class SessionJobs:
             job = ClientJob(found.job, {}, self._mesh)
             job.builder.go_through(found.digests, found.parts)
             job.builder.record(rerun.older)
+            self.prepare(job)
             self._follow(job)
         else:
             job = new_job(self._mesh, self.name, is_session=True, more=rerun.meta())
             job.builder.record(rerun.older)
+            self.prepare(job)
             self._mesh.start_job(job)
         return job
 

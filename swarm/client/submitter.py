@@ -50,6 +50,9 @@ class Target(Owner, Protocol):
     def sent_modules(self, environment: bytes) -> SentModules | None:
         """Return the modules that tasks import from an environment."""
 
+    def folder_as_now(self) -> contextlib.AbstractContextManager[None]:
+        """Return a block whose tasks see the folder as it is now."""
+
     def add_work(self, add: Callable[..., Any], *arguments: Any) -> Future[Any]:
         """Add something to the job and return its future."""
 
@@ -106,6 +109,17 @@ class Submitter:
         if not iterables:
             raise LocalProtocolError("map() takes a function and at least one iterable")
         is_at_hand = all([type(items) in _AT_HAND for items in iterables])
+        # Producing other items may write the files that they name.
+        with self.target.folder_as_now() if is_at_hand else contextlib.nullcontext():
+            return self._map(function, iterables, kwargs, is_at_hand)
+
+    def _map(
+        self,
+        function: Callable[..., Any],
+        iterables: tuple[Any, ...],
+        kwargs: dict[str, Any],
+        is_at_hand: bool,
+    ) -> list[Future[Any]]:
         batch: Batch = {} if is_at_hand else LazyBatch()
         start, rows = self._starter(function, kwargs, batch), zip(*iterables, strict=False)
         with self.target.engine.bunch() if is_at_hand else contextlib.nullcontext():
@@ -192,8 +206,8 @@ class Submitter:
         data, python, is_constant, _ = snapshots.take(function, outputs, batch)
         if data is None or outputs or not fits_ranges(options) or not job.builder.is_plain():
             return None
-        if job.writes and options.retries:  # a range succeeds with the files of a call that fails in it
-            return None
+        if (job.writes or job.builder.returned) and options.retries:
+            return None  # a range succeeds with the files of a call that fails in it
         options = pinned_to_python(options, python) if python else options
         array = ArrayTask(job, self.target, data, head[-1].task_name(), options)
 

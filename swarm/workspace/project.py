@@ -342,10 +342,10 @@ class Workspace:
                 self._entries = entries
             return True
 
-    def version_with(self, names: Iterable[str]) -> dict[str, Entry]:
-        """Return the present version with further files sent ahead, for one job of a live workspace."""
+    def version_with(self, names: Iterable[str], version: dict[str, Entry] | None = None) -> dict[str, Entry]:
+        """Return a version, by default the present one, with further files sent ahead for one job."""
         with self._lock:
-            entries = self.refresh().copy()
+            entries = (self.refresh() if version is None else version).copy()
             sizes = {
                 name: one.size for name in names if (one := entries.get(name)) and one.size and not one.state
             }

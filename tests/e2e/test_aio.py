@@ -17,11 +17,11 @@ from swarm.processes import Receiver, Sender, parent_pid, pid_of
 
 WAIT_S = 120
 MESH_INTERNALS = {
-    *("environment_for", "process_environment", "use_workspace"),
     "in_session", "node_name", "wake", "want_output",
     "allow_groups", "close_in_session", "fetch", "fetch_blocking", "fetch_output", "follow", "follow_job",
     "for_each", "in_callers_folder", "is_running", "open", "run_trio", "sent_modules", "serve", "start_job",
-    "wait_accepted", "wait_copied",
+    "wait_accepted", "wait_copied", "environment_for", "folder_as_now", "process_environment",
+    "use_workspace",
 }  # fmt: skip
 """The methods by which the parts of the client call each other."""
 

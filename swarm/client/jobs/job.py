@@ -377,7 +377,8 @@ class ClientJob(FutureSource):
         Raises:
             DecodeError: the layout is wrong; what was before the wrong row is applied.
         """
-        if self.files is not None and self.files.holds(Update(state, counts, completions, reason, is_whole)):
+        gate = self.files or self.builder.returned
+        if gate is not None and gate.holds(Update(state, counts, completions, reason, is_whole)):
             self.apply_update("running", counts, [], reason, is_whole)
         else:
             self.apply_update(state, counts, completions, reason, is_whole)
@@ -510,7 +511,7 @@ class ClientJob(FutureSource):
                 # The second output of a range says which calls have run, and must not run again.
                 has_report = is_done and any([one.has_range(task) for one in list(self.table.arrays)])
                 report = outputs_untrusted(outputs)[1:] if has_report else []
-                self._fail_task(task, unsaved_error(cause, name, node, is_done), *report)
+                self.fail_task(task, unsaved_error(cause, name, node, is_done), *report)
                 return
         if isinstance(outputs, list) and isinstance(task, int):
             if self.table.is_wanted(task):
@@ -532,9 +533,10 @@ class ClientJob(FutureSource):
         error = error_of(failure, self.task_name(task), node, self._origins.get(failure.pickled))
         if failure.pickled and failure.traceback and len(self._origins) < FAILURES_MAX:
             self._origins.setdefault(failure.pickled, error)
-        self._fail_task(task, error)
+        self.fail_task(task, error)
 
-    def _fail_task(self, task: int, error: SwarmError, *others: Output) -> None:
+    def fail_task(self, task: int, error: SwarmError, *others: Output) -> None:
+        """Settle the futures of a task with an error."""
         if len(self.failures) < FAILURES_MAX:
             self.failures.setdefault(task, error)
         if self.meta.get("session") is True and self.meta.get("on_error") != "fail" and not self.is_quiet():

@@ -581,11 +581,6 @@ def _packed_tree(root: Path, prefix: str, what: str, files_of: Callable[[Path], 
 # Inputs
 
 
-def _version_of(workspace: Workspace) -> dict[str, Entry]:
-    pinned = _pinned.get()
-    return pinned[1] if pinned and pinned[0] is workspace else workspace.refresh()
-
-
 class JobHost(Protocol):
     """What the environments of a job need of it and of its session."""
 
@@ -619,6 +614,10 @@ class JobEnvironments:
         self._placed: dict[bytes, bytes] = {}
         self._packs: dict[Workspace, tuple[Data, dict[bytes, int], dict[str, Entry]]] = {}
         self._latest: dict[Workspace, tuple[dict[str, Entry], Data | None]] = {}
+        self._last_version: tuple[dict[str, Entry], dict[str, Entry]] = (
+            {},
+            {},
+        )  # as it is, and as it is sent
         self._is_kept = is_kept
         self._append_data = append_data
         self._append = append
@@ -664,7 +663,10 @@ class JobEnvironments:
 
     def _pack_of(self, workspace: Workspace) -> Data:
         if workspace not in self._packs:
-            entries, is_lasting = _version_of(workspace), workspace.is_detached or self._host.is_lasting()
+            entries, is_lasting = (
+                self._version_of(workspace),
+                workspace.is_detached or self._host.is_lasting(),
+            )
             if is_lasting and workspace.is_whole and (rest := workspace.listing()[1]):
                 raise ConfigError(
                     f"working_dir has more than {SIZE_MAX >> 20} MiB, and detached work cannot fetch "
@@ -677,6 +679,17 @@ class JobEnvironments:
                 self._latest[workspace] = (entries, None)
         return self._packs[workspace][0]
 
+    def _version_of(self, workspace: Workspace) -> dict[str, Entry]:
+        """Return the version for a task that is submitted now."""
+        pinned = _pinned.get()
+        version = pinned[1] if pinned and pinned[0] is workspace else workspace.refresh()
+        known, sent = self._last_version
+        if version is not known:
+            is_alone = workspace.is_live and not self._host.ticket()[1]  # its tasks cannot ask for files
+            sent = workspace.version_with(named_by_program(), version) if is_alone else version
+            self._last_version = (version, sent)
+        return sent
+
     def manifest_for(self, environment: bytes) -> Data | None:
         """Return the manifest for a task that is submitted now, None unless it differs from the job's first.
 
@@ -684,7 +697,7 @@ class JobEnvironments:
         """
         if (workspace := self.workspaces.get(environment)) is None:
             return None
-        entries, latest = _version_of(workspace), self._latest.get(workspace)
+        entries, latest = self._version_of(workspace), self._latest.get(workspace)
         if latest is None or latest[0] is not entries:
             packed = Manifest(workspace.header, entries, *self._packs[workspace][1:]).packed()
             latest = self._latest[workspace] = (

@@ -5,10 +5,12 @@ They have the workspace of the outer job, and what was written into it since as 
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import os
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextvars import ContextVar
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, final
 
@@ -23,6 +25,8 @@ from swarm.workspace.inotify import FolderEvents
 
 if TYPE_CHECKING:
     from swarm.workspace.steps.own_layers import OwnFiles
+
+_pinned: Final[ContextVar[list[Data] | None]] = ContextVar("layers", default=None)
 
 
 @final
@@ -56,7 +60,16 @@ class OwnFolder:
         self.is_in = functools.cache(self._has_own_workspace)
         self._lock = threading.Lock()
 
-    def layers_for(self, environment: bytes) -> list[Data]:
+    @contextlib.contextmanager
+    def pinned(self, environment: bytes) -> Iterator[None]:
+        """Give the tasks that this thread submits inside the block the present layers."""
+        token = _pinned.set(self.layers_for(environment))
+        try:
+            yield
+        finally:
+            _pinned.reset(token)
+
+    def layers_for(self, environment: bytes, may_be_pinned: bool = True) -> list[Data]:
         """Return the layers for a task that is submitted now; none if it runs in another folder.
 
         Raises:
@@ -64,6 +77,8 @@ class OwnFolder:
         """
         if not self.is_in(environment):
             return []
+        if may_be_pinned and (pinned := _pinned.get()) is not None:
+            return pinned
         with self._lock:
             if self._events.take() != set() or not self._is_current:
                 self._is_current = False

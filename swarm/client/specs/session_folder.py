@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Literal, TypeAlias, final
 
+from swarm.client.processes.mailbox import process_box
 from swarm.exec.ipc.environment import INHERITED_VARIABLE
 from swarm.exec.ipc.variables import NO_WORKSPACE_VARIABLE, NODE_VARIABLE
 from swarm.exec.runtime.folders.entered import entered
 
 if TYPE_CHECKING:
+    from swarm.client.jobs.job import ClientJob
     from swarm.client.specs.own_folder import OwnFolder
 
 INHERIT: Final = "inherit"
@@ -34,6 +37,7 @@ class SessionFolder:
         self.environment = self.bare = b""
         self.own: OwnFolder | None = None
         self.has_folder = self.follows = False
+        self._takes_layers = False
         self._option = option
         self._by_folder: dict[str, bytes] = {}
 
@@ -50,26 +54,47 @@ class SessionFolder:
         named = environments.packed_environment(given, self)
         self.bare = named or environments.inherited_environment()
         self.own = None if option is False else own_folder()
-        self.has_folder = self.follows = False
-        if option is None and given and (given.get("working_dir") or given.get("workspace")):
+        self.has_folder = self.follows = self._takes_layers = False
+        if given and (given.get("working_dir") or given.get("workspace")) and option not in (INHERIT, False):
+            if option is not None:
+                raise environments.working_dir_error()
             option = INHERIT
+        is_plain = option is None or option is True
         if option is False and not named:
             self.bare = environments.with_workspace_of(b"", self.bare, self)
-        elif self.own is not None and (option is None or not self.bare):
+        elif self.own is not None and (is_plain or not self.bare):
             self.bare = environments.in_own_folder(named, self.own.entered, self)
         self.environment = self.bare
-        if option is None and (self.own is not None or not _has_project()):
-            return
-        if option not in (INHERIT, False):
-            if given and given.get("working_dir"):
-                raise environments.working_dir_error()
+        if is_plain and self.own is not None and not process_box:  # a process may submit without end
+            self.has_folder = self._takes_layers = True
+        elif option not in (INHERIT, False) and (option is not None or _has_project()):
             self.has_folder = True
-            self.follows = option is None or option is True
-            self.environment = self._live(named, True if self.follows else option)
+            self.follows = is_plain
+            self.environment = self._live(named, is_plain or option)
             self._by_folder = {os.path.realpath("."): self.environment}
 
+    def take_files_of(self, job: ClientJob) -> None:
+        """Have what the futures of a new job write saved in the folder of this script or task."""
+        if self.own is not None and self._takes_layers:
+            from swarm.client.jobs.returned_files import ReturnedFiles
+
+            job.builder.is_checkpointed = False
+            job.builder.returned = ReturnedFiles(job, self.own)
+
+    def as_now(self) -> contextlib.AbstractContextManager[None]:
+        """Return a block whose tasks see the folder as it is now."""
+        if not self.has_folder:
+            return contextlib.nullcontext()
+        from swarm.client.specs.environments import pinned_folder, seeing, workspace_of
+
+        live = workspace_of(self.environment)
+        if live is not None:
+            return contextlib.nullcontext() if pinned_folder() else seeing(live, live.refresh())
+        assert self.own is not None, "it has a folder"
+        return self.own.pinned(self.environment)
+
     def current(self) -> bytes:
-        """Return the environment for work that is submitted now, if it `follows`; raises ConfigError."""
+        """Return the environment with a live workspace of the current folder; raises ConfigError."""
         from swarm.client.specs.environments import pinned_folder
 
         try:
@@ -93,17 +118,21 @@ class SessionFolder:
         bare = environments.with_workspace_of(b"", self.bare, self)
         return {"inherit": bare, "env_vars": {NO_WORKSPACE_VARIABLE: "1"}}
 
-    def lasting(self) -> bytes:
-        """Return the environment of a process that outlives this program. What it writes stays with it."""
+    def for_process(self, is_lasting: bool) -> bytes:
+        """Return the environment of a process. One that outlives this program keeps what it writes."""
+        if not self.has_folder or (is_lasting and self._takes_layers):
+            return self.environment
         from swarm.client.specs import environments
 
+        if self._takes_layers:  # an actor has no layer before it ends, so this program serves its folder
+            return self.current()
         live = environments.workspace_of(self.environment)
-        if live is None or not self.has_folder:
+        if live is None or not is_lasting:
             return self.environment
-        option = True if self.follows else self._option
         workspace = environments.program_workspace(live.root, is_live=False)
         workspace.send_ahead(environments.named_by_program())
-        return self._on_bare(environments.with_live_workspace(None, workspace, option), self.bare)
+        paths = self.follows or self._option
+        return self._on_bare(environments.with_live_workspace(None, workspace, paths), self.bare)
 
     def _live(self, bare: bytes, option: object) -> bytes:
         from swarm.client.specs.environments import with_live_workspace

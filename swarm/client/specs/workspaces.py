@@ -304,7 +304,8 @@ class SessionFiles:
         for miss in () if is_allowed else misses_in(note, [str(workspace.root)], time.time()):
             is_inside = workspace.is_partial and miss.path.is_relative_to(workspace.root)
             is_relative = not miss.pattern.startswith(("/", "~/"))
-            if miss.name in workspace.returned or not (miss.is_data or (is_inside and is_relative)):
+            is_listed = miss.name in workspace.returned or workspace.covers(miss.path)
+            if is_listed or not (miss.is_data or (is_inside and is_relative)):
                 continue
             why = f"{workspace.header.why_partial}; " if is_inside else "it is outside the workspace; "
             cure = advice_for([miss])

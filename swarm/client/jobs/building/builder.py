@@ -94,6 +94,7 @@ from swarm.wire.slices import slices_asked, slices_trailer
 
 if TYPE_CHECKING:
     from swarm.client.jobs.future_table import FutureTable
+    from swarm.client.jobs.returned_files import ReturnedFiles
     from swarm.client.specs.environments import JobEnvironments, JobHost
     from swarm.client.specs.sent_code import Follower, SettingsFollower
     from swarm.client.specs.signing import JobSigner
@@ -151,6 +152,7 @@ class JobBuilder:
         is_detached: whether its tasks have to do without this client, even while it is connected.
         expect_writes: is told each call whose files are merged into a workspace; see `SessionFiles.expect`.
         folder_layers: returns what this script or task has written, for a task in an environment.
+        returned: saves the files of its tasks in the folder of this script or task; None for a graph.
         as_step: None unless its tasks are steps; completes options that name an environment or a quorum.
         is_named: whether its id follows from its content, which then must not depend on this computer.
         following: adds packages and modules to environments; None where there is no mesh.
@@ -194,6 +196,7 @@ class JobBuilder:
         self.expect_writes: Callable[..., None] = lambda *_: None
         self.is_detached = self.is_named = self._has_catalog = False
         self.folder_layers: Callable[[bytes], list[Data]] | None = None
+        self.returned: ReturnedFiles | None = None
         self.as_step: Callable[[TaskOptions], TaskOptions] | None = None
         self._offered = ""
         self._fixed_inputs: dict[bytes, list[int]] = {b"": []}  # of environments without a workspace
@@ -840,10 +843,10 @@ class JobBuilder:
         adopted: Future[Any] | None = None,
     ) -> Future[Any]:
         offered = self._offered if is_repeated else self._inspect(options, function, payload, inputs)
-        if self.settings is not None and (variables := self.settings.current()) is not self._variables:
-            self._variables, self._last_completed = variables, (None, options)
+        variables = self._variables if self.settings is None else self.settings.current()
         given, completed = self._last_completed
-        if options is not given or offered != self._offered:
+        if options is not given or offered != self._offered or variables is not self._variables:
+            self._variables = variables
             self._offered = offered
             completed = self._completed(options)  # its caches hash all options
             self._last_completed = (options, completed)
@@ -860,7 +863,7 @@ class JobBuilder:
             pending.output_count += further
         if self.tolerated and inputs is not None:
             pending.options = self._tolerating(options, inputs)
-        layers = self._layers_for(pending) if self.folder_layers else None
+        layers = self._layers_for(pending, None if adopted else inputs) if self.folder_layers else None
         key = BROUGHT if self.keys is None else self._key(self.keys, pending, call, function, inputs, layers)
         with self._lock:
             if function is not None:
@@ -883,6 +886,8 @@ class JobBuilder:
                 self._note_outputs(future, pending, names, slices, own_count)
             if self.is_checkpointed and not is_repeated:  # which has added nothing to the caches
                 self._evicted += self._function_data.evict() + self._uploaded.evict()
+        if self.returned is not None:
+            self.returned.expect(future, inputs)
         self._wake()
         if adopted is None and self.is_full():
             self._wait_for_room()
@@ -912,8 +917,12 @@ class JobBuilder:
             files = b"".join([layer.key for layer in layers])
         return keys.of_task(task, call, function, inputs, files)
 
-    def _layers_for(self, task: PendingTask) -> list[Data]:
-        return self.folder_layers(task.options.environment) if self.folder_layers else []
+    def _layers_for(self, task: PendingTask, inputs: Inputs | None) -> list[Data]:
+        assert self.folder_layers is not None, "its caller has looked"
+        layers = self.folder_layers(task.options.environment)
+        while inputs is not None and self.returned is not None and self.returned.detach(inputs):
+            layers = self.returned.layers_now(task.options.environment)
+        return layers
 
     def _layer_inputs(self, layers: list[Data]) -> list[int]:
         return [number for layer in layers for number in (self._append_data(layer, False), 0)]
@@ -927,6 +936,8 @@ class JobBuilder:
         elif self.shares_folder and not options.pin:
             environment = self._job_environments().in_folder_of(self.environment, options.environment)
             options = changed(options, environment=environment)
+        if self.returned is not None and options.validation is None:  # a quorum's runs have other records
+            options = changed(options, environment=self.returned.as_step(options.environment))
         return self._placed(self._with_catalog(self._with_settings(options)))
 
     def _number(self, inputs: Inputs, task: PendingTask) -> None:

@@ -13,6 +13,8 @@ is taken before that of the builder, and no waker runs under it.
 from __future__ import annotations
 
 import contextlib
+import contextvars
+import functools
 import threading
 import time
 from collections import deque
@@ -26,6 +28,7 @@ from swarm.client.jobs.futures import Future, settle_quietly
 from swarm.client.jobs.job import ClientJob, Owner
 from swarm.client.jobs.maps.range_sizes import SIZE_MIN, RangeSizes
 from swarm.client.jobs.task_errors import error_of
+from swarm.client.specs.options import changed
 from swarm.client.specs.parts import Data
 from swarm.core.errors import DecodeError, SwarmError
 from swarm.wire.codec import pack
@@ -161,7 +164,9 @@ class ArrayTask:
         self.name = name
         self._mesh = mesh
         self._function = function
-        self._options = options
+        # Held items leave later, but see the folder that the others see.
+        self._options = changed(options, environment=options.environment or job.builder.environment)
+        self._add = functools.partial(contextvars.copy_context().run, job.builder.add_pickled)
         self._lock = threading.Condition(threading.Lock())
         self._paused_until = 0.0
         self._held: deque[Item] = deque()  # those that are done or have a task are skipped
@@ -293,7 +298,7 @@ class ArrayTask:
         elif item.range is not None:
             payload = SEQUEL + pack([item.call, item.position, self._options.retries > 0, b""])
             inputs = [(item.range.future.index, 0), (item.range.future.index, 1)]
-        self.job.builder.add_pickled(item, self.name, self._function, payload, self._options, inputs)
+        self._add(item, self.name, self._function, payload, self._options, inputs)
         item.call = b""
         if item.cancelled():  # perhaps by another thread, which has not seen the number
             self.job.cancel_task(item.index)
@@ -395,8 +400,7 @@ class ArrayTask:
             one.future = Future(self.job, -1)
             self._ranges.append(one)
             payload = RANGE + pack([[item.call for item in items], time.time(), self._sizes.lease_s])
-            add = self.job.builder.add_pickled
-            add(one.future, self.name, self._function, payload, self._options, outputs=("0", "1"))
+            self._add(one.future, self.name, self._function, payload, self._options, outputs=("0", "1"))
             self.job.dismiss(one.future.index)  # if it fails, each call meets its own fate
         return one
 

@@ -195,7 +195,7 @@ class TaskTree(TaskFolder):
 
     def is_inheritable(self) -> bool:
         """Return whether the tasks that its task submits run in it too."""
-        return self.passes_files or not (self.header.is_whole or self.header.is_live)
+        return self.passes_files or not (self.header.is_whole or self.is_newer)
 
     def own_files(self) -> OwnFiles | str:
         """Return what the running task has inherited and written, or why that cannot be had; any thread."""

@@ -197,7 +197,8 @@ class Watcher(TraceServer):
         """Fail a task that has done without a file which the client has, and the workspace does not list."""
         header = self.files.header
         inside = tuple([f"{glob.escape(root)}/" for root in header.roots.splitlines()])
-        asked = [one for one in patterns if one not in self._harmless and not one.startswith(inside)]
+        outside = [one for one in patterns if "/../" in one or not one.startswith(inside)]
+        asked = [one for one in outside if one not in self._harmless]
         if not asked:
             return
         request = pack([header.inode, missed_note(asked, "a node", cure)])
