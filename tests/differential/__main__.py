@@ -13,7 +13,7 @@ from pathlib import Path
 
 from tests.differential import oracle
 from tests.differential.faults import AT_FIRST_BOARD
-from tests.differential.programs import SCRIPTS_SHARE, draw, parse
+from tests.differential.programs import FORMS_SHARE, SCRIPTS_SHARE, parse, programs_of
 from tests.differential.releases import COMMITS, EarlierHousehold, is_regression
 from tests.differential.scripts import has_inner_graph
 from tests.differential.trials import run_all, shrink
@@ -36,6 +36,13 @@ def read_arguments():
         default=SCRIPTS_SHARE,
         metavar="SHARE",
         help="of the seeds that give submitted scripts with graphs, futures or nested tasks, from 0 to 1",
+    )
+    parser.add_argument(
+        "--forms",
+        type=float,
+        default=FORMS_SHARE,
+        metavar="SHARE",
+        help="of the seeds that give one pipeline as functions, with commands, as a workflow and as a map",
     )
     parser.add_argument(
         "--shrink", type=int, default=3, metavar="N", help="how many wrong programs to shrink"
@@ -110,8 +117,8 @@ def main():
     with UnlikeHousehold(*settings) as house:
         house.start(laptop_node=True)
         end = time.monotonic() + arguments.seconds
-        programs = arguments.programs or (
-            draw(seed, arguments.scripts) for seed in itertools.count(arguments.seed)
+        programs = arguments.programs or itertools.chain.from_iterable(
+            programs_of(seed, arguments.scripts, arguments.forms) for seed in itertools.count(arguments.seed)
         )
         in_time = itertools.takewhile(lambda _: time.monotonic() < end, programs)
         for number, trial in enumerate(

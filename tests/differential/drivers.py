@@ -1,17 +1,24 @@
-"""The stages of a pipeline as a shell script, a workflow, a networkx program and a Makefile."""
+"""The stages of a pipeline as a shell script, a workflow, a networkx program, a map and a Makefile."""
 
 from __future__ import annotations
 
 import json
+import shlex
 
-_GRAPH = """import sys, networkx, swarm
+_GRAPH = """import glob, os, subprocess, sys, networkx, swarm
+def run(command, nap, for_files=None, for_each=('',)):
+    for item in map(str, sorted(glob.glob(for_files)) if for_files else for_each):
+        line = command.replace('{/}', os.path.basename(item)).replace('{}', item).replace('$NAP', nap)
+        subprocess.run(line, shell=True, check=True)
 graph = networkx.DiGraph()
-for step in STEPS:
+for number, step in enumerate(STEPS):
     name, needs = step.pop("id"), step.pop("needs")
+    if number in FUNCTIONS:
+        step = {"task": swarm.task(run, nap=os.environ["NAP"], **step)}
     graph.add_node(name, **step)
-    graph.add_edges_from((need, name) for need in needs)
-with swarm.connect(workspace=True) as mesh:
-    job = mesh.run_graph(graph)
+    graph.add_edges_from(((need, name) for need in needs), order_only=True)
+with swarm.connect() as mesh:
+    job = mesh.run_graph(graph, reuse="--reuse" in sys.argv)
     job.results()
     rows = mesh.call("job", {"job": job.id})["tasks_detail"]
     print("job", job.id, "ran on", *{row["node"] for row in rows}, file=sys.stderr)
@@ -51,6 +58,19 @@ def _workflow(stages, **options):
     return "".join(f"[[tasks]]\n{table}\n" for table in tables)
 
 
+def _graph(stages, functions):
+    """Return a program in which the stages with some numbers are functions, and the others commands."""
+    return _GRAPH.replace("FUNCTIONS", repr(functions)).replace("STEPS", json.dumps(_steps(stages), indent=1))
+
+
+def _map(stages):
+    (stage,) = stages
+    command = f"-- sh -c {shlex.quote(_line(stage))}"
+    if isinstance(stage.over, str):
+        return f"exec swarm map {stage.over} {command}\n"
+    return f"exec swarm map {command} ::: {_items(stage)}\n"
+
+
 def _rules(stage):
     """Return a stage's rules. A recursive make finds the files of a pattern once they exist."""
     name, recipe = stage.name, _line(stage).replace("$", "$$")
@@ -77,6 +97,9 @@ def _makefile(stages):
 DRIVERS = {
     "flow.toml": _workflow,
     "boards.toml": lambda stages: _workflow(stages, tags=["board"]),
-    "graph.py": lambda stages: _GRAPH.replace("STEPS", json.dumps(_steps(stages), indent=1)),
+    "graph.py": lambda stages: _graph(stages, ()),
+    "functions.py": lambda stages: _graph(stages, range(len(stages))),
+    "mixed.py": lambda stages: _graph(stages, range(1, len(stages), 2)),
+    "map.sh": _map,
     "Makefile": _makefile,
 }

@@ -20,7 +20,7 @@ WITH_NODES, AT_HOME, REFUSED, WRONG, OUTSIDE, INVALID = OUTCOMES = (
     "outside the promise",
     "failing without swarm",
 )
-_RESULTS_FOLDER = re.compile(r"/swarm-[a-z2-7]+(-failed|-partial)?(/|$)")
+_RESULTS_FOLDER = re.compile(r"/swarm-[a-z2-7]+(-failed|-partial)(/|$)")
 
 
 class Run(NamedTuple):

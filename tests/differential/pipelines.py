@@ -97,6 +97,12 @@ SHAPES = {
     "random": _random,
 }
 
+FANS = {
+    "values": Stage("call", "CALL {} $NAP", over=(0, 1, 2, 3)),
+    "inputs": Stage("call", f"CALL 1 $NAP; cat {{}} src/settings | {_FILTER}; echo draft", over="src/*.in"),
+}
+"""Pipelines that are one fan-out. CALL stands for the line of the program's calls."""
+
 CONFLICT = ("writer", "other", "notes")
 """What the error about a missing edge must name."""
 UNORDERED = {
@@ -125,7 +131,7 @@ EDITS = {
     "same-size": Edit("sed -i s/seed/SEED/ src/1.in"),
     "setting": Edit("echo level 2 > src/settings"),
     "script": Edit("echo tr n-z N-Z > src/filter.sh"),
-    "command": Edit("sed -i s/draft/final/ $(ls local.sh Makefile graph.py *.toml 2>/dev/null)"),
+    "command": Edit("sed -i s/draft/final/ $(ls [lm]*.sh Makefile [fgm]*.py *.toml 2>/dev/null)"),
     "new-input": Edit("echo seed 9 > src/9.in"),
     "lost-input": Edit("rm src/3.in"),
     "appeared": Edit("echo extra > src/extra"),
@@ -144,6 +150,8 @@ def stages_of(program, call, folders):
 
     Its shape runs beside the calls. A last stage lists all that they have left.
     """
+    if fan := FANS.get(program.runner):
+        return [fan._replace(line=fan.line.replace("CALL", call))]
     shape = (SHAPES | UNORDERED)[program.runner]
     places = " ".join(folder for pair in folders for folder in pair)
     return [

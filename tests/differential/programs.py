@@ -7,15 +7,17 @@ from typing import NamedTuple
 
 from tests.differential.faults import AFTERWARDS, AT_SCRIPTS, CTRL_C, FAULTS, LOSES_LAPTOP
 from tests.differential.parts import DOUBTFUL, PARTS, PURE, UNTRACED
-from tests.differential.pipelines import EDITS, UNORDERED
+from tests.differential.pipelines import EDITS, FANS, SHAPES, UNORDERED
 from tests.differential.places import NOT_ADDED, PLACES
-from tests.differential.runners import COMMANDS, MENDED, RUNNERS, START_METHODS
+from tests.differential.runners import COMMANDS, FORMS, MENDED, RUNNERS, START_METHODS
 from tests.differential.scripts import DRAFTS, EDITED, LACKS_EDGE, draft_of
 
 GROUP = 5
 """So many consecutive seeds meet the same fault, and can run together."""
 SCRIPTS_SHARE = 0.15
 """Of the seeds, give scripts with tasks of their own."""
+FORMS_SHARE = 0.05
+"""Of the seeds, give one pipeline in all its forms."""
 DOUBTFUL_SHARE = 0.4
 """Of the programs that the laptop checks, begin with a part of `DOUBTFUL`."""
 OUTSIDE_SHARE = 0.15
@@ -193,6 +195,22 @@ def draw(seed, scripts_share=SCRIPTS_SHARE):
             others = [other for other in program.steps if other.part != part]
             return program._replace(steps=(step, *others))
     return _with_outside_step(program, random.Random(f"outside {seed}"))
+
+
+def draw_forms(seed):
+    """Return the pipeline of a seed in each form that can express it. All have the same local run."""
+    dice = random.Random(f"forms {seed}")
+    shape = dice.choice([*SHAPES, *FANS, *FANS, *UNORDERED])
+    variant = dice.choice(list(EDITS)) if shape not in UNORDERED and dice.random() < 0.6 else "once"
+    steps = tuple(map(Step, dice.sample(PURE, dice.randint(1, 2))))
+    commands = (*FORMS, "fan") if shape in FANS else FORMS
+    return [Program(command, shape, variant, steps) for command in commands]
+
+
+def programs_of(seed, scripts_share=SCRIPTS_SHARE, forms_share=FORMS_SHARE):
+    """Return the program of a seed, or the forms of its pipeline."""
+    has_forms = random.Random(f"has forms {seed}").random() < forms_share
+    return draw_forms(seed) if has_forms else [draw(seed, scripts_share)]
 
 
 def _with_outside_step(program, dice):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from tests.differential.pipelines import SHAPES, UNORDERED
+from tests.differential.pipelines import FANS, SHAPES, UNORDERED
 from tests.differential.scripts import FILE_STYLES, PLAIN_STYLES, STYLES
 
 
@@ -84,7 +84,7 @@ RUNNERS = POOLS | {
         "    os.replace('state.new', state)\nreturn []",
         offers=("",),
     ),
-    **dict.fromkeys(["each", *SHAPES, *UNORDERED, *STYLES], Runner("", offers=("",))),
+    **dict.fromkeys(["each", *SHAPES, *FANS, *UNORDERED, *STYLES], Runner("", offers=("",))),
 }
 START_METHODS = ("fork", "forkserver", "spawn")
 
@@ -93,7 +93,7 @@ class Command(NamedTuple):
     """A way to start a program.
 
     Attributes:
-        words: what follows `swarm`.
+        words: what follows `swarm`; with none, Python or the shell runs the driver.
         runners: those that it can have.
         is_checked: whether the laptop checks and repeats the nodes' work.
         flags: of the interpreter.
@@ -129,7 +129,7 @@ MENDED = "mended"
 """The script first fails at its end, with other data. Then both are edited, and the job is retried."""
 OVER_FILES = "map-files"
 """Its items are the input files of the first step, and not numbers."""
-_SUBMIT = "submit --tag board --save . --tree"
+_SUBMIT = "submit --tag board"
 _UNTIMED = tuple(name for name in POOLS if name != "timed")
 _GRAPHS = (*SHAPES, *SHAPES, *UNORDERED)
 COMMANDS = {
@@ -137,10 +137,10 @@ COMMANDS = {
     "remote": Command("python --remote", _UNTIMED, 4, True),
     "optimized": Command("python", _UNTIMED, 1, True, "-O -u"),
     "isolated": Command("python", ("executor",), 1, True, "-I"),
-    "map": Command("map --workspace", ("each",), 10, True),
-    OVER_FILES: Command("map --workspace", ("each",), 6, True),
-    "map-boards": Command("map --workspace --tag board", ("each",), 5),
-    "map-detached": Command("map --workspace --detach --tag board", ("each",), 3),
+    "map": Command("map", ("each",), 10, True),
+    OVER_FILES: Command("map", ("each",), 6, True),
+    "map-boards": Command("map --tag board", ("each",), 5),
+    "map-detached": Command("map --detach --tag board", ("each",), 3),
     "submit": Command(_SUBMIT, ("loop", "loop", "executor"), 8),
     "detached": Command(f"{_SUBMIT} --detach", ("loop",), 9),
     "checkpoint": Command(f"{_SUBMIT} --detach --checkpoint state.txt", ("resumed",), 3),
@@ -149,11 +149,18 @@ COMMANDS = {
     MENDED: Command(f"{_SUBMIT} --spread", _UNTIMED, 0),
     "script": Command("submit", PLAIN_STYLES, 0),
     "script-detached": Command("submit --detach", PLAIN_STYLES, 0),
-    "script-files": Command("submit --workspace", tuple(FILE_STYLES), 0),
-    "script-files-detached": Command("submit --workspace --detach", tuple(FILE_STYLES), 0),
-    "flow": Command("submit --workspace", _GRAPHS, 16, True, driver="flow.toml"),
-    "flow-boards": Command("submit --workspace", _GRAPHS, 6, driver="boards.toml"),
-    "flow-detached": Command("submit --workspace --detach", _GRAPHS, 5, driver="boards.toml"),
+    "script-files": Command("submit", tuple(FILE_STYLES), 0),
+    "script-files-detached": Command("submit --detach", tuple(FILE_STYLES), 0),
+    "flow": Command("submit", _GRAPHS, 16, True, driver="flow.toml"),
+    "flow-boards": Command("submit", _GRAPHS, 6, driver="boards.toml"),
+    "flow-detached": Command("submit --detach", _GRAPHS, 5, driver="boards.toml"),
     "networkx": Command("", _GRAPHS, 7, True, driver="graph.py"),
     "make": Command("make", tuple(SHAPES), 20, True, driver="Makefile"),
+    "functions": Command("", _GRAPHS, 0, driver="functions.py"),
+    "functions-submitted": Command("submit", _GRAPHS, 0, driver="functions.py"),
+    "mixed": Command("", _GRAPHS, 0, driver="mixed.py"),
+    "mixed-submitted": Command("submit", _GRAPHS, 0, driver="mixed.py"),
+    "fan": Command("", tuple(FANS), 0, True, driver="map.sh"),
 }
+FORMS = ("functions", "functions-submitted", "mixed", "mixed-submitted", "flow")
+"""The commands that can express any pipeline. One of `FANS` is also a map, "fan"."""

@@ -109,6 +109,8 @@ class Trial:
         """Return the command with swarm. Calls sleep to meet the fault, and to make a map spread."""
         command, program, script = self._command, self.program, self.files.script
         added = [f"--with {folder}" for folder in self.files.added]
+        if command.name in ("submit", "map"):
+            added += self._house.job_options
         added += ["--timeline"] * command.is_pool
         nap = 0.6 if program.command in ("map", OVER_FILES) else 0.01
         if program.fault not in ("", AFTERWARDS):
@@ -116,7 +118,8 @@ class Trial:
         if command.builds_tasks:
             nap = (0.01, 4, 9)[min(len(program.faults), 2)]
         if command.driver:
-            start = ["swarm", command.words, *added] if command.words else ["python"]
+            interpreter = "sh" if command.driver.endswith(".sh") else "python"
+            start = ["swarm", command.words, *added] if command.words else [interpreter]
             return " ".join([*start, "-k -j" if command.is_pool else command.driver])
         ends = {
             "python": f"{command.flags} {script} {nap}",
@@ -176,6 +179,8 @@ class Trial:
         if self._errors and self._command.name == "submit":
             line = f"swarm retry --update {''.join(re.findall(r'job ([a-z2-7]{16})', self._errors)[-1:])}"
             line += " --detach" * self._command.is_detached
+        elif self._errors and self._command.driver.endswith(".py"):
+            line += " --reuse"
         self._process, self.ran = self._type(line), None
         if self._command.is_detached:
             submitted = self._end(self._process)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.differential import oracle
-from tests.differential.programs import draw, parse
+from tests.differential.programs import draw, draw_forms, parse
 from tests.differential.trials import run_all
 from tests.netns.household import needs_household
 from tests.netns.unlike_household import UnlikeHousehold
@@ -14,6 +14,8 @@ pytestmark = needs_household()
 
 SEEDS = (91, 92, 93, 94, 96, 97, 98, 99)
 """Several of these go wrong if no trace raises a doubt. A change of the tables draws others."""
+FORMS_SEEDS = (2, 4)
+"""A pipeline of several stages that is edited, and one that is also a map."""
 SHRUNK = (
     "python/imap convert",
     "python/imap older-prints log-on-demand",
@@ -70,6 +72,14 @@ def test_no_program_is_wrong(unlike, programs):
     assert 3 * sum(trial.outcome == oracle.WITH_NODES for trial in trials) >= len(trials)
 
 
+@pytest.mark.gate
+@pytest.mark.parametrize("seed", FORMS_SEEDS)
+def test_all_forms_of_a_pipeline_give_the_local_run(unlike, seed):
+    trials = list(run_all(unlike, draw_forms(seed)))
+    wrong = [trial.report() for trial in trials if trial.outcome not in (oracle.WITH_NODES, oracle.AT_HOME)]
+    assert not wrong, "\n\n".join(wrong)
+
+
 def test_a_spread_script_does_not_trust_its_own_node_without_a_program(unlike):
     source = """
         import multiprocessing, subprocess
@@ -99,6 +109,6 @@ def test_a_spread_script_keeps_what_a_doubtful_call_on_its_own_node_deletes(unli
     unlike.clear_work()
     names = [unlike.write(f"photos/{number}", "a large photo\n").name for number in range(24)]
     unlike.write("shrink.py", source)
-    _, errors = unlike.sh("swarm submit --tag node=n0 --spread --save . --tree shrink.py || true")
+    _, errors = unlike.sh("swarm submit --tag node=n0 --spread shrink.py || true")
     whole = {path.stem for path in unlike.work.rglob("*") if path.is_file() and path.stat().st_size}
     assert whole >= set(names), errors

@@ -108,7 +108,10 @@ class UnlikeHousehold(Household):
 
     Attributes:
         activate: a line that adds `sketch` to the `PATH` of a shell on the laptop, as conda would.
+        job_options: what `swarm submit` and `swarm map` need there to work in the current folder.
     """
+
+    job_options = ()
 
     def __init__(self, is_lent=True, packages=PACKAGES, has_phone=False, has_mac=False):
         self._disks = []
