@@ -20,8 +20,6 @@ from __future__ import annotations
 import importlib
 from typing import TYPE_CHECKING, Any, Final
 
-import swarm  # noqa: F401  # its table of aliases has the released paths of this package too
-
 if TYPE_CHECKING:
     from sims.lab.scheduling.policy import Assignment
     from sims.network import NetworkConfig

@@ -72,7 +72,7 @@ class LastingFolder(os.PathLike[str]):
 
     def command(self, argv: list[str]) -> list[str]:
         """Return a command for :func:`swarm.program` that runs `argv` in the folder."""
-        folder = f'"${{{FOLDERS_VARIABLE}:?this node needs swarm 0.3 or later}}/$1"'
+        folder = f'"${{{FOLDERS_VARIABLE}:?}}/$1"'
         script = f'mkdir -p -m 700 {folder} && cd {folder} && shift && exec "$@"'
         return ["sh", "-c", script, "swarm", self.name, *argv]
 

@@ -50,7 +50,7 @@ def check_runs(runs: list[Run], table: ObjectTable, dispatcher: Dispatcher) -> N
 
 
 def _check_objects(run: Run, table: ObjectTable) -> None:
-    waiting = 1 if run.awaits_call() else 0
+    waiting = 0
     for name in list(dict.fromkeys(run.names)):
         entry = table.find(name)
         if entry is not None and run.order in entry.waiters:

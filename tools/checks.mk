@@ -104,8 +104,8 @@ differential: $(PURE)/.dev household-cache  ## DIFFERENTIAL_SECONDS of generated
 	env PYTHONPATH=$(call absolute,$(RUN)) SWARM_REPOSITORY=$(ROOT) $(PURE_BIN)/python -P -m tests.differential \
 		--seconds $(DIFFERENTIAL_SECONDS) $(ARGS)
 
-regressions: ## the same programs on this code and on the last two releases; run it for every release
-	$(MAKE) differential ARGS="--against 0.7.0 --against 0.8.0 $(ARGS)"
+regressions: ## the same programs on this code and on the last release; run it for every release
+	$(MAKE) differential ARGS="--against 0.9.0 $(ARGS)"
 
 windows: $(PURE)/.dev $(PURE)/.swarm  ## the household's programs from Python for Windows (as root; installs Wine if it is missing)
 	env -u PYTHONPATH $(PURE_BIN)/python -m tests.netns.wine

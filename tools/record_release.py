@@ -3,9 +3,9 @@
     PYTHON tools/record_release.py SOURCE
 
 PYTHON has the release installed without compilation (SWARM_MYPYC=0), with the extras of its adapters
-and `cron`, and SOURCE is its source tree. Write
-tests/release/VERSION/names.txt first, starting from that of the release before. Beside it this writes
-interface.json (names, parameters, commands), home.tar.gz (a home with jobs) and reports.json (JSON fields).
+and `cron`, and SOURCE is its source tree. First move names.txt from the folder of the release before to
+tests/release/VERSION, and update it. Beside it this writes interface.json (names, parameters, commands),
+home.tar.gz (a home with jobs) and reports.json (JSON fields). Of earlier releases, only the homes stay.
 The tests describe the current build with the same functions. Recording takes six minutes, because it waits
 for the node to archive a job.
 """
@@ -51,7 +51,7 @@ REPORTS = (
 )  # fmt: skip
 AWAITED = (
     "finished", "unfinished", "script", "sent", "required", "map", "late", "spread", "added", "rounds",
-    "halfway", "resumable", "half_graph",
+    "halfway", "resumable", "half_graph", "functions", "mixed", "fan_out", "declared", "counts",
 )  # fmt: skip
 SCRIPT = "import swarm\nwith swarm.connect() as mesh:\n    print(sum(mesh.gather(mesh.map(abs, [-3]))))\n"
 # Under a relative name and as nobody in particular: nothing of the recording machine gets into the home.
@@ -167,6 +167,70 @@ FLOWS = {
 }
 """Each run of a command leaves its process id, so a result shows whether it was computed again."""
 ITEM = "if [ {} = 3 ]; then read word < setting; test $word = right || exit; fi; echo $$ > item.{}"
+FILE_GRAPH = """import os, pathlib, networkx, swarm
+def draw(number):
+    pathlib.Path(f"{name}.{{number}}").write_text(token := os.urandom(4).hex())
+    print("drawn", token)
+def join():
+    tokens = [pathlib.Path(f"{name}.{{number}}").read_text() for number in range(3)]
+    pathlib.Path("{name}.all").write_text("".join(tokens))
+graph = networkx.DiGraph()
+graph.add_node("join", task={join})
+for number in range(3):
+    graph.add_node(number, task=swarm.task(draw, number))
+    graph.add_edge(number, "join", order_only=True)
+with swarm.connect() as mesh:
+    mesh.run_graph(graph).results()
+print(pathlib.Path("{name}.all").read_text())
+"""
+HALVES = {
+    "pyproject.toml": "",
+    "words": "a\nb\nc\n",
+    "lists/early.txt": "x",
+    "lists/late.txt": "x" * 20,
+    "functions.py": FILE_GRAPH.format(name="functions", join='swarm.task(join, tags=["gate=open"])'),
+    "mixed.py": FILE_GRAPH.format(
+        name="mixed",
+        join='swarm.program("cat mixed.0 mixed.1 mixed.2 > mixed.all", shell=True, tags=["gate=open"])',
+    ),
+    "fan_out.toml": """[[tasks]]
+id = "split"
+command = "mkdir parts marked upper; split -l 1 words parts/"
+
+[[tasks]]
+id = "mark"
+needs = ["split"]
+for_files = "parts/*"
+command = "cat {} {} > marked/{/}"
+
+[[tasks]]
+id = "upper"
+needs = ["mark"]
+for_files = "marked/*"
+tags = ["gate=open"]
+command = "tr a-z A-Z < {} > upper/{/}"
+
+[[tasks]]
+id = "join"
+needs = ["upper"]
+command = "cat upper/aa upper/ab upper/ac | tee fan_out.all"
+""",
+    "declared.toml": """[[tasks]]
+id = "reverse"
+command = ["sort", "-r", "-o", "reversed", "words"]
+inputs = { words = { file = "words" } }
+outputs = ["reversed"]
+
+[[tasks]]
+id = "first"
+tags = ["gate=open"]
+shell = true
+command = "head -n 2 reversed > declared.all"
+inputs = { reversed = { task = "reverse", output = "reversed" } }
+outputs = ["declared.all"]
+""",
+}
+"""Work that passes files, in each form. It stops halfway, and its last step writes NAME.all."""
 SLOW_LINES = "for n in 1 2 3 4 5; do echo line $n >&2; sleep 6; done"
 # Only the node that is recorded has the variable, so two tasks are left for the one that opens its home.
 COUNT = 'case {/} in early*) ;; *) sleep "${RECORDED_PAUSE:-0}";; esac; wc -c < {} > {/.}.count'
@@ -174,7 +238,7 @@ COUNT = 'case {/} in early*) ;; *) sleep "${RECORDED_PAUSE:-0}";; esac; wc -c < 
 # Names
 
 
-def parameters(item: Any, *, by_position: bool = False) -> str | None:
+def parameters(item: Any) -> str | None:
     """Return the parameters of a callable as `lambda` takes them; None where Python does not know them."""
     try:
         found = list(inspect.signature(item).parameters.values())
@@ -184,7 +248,6 @@ def parameters(item: Any, *, by_position: bool = False) -> str | None:
         one.replace(
             annotation=one.empty,
             default=one.empty if one.default is one.empty else 0,
-            kind=one.POSITIONAL_ONLY if by_position and one.kind == one.POSITIONAL_OR_KEYWORD else one.kind,
         )
         for one in found
     ]
@@ -203,10 +266,22 @@ def members(kind: type) -> set[str]:
     return {name for name in names if not name.startswith("_") or name in PROTOCOLS}
 
 
-def describe(item: Any) -> dict[str, Any]:
+def shown_members(kind: type, hidden: list[str]) -> list[str]:
+    """Return the members that the API reference shows: those with a docstring, or named in the class's."""
+    told = set(re.findall(r"\w+", " ".join([base.__doc__ or "" for base in kind.__mro__])))
+    told |= {*getattr(kind, "__dataclass_fields__", ()), *getattr(kind, "_fields", ()), *PROTOCOLS}
+    is_adapter = kind.__module__.startswith("swarm.compat.")  # the other system's manual has its members
+    for name in members(kind):
+        member = getattr(kind, name, None)
+        if is_adapter or ((inspect.isroutine(member) or isinstance(member, property)) and member.__doc__):
+            told.add(name)
+    return sorted((members(kind) & told).difference(() if is_adapter else hidden))
+
+
+def describe(item: Any, hidden: list[str]) -> dict[str, Any]:
     """Return what callers rely on: the parameters of a function; of a class also bases and members."""
     if inspect.isclass(item):
-        inside = {name: getattr(item, name, None) for name in sorted(members(item))}
+        inside = {name: getattr(item, name, None) for name in shown_members(item, hidden)}
         return {
             "parameters": parameters(item),
             "bases": [base.__name__ for base in item.__mro__[1:] if issubclass(base, Exception)],
@@ -239,8 +314,9 @@ def documented(source: Path) -> Iterator[str]:
 
 
 def names_of(source: Path, listed: list[str]) -> dict[str, Any]:
-    """Return a description of each public name, and the names by which pickles call them."""
-    wanted = [name for name in listed if not name.endswith((".*", "()"))]
+    """Return a description of each name that the manual shows."""
+    hidden = runpy.run_path(str(source / "docs" / "conf.py"))["PLUMBING"]
+    wanted = [name for name in listed if not name.endswith(".*")]
     for module in [name.removesuffix(".*") for name in listed if name.endswith(".*")]:
         wanted += [f"{module}.{name}" for name in public_names(pkgutil.resolve_name(module))]
     found: dict[str, Any] = {}
@@ -248,15 +324,8 @@ def names_of(source: Path, listed: list[str]) -> dict[str, Any]:
         with contextlib.suppress(AttributeError):  # such as the file swarm.toml
             item = pkgutil.resolve_name(name)
             # A mention pins only the path. The parameters of swarm's names are pinned by names.txt.
-            found[name] = describe(item) if name.startswith("sims.") else {}
-    for name in wanted:
-        item = pkgutil.resolve_name(name)
-        found[name] = describe(item)
-        if inspect.isclass(item) or inspect.isfunction(item):
-            found.setdefault(f"{item.__module__}.{item.__qualname__}", {})
-    for name in [name.removesuffix("()") for name in listed if name.endswith("()")]:
-        found.setdefault(name, {})["parameters"] = parameters(pkgutil.resolve_name(name), by_position=True)
-    return found
+            found[name] = describe(item, hidden) if name.startswith("sims.") else {}
+    return found | {name: describe(pkgutil.resolve_name(name), hidden) for name in wanted}
 
 
 # Commands
@@ -473,14 +542,44 @@ def write_submitted_graphs(home: Path) -> dict[str, list[str]]:
         with plain_shell():
             words = ("submit", "--detach", f"--name={name}", f"{name}.py")
             job = run(home, "-c", SUBMIT, "swarm", *words, folder="flows").strip()
-        tokens: list[str] = []
-        while len(tokens) < 3:
-            time.sleep(1)
-            tokens = re.findall(r"drawn (\w{8})\b", run(home, "-m", "swarm", "logs", job, "--json"))
-        drawn[name] = sorted(tokens)
+        drawn[name] = drawn_by(home, job)
         while name == "failed_graph" and ask(home, f"job {job}")["state"] != "failed":
             time.sleep(1)
     return drawn
+
+
+def write_halves(home: Path) -> dict[str, list[str]]:
+    """Add the work of `HALVES` and a map in the workspace; return what the graphs have drawn."""
+    folder = home.parent / "halves"
+    for name, text in HALVES.items():
+        (folder / name).parent.mkdir(exist_ok=True)
+        (folder / name).write_text(text, encoding="utf-8")
+    inputs = "lists/early.txt lists/late.txt"
+    commands = {
+        "functions": "submit --workspace functions.py",
+        "mixed": "submit --workspace mixed.py",
+        "fan_out": "submit --workspace fan_out.toml",
+        "declared": "submit declared.toml",
+        "counts": f"map --workspace --cpus=0.25 {inputs} -- sh -c {shlex.quote(COUNT)}",
+    }
+    jobs = {}
+    with plain_shell():
+        for name, command in commands.items():
+            verb, *words = shlex.split(command)
+            words = ["swarm", verb, "--detach", f"--name={name}", *words]
+            jobs[name] = run(home, "-c", SUBMIT, *words, folder=folder.name).strip()
+    for name in ("fan_out", "declared", "counts"):
+        wait_for_task(home, name)
+    return {name: drawn_by(home, jobs[name]) for name in ("functions", "mixed")}
+
+
+def drawn_by(home: Path, job: str) -> list[str]:
+    """Wait until the three first tasks of a script's graph have printed their tokens, and return those."""
+    tokens: list[str] = []
+    while len(tokens) < 3:
+        time.sleep(1)
+        tokens = re.findall(r"drawn (\w{8})\b", run(home, "-m", "swarm", "logs", job, "--json"))
+    return sorted(tokens)
 
 
 def write_home(home: Path) -> None:
@@ -501,6 +600,7 @@ def write_home(home: Path) -> None:
     write_project(home)
     finished = write_steps_and_checkpoints(home)
     graphs = write_submitted_graphs(home)
+    halves = write_halves(home)
     wait_for_row(home, "archived")
     run(home, "-c", SUBMIT, "stored_jobs.py")
     run(home, "-c", SUBMIT, "swarm", "submit", "--detach", "--name=script", "--tag=gate=open", "script.py")
@@ -510,7 +610,7 @@ def write_home(home: Path) -> None:
     write_files_and_commands(home)
     write_workspace(home)
     facts = {"node": ask(home, "status")["node"], "key": ask(home, "key list")["keys"][0]["fingerprint"]}
-    facts |= {"finished": finished, "shell": shell_digest(), "graphs": graphs}
+    facts |= {"finished": finished, "shell": shell_digest(), "graphs": graphs, "halves": halves}
     facts["drawn"] = write_added_folders_and_records(home)
     facts["session"] = json.loads(run(home, "-c", SUBMIT, "stored_state.py", "session"))
     (home.parent / "facts.json").write_text(json.dumps(facts), encoding="utf-8")

@@ -18,7 +18,7 @@ from swarm.gossip.keyring.config import KeyringConfig
 from swarm.gossip.keyring.core import Keyring
 from swarm.gossip.keyring.effects import ExchangeKeys, KeepRing, SendBeacon, UseKeys
 from swarm.gossip.table.members import Member
-from swarm.wire.levels import LEVEL, LEVEL_0_8
+from swarm.wire.levels import LEVEL
 
 SILENCE_S: Final = 4.0
 FOUNDING: Final = b"\x01" * 32
@@ -105,7 +105,7 @@ class Host:
 
     def as_member(self, is_there: bool) -> Member:
         """Return it as gossip shows it."""
-        facts: dict[str, object] = {"level": LEVEL_0_8 if self.release else LEVEL}
+        facts: dict[str, object] = {"level": 8 if self.release else LEVEL}
         state = "alive" if is_there else "dead"
         return Member(self.node_id, self.address[0], [self.address], self.starts, state, facts, 0.0)
 

@@ -12,13 +12,11 @@ from swarm.client.node_rows import feature_level, why_unavailable
 from swarm.core.errors import ConfigError
 from swarm.home.directory import Home, default_home, read_json_file, ready_id
 from swarm.packages.pacing import package_pacer
-from swarm.wire.levels import WORKSPACE_LEVEL
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
 
 __all__ = [
-    "WORKSPACE_LEVEL",
     "feature_level",
     "own_node_id",
     "package_pacer",

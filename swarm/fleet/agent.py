@@ -67,7 +67,7 @@ def stage(
 ) -> tuple[str | None, str]:
     """Install wheels, by file name, as a release beside the running one; return its folder.
 
-    The dependencies that are not among them are taken from the running installation. From `LEVEL_0_4` on,
+    The dependencies that are not among them are taken from the running installation. Optionally,
     `python` can have the fields and the content of a `PythonArchive` for the release.
     """
     prefix = own_prefix() or orders.home_prefix(home or node_home())

@@ -30,7 +30,6 @@ from swarm.folders import LastingFolder
 from swarm.home.own_node import node_home
 from swarm.trees.changes import SELECTION_VARIABLE
 from swarm.trees.walk import listed
-from swarm.wire.levels import LEVEL_0_3, LEVEL_TAG, PACKAGES_LEVEL
 from swarm.wire.processes import LIVING
 from swarm.workspace.errors import FileUnavailable
 
@@ -39,9 +38,6 @@ if TYPE_CHECKING:
     from swarm.client.processes.process import Process
     from swarm.client.submitter import Submitter
 
-NEW_ENOUGH: Final = f"{LEVEL_TAG}{LEVEL_0_3}"
-"""The tag that keeps a process off nodes that lack this package."""
-TAKES_FILES: Final = f"{LEVEL_TAG}{PACKAGES_LEVEL}"
 SETTLE_S: Final = 2.0
 """A command that has run for so long has started well."""
 NOT_RUNNABLE: Final = (126, 127)
@@ -214,8 +210,7 @@ def show(text: str) -> None:
 
 def restarting(mesh: Mesh, namespace: str, name: str, options: dict[str, Any]) -> Submitter:
     """Return what spawns a process that always restarts; by default it reserves nothing."""
-    tags = [*options.get("tags", ()), NEW_ENOUGH]
-    chosen = {"cpus": 0, **options, "tags": tags, "name": name, "namespace": namespace, "max_restarts": -1}
+    chosen = {"cpus": 0, **options, "name": name, "namespace": namespace, "max_restarts": -1}
     return mesh.options(**chosen)
 
 

@@ -16,7 +16,7 @@ from typing import Any, Final, final
 from swarm.client.connection.locate import find_reach
 from swarm.client.mesh import Mesh, connect
 from swarm.client.node_calls import call_on_each, current_rows
-from swarm.client.node_rows import feature_level, is_present, why_rejects, why_unavailable
+from swarm.client.node_rows import is_present, why_rejects, why_unavailable
 from swarm.core.errors import SwarmError, TransportError
 from swarm.exec.worker.pause import DRAINING
 from swarm.fleet import agent
@@ -29,7 +29,6 @@ from swarm.home.mesh_file import NotAllowed
 from swarm.provision.python_source import PythonSource
 from swarm.provision.wheel_choice import PROJECT, Platform, choose, rank
 from swarm.provision.wheelhouse import Wheelhouse, complete, download_command, missing
-from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4, LEVEL_0_9
 
 Row = Mapping[str, Any]
 
@@ -48,14 +47,6 @@ class Skipped(SwarmError):
 
 class Failed(SwarmError):
     """An order went wrong, so the other nodes are to be left alone."""
-
-
-def _restart_advice(node: Row, options: str) -> str:
-    if feature_level(node) >= LEVEL_0_9:
-        return f"run `swarm join --restart{options}` on it"
-    return (
-        f"run `swarm stop; swarm join{options}` on it, and repeat `swarm service install` if it has a service"
-    )
 
 
 @final
@@ -156,8 +147,6 @@ class Rollout:
         self, node: Row, platform: Platform, python: PythonSource, wheels: Wheelhouse
     ) -> tuple[list[Any], bytes]:
         """Return the archive for a node as `agent.stage` takes it, and add the wheels that it needs."""
-        if feature_level(node) < LEVEL_0_4:
-            raise Skipped("its release cannot change its Python; run `swarm upgrade` without --python first")
         if platform.system != "linux" or not platform.glibc:
             raise Skipped("--python is for Linux with glibc; upgrade its Python with its package manager")
         if platform.machine not in python.machines:
@@ -205,9 +194,6 @@ class Rollout:
 
     def _check(self, node: Row) -> dict[str, Any]:
         """Return the state of a node that would take an order."""
-        if feature_level(node) < LEVEL_0_3:
-            version = node.get("version") or "0.1.0"
-            raise Skipped(f"swarm {version} takes no such orders; upgrade it once with pip, and restart it")
         if reason := why_rejects(self._mesh(), node):
             raise Skipped(reason)
         state, error = self._patiently(lambda: self._call(node, agent.inspect))
@@ -217,11 +203,13 @@ class Rollout:
             advice = f"; run `swarm {self._action} --on {node['name']}` on it" if is_idle else ""
             raise Skipped(error + advice)
         if self._action not in state["allowed"]:
-            if self._action == orders.UPGRADE and feature_level(node) >= LEVEL_0_4:
-                raise Skipped(f"its owner has not allowed it; {_restart_advice(node, ' --allow-upgrades')}")
+            if self._action == orders.UPGRADE:
+                raise Skipped(
+                    "its owner has not allowed it; run `swarm join --restart --allow-upgrades` on it"
+                )
             raise Skipped(
                 f"its owner has not allowed it; put `{self._action} = true` under [maintenance] in "
-                f"{state['config']}, and {_restart_advice(node, '')}"
+                f"{state['config']}, and run `swarm join --restart` on it"
             )
         return dict(state)
 

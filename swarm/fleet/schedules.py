@@ -28,7 +28,6 @@ from swarm.exec.runtime.this_task import this_task
 from swarm.fleet import copies, stopping
 from swarm.fleet.commands import (
     STARTED,
-    TAKES_FILES,
     UNSTARTABLE,
     Command,
     hibernate,
@@ -190,11 +189,7 @@ def add(
         return str(start(restarting(mesh, NAMESPACE, name, chosen), cure, *call).pid)
     each = copies.Copies(NAMESPACE, name, call, meta, chosen)
     later = each._replace(options={**chosen, "environment": {"inherit": True}})
-    of_owner = {
-        "meta": {**chosen["meta"], "each": True},
-        "environment": chosen["environment"],
-        "tags": [TAKES_FILES],
-    }
+    of_owner = {"meta": {**chosen["meta"], "each": True}, "environment": chosen["environment"]}
     owner = start(restarting(mesh, NAMESPACE, name, of_owner), cure, copies.keep, later)
     each.begin(mesh, owner)
     return str(owner.pid)

@@ -19,7 +19,6 @@ from swarm.fleet.commands import (
     FAILED,
     NOT_RUNNABLE,
     STARTED,
-    TAKES_FILES,
     UNSTARTABLE,
     Command,
     Ending,
@@ -79,7 +78,7 @@ def run(mesh: Mesh, service: Service, on_each: bool) -> str:
     options = service.options
     of_owner: dict[str, Any] = {"meta": meta}
     if "environment" in options:  # the owner holds the files for nodes that join later
-        of_owner |= {"environment": options["environment"], "tags": [TAKES_FILES]}
+        of_owner["environment"] = options["environment"]
         service = service._replace(options={**options, "environment": {"inherit": True}})
     if not on_each:
         submitter = restarting(mesh, NAMESPACE, name, {**options, "meta": meta})

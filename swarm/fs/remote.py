@@ -39,7 +39,6 @@ AVOID_S: Final = 30.0
 """So long a node that has failed is tried last."""
 _TEXTS: Final = {"EDQUOT": "the mesh has 500,000 files and folders, the most it may; remove some"}
 DAMAGED: Final = "this file is damaged on every node that is up; put it again (`swarm fs check` lists all)"
-_TOO_OLD: Final = "files need swarm 0.3 on the leader and on the node that you connect to; upgrade all nodes"
 
 _lock = threading.Lock()
 _kept: Final[dict[tuple[str, str], Mesh]] = {}
@@ -90,8 +89,6 @@ class Remote:
             try:
                 answer = mesh.call(FILES_OP, request)
             except Refused as error:
-                if str(error).startswith(("unknown ", "name a job")):
-                    raise error_about(about, errno.ENOTSUP, _TOO_OLD) from None
                 if error.code != CODE_NO_MESH or time.monotonic() > give_up:
                     raise
                 time.sleep(PAUSE_S)
@@ -217,7 +214,6 @@ class Remote:
                 lacking[:] = [place for place in lacking if place not in found]
             if not lacking:
                 break
-            # Without "intact", for which a leader of 0.3.0 would delete the copy, such a leader refuses this.
             with contextlib.suppress(Refused):
                 mesh.call(FILES_OP, {"do": "locate", "block": block.to_wire(), "damaged": node})
         return why

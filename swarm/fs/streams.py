@@ -20,7 +20,6 @@ from swarm.fs.paths import error_about
 from swarm.fs.remote import MISSING_S, Located, Remote
 from swarm.wire.facts import digest_of
 from swarm.wire.files import BLOCK_BYTES, BLOCKS_MAX, BLOCKS_PREFIX, BlockRef, Content, Row
-from swarm.wire.levels import LEVEL_0_4
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer, WriteableBuffer
@@ -248,10 +247,6 @@ class Writer(Output):
         self._buffer = bytearray()
         self._pool = ThreadPoolExecutor(LANES, "swarm fs")
         self._sent: deque[Future[None]] = deque()
-        if replaces and remote.mesh().engine.session.mesh_level < LEVEL_0_4:
-            warnings.warn(
-                "simultaneous changes of a file can be lost until all nodes are upgraded", stacklevel=1
-            )
 
     def _write(self, data: memoryview) -> None:
         while data:

@@ -19,7 +19,7 @@ from swarm.localfiles.requests import Ticket
 from swarm.localfiles.server import Server, server_for, servers
 from swarm.localfiles.streams import BUFFER_BYTES, Reader, Writer
 from swarm.trees.descriptors import reading
-from swarm.wire.levels import LEVEL_0_3
+from swarm.wire.levels import OLDEST_LEVEL
 
 if TYPE_CHECKING:
     from swarm.client.mesh import Mesh
@@ -73,8 +73,8 @@ def share(path: StrPath, mode: str = "r", *, mesh: Mesh | None = None) -> Shared
 
 
 def can_share(mesh: Mesh) -> bool:
-    """Return whether a mesh runs tasks that use shares: they wait for a leader and a node of release 0.3."""
-    return mesh.engine.session.leader_level >= LEVEL_0_3
+    """Return whether a mesh runs tasks that use shares, as it does unless a member is far too old."""
+    return mesh.engine.session.mesh_level >= OLDEST_LEVEL
 
 
 @final

@@ -99,7 +99,6 @@ from swarm.wire.channel_frames import SOURCE_AT, SWITCH_SESSION, TARGET_NODE_AT,
 from swarm.wire.codec import Body, list_of, pack, unpack_untrusted
 from swarm.wire.facts import Output, digest_of
 from swarm.wire.files import is_block
-from swarm.wire.levels import LEVEL_0_5, level_of
 from swarm.wire.messages import (
     CHANNEL_FRAME,
     CLIENT_HELLO,
@@ -760,8 +759,7 @@ class Node:
         if kind == REFUSED:
             self.election.observe_ballot(body.take_ballot(), now)
         elif kind == REPORT_WANTED:
-            request, _ = body.take_int(), body.has_more() and body.take_list()
-            self._report(sender, request, body.has_more() and body.take_bool())
+            self._report(sender, body.take_int())
         else:
             self._own.extend(obey(self.exec, self.records, self._brought, sender, ballot, kind, body, now))
 
@@ -857,21 +855,19 @@ class Node:
 
     # Reports to the leader
 
-    def _report(self, leader: NodeId, request: int, is_pulling: bool) -> None:
+    def _report(self, leader: NodeId, request: int) -> None:
         # What has not started goes back: where its inputs are to come from, another leader decided.
         self._own.extend(give_back(self.exec, leader, self.election.ballot(), self._now))
         self._own.extend(self.scheduler.checkpoints.messages_for(leader))
         self.exec.tell_checkpoints_again()
         self._tell(leader)  # What has ended is not in the inventory, and would be given out again.
-        entry = self.gossip.entry(leader)
-        level = 0 if entry is None else level_of(entry.description.facts)
-        self.records.offer(leader, is_pulling, level >= LEVEL_0_5)
+        self.records.offer(leader)
         self.scheduler.ledger.send_all(leader)
         # A leader that believed this node dead has forgotten who watches here, and waits for the inventory.
         self.gateway.say_watches()
         told = serve_gateway(self.gateway, self.records, self.exec, self._now)
         self._own.extend(self.records.take_effects() + told)
-        self._own.extend(inventory_of(self.exec, leader, request, self._now, level or LEVEL_0_5))
+        self._own.extend(inventory_of(self.exec, leader, request, self._now))
 
     def _send_reports(self) -> None:
         """Tell the leader what happened here: at once, or with the next batch while there is more to do."""

@@ -12,16 +12,15 @@ from swarm.exec.worker.core import ExecCore
 from swarm.node.claims import Claims
 from swarm.node.reports import copy_rows
 from swarm.scheduler.gateway.core import Gateway
-from swarm.scheduler.gateway.requests import BringObject, CloseJob, Loan, Preview, Question, Submission
+from swarm.scheduler.gateway.requests import BringObject, CloseJob, Loan, Preview, Submission
 from swarm.scheduler.leader.core import Scheduler
 from swarm.scheduler.leader.resubmit import with_data
-from swarm.scheduler.records.borrowed_calls import BorrowedCall
 from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.job_facts import NEWS_FORGET, NEWS_TRIM
 from swarm.wire.batches import cut_rows
 from swarm.wire.codec import Body, list_of
 from swarm.wire.facts import Output, completion_untrusted
-from swarm.wire.messages import AWAITED_CALLS, INTENT_CLOSE, LENT_CALLS, OBJECT_COPIED
+from swarm.wire.messages import INTENT_CLOSE, LENT_CALLS, OBJECT_COPIED
 from swarm.wire.snapshots import is_segment
 
 NAMES_KEPT: Final = 1_000
@@ -46,10 +45,7 @@ def serve_gateway(gateway: Gateway, records: JobRecords, core: ExecCore, now: fl
                 one.token, one.job, one.number, one.parts_total, one.blob, one.part, now, one.may_run_first
             )
         elif isinstance(one, Loan):
-            _take_loan(one, records, core, now)
-        elif isinstance(one, Question) and one.op == AWAITED_CALLS:
-            job = one.args.get("job")
-            gateway.answer(one, list(core.lifecycle.awaiting_calls(job)) if isinstance(job, bytes) else [])
+            records.receive_message(core.node_id, LENT_CALLS, [one.job, one.rows], now)
         elif isinstance(one, CloseJob):
             records.intend(one.job, INTENT_CLOSE, one.parts, now)
         elif not isinstance(one, BringObject):
@@ -57,19 +53,6 @@ def serve_gateway(gateway: Gateway, records: JobRecords, core: ExecCore, now: fl
         elif core.fetch_object(one.name, one.ref, False, now):
             gateway.on_object_here(one.name)
     return others + gateway.take_effects()
-
-
-def _take_loan(loan: Loan, records: JobRecords, core: ExecCore, now: float) -> None:
-    """Give lent calls to the runs that an older leader has ordered without them, or else to the records."""
-    if core.lifecycle.awaiting_calls(loan.job):
-        try:
-            calls = [BorrowedCall(row, core.node_id) for row in loan.rows]
-        except DecodeError:
-            return
-        for call in calls:
-            core.take_call(loan.job, call.task, call.payload, call.result, now)
-    else:
-        records.receive_message(core.node_id, LENT_CALLS, [loan.job, loan.rows], now)
 
 
 def fill_in_results(records: JobRecords, fields: list[object]) -> list[object]:

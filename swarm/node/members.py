@@ -82,8 +82,8 @@ def view_of(members: list[Member], me: NodeId, foreign: dict[NodeId, bool] | Non
                 view.add_other(member, keeper)
         if member.state == "suspect":
             view.suspects.append(member.node_id)
-        if is_present:
-            view.levels[member.node_id] = level_of(member.facts)
+        if is_present and (level := level_of(member.facts)):
+            view.levels[member.node_id] = level
         view.has_zones = view.has_zones or "tz" in member.facts
         free = member.facts.get(MEMORY_FREE)
         if is_present and isinstance(free, int):

@@ -10,8 +10,7 @@ from swarm.exec.worker.core import ExecCore
 from swarm.exec.worker.reports import Reports
 from swarm.wire.batches import cut_rows
 from swarm.wire.codec import Frame
-from swarm.wire.lent_calls import RESULT_BYTES_MIN
-from swarm.wire.levels import LEVEL, LEVEL_0_5
+from swarm.wire.levels import LEVEL
 from swarm.wire.messages import (
     COMPLETIONS,
     INVENTORY,
@@ -94,27 +93,15 @@ def give_back(core: ExecCore, leader: NodeId, ballot: Ballot, now: float) -> lis
     return [Message(leader, RETRACTED, [batch]) for batch in cut_rows(rows)]
 
 
-def inventory_of(
-    core: ExecCore, leader: NodeId, request: int, now: float, level: int = LEVEL
-) -> list[Message]:
-    """Return the INVENTORY that answers `request`; of many objects, most go before it in batches.
-
-    A leader of a `level` without lent calls would take a copy in memory for the stored bytes of a stub.
-    """
+def inventory_of(core: ExecCore, leader: NodeId, request: int, now: float) -> list[Message]:
+    """Return the INVENTORY that answers `request`; of many objects, most go before it in batches."""
     running, objects = core.inventory()
-    if level < LEVEL_0_5:
-        objects = [row for row in objects if row[2] < RESULT_BYTES_MIN or _is_stored(core, row[0])]
     beside, run_times = core.beside.attempts(), core.holding.run_times(now)
     rows: list[object] = [[*attempt, attempt in beside, run_times.get(attempt, 0)] for attempt in running]
     copies: list[object] = [[name[0], name[1], name[2], digest] for name, digest, _, _ in objects]
     batches = cut_rows(copies) or [[]]
     messages = [Message(leader, OBJECT_COPIED, [batch]) for batch in batches[:-1]]
     return [*messages, Message(leader, INVENTORY, [request, rows, batches[-1], True, LEVEL])]
-
-
-def _is_stored(core: ExecCore, name: ObjectName) -> bool:
-    output = core.find_object(name)
-    return output is not None and output.data is None
 
 
 def leadership_news(change: LeaderChanged) -> Notify:

@@ -14,7 +14,7 @@ from typing import Any, Final, final
 import swarm
 from swarm.adapter import current_mesh, make_private
 from swarm.adapter.files import Workspace, folders_among, inherited_folders, is_home
-from swarm.adapter.nodes import WORKSPACE_LEVEL, feature_level, own_node_id, transport_clock, why_unavailable
+from swarm.adapter.nodes import own_node_id, transport_clock, why_unavailable
 from swarm.adapter.reruns import report_calls
 from swarm.adapter.variables import without_secrets
 from swarm.adapter.workers import own_modules
@@ -90,10 +90,9 @@ class Session:
             self._rows_due_s = time.monotonic() + NODES_AGE_S / 2
         own = "" if with_own else own_node_id()
         rows = [one for one in self._rows if one["id"] != own and options.node in ("", one["name"])]
-        if current := [one for one in rows if feature_level(one) >= WORKSPACE_LEVEL]:
-            return sorted(current, key=lambda one: -(one["speed"] or 0))
-        too_old = f"swarm is too old on {', '.join([one['name'] for one in rows])}; run `swarm upgrade`"
-        raise NeedsClient(too_old if rows else "no other node takes tasks; see `swarm nodes`")
+        if not rows:
+            raise NeedsClient("no other node takes tasks; see `swarm nodes`")
+        return sorted(rows, key=lambda one: -(one["speed"] or 0))
 
     def _close(self) -> None:
         is_exiting = False

@@ -19,7 +19,7 @@ from swarm.core.resources import (
 from swarm.core.variants import VARIANTS_TAG, conditions_in, why_no_variant
 from swarm.scheduler.config import SchedulerConfig
 from swarm.wire.job_part import TaskOptions
-from swarm.wire.levels import LEVEL, LEVEL_0_1, LEVEL_0_2, LEVEL_0_9, level_of, why_too_old
+from swarm.wire.levels import OLDEST_LEVEL, level_of, why_too_old
 from swarm.wire.orders import WarmExecutors, without_attachment
 
 SCRIPTS_MAX: Final = 8
@@ -188,7 +188,7 @@ class Worker:
         self.asked_at = 0.0
         self.ask_at = 0.0
         self.is_draining = self.has_left = self.is_leader = False
-        self.level = LEVEL_0_1
+        self.level = 0
         self.held = ""
         self.copies_nothing = self.is_amnesiac = False
         self.is_untraced = False
@@ -268,12 +268,12 @@ class Worker:
 
     def is_cold(self, environment: int) -> bool:
         """Return whether it is known to have no executor for the environment of some number."""
-        return environment not in self.warm and self.level >= LEVEL_0_9
+        return environment not in self.warm
 
     def is_starting(self, environment: int) -> bool:
         """Return whether its tasks may be waiting for further executors of an environment."""
         warm = self.warm.get(environment)
-        return self.level >= LEVEL_0_9 if warm is None else warm.executors < min(len(self.given), self.slots)
+        return warm is None or warm.executors < min(len(self.given), self.slots)
 
     def note_cut(self, other: NodeId, is_push: bool, now: float) -> None:
         """Take that it could not fetch an object from another member, or push one to it."""
@@ -285,7 +285,8 @@ class Worker:
 
     def takes_replicas(self) -> bool:
         """Return whether it may be asked to keep an object."""
-        return self.has_reported and not (self.is_draining or self.copies_nothing)
+        is_willing = not (self.is_draining or self.copies_nothing)
+        return self.has_reported and is_willing and self.level >= OLDEST_LEVEL
 
     def ask(self, request: int, now: float) -> float:
         """Note that it is asked for a report, by a number > 0; return when to ask again."""
@@ -336,9 +337,7 @@ class Worker:
         for name, count in options.resources:
             if self.resources.get(name, 0) < count:
                 return f"it has {self.resources.get(name, 0):g} {name} of the {count:.4g} asked for"
-        if self.level < max(options.level, LEVEL_0_2) and (
-            why := why_too_old(self.level, _level_needed(options))
-        ):
+        if why := why_too_old(self.level, options.level):
             return why
         if options.python and (why := self.why_other_python(options)):
             return why
@@ -573,18 +572,6 @@ class Worker:
         self.cpus = self.cpus - whole_cores(options.cpus) if has_others else 0.0
         if options.cpus == 0:
             self.scripts -= 1
-
-
-def _level_needed(options: TaskOptions) -> int:
-    is_new = options.is_process
-    for tag in options.tags:
-        is_new = is_new or tag.startswith(VARIANTS_TAG)
-    return max(options.level, LEVEL_0_2) if is_new else options.level
-
-
-def lowest_level(workers: dict[NodeId, Worker]) -> int:
-    """Return the feature level that all these members have."""
-    return min([worker.level for worker in workers.values()], default=LEVEL)
 
 
 def nearest_miss(workers: list[Worker], options: TaskOptions) -> Worker | None:

@@ -15,18 +15,14 @@ from swarm.exec.runtime.calls.outside_writes import OutsideWrites, with_scripts
 from swarm.exec.runtime.folders.entered import entered
 from swarm.tools.agents import DATA, END, VALUE, Stream
 from swarm.tools.commands import send_from
-from swarm.trees.changes import Snapshot
 from swarm.trees.originals import pack_originals, read_originals
 from swarm.trees.staging import Staged, why_not_saved
-from swarm.trees.walk import Entry, listed, walk
+from swarm.trees.walk import Entry, walk
 from swarm.workspace.errors import NeedsPrivileges
 
 FOLDERS_MAX: Final = 1000
 COMMAND_VARIABLE: Final = "SWARM_WATCHED_COMMAND"
 """Tells an agent the words of the command, as JSON."""
-DELETIONS_VARIABLE: Final = "SWARM_REPORT_DELETIONS"
-_ALL_KINDS: Final = 2
-"""The control of a client that takes links and folders too; that of 0.3.0 is True."""
 
 
 def subfolders(root: Path) -> list[str]:
@@ -66,25 +62,6 @@ def why_killed(_stream: Stream) -> tuple[list[str], str]:
         return [], str(obstacle)
 
 
-def keep_folder(stream: Stream, folders: list[str]) -> list[str]:
-    """Do what :func:`serve_changes` does for clients up to 0.5.0, which call it and take only whole files."""
-    outside = _prepare(folders)
-    before = Snapshot(Path.cwd())
-    stream.send(VALUE)
-    if not (control := stream.controls.get()):
-        return []
-    warnings = [*_failed_fetches(), *outside.collect()]
-    gone = [name for name, one in before.entries.items() if one.is_file and not os.path.lexists(one.path)]
-    if gone and os.environ.get(DELETIONS_VARIABLE):
-        warnings.append(f"the program deleted or renamed {listed(gone)} on a node; your copy stays")
-    for entry in before.changes():
-        if not (entry.is_readable or entry.is_link):
-            warnings.append(f"{entry.name!r} is not returned: it is not a readable file")
-        elif entry.is_file or control == _ALL_KINDS:
-            _send_entries(stream, [entry])
-    return warnings
-
-
 def _prepare(folders: list[str]) -> OutsideWrites:
     for name in folders:
         Path(name).mkdir(parents=True, exist_ok=True)
@@ -122,7 +99,7 @@ def stage_changes(stream: Stream, node: str, staged: Staged, say: Callable[[str]
     Raises:
         SwarmError: the node is lost, or a file cannot be staged. The other files are staged first.
     """
-    stream.control(_ALL_KINDS)
+    stream.control(True)
     messages, failure = iter(stream), ""
 
     def pieces() -> Iterator[memoryview]:

@@ -155,10 +155,7 @@ def _probe() -> tuple[str, dict[str, Any]]:
             f"it has {memory_mib} MiB of memory, and Spark needs {MEMORY_MIN_MIB}; leave out --jvm to use it"
         )
     python = f"{sys.version_info.major}.{sys.version_info.minor}"
-    return f"Spark {version} with Python {python}", {
-        "home": str(Path(spec.origin).parent),
-        "logs_commits": True,  # clients up to 0.5.0 ask
-    }
+    return f"Spark {version} with Python {python}", {"home": str(Path(spec.origin).parent)}
 
 
 def _start(allocation: Allocation, words: list[str], cores: int, log: str) -> Stream:

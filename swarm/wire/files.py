@@ -14,7 +14,6 @@ from swarm.core.errors import DecodeError
 from swarm.core.ids import BORROWED_STEP, DIGEST_SIZE, JobId, ObjectName
 from swarm.wire.codec import Body, body_of, list_of, pack, unpack_untrusted
 from swarm.wire.job_part import JobPart, TaskOptions, TaskSpec
-from swarm.wire.levels import LEVEL_0_3
 from swarm.wire.messages import KIND_FOREIGN
 
 FILES_OP: Final = "files"
@@ -197,9 +196,9 @@ def row_untrusted(item: object) -> Row:
 def names_part(number: int, rows: list[Row], forgotten: dict[int, int]) -> JobPart:
     """Return a part of a name record, with rows and pages of the bitmap of forgotten removals.
 
-    No node can run its task. So a leader of an earlier release keeps the record, as a job that waits.
+    No node can run its task. Its bytes are the same in every release, since a part is immutable.
     """
-    task = TaskSpec(KIND_FOREIGN, "files", -1, b"", [], 1, TaskOptions(level=LEVEL_0_3), True)
+    task = TaskSpec(KIND_FOREIGN, "files", -1, b"", [], 1, TaskOptions(level=3), True)
     meta: dict[str, object] = {"name": "swarm fs (do not cancel)"}
     meta["files"] = pack([row.to_wire() for row in rows])
     if forgotten:

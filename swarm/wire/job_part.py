@@ -41,7 +41,7 @@ from swarm.core.work import WORK
 from swarm.wire.checkpoint import Checkpoint, checkpoint_untrusted
 from swarm.wire.codec import Body, body_of, pack, split_rows, unpack_untrusted
 from swarm.wire.facts import Output, digest_of, take_output
-from swarm.wire.levels import LEVEL_0_1, LEVEL_0_2, LEVEL_TAG
+from swarm.wire.levels import LEVEL_TAG
 from swarm.wire.messages import KIND_DATA, KIND_FOREIGN, KIND_GROUP, KIND_PROGRAM, KIND_PYTHON
 from swarm.wire.validation import VALIDATION_TAG, Validation, validation_untrusted
 
@@ -180,7 +180,7 @@ class TaskOptions(Record):
         hints: Hints | None = None,
         validation: Validation | None = None,
         signer: str = "",
-        level: int = LEVEL_0_1,
+        level: int = 1,
         python_min: str = "",
         pin: bytes = b"",
         tolerated: tuple[int, ...] = (),
@@ -240,8 +240,8 @@ class TaskOptions(Record):
         fields[9] = resource_words(whole)
         fields.insert(15, [] if whole == self.resources else resource_words(self.resources))
         fields[18] = list(self.tolerated)
-        fields[14] = self.level > LEVEL_0_1
-        tags = [*self.tags, f"{LEVEL_TAG}{self.level}"] if self.level > LEVEL_0_2 else list(self.tags)
+        fields[14] = self.level > 1
+        tags = [*self.tags, f"{LEVEL_TAG}{self.level}"] if self.level > 2 else list(self.tags)
         if self.validation is not None:
             tags.append(VALIDATION_TAG)
             fields[12] = list(self.validation)
@@ -542,7 +542,7 @@ def options_untrusted(item: object) -> TaskOptions:
     rules = body.take_any() if body.has_more() else None
     validation = None if rules is None else validation_untrusted(body_of(rules))
     signer = body.take_text() if body.has_more() else ""
-    level = LEVEL_0_2 if body.has_more() and body.take_bool() else LEVEL_0_1
+    level = 2 if body.has_more() and body.take_bool() else 1
     if body.has_more():
         resources = resources_untrusted(body.take_list()) or resources
     for word in [word for word in tags if word.startswith(LEVEL_TAG)]:

@@ -253,7 +253,7 @@ CHANNEL_FRAME: Final = 120
 # Streams between nodes: their daemons (never fenced)
 
 CONTROL: Final = 131
-"""[token: bytes, request: bytes, role: str, host: str] or [token, answer: bytes], from `LEVEL_0_9` on; see
+"""[token: bytes, request: bytes, role: str, host: str] or [token, answer: bytes]; see
 `swarm.daemon.control.relay`"""
 CONTROL_SESSION: Final = -1
 """No kind: the session in which a node and its own daemon exchange ``[peer, *body]`` of those."""
@@ -313,8 +313,6 @@ CLIENT_CALL: Final = 86
 """[request, op: str, args: map]"""
 LEND: Final = "lend"
 """The call by which a client shows that it can still send a job's lent data; the answer lists lost tasks."""
-AWAITED_CALLS: Final = "awaited_calls"
-"""The call that lists the lent calls of a job which the asked node waits for; to a leader it is LEND."""
 CLIENT_REPLY: Final = 87
 """[request, ok: bool, value, gaps?]; when not ok the value is {"code": int, "message": str}"""
 CLIENT_UNWATCH: Final = 88

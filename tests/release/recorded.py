@@ -11,17 +11,13 @@ from types import SimpleNamespace
 import pytest
 
 ROOT = Path(os.environ.get("SWARM_REPOSITORY", Path(__file__).resolve().parents[2]))
-RELEASES = sorted(path.parent for path in Path(__file__).parent.glob("*/interface.json"))
-COMMITS = {
-    "0.1.0": "1df7a69",
-    "0.2.0": "f2be37a7",
-    "0.3.0": "874efbb5",
-    "0.4.0": "f3a62b30",
-    "0.5.0": "99bd51c5",
-    "0.6.0": "afc27d2c",
-    "0.7.0": "c1aa5984",
-    "0.8.0": "71808191",
-}
+RELEASES = sorted(
+    [path.parent for path in Path(__file__).parent.glob("*/home.tar.gz")],
+    key=lambda folder: list(map(int, folder.name.split("."))),
+)
+LATEST = RELEASES[-1]
+"""Only its interface is promised, and only it shares a mesh with this build."""
+COMMITS = {"0.4.0": "f3a62b30", "0.8.0": "71808191", "0.9.0": "ac2b388f"}
 recorder = SimpleNamespace(**runpy.run_path(str(ROOT / "tools" / "record_release.py")))
 
 
@@ -37,7 +33,7 @@ def environment_of(version, folder):
     archive = subprocess.run(command, capture_output=True, check=False)
     if archive.returncode:
         pytest.skip(f"this copy of the repository lacks release {version} (commit {COMMITS[version]})")
-    installed = folder / "site-packages"  # anywhere else, 0.4.0 takes its own modules for the user's
+    installed = folder / "site-packages"  # modules anywhere else count as the user's
     installed.mkdir()
     subprocess.run(["tar", "-x", "-C", installed], input=archive.stdout, check=True)
     (folder / "swarm").symlink_to(installed / "swarm")

@@ -1,16 +1,28 @@
-"""A program written against a release keeps working: its names, parameters, commands and flags remain."""
+"""What the manual of the last release shows remains, unless the changelog says so, and so do stored names."""
 
-import functools
 import importlib
 import inspect
 import pkgutil
+from pathlib import Path
 
 import pytest
 
 from swarm.aliases import MOVED
-from tests.release.recorded import RELEASES, read, recorder
+from tests.release.recorded import LATEST, ROOT, read, recorder
 
-each_release = pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
+INTERFACE = read(LATEST / "interface.json")
+BREAKS = {
+    "--in-place": ("swarm map", "swarm attach", "swarm results", "swarm retry"),
+    "--keep-paths": ("swarm map", "swarm attach", "swarm results", "swarm retry"),
+    "--out-dir": ("swarm map", "swarm attach", "swarm results", "swarm retry"),
+    "WORKSPACE_LEVEL": ("swarm.adapter.nodes",),
+    "is_private": ("swarm.MeshExecutor",),
+    "keep_results": ("swarm.Mesh", "swarm.aio.Mesh"),
+    "make_future": ("swarm.Mesh", "swarm.aio.Mesh"),
+    "map_with": ("swarm.Mesh", "swarm.aio.Mesh"),
+    "shows_output": ("swarm.MeshExecutor",),
+}
+"""The flags and names that were removed on purpose, each with the commands, modules or classes of it."""
 
 
 def is_command(key):
@@ -40,9 +52,6 @@ def accepts_calls(old, new):
 def changed_calls(name, old, item):
     if inspect.isbuiltin(item) or inspect.ismethoddescriptor(item):
         return []  # compiled functions misreport which parameters take keywords; the pure build checks them
-    former = getattr(item.__init__, "deprecated_form", None) if inspect.isclass(item) else None
-    if former and not changed_calls(name, old, functools.partial(former, None)):
-        return []
     new = None if old is None else recorder.parameters(item)
     return [] if new is None or accepts_calls(old, new) else [f"{name}({old}) became ({new})"]
 
@@ -57,6 +66,8 @@ def breaks(name, old):
         if base not in [kind.__name__ for kind in item.__mro__]:
             found.append(f"{name} is no {base} any more")
     for member, parameters in old.get("members", {}).items():
+        if is_removed(name, member):
+            continue
         if member not in recorder.members(item):
             found.append(f"{name}.{member} is gone")
         elif parameters is not None:
@@ -64,23 +75,44 @@ def breaks(name, old):
     return found
 
 
-@each_release
-def test_names_and_parameters_remain(release):
-    names = {name: old for name, old in read(release / "interface.json").items() if not is_command(name)}
+def is_removed(owner, word):
+    return owner in BREAKS.get(word, ())
+
+
+def test_the_changelog_names_each_break():
+    changelog = (ROOT / "CHANGELOG.md").read_text(encoding="utf-8").partition(f"## {LATEST.name}")[0]
+    assert [word for word in BREAKS if word not in changelog] == []
+
+
+def test_stored_names_remain():
+    lines = Path(__file__).with_name("stored_names.txt").read_text(encoding="utf-8").splitlines()
+    calls = [line.partition("(") for line in lines if line and not line.startswith("#")]
+    names = {name: {"parameters": rest[:-1] if rest else None} for name, _, rest in calls}
+    assert len(names) > 50
+    assert [line for name, old in names.items() for line in breaks(name, old)] == []
+
+
+def test_names_and_parameters_remain():
+    names = {
+        name: old
+        for name, old in INTERFACE.items()
+        if not is_command(name) and not is_removed(*name.rsplit(".", 1))
+    }
     assert len(names) > 100
     assert [line for name, old in names.items() for line in breaks(name, old)] == []
 
 
-@each_release
-def test_commands_and_flags_remain(release):
+def test_commands_and_flags_remain():
     now, found = recorder.commands(), []
-    for command, old in read(release / "interface.json").items():
+    for command, old in INTERFACE.items():
         if not is_command(command):
             continue
         assert command in now
         for word, traits in old.items():
             lost = set(traits) - set(now[command].get(word, ()))
-            found += [f"{command} {word} lost {sorted(lost)}"] if lost else []
+            found += (
+                [f"{command} {word} lost {sorted(lost)}"] if lost and not is_removed(command, word) else []
+            )
         added = [
             word for word, traits in now[command].items() if word not in old and "optional" not in traits
         ]

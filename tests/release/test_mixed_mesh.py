@@ -1,4 +1,4 @@
-"""Old clients work with nodes of this build, and old nodes get no work that they would run wrongly."""
+"""Beside the last release, work is right, waits or is refused. Beside an older member it is refused."""
 
 import contextlib
 import json
@@ -8,9 +8,11 @@ import pytest
 
 from swarm import __version__
 from tests.mesh_processes import Host, agreed_leader, finished, finished_json, free_port, wait_for
-from tests.release.recorded import COMMITS, environment_of
+from tests.release.recorded import LATEST, environment_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.slow]
+
+OLD = LATEST.name
 
 CALLS = """
 import dataclasses, json, os, swarm, swarm.builtins
@@ -59,16 +61,18 @@ if __name__ == "__main__":
         print(json.dumps([*rows, *pool.map(copy, range(4, 8))]))
 """
 
-GRAPH = """
+
+FILES = """
 import networkx, swarm
+from pathlib import Path
 
-def add(*values):
-    return 1 + sum(values)
-
-graph = networkx.DiGraph([(leaf, "total") for leaf in range(6)])
-networkx.set_node_attributes(graph, add, "task")
+graph = networkx.DiGraph()
+graph.add_node("first", task=lambda: Path("first").write_text(Path("x").read_text()))
+for n in range(8):
+    graph.add_node(n, task=lambda n=n: Path(f"{n}.out").write_text(Path("first").read_text()))
+    graph.add_edge("first", n, order_only=True)
 with swarm.connect() as mesh:
-    print(mesh.run_graph(graph).results()["total"])
+    mesh.run_graph(graph).results()
 """
 
 STEPS = """
@@ -125,7 +129,7 @@ def check_copies(process):
 def project(tmp_path, monkeypatch):
     (tmp_path / "project").mkdir()
     monkeypatch.chdir(tmp_path / "project")
-    programs = {"calls.py": CALLS, "copies.py": WORKSPACE, "pool.py": POOL, "graph.py": GRAPH}
+    programs = {"calls.py": CALLS, "copies.py": WORKSPACE, "pool.py": POOL, "files.py": FILES}
     for name, text in {"x": "content", "steps.toml": STEPS, **programs}.items():
         Path(name).write_text(text)
 
@@ -136,64 +140,86 @@ def current(tmp_path_factory):
         yield host
 
 
-@pytest.mark.parametrize("release", COMMITS)
-def test_an_old_client_runs_calls_and_moves_objects(current, tmp_path, release):
-    client = python(current, current.nodes[1], "calls.py", **variables_of(release, tmp_path / "client"))
+def test_an_old_client_runs_calls_and_moves_objects(current, tmp_path):
+    client = python(current, current.nodes[1], "calls.py", **variables_of(OLD, tmp_path / "client"))
     assert finished_json(client, 180).startswith(str(tmp_path))
 
 
-@pytest.mark.parametrize("release", ["0.5.0", "0.6.0", "0.7.0", "0.8.0"])
-def test_an_old_client_has_its_workspace(current, tmp_path, release):
-    variables = variables_of(release, tmp_path / "client")
-    for words in (
-        ["copies.py"],
-        ["-m", "swarm", "map", "--workspace", "--range", "0-7", "--", "sh", "-c", "cp [x] {}.out"],
-    ):
+SWARM = ("-m", "swarm")
+WITH_FILES = (
+    ["copies.py"],
+    [*SWARM, "map", "--workspace", "--range", "0-7", "--", "sh", "-c", "cp [x] {}.out"],
+    [*SWARM, "submit", "--workspace", "files.py"],
+    [*SWARM, "submit", "--workspace", "steps.toml"],
+)
+"""Futures, a map, a graph and a workflow, as both releases run them. Each makes eight copies of `x`."""
+
+
+def test_an_old_client_has_its_workspace(current, tmp_path):
+    variables = variables_of(OLD, tmp_path / "client")
+    for words in WITH_FILES:
+        Path("first").write_text("stale")
         check_copies(python(current, current.nodes[1], *words, **variables))
 
 
-def test_a_client_of_0_5_is_refused_its_pools_and_runs_each_call_once_itself(current, tmp_path):
-    variables = variables_of("0.5.0", tmp_path / "client")
-    client = python(current, current.nodes[1], "-m", "swarm", "python", "pool.py", **variables)
-    output, errors = check_copies(client)
-    assert json.loads(output) == [[number, False] for number in range(8)]
-    assert f"the nodes have swarm {__version__}" in errors, errors
-
-
-@pytest.mark.parametrize("release", ["0.6.0", "0.7.0", "0.8.0"])
-def test_the_pools_of_an_old_client_run_each_call_once(current, tmp_path, release):
-    variables = variables_of(release, tmp_path / "client")
-    words = ["-m", "swarm", "python", "--remote", "--unchecked", "pool.py"]
+def test_the_pools_of_an_old_client_run_each_call_once(current, tmp_path):
+    variables = variables_of(OLD, tmp_path / "client")
+    words = [*SWARM, "python", "--remote", "--unchecked", "pool.py"]
     output, errors = check_copies(python(current, current.nodes[1], *words, **variables))
     assert [number for number, _ in json.loads(output)] == list(range(8))
     assert "% of the work" in errors or __version__ in errors, errors
 
 
+def check_copies_or_remedy(host, process):
+    """Accept eight right copies, a refusal that names the upgrade, or a job that says it waits for one."""
+    node = host.nodes[0]
+
+    def waiting():
+        jobs = [job for job in node.ask("jobs") if job["state"] == "running"]
+        return jobs if any("upgrade" in job["reason"] for job in jobs) else []
+
+    wait_for(lambda: process.poll() is not None or waiting(), 180, "an end or a reason")
+    if process.poll() is None:
+        for job in waiting():
+            node.ask("cancel", {"job": job["job"]})
+        assert finished(process, 60)[0] != 0
+    elif process.returncode:
+        assert "`swarm upgrade`" in finished(process)[2]
+    else:
+        check_copies(process)
+
+
 @pytest.mark.parametrize(
     "releases",
-    [{"a": "0.4.0", "b": ""}, {"b": "", "a": "0.4.0"}, {"a": "0.5.0", "b": ""}, {"a": "0.6.0", "b": ""}],
-    ids=["0.4.0 leads", "0.4.0 follows", "0.5.0 leads", "0.6.0 leads"],
+    [{"a": OLD, "b": ""}, {"b": "", "a": OLD}, {"a": OLD}],
+    ids=["it leads", "it follows", "it is alone"],
 )
-def test_an_old_node_is_left_out_by_name_and_still_moves_objects(tmp_path, releases):
+def test_beside_the_last_release_work_is_right_waits_or_is_refused(tmp_path, releases):
     with mesh_of(tmp_path, **releases) as host:
+        node = host.nodes[-1]
+        for words in (*WITH_FILES, ["files.py"]):
+            Path("first").write_text("stale")
+            check_copies_or_remedy(host, python(host, node, *words))
+        if len(releases) > 1:
+            finished_json(python(host, node, "calls.py"), 180)
+            variables = variables_of(OLD, tmp_path / "client")
+            for words in WITH_FILES:
+                Path("first").write_text("stale")
+                check_copies(python(host, node, *words, **variables))
+
+
+@pytest.mark.parametrize(
+    "releases", [{"a": "0.8.0", "b": ""}, {"b": "", "a": "0.8.0"}], ids=["it leads", "it follows"]
+)
+def test_beside_an_older_member_work_is_refused_until_it_stops(tmp_path, releases):
+    with mesh_of(tmp_path, **releases) as host:
+        old, new = sorted(host.nodes, key=lambda node: node.name)
         for node in host.nodes:
-            output, errors = check_copies(python(host, node, "copies.py"))
-            assert json.loads(output) == ["b"]
-            (line,) = errors.splitlines()
-            assert " a " in line
-            assert "`swarm upgrade`" in line
-        wanted = str(int(releases["a"] != "0.4.0"))
-        finished_json(python(host, host.nodes[1], "calls.py", SWARM_SEND_PACKAGES=wanted), 180)
-
-
-@pytest.mark.parametrize("old", ["0.7.0", "0.8.0"])
-@pytest.mark.parametrize("role", ["leads", "follows"])
-def test_graphs_and_steps_of_both_clients_run_beside_an_old_node(tmp_path, old, role):
-    releases = {"a": old, "b": ""} if role == "leads" else {"b": "", "a": old}
-    with mesh_of(tmp_path, **releases) as host:
-        for node, release in zip(host.nodes, ("", old), strict=True):
-            variables = variables_of(release, tmp_path / f"client-{node.name}")
-            submit = ("-m", "swarm", "submit")
-            assert finished_json(python(host, node, *submit, "graph.py", **variables), 180) == 7
-            check_copies(python(host, node, *submit, "--workspace", "steps.toml", **variables))
-            Path("first").unlink()
+            for words in WITH_FILES[:3]:
+                code, _, errors = finished(python(host, node, *words), 60)
+                assert code == 1
+                assert "a: a swarm before 0.9 cannot work in this mesh; stop it" in errors.splitlines()[-1]
+        assert new.ask("jobs") == []
+        old.ask("stop")
+        wait_for(lambda: [row["name"] for row in new.ask("nodes") if row["state"] == "alive"] == ["b"], 60)
+        check_copies(python(host, new, "copies.py"))

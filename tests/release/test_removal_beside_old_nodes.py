@@ -4,7 +4,7 @@ import contextlib
 
 import pytest
 
-from tests.mesh_processes import Host, agreed_leader, finished, finished_json, free_port, wait_for
+from tests.mesh_processes import Host, agreed_leader, finished_json, free_port, wait_for
 from tests.release.recorded import environment_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.slow]
@@ -41,7 +41,6 @@ def test_an_upgraded_home_lists_a_lost_device_and_removes_it(host, tmp_path):
         "old": "alive",
         "lost": "dead",
     }
-    assert finished(host.swarm("pause", "--on", "old", *here))[0] == 1
     assert finished_json(host.swarm("key", "rotate", "--without", "lost", *here))["absent"] == []
     lost.begin(environment=release)
     lost.wait_ready()

@@ -10,7 +10,7 @@ import pytest
 import swarm
 import swarm.fs
 from tests.mesh_processes import Host, clean_environment, free_port, wait_for
-from tests.release.recorded import RELEASES, read, recorder
+from tests.release.recorded import LATEST, RELEASES, read, recorder
 
 pytestmark = [pytest.mark.e2e, pytest.mark.slow]
 
@@ -50,6 +50,15 @@ def job_named(node, name):
     return next(job for job in node.ask("jobs") if job["name"] == name)
 
 
+def attempts_of(node, name, *finished):
+    """Return the numbers of attempts of a job's tasks whose names begin so.
+
+    The other tasks do not count: on a busy node, one may be given back before it starts.
+    """
+    tasks = recorder.ask(node.home.root, f"job {job_named(node, name)['job']}")["tasks_detail"]
+    return {task["attempts"] for task in tasks if task["name"].startswith(finished)}
+
+
 def saved_results(node, name):
     job, folder = job_named(node, name)["job"], node.host.folder / name
     recorder.run(node.home.root, "-m", "swarm", "results", job, "-o", str(folder))
@@ -80,6 +89,16 @@ def add_open_pool_and_cancelled_job(node):
     assert job_named(node, "abandoned")["is_abandoned"]
 
 
+def check_reports_keep_their_fields(node):
+    add_open_pool_and_cancelled_job(node)
+    now = recorder.reports(node.home.root)
+    for command, old in read(LATEST / "reports.json").items():
+        typed = {field.partition(":")[0] for field in now[command] if ":" in field}
+        # A sensor that this machine lacks is null here, and has no type.
+        expected = {field for field in old if ":" not in field or field.partition(":")[0] in typed}
+        assert sorted(expected - set(now[command])) == [], f"swarm {command} --json lost fields"
+
+
 def test_a_stored_home_opens_and_finishes(stored):
     release, node = stored
     home, facts = node.home.root, read(node.host.folder / "facts.json")
@@ -90,25 +109,58 @@ def test_a_stored_home_opens_and_finishes(stored):
     assert [key["fingerprint"] for key in keys if key["state"] == "primary"] == [facts["key"]]
     rules = {rule["rule"]: rule["value"] for rule in recorder.ask(home, "policy")["rules"]}
     assert (rules["frozen_s"], rules["upload_rate"]) == (77, 5_000_000)
-    jobs = {job["name"]: (job["state"], job["attempts"]) for job in node.ask("jobs")}
-    assert (jobs["finished"], jobs["unfinished"]) == (("done", 1), ("done", 2)), "nothing ran again"
+    jobs = {job["name"]: job["state"] for job in node.ask("jobs")}
+    assert (jobs["finished"], jobs["unfinished"]) == ("done", "done")
+    assert attempts_of(node, "finished", "large") == attempts_of(node, "unfinished", "pack") == {1}
     described = json.loads(saved_result(node, "unfinished"))
     assert described == ["LARGE", "RED", "shelf/3", True, True, 40, 7, 10, 9]
 
-    if release in RELEASES[4:]:
-        add_open_pool_and_cancelled_job(node)
-    now = recorder.reports(home)
-    for command, old in read(release / "reports.json").items():
-        typed = {field.partition(":")[0] for field in now[command] if ":" in field}
-        # A sensor that this machine lacks is null here, and has no type.
-        expected = {field for field in old if ":" not in field or field.partition(":")[0] in typed}
-        assert sorted(expected - set(now[command])) == [], f"swarm {command} --json lost fields"
+    if release == LATEST:
+        check_reports_keep_their_fields(node)
+    else:
+        recorder.ask(home, "stop")
 
     node.host.spawn(node.host.python, "-P", "-m", "swarm.daemon", "--home", str(home))  # as service files do
     # A session is named after its script, and may be dropped a minute after its end.
     kept = {name for name in jobs if ".py" not in name}
     wait_for(lambda: kept <= {job["name"] for job in node.ask("jobs")}, what="the jobs after a restart")
     assert saved_result(node, "finished") == bytes(range(256)) * 8192
+
+
+@pytest.mark.parametrize("stored", parameters_of(RELEASES[8:]), indirect=True)
+def test_half_finished_work_ends_and_saves_its_files(stored):
+    _, node = stored
+    home, drawn = node.home.root, read(node.host.folder / "facts.json")["halves"]
+    recorder.join(home, "--tag gate=open")
+
+    def saved(name):
+        wait_for(lambda: job_named(node, name)["state"] != "running", 120, f"the end of {name}")
+        job, folder = job_named(node, name), node.host.folder / "saved" / name
+        assert job["state"] == "done", job["reason"]
+        recorder.run(home, "-m", "swarm", "results", job["job"], "--save", str(folder), "--tree")
+        files = [path for path in folder.rglob("*") if path.is_file()]
+        return {path.relative_to(folder).as_posix(): path.read_text() for path in files}
+
+    for name in ("functions", "mixed"):
+        files = saved(name)
+        tokens = [files.pop(f"{name}.{number}") for number in range(3)]
+        assert files == {f"{name}.all": "".join(tokens)}
+        if name == "functions" and sys.version_info[:2] == (3, 11):  # another Python has other code
+            assert sorted(tokens) == drawn[name], "finished tasks do not run again"
+
+    expected = {"fan_out.all": "A\nA\nB\nB\nC\nC\n"}
+    for letter in "abc":
+        line = f"{letter}\n"
+        expected |= {
+            f"parts/a{letter}": line,
+            f"marked/a{letter}": line * 2,
+            f"upper/a{letter}": line.upper() * 2,
+        }
+    assert saved("fan_out") == expected
+    assert saved("declared") == {"declared.all": "c\nb\n"}
+    assert saved("counts") == {"early.count": "1\n", "late.count": "20\n"}
+    assert saved("map") == {"early.count": "1\n", "small.count": "20\n", "large.count": "300000\n"}
+    assert attempts_of(node, "fan_out", "split", "mark") == attempts_of(node, "declared", "reverse") == {1}
 
 
 @pytest.mark.parametrize("stored", parameters_of(RELEASES[1:]), indirect=True)
@@ -258,8 +310,7 @@ def check_steps_and_checkpoints_of_scripts(node):
         return recorder.run(home, "-m", "swarm", *words)
 
     assert attach("halfway") == "".join((saved / f"halfway.{number}").read_text() for number in (1, 2, 3))
-    halfway = job_named(node, "halfway")
-    assert halfway["attempts"] == halfway["tasks"]["total"], "no step ran again"
+    assert attempts_of(node, "halfway", "draw", "fan") == {1}, "no step ran again"
     assert attach("resumable").split() == ["first", first, "last", first]
     assert (saved / "early.txt").read_text() == first
 

@@ -7,17 +7,16 @@ import sysconfig
 import pytest
 
 from swarm import __version__
-from swarm.wire.levels import LEVEL
+from swarm.wire.levels import LEVEL, LEVEL_TAG
 from tests.mesh_processes import (
     Host,
     agreed_leader,
-    finished,
     finished_json,
     finished_well,
     free_port,
     wait_for,
 )
-from tests.release.recorded import RELEASES, environment_of
+from tests.release.recorded import LATEST, environment_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.slow]
 
@@ -68,12 +67,9 @@ def host():
     made.close()
 
 
-@pytest.mark.parametrize(
-    ("release", "leader_first"),
-    [("0.4.0", True), (RELEASES[-1].name, False)],
-    ids=["0.4.0, leader first", "the last release, leader last"],
-)
-def test_a_mesh_is_upgraded_during_jobs(host, tmp_path, release, leader_first):
+@pytest.mark.parametrize("leader_first", [True, False], ids=["leader first", "leader last"])
+def test_a_mesh_is_upgraded_during_jobs(host, tmp_path, leader_first):
+    release = LATEST.name
     old = environment_of(release, tmp_path)
     nodes, words = [], ["--new"]
     for name in "abc":
@@ -87,8 +83,8 @@ def test_a_mesh_is_upgraded_during_jobs(host, tmp_path, release, leader_first):
 
     script, stop = host.folder / "client.py", host.folder / "stop"
     script.write_text(CLIENT)
-    clients, new = {}, {"SWARM_SEND_PACKAGES": "0"}  # else its work would wait for the first upgrade
-    for version, environment, node in ((release, old, nodes[0]), (__version__, new, nodes[1])):
+    clients = {}
+    for version, environment, node in ((release, old, nodes[0]), (__version__, {}, nodes[1])):
         report = host.folder / version
         report.touch()
         variables = {**environment, "SWARM_HOME": str(node.home.root)}
@@ -112,8 +108,8 @@ def test_a_mesh_is_upgraded_during_jobs(host, tmp_path, release, leader_first):
         assert finished_json(client, 90) == [report.name, 700_000], json.dumps(nodes[0].ask("jobs"))
 
 
-def test_nodes_of_0_4_take_the_upgrade_and_finish_old_and_waiting_jobs(host, tmp_path):
-    environment_of("0.4.0", tmp_path)
+def test_old_nodes_take_the_upgrade_and_finish_old_and_waiting_jobs(host, tmp_path):
+    environment_of(LATEST.name, tmp_path)
     # Unlike PYTHONPATH, this does not hide the release that an upgrade installs.
     subprocess.run([host.python, "-m", "venv", "--without-pip", tmp_path / "old"], check=True)
     (site,) = (tmp_path / "old").glob("lib/*/site-packages")
@@ -125,7 +121,7 @@ def test_nodes_of_0_4_take_the_upgrade_and_finish_old_and_waiting_jobs(host, tmp
         word = host.node(name, *options.split()).join(word).get("invitation")
     wait_for(lambda: agreed_leader(host.nodes), 60)
     node, gate = host.nodes[0], tmp_path / "gate"
-    assert {row["version"] for row in node.ask("nodes")} == {"0.4.0"}
+    assert {row["version"] for row in node.ask("nodes")} == {LATEST.name}
     home, script = f"--home={node.home.root}", f"until [ -e {gate} ]; do sleep 0.1; done; echo {{}}"
     unfinished = host.swarm("map", home, "--range", "1-1", "--", "sh", "-c", script)
     wait_for(lambda: node.ask("jobs"), 60)
@@ -133,15 +129,14 @@ def test_nodes_of_0_4_take_the_upgrade_and_finish_old_and_waiting_jobs(host, tmp
     host.python = new
     (project := tmp_path / "project").mkdir()
     (project / "x").write_text("content")
-    waiting = host.swarm("submit", home, f"--working-dir={project}", "--command", "--", "cat", "x")
+    words = [f"--working-dir={project}", f"--tag={LEVEL_TAG}{LEVEL}", "--command", "--", "cat", "x"]
+    waiting = host.swarm("submit", home, *words)
     wait_for(lambda: any("upgrade" in job["reason"] for job in node.ask("jobs")), 60)
     finished_well(host.swarm("upgrade", home, "--drain", "1s"), 600)
     gate.touch()
     assert {row["level"] for row in node.ask("nodes")} == {LEVEL}
     assert finished_well(unfinished, 120).split() == ["1"]
-    code, output, errors = finished(waiting, 120)
-    assert (code, output.strip()) == (0, "content")
-    assert "`swarm upgrade`" in errors
+    assert finished_well(waiting, 120).strip() == "content"
 
 
 GRAPH = """
@@ -158,7 +153,7 @@ with swarm.connect() as mesh:
 
 @pytest.mark.parametrize("started", ["0", "time.time()"])
 def test_a_script_that_restarts_during_an_upgrade_keeps_its_finished_tasks(host, tmp_path, started):
-    old = environment_of(RELEASES[-1].name, tmp_path)
+    old = environment_of(LATEST.name, tmp_path)
     words = ["--new"]
     for name in "abc":
         node = host.node(name, *f"--no-multicast --listen 127.0.0.1 --port {free_port()} --cores 1".split())

@@ -1,4 +1,4 @@
-"""A mesh that holds files is upgraded from 0.3.0 node by node, while an old and a new client change them."""
+"""A mesh that holds files is upgraded node by node, while an old and a new client change them."""
 
 import contextlib
 
@@ -7,7 +7,7 @@ import pytest
 import swarm
 from swarm.fs import FileSystem
 from tests.mesh_processes import Host, agreed_leader, finished_json, free_port, wait_for
-from tests.release.recorded import environment_of
+from tests.release.recorded import LATEST, environment_of
 
 pytestmark = [pytest.mark.e2e, pytest.mark.slow]
 
@@ -35,7 +35,7 @@ with swarm.connect():
 
 @pytest.mark.gate
 def test_a_mesh_is_upgraded_during_writes(tmp_path):
-    old = environment_of("0.3.0", tmp_path)
+    old = environment_of(LATEST.name, tmp_path)
     with contextlib.closing(Host()) as host:
         invitation = "--new"
         for name in "abc":
@@ -45,11 +45,6 @@ def test_a_mesh_is_upgraded_during_writes(tmp_path):
             node.begin(invitation, environment=old)
             invitation = node.wait_ready().get("invitation") or invitation
         leader = wait_for(lambda: agreed_leader(host.nodes).replace("None", ""))
-        with (
-            swarm.connect(home=node.home.root) as mesh,
-            pytest.raises(swarm.SwarmError, match="swarm upgrade"),
-        ):
-            mesh.submit(pytest.approx, 1)
         script, stop = host.folder / "client.py", host.folder / "stop"
         script.write_text(CLIENT)
         clients = {}
@@ -69,7 +64,7 @@ def test_a_mesh_is_upgraded_during_writes(tmp_path):
 
         for node in sorted(host.nodes, key=lambda node: node.name != leader):
             wait_for_rounds()
-            assert node.ask("status")["version"] == "0.3.0"
+            assert node.ask("status")["version"] == LATEST.name
             node.kill()
             node.join()
             wait_for(lambda: agreed_leader(host.nodes))

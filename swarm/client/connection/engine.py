@@ -726,6 +726,9 @@ class Engine:
         """Return the next part of a job, None for none; a job whose part cannot be written ends alone."""
         if not job.builder.has_pending() or not self.session.has_room_for_part(job.job):
             return None
+        if not job.builder.parts_taken and self._old_nodes.refuses(functools.partial(self._end_unsent, job)):
+            self._jobs.pop(job.job, None)
+            return None
         backlog, now = self._backlogs.get(job.job), trio.current_time()
         room = UNBOUNDED
         if backlog is not None and not job.table.unsent:  # cancels go behind all tasks, and make room
@@ -733,15 +736,18 @@ class Engine:
         try:
             part = job.builder.take_part(job.is_complete, room) if room else None
         except (ValueError, OverflowError, TypeError) as error:
-            self._jobs.pop(job.job, None)
-            job.fail(ConfigError(f"a task of this job cannot be sent: {error}"))
-            self.notify()
+            self._end_unsent(job, ConfigError(f"a task of this job cannot be sent: {error}"))
             return None
         if backlog is not None and part is not None:
             backlog.add(part, now)
             # The next attempt of a script picks up only parts that are on a disk.
             part.may_run_first |= "life" in job.meta
         return part
+
+    def _end_unsent(self, job: ClientJob, error: SwarmError) -> None:
+        self._jobs.pop(job.job, None)
+        job.fail(error)
+        self.notify()
 
     def notify(self) -> None:
         """Wake all that wait for news of a job (trio thread)."""

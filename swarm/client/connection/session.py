@@ -146,7 +146,7 @@ class Session:
         peers: the nodes that the last welcome named.
         memory_free: bytes, the least that it and the leader have; 0 when it does not say.
         leader_level, mesh_level: the feature level (`swarm.wire.levels`) of the leader, and the lowest of all
-            members; 0 while nobody leads.
+            members; 0 when unknown.
         is_mesh_utc: whether no member says that it has another time zone.
         gaps: while the answer to a call is handed on, why it may be incomplete; see `swarm.home.gaps`.
         lent_calls: of the sessions that have lent any.

@@ -6,15 +6,13 @@ import contextlib
 import functools
 import getpass
 import itertools
-import os
 import tempfile
 import time
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, final
 
-import swarm
-from swarm.adapter.files import Selection, Snapshot, Workspace, written_files
+from swarm.adapter.files import Selection, Workspace
 from swarm.adapter.variables import settings_besides, time_zone, without_secrets
 from swarm.compat.hadoop import shipping
 from swarm.compat.hadoop.aggregate import aggregated
@@ -86,9 +84,6 @@ def resolve_paths(job: Job, mesh: Mesh, has_files: bool) -> None:
 @final
 class _Tasks:
     """What the tasks of a job do. Making it checks the job's properties."""
-
-    written: Counter | None = None
-    """Takes the time and the files that programs have written; set by drivers up to 0.5.0."""
 
     def __init__(self, job: Job, counter: Counter) -> None:
         self._job, self._counter = job, counter
@@ -195,10 +190,9 @@ class _Tasks:
                 counts[name] += chunk.count(b"\n")
                 yield chunk
 
-        chunks, before = counted(chunks, "input"), None
+        chunks = counted(chunks, "input")
         if role in self._job.commands:
             folder, variables = shipping.prepare()
-            before = self.written and Snapshot(folder)
             variables |= child_variables(self._job.properties, "reduce" if role == "reducer" else "map")
             variables = self.inherited | variables_of(self._properties(role, index) | more) | variables
             chunks = Program(
@@ -210,11 +204,6 @@ class _Tasks:
             ).pipe(chunks, self._job.is_set("stream.non.zero.exit.is.failure", True))
         yield from counted(chunks, "output")
         self._counter.add(counts)
-        if (
-            before and self.written
-        ):  # an executor's tasks share a folder, so its last version of a file counts
-            files = written_files(before, f"{swarm.this_task().node}-{os.getpid()}")
-            self.written.add([(time.monotonic(), file) for file in files])
 
     def _properties(self, role: str, index: int) -> dict[str, str]:
         task, is_map = current_task(), role != "reducer"

@@ -259,13 +259,6 @@ def _in_our_terms(bundle: Bundle) -> dict[str, Any]:
     return {**dict(options.pop("resources")), **options, **dict(nodes)}
 
 
-def bundle_of_placement_group() -> None:
-    """Hold a bundle for a group that runs on a node of 0.2.0, which names this function."""
-    from swarm.reservations import holder_of
-
-    holder_of(None)()
-
-
 def _is_bundle(bundle: object) -> bool:
     amounts = list(bundle.values()) if isinstance(bundle, dict) else []
     return all([isinstance(amount, (int, float)) and amount >= 0 for amount in amounts]) and any(amounts)

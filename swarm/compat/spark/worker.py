@@ -42,7 +42,7 @@ class TaskSetup:
         cpus: of each task.
         driver_folders: on an embedded mesh, the driver's working folder and that of the added files. As in
             Spark's local mode, tasks use these. Elsewhere they run in a copy of the added files.
-        written: the counter that takes the files which a task writes there; of drivers up to 0.5.0.
+        written: unused; it keeps the place that it has in the pickles of release 0.9.
         driver_hash: the driver's :func:`sample_hash`, if the program's functions call `hash`.
     """
 
@@ -69,10 +69,7 @@ class TaskSetup:
             sys.meta_path.insert(0, _AfterImport)
         registry: dict[int, Any] = {}
         try:
-            with (
-                contextlib.chdir(folder),
-                _returning(self.written) if self.written else contextlib.nullcontext(),
-            ):
+            with contextlib.chdir(folder):
                 yield
         finally:
             _running.clear()
@@ -96,19 +93,6 @@ def _warn_of_hashes() -> None:
         "swarm: hash() gives other values here than in the driver: of None if this node has Python 3.11, of "
         "text if it has 32 bits or a SWARM_HASH_SEED; use swarm.datasets.stable_hash instead\n"
     )
-
-
-@contextlib.contextmanager
-def _returning(written: Any) -> Iterator[None]:
-    from swarm.adapter.files import Snapshot, written_files
-
-    before, task = Snapshot(Path.cwd()), current_task()
-    assert task is not None, "it runs in tasks only"
-    yield
-    written.add(files := written_files(before, f"task-{task.stage}-{task.partition}"))
-    for _, name, *_ in files:
-        with contextlib.suppress(OSError):  # else the executor would report it as lost
-            (before.root / name).unlink()
 
 
 class _AfterImport:

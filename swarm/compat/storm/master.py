@@ -16,7 +16,7 @@ import traceback
 from collections import Counter, deque
 from typing import Any, Final
 
-from swarm.adapter.nodes import WORKSPACE_LEVEL, feature_level, why_unavailable
+from swarm.adapter.nodes import why_unavailable
 from swarm.compat.storm.topology import WORKERS, Counts, Plan, Report, Topology, numbered
 from swarm.compat.storm.worker import run_worker
 from swarm.errors import ChannelError, NoCapacity, Refused, UnknownActor
@@ -238,9 +238,7 @@ class Master:
 
 def _is_usable(node: dict[str, Any]) -> bool:
     is_working = node["state"] == "alive" and not why_unavailable(node)
-    return (
-        is_working and feature_level(node) >= WORKSPACE_LEVEL and not str(node["platform"]).startswith("win")
-    )
+    return is_working and not str(node["platform"]).startswith("win")
 
 
 def _total(counts: list[Counts]) -> Counts:

@@ -43,6 +43,7 @@ Row: TypeAlias = tuple[str, bytes, bytes]
 Write: TypeAlias = Persist | Erase
 
 LAYOUT_VERSION: Final = 1
+"""A release that stores rows which earlier ones would misread raises this, and those then do not start."""
 SHRINK_BYTES_MIN: Final = 1024 * 1024
 """Less free space in the database is not worth rewriting it."""
 SHRINK_BYTES_MAX: Final = 16 * 1024 * 1024
@@ -230,6 +231,11 @@ class Journal:
             raise StorageError(self._explain(error)) from None
         self._connection = connection
         connection.text_factory = bytes  # a flipped bit makes text that is none: no error, but damage
+        if connection.execute("PRAGMA user_version").fetchone()[0] > LAYOUT_VERSION:
+            self._disconnect()
+            raise StorageError(
+                f"a later release of swarm has written {self.path}; install that release again"
+            )
         connection.execute("PRAGMA fullfsync=ON")  # on macOS, fsync stops at the drive's cache
         connection.execute("PRAGMA journal_mode=WAL")
         self._log_damage = _log_damage(connection, frames)

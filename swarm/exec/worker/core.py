@@ -69,7 +69,7 @@ from swarm.exec.worker.runs import Runs
 from swarm.exec.worker.slots import Slots
 from swarm.exec.worker.states import ExecutorState, Run, RunState
 from swarm.wire.executor_frames import CANCELLED, JOB_OVER, OUT_OF_TIME
-from swarm.wire.facts import Completion, Failure, Output, digest_of_inputs
+from swarm.wire.facts import Failure, Output, digest_of_inputs
 from swarm.wire.live import STREAMS_MAX
 from swarm.wire.messages import (
     ENCODING_SNAPSHOT,
@@ -175,13 +175,6 @@ class ExecCore:
         self._advance_clock(now)
         for assignment in assignments:
             self.lifecycle.admit(assignment, now)
-
-    def take_call(self, job: JobId, task: int, payload: bytes, result: Completion | None, now: float) -> None:
-        """Take a lent call for the run that waits for it, with the result that its client has, if any."""
-        self._advance_clock(now)
-        run = self.lifecycle.awaiting_calls(job).get(task)
-        if run is not None:
-            self.lifecycle.take_call(run, payload, result, now)
 
     def cancel(self, attempts: list[AttemptKey], now: float) -> None:
         """Drop attempts, killing the executors of running ones; nothing is reported about them."""

@@ -27,7 +27,7 @@ from swarm.exec.worker.reports import ExecCounts, add_times, completion_of
 from swarm.exec.worker.runs import EndedAttempts, Runs
 from swarm.exec.worker.slots import Slots
 from swarm.exec.worker.states import Run, RunState
-from swarm.wire.facts import Completion, Failure, Output, data_bytes, node_lost
+from swarm.wire.facts import Completion, Failure, Output, node_lost
 from swarm.wire.messages import KIND_COMPARISON, KIND_PROCESS
 from swarm.wire.orders import Assignment
 
@@ -113,8 +113,6 @@ class Lifecycle:
         self._runs.add(run)
         if assignment.pin:
             self._pinned.add(assignment)
-        if run.awaits_call():
-            run.missing_count = 1
         if not (self._finished and self._end_as_finished(run, now)):
             self._inputs.request(run, now)
 
@@ -163,21 +161,6 @@ class Lifecycle:
         run.digests, run.evidence, run.slot = digests, finished[0].evidence, finished[0].slot
         self.end(run, finished[1], finished[2], None, now)
         return True
-
-    def awaiting_calls(self, job: JobId) -> dict[int, Run]:
-        """Return the runs of a job that wait for their lent calls, by task."""
-        return {run.assignment.task: run for run in self._runs.of_job(job) if run.awaits_call()}
-
-    def take_call(self, run: Run, payload: bytes, result: Completion | None, now: float) -> None:
-        """Let a run that waits for its call go on, or end it with the result that its client has read."""
-        if result is not None and result.outputs is not None and data_bytes(result):
-            run.digests = [ref.digest or b"" for ref in run.assignment.inputs]
-            self.end(run, result.duration_s, result.outputs, None, now)
-        elif payload:
-            run.assignment.payload = payload
-            run.missing_count -= 1
-            if run.missing_count == 0:
-                self._dispatcher.make_ready(run)
 
     def _refuses_pinned(self, assignment: Assignment) -> bool:
         """Fail an attempt of a task that may have started before; return whether it was one."""

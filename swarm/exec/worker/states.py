@@ -36,7 +36,7 @@ from swarm.core.ids import AttemptKey, ObjectName
 from swarm.core.resources import HeldUnits
 from swarm.exec.worker.output_quota import TextRoom
 from swarm.wire.facts import digest_of_inputs
-from swarm.wire.messages import KIND_PROCESS, KIND_PYTHON
+from swarm.wire.messages import KIND_PROCESS
 from swarm.wire.orders import Assignment, without_attachment
 from swarm.wire.task_checkpoints import SNAPSHOT_MARK
 
@@ -164,10 +164,6 @@ class Run:
             return self.checkpoint_head
         is_own = saved.inputs_digest.removesuffix(SNAPSHOT_MARK) == digest_of_inputs(self.digests)
         return saved.data if is_own else b""
-
-    def awaits_call(self) -> bool:
-        """Return whether it is a lent call without its payload, as a leader older than 0.5 orders it."""
-        return not self.assignment.payload and self.assignment.kind == KIND_PYTHON
 
     def key(self) -> AttemptKey:
         """Return (job, task, attempt)."""

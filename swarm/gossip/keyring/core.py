@@ -59,7 +59,6 @@ from swarm.gossip.keyring.keys import SECRET_SIZE, KeyOrder, MeshKey, take_key
 from swarm.gossip.keyring.ring import Ring
 from swarm.gossip.table.members import Member
 from swarm.wire.codec import pack, unpack_body_untrusted
-from swarm.wire.levels import LEVEL_0_9, level_of
 
 BEACON_ADDRESS_COUNT: Final = 8
 
@@ -427,7 +426,7 @@ class Keyring:
 
     def _plan_sync(self) -> None:
         """Choose the members with whose lists this one is compared next."""
-        peers = [peer for peer, member in self._there.items() if level_of(member.facts) >= LEVEL_0_9]
+        peers = list(self._there)
         self._unsynced = self._rng.sample(peers, self._config.fanout)
 
     def _advance(self, now: float) -> None:

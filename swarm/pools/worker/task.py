@@ -18,7 +18,6 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, Final, NamedTuple, final
 
-import swarm
 from swarm.adapter import confinement, workers
 from swarm.adapter.traces import MISSING, judge
 from swarm.pools.acceptance.global_watch import Changes, GlobalWatch, with_spawned_script
@@ -356,20 +355,6 @@ def _locale() -> str:
 
 def _content(part: bytes | str | Path) -> bytes:
     return part if isinstance(part, bytes) else Path(part).read_bytes()
-
-
-@final
-class _Refusal:
-    """Unpickles as a `Reply` with no more fields than 0.6.0 knows."""
-
-    def __reduce__(self) -> tuple[Any, ...]:
-        reason = f"the nodes have swarm {swarm.__version__}; install that release on this computer too"
-        return Reply, ((), 0.0, [], None, 0, NEEDS_CLIENT, reason)
-
-
-def run_batch(*_arguments: Any) -> object:
-    """Refuse a client of 0.6.0, which cannot judge a batch. It then runs the pool on its own computer."""
-    return _Refusal()
 
 
 def import_ahead(state: bytes, variables: dict[str, str], imports: Sequence[str]) -> None:

@@ -36,7 +36,6 @@ from swarm.wire.live import rows_for_all
 from swarm.wire.messages import (
     ANSWER,
     ASK,
-    AWAITED_CALLS,
     CLIENT_ACCEPTED,
     CLIENT_CALL,
     CLIENT_LEND,
@@ -85,7 +84,7 @@ LEADER_OPS: Final = (
     LEND,
     FILES_OP,
 )
-OWN_OPS: Final = ("status", "nodes", AWAITED_CALLS)
+OWN_OPS: Final = ("status", "nodes")
 AGAIN_S: Final = 0.3
 ARRAY_32: Final = b"\xdd"
 """How a msgpack array begins whose length follows in four bytes."""
@@ -313,9 +312,7 @@ class Gateway:
         return ""
 
     def _take_call(self, question: Question, now: float) -> None:
-        if question.op == AWAITED_CALLS and self._leader == self._me:
-            self._take_call(Question(question.session, question.request, LEND, question.args), now)
-        elif question.op in OWN_OPS:
+        if question.op in OWN_OPS:
             self._effects.append(question)
         elif question.op == "close":
             self._end_group(now)

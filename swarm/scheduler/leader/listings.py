@@ -16,7 +16,6 @@ from swarm.scheduler.recovery.inventory import Found
 from swarm.scheduler.recovery.loading import read_meta
 from swarm.scheduler.term import Part, Term
 from swarm.wire.files import is_name_record
-from swarm.wire.levels import LEVEL_0_5
 from swarm.wire.processes import LIST
 
 LISTS: Final = ("jobs", LIST)
@@ -67,7 +66,7 @@ class Listings(Part):
             return False
         if term.records.verdict(first) or term.records.forgotten(first, last):
             return False
-        nodes = [node for node, one in term.workers.items() if node != term.me and one.level >= LEVEL_0_5]
+        nodes = [node for node in term.workers if node != term.me]
         return term.records.tombstone_search.is_pending(first, last, nodes, asked.at, now)
 
     def name_unread(self) -> None:

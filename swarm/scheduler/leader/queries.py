@@ -50,7 +50,7 @@ def answer_question(
     """
     if op == "jobs":
         listed, script = [job for job in jobs.values() if job.parts_added or job.meta], args.get("script")
-        if isinstance(script, str):  # a client of 0.8.0 asks for these twice a second
+        if isinstance(script, str):
             listed = [job for job in listed if job.meta.get("parent") == script or short(job.job) == script]
         return (True, [_listed(job, records, watches, dispatcher, now) for job in listed])
     if op == "submitted":
@@ -100,14 +100,8 @@ def _tell_results(
         return (True, finished_tasks(job, records, args.get("first"), args.get("graph") is True))
     if op == "results":
         results = {**results_of(job, cursor, args.get("first"), only=only), **about_stdout(job)}
-        # An older client would take a snapshot for no files, and outdated results for reused ones.
-        if (
-            args.get("first") == 0
-            and "level" not in args
-            and ("keeps_stdout" in results or "reused" in results)
-        ):
-            message = f"the results of job {short(job.job)} need swarm 0.7 or later; upgrade swarm here"
-            return refused(message)
+        if args.get("first") == 0 and "level" not in args:  # only here does a client show its age
+            return refused("this computer's swarm is too old to read results; install the nodes' release")
         return (True, cursor.finish(results, op))
     if op == "outcomes" and args.get("steps") is True:
         return (True, cursor.finish(step_rows(job, cursor), LIST))

@@ -38,8 +38,6 @@ from swarm.scheduler.replication.drain import movable_scripts, only_on
 from swarm.scheduler.replication.loans import failures_for, lost_inputs_untrusted
 from swarm.scheduler.replication.snapshots import has_lost_segments
 from swarm.scheduler.term import TIMER_EXPIRE, TIMER_REQUESTS
-from swarm.scheduler.workers import lowest_level
-from swarm.wire.levels import LEVEL_0_2
 from swarm.wire.messages import ANSWER, INTENT_CANCEL, LEND
 from swarm.wire.processes import META_KEY, PROCESS_OPS
 from swarm.wire.snapshots import is_segment
@@ -196,14 +194,12 @@ class Requests:
         return (True, alone)
 
     def answer_checkpoint(self, asked: Request, now: float) -> Answer:
-        """Propose a checkpoint of a session; there is none while a member could not lead a job with one."""
-        # Not under "job": a leader of 0.1.0 then says no, whatever it knows, and the client can tell why.
+        """Propose a checkpoint of a session."""
         job = find_job(self._jobs, asked.args.get("session"))
         if not isinstance(job, Job):
             return (True, {"checkpoint": None, "pause_s": self._term.config.collect_s})
         self._term.touched[job.job] = True
-        is_mixed = lowest_level(self._dispatcher.workers) < LEVEL_0_2
-        return (True, propose(job, None if is_mixed else asked.args.get("after"), self._term.config))
+        return (True, propose(job, asked.args.get("after"), self._term.config))
 
     def answer_lender(self, asked: Request, now: float) -> Answer:
         """Answer which lent data of a job its client has to upload again."""

@@ -64,7 +64,6 @@ from swarm.scheduler.workers import CUT_S, Worker, nearest_miss
 from swarm.wire.batches import BYTES_MAX, cut_rows, weight_of
 from swarm.wire.facts import Completion
 from swarm.wire.job_part import AVOID, TaskOptions
-from swarm.wire.levels import LEVEL_0_4, LEVEL_0_5, LEVEL_0_6
 from swarm.wire.messages import (
     ASSIGN,
     CANCEL_ATTEMPTS,
@@ -748,10 +747,10 @@ class Dispatcher:
         _flush(self._bring, OBJECT_GIVE, effects)
         for node, rows in self._assign.items():
             pause_s = self.batching.take_report_pause_s(node)
-            is_told = (self.stores_results or pause_s > 0) and self.workers[node].level >= LEVEL_0_5
+            is_told = self.stores_results or pause_s > 0
             for batch in cut_rows(rows):
                 body: list[object] = [batch, self.stores_results, pause_s] if is_told else [batch]
-                if node in self._own and self.workers[node].level >= LEVEL_0_6:
+                if node in self._own:
                     body = [batch, self.stores_results, pause_s, list(self._own[node])]
                 effects.append(Message(node, ASSIGN, body))
         self._assign.clear()
@@ -766,7 +765,7 @@ class Dispatcher:
 def _keeps_payload(job: Job, task: Task, worker: Worker) -> bool:
     """Return whether another node has the part of a task. One that has lost it gives the task back."""
     holding = job.records.get(worker.node)
-    is_able = worker.level >= LEVEL_0_4 and not worker.is_leader and not task.retractions
+    is_able = not worker.is_leader and not task.retractions
     if task.index in job.calls.held:
         return is_able and worker.node == job.calls.held[task.index].entry
     is_kept = holding is not None and task.part in holding.parts

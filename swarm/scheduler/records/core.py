@@ -152,7 +152,6 @@ class JobRecords:
         self._news: Final[list[News]] = []
         self.pulls = Pulls(self._records, self._effects, self._news)
         self.history = History(config.slice_jobs, self._effects, self._news)
-        self._puller: NodeId = b""  # the last leader that said that it pulls pages; one of 0.2.0 is sent all
         self.counts: dict[str, int] = {
             "malformed": 0,
             "conflicting_parts": 0,
@@ -196,15 +195,11 @@ class JobRecords:
                 self._offer(job)
             self._untold = {}
 
-    def offer(self, leader: NodeId, is_pulling: bool = False, takes_history: bool = False) -> None:
-        """Offer all jobs held here to a leader that asked; one that does not pull is sent all completions.
-
-        One that `takes_history` asks for the older of the ended jobs later.
-        """
+    def offer(self, leader: NodeId) -> None:
+        """Offer all jobs held here to a leader that asked; it asks for the older of the ended ones later."""
         if leader == self._me:
             return
-        self._puller = leader if is_pulling else b""
-        older = self._older_ended() if takes_history else {}
+        older = self._older_ended()
         if older:
             self._effects.append(Message(leader, RECORD_HISTORY, [NAMED, list(older)]))
         self._report(leader, [job for job in self._records if job not in older])
@@ -265,10 +260,10 @@ class JobRecords:
         """Send the newest pages of a job that fit into `room` bytes, and all digests; return the bytes."""
         record, size = self._records[job], 0
         facts, pages = record.facts, record.facts.pages()
-        for page in pages[-PUSHED_PAGES:] if leader == self._puller else pages:
-            if size + facts.size_of(page) <= room or leader != self._puller:
+        for page in pages[-PUSHED_PAGES:]:
+            if size + facts.size_of(page) <= room:
                 size += self.send_page(leader, job, page)
-        if pages and leader == self._puller:
+        if pages:
             digests = {page: facts.digest_of(page) for page in pages}
             self._effects.append(Message(leader, FACTS, [job, [], digests, len(facts) * record.is_kept]))
         return size

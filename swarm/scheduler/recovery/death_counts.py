@@ -19,9 +19,8 @@ from swarm.scheduler.jobs.task_states import Task
 from swarm.scheduler.placement.node_deaths import FREE_DEATHS, HEALTHY_S, begun_on, pause_after
 from swarm.scheduler.recovery.earlier_winners import CHOOSER
 from swarm.scheduler.term import Part, Term
-from swarm.scheduler.workers import Worker, lowest_level
+from swarm.scheduler.workers import Worker
 from swarm.wire.facts import Completion, Failure
-from swarm.wire.levels import LEVEL_0_3
 from swarm.wire.messages import ERROR_NODE
 
 SUSPECTS_MAX: Final = 32
@@ -119,8 +118,6 @@ class NodeDeaths(Part):
 
     def _record(self, job: Job, task: Task, node: NodeId) -> bool:
         """Add the next death of a node to the facts of a job; return whether it is new."""
-        if lowest_level(self.term.workers) < LEVEL_0_3:
-            return False  # to a leader of 0.1.0 it would be a failed attempt
         failure = Failure(ERROR_NODE, "", "its node may have been lost")
         attempt = (
             COUNT_BASE + (int.from_bytes(node[:3], "big") >> 4 << 10) + self._next_number(job, task, node)

@@ -14,9 +14,8 @@ from swarm.core.ids import NODE_ID_SIZE, JobId, name_of
 from swarm.scheduler.jobs.parentage import ScriptAttempt
 from swarm.scheduler.recovery.earlier_winners import CHOOSER
 from swarm.scheduler.term import Term
-from swarm.scheduler.workers import Worker, lowest_level
+from swarm.scheduler.workers import Worker
 from swarm.wire.facts import Completion, Failure
-from swarm.wire.levels import LEVEL_0_3
 from swarm.wire.messages import ERROR_NODE
 
 START_BASE: Final = 2**29
@@ -32,8 +31,8 @@ def started_attempt(fact: Completion) -> int:
 
 def record_starts(term: Term, given: list[tuple[JobId, int, int, Worker]], now: float) -> bool:
     """Record and clear (job, task, attempt, node) of the scripts that a pass gave out; return if any."""
-    is_recorded = len(given) > 0 and lowest_level(term.workers) >= LEVEL_0_3
-    for job, task, attempt, worker in given if is_recorded else []:
+    is_recorded = len(given) > 0
+    for job, task, attempt, worker in given:
         why = _why_again(term, term.records.facts_of(job).of_task(task))
         note = Failure(ERROR_NODE, name_of(worker.node, term.names), why)
         place = worker.node + (worker.instance if isinstance(worker.instance, bytes) else b"")

@@ -69,7 +69,6 @@ from swarm.scheduler.term import (
 )
 from swarm.wire.codec import Body, body_of
 from swarm.wire.facts import Completion
-from swarm.wire.levels import LEVEL_0_1, LEVEL_0_2
 from swarm.wire.messages import JOB_FORGET, REPORT_WANTED
 from swarm.wire.processes import META_KEY
 
@@ -156,8 +155,8 @@ class Takeover:
             return False
         self._dispatcher.now = now
         attempts, copies = attempts_untrusted(sender, body), copies_untrusted(sender, body)
-        level = LEVEL_0_2 if body.has_more() and body.take_bool() else LEVEL_0_1
-        self._dispatcher.raise_level(worker, body.take_int() if body.has_more() else level)
+        if body.has_more() and body.take_bool() and body.has_more():
+            self._dispatcher.raise_level(worker, body.take_int())
         worker.has_reported = True
         self._term.touch(
             [job.job for job in self._jobs.values() if job.scope is not None or META_KEY in job.meta]

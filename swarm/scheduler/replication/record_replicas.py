@@ -32,7 +32,6 @@ from swarm.scheduler.records.replica_selection import Keeper, are_enough, choose
 from swarm.scheduler.replication.record_copy import Copying
 from swarm.scheduler.term import Part, Term
 from swarm.wire.facts import Completion
-from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4
 from swarm.wire.messages import KIND_DATA
 
 FACTS_FLUSH_S: Final = 0.1
@@ -254,7 +253,7 @@ class Custody(Part):
                 continue
             for node in self._listeners(job_id):
                 worker = self.term.workers.get(node)
-                keeps_own = worker is not None and worker.level >= LEVEL_0_3
+                keeps_own = worker is not None
                 lacking = [one for one, holder in fresh if holder != node or not keeps_own]
                 self._records.send_facts(node, job_id, lacking)
         self._tell_others(now)
@@ -281,7 +280,7 @@ class Custody(Part):
     def update_keepers(self, job: JobId, nodes: list[NodeId], now: float) -> list[NodeId]:
         """Return those of `nodes` that keep a job and can fill in results, having sent them all its facts."""
         workers, told = self.term.workers, self._told.get(job, {})
-        able = [node for node in nodes if node in workers and workers[node].level >= LEVEL_0_4]
+        able = [node for node in nodes if node in workers]
         keepers = [node for node in able if node in told and node != self._me]
         calls = self.term.jobs[job].calls
         if calls.sizes:  # the others have stubs

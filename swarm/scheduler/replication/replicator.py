@@ -27,7 +27,6 @@ from swarm.scheduler.replication.routes import Route, can_fetch, choose_route
 from swarm.scheduler.term import Part, Term
 from swarm.scheduler.workers import Worker
 from swarm.wire.batches import cut_rows
-from swarm.wire.levels import LEVEL_0_1
 from swarm.wire.messages import OBJECT_KEEP, OBJECT_PUSH, OBJECT_WANTED, RELEASE_OBJECTS
 from swarm.wire.orders import InputRef
 
@@ -103,7 +102,7 @@ class Entry:
         self.wanted, self.most, self.must_sync, self.is_draft = 0, 0, False, False
         self.is_urgent, self.is_optional, self.weight = False, False, 1
         self.tracked_at = math.inf
-        self.level, self.not_before, self.uses = LEVEL_0_1, 0.0, 0
+        self.not_before, self.uses = 0.0, 0
         self.preferred: list[NodeId] = []
         self.replicas: dict[NodeId, Replica] = {}
         self.takers: dict[NodeId, float] = {}
@@ -460,7 +459,7 @@ class Replicator(Part):
         return [one for one in self._able(entry) if one.host != staying[0].host]
 
     def _able(self, entry: Entry) -> list[Worker]:
-        return [one for one in self._workers.values() if one.takes_replicas() and one.level >= entry.level]
+        return [one for one in self._workers.values() if one.takes_replicas()]
 
     def _transfer(self, entry: Entry, holders: list[Worker], taker: Worker | None, now: float) -> float:
         """Order one more replica, for a taker or not; return when to look again."""

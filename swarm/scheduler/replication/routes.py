@@ -12,7 +12,6 @@ from hashlib import blake2b
 from typing import Final, final
 
 from swarm.scheduler.workers import Worker
-from swarm.wire.levels import LEVEL_0_3
 
 
 @final
@@ -71,7 +70,7 @@ def choose_route(
         until = min([target.cut_from.get(holder.node, 0.0) for holder in holders])
         routes.append(Route(target, None, until if until > now else 0.0, cost + min(failures), tie))
         for holder in holders:
-            if min(holder.level, target.level) >= LEVEL_0_3 and holder.has_reported:
+            if holder.has_reported:
                 until = holder.cut_to.get(target.node, 0.0)
                 push_cost = cost + 1.5 + len([end for end in holder.cut_to.values() if end > now]) / 4
                 routes.append(Route(target, holder, until if until > now else 0.0, push_cost, tie))

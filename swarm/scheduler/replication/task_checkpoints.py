@@ -15,7 +15,6 @@ from swarm.core.ids import JobId, NodeId, short
 from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.workers import Worker
 from swarm.wire.codec import list_of, pack, unpack_untrusted
-from swarm.wire.levels import LEVEL_0_2
 from swarm.wire.messages import TASK_CHECKPOINT
 from swarm.wire.task_checkpoints import DURABLE, ORDINARY, PINNED, TaskCheckpoint, checkpoint_row_untrusted
 
@@ -102,7 +101,7 @@ class TaskCheckpoints:
                     self.effects.append(Message(node, TASK_CHECKPOINT, [job_id, index, None]))
 
     def _others(self, workers: dict[NodeId, Worker]) -> list[NodeId]:
-        return [node for node, worker in workers.items() if node != self._me and worker.level >= LEVEL_0_2]
+        return [node for node in workers if node != self._me]
 
     def _put(self, job: JobId, task: int, saved: TaskCheckpoint) -> None:
         self._bytes -= self._sizes.pop((job, task), 0)

@@ -16,7 +16,6 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.records.job_facts import Holding
 from swarm.scheduler.term import Part, Term
 from swarm.scheduler.workers import Worker
-from swarm.wire.levels import LEVEL_0_2
 from swarm.wire.messages import JOB_TRIM
 
 
@@ -41,7 +40,7 @@ class Trimming(Part):
         effects: list[Effect] = []
         for node, worker in workers.items():
             is_free = is_replicated or is_everywhere or node in having
-            if is_free and worker.has_reported and worker.level >= LEVEL_0_2 and told.get(node) != number:
+            if is_free and worker.has_reported and told.get(node) != number:
                 told[node] = number
                 effects.append(Message(node, JOB_TRIM, [job.job, number, scope.to_wire(), is_replicated]))
         return effects

@@ -25,7 +25,6 @@ from swarm.scheduler.validation.reputation import Reputation
 from swarm.scheduler.validation.verdicts import failure_of, who_answered
 from swarm.scheduler.workers import Worker
 from swarm.wire.facts import Completion, Failure
-from swarm.wire.levels import LEVEL_0_2
 from swarm.wire.messages import ERROR_NODE
 from swarm.wire.validation import DIFFERENT, EQUAL
 
@@ -287,9 +286,7 @@ class Validator(Part):
         dispatcher, options = self._dispatcher, task.spec.options
         holders = [vote.node for vote in votes if vote.is_large]
         gone = [node for node in holders if node not in dispatcher.workers]
-        fitting = [
-            one for one in dispatcher.workers.values() if one.could_run(options) and one.level >= LEVEL_0_2
-        ]
+        fitting = [one for one in dispatcher.workers.values() if one.could_run(options)]
         able = [worker for worker in fitting if _reaches(worker, holders, now)]
         if gone or (fitting and not able):
             reach = [len([one for one in fitting if _reaches(one, [node], now)]) for node in holders]

@@ -106,11 +106,6 @@ def test_the_leader_of_the_moment_comes_last(tmp_path, monkeypatch):
     assert [row["name"] for row in turns][-1] == "c"
 
 
-def test_a_node_of_an_earlier_release_is_skipped(tmp_path):
-    with pytest.raises(Skipped, match=r"swarm 0\.2\.0 takes no such orders; upgrade it once with pip"):
-        Rollout("upgrade", tmp_path, new_invitation(), 1, 1).upgrade({"version": "0.2.0"}, {})
-
-
 @pytest.mark.parametrize(("version", "compiled"), [("0.10.0", False), ("0.9.0", True)])
 def test_a_node_goes_back_only_to_wheels_that_were_named(version, compiled, tmp_path, monkeypatch):
     state = {"isolated": False, "platform": this_platform(), "version": version, "compiled": compiled}

@@ -18,6 +18,7 @@ from swarm.scheduler.records.write_path import PartAccepted
 from swarm.wire.codec import Body
 from swarm.wire.facts import Completion, Failure, Output, digest_of_inputs
 from swarm.wire.job_part import JobPart
+from swarm.wire.levels import LEVEL
 from swarm.wire.messages import (
     ASK,
     ASSIGN,
@@ -31,6 +32,8 @@ from swarm.wire.messages import (
     OBJECT_KEEP,
     OBJECT_KEPT,
     OBJECT_LOST,
+    OBJECT_PUSH,
+    OBJECT_PUSHED,
     RECORD_STORE,
     RELEASE_OBJECTS,
     REPORT_WANTED,
@@ -92,6 +95,7 @@ def facts_of(**changed: object) -> dict[str, object]:
         "python": "3.11",
         "speed": 1.0,
         "instance": 1,
+        "level": LEVEL,
     }
     return {**facts, "tags": [], **changed}
 
@@ -288,6 +292,17 @@ class SchedulerEnv:
     def take_updates(self, node: NodeId = ONE) -> list[Update]:
         """Take what a watcher was told."""
         return [Update(body) for body in self.take(JOB_UPDATE, node)]
+
+    def fail_pushes(self) -> list[tuple[NodeId, NodeId]]:
+        """Let the nodes that were told to push an object say that they could not; return (node, target)."""
+        pushes: list[tuple[NodeId, NodeId]] = []
+        for message in [one for one in self.outbox if one.kind == OBJECT_PUSH]:
+            self.outbox.remove(message)
+            *name, _, target = Body(message.body).take_body().take_list()
+            assert isinstance(target, bytes)
+            self.receive(message.peer, OBJECT_PUSHED, [*name, target, False])
+            pushes.append((message.peer, target))
+        return pushes
 
     def check_empty(self) -> None:
         """Fail when anything was sent that no test expected."""

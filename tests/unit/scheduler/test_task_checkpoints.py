@@ -12,7 +12,7 @@ from swarm.wire.task_checkpoints import CHECKPOINT_SIZE_MAX, DURABLE, PINNED, Ta
 from tests.unit.scheduler.scheduler_builder import JOB, ME, ONE, TWO
 from tests.unit.scheduler.validation.test_validator import begun, quorum
 
-WORKERS = {node: Worker(node, {"level": 3}) for node in (ME, ONE, TWO)}
+WORKERS = {node: Worker(node, {}) for node in (ME, ONE, TWO)}
 
 
 def saved(serial, data=b"state"):

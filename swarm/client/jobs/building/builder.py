@@ -86,7 +86,7 @@ from swarm.wire.job_part import (
     digest_of_task,
 )
 from swarm.wire.lent_calls import without_payloads
-from swarm.wire.levels import LEVEL_0_10
+from swarm.wire.levels import LEVEL_0_10, OLDEST_LEVEL
 from swarm.wire.messages import INLINE_SIZE_MAX, KIND_DATA, KIND_GROUP, KIND_PYTHON, KIND_SCRIPT
 from swarm.wire.orders import REFERRED_BYTES_MIN
 from swarm.wire.ranges import MARK
@@ -993,7 +993,7 @@ class JobBuilder:
             workspace = environments.workspaces.get(options.environment)
             if workspace is not None and workspace.is_live and workspace.is_partial:
                 options = at_level(options, LEVEL_0_10)  # an older node would miss files in silence
-        return options
+        return at_level(options, OLDEST_LEVEL)  # for a leader of that level, which an older node may join
 
     def _append_input(self, data: Data) -> int:
         """Return the task of an input. A session needs no packs: its backlog and checkpoints bound it."""

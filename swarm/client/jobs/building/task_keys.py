@@ -31,7 +31,6 @@ from swarm.serialization.serialize import Reference, split_folder, stable_digest
 from swarm.wire.codec import pack
 from swarm.wire.facts import digest_of
 from swarm.wire.job_part import KEYS_MAX, TaskOptions
-from swarm.wire.levels import LEVEL_0_1
 
 if TYPE_CHECKING:
     from swarm.workspace.manifest import Manifest
@@ -157,6 +156,6 @@ class TaskKeys:
             workspace = b"" if has_own_workspace else given.workspace  # its name follows from its path
             environment = pack([variables, given.working_dir, given.modules, given.requirements, workspace])
             python = options.python_need()
-            stable = changed(options, environment=environment, python=python, level=LEVEL_0_1, signer="")
+            stable = changed(options, environment=environment, python=python, level=1, signer="")
             self._options[options] = digest_of(pack(stable.to_wire()))
         return self._options[options]

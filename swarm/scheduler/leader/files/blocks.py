@@ -21,7 +21,6 @@ from swarm.scheduler.replication.replicator import LOOK_S, Entry, Owner, Replica
 from swarm.scheduler.term import Term
 from swarm.scheduler.workers import Worker
 from swarm.wire.files import BlockRef, Row
-from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4
 from swarm.wire.messages import BLOCK_REPAIR, ENCODING_RAW
 from swarm.wire.orders import InputRef
 
@@ -101,7 +100,7 @@ class Blocks(Owner):
 
     def takers(self) -> list[Worker]:
         """Return the members that may be given blocks."""
-        return [one for one in self.term.workers.values() if one.takes_replicas() and one.level >= LEVEL_0_3]
+        return [one for one in self.term.workers.values() if one.takes_replicas()]
 
     def holders(self, name: ObjectName) -> list[NodeId]:
         """Return the members that have a block intact, or else those that have it damaged."""
@@ -212,7 +211,7 @@ class Blocks(Owner):
                 del self._blocks[entry.key]
             return False
         entry.wanted, entry.most = block.copies, block.copies if block.files else 0
-        entry.level, entry.must_sync = LEVEL_0_3, is_committing or len(block.going) > 0
+        entry.must_sync = is_committing or len(block.going) > 0
         entry.not_before = self._repair_from if block.files else 0.0
         entry.is_urgent, entry.weight = not block.files, max(1, block.ref.size // WEIGHT_BYTES)
         if not block.files:  # not far ahead: the timer stays in the heap when the block has become a file's
@@ -239,7 +238,7 @@ class Blocks(Owner):
 
     def _repair(self, entry: Entry, block: Block, damaged: list[Worker], now: float) -> None:
         """Have the holders of damaged copies exchange chunks, and further nodes keep what is left."""
-        able = [one for one in self.takers() if one.level >= LEVEL_0_4]
+        able = self.takers()
         repairers = sorted([one.node for one in damaged + able])
         if repairers != block.repairers:
             block.repairers, block.repair_at, block.repair_pause_s = repairers, now, REPAIR_FIRST_S

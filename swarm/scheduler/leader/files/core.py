@@ -238,7 +238,6 @@ class Files(Part):
             )
 
     def _answer(self, call: _Call, ok: bool, value: object) -> None:
-        # A writer of 0.3.0 takes only an empty answer for success.
         if isinstance(value, dict) and call.asked.args.get("do") != "write":
             value.update(self._attendance.gaps(self.absences, self.absences.is_amnesiac))
         self.term.effects.append(call.asked.reply(ok, value))

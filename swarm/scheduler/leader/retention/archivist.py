@@ -15,14 +15,14 @@ from collections.abc import Iterator
 from typing import Final, final
 
 from swarm.core.effects import Message, SpillObject
-from swarm.core.ids import INDEX_MAX, JOB_ID_SIZE, JobId, NodeId, ids_beginning, short
+from swarm.core.ids import JOB_ID_SIZE, JobId, NodeId, ids_beginning, short
 from swarm.scheduler.background import Background
 from swarm.scheduler.jobs.job import VERDICT_CANCELLED, Job
 from swarm.scheduler.leader.job_rows import final_row
 from swarm.scheduler.leader.queries import CODE_FAILED
 from swarm.scheduler.leader.retention.archive import PAGE_BYTES, large_objects, pack_archive
 from swarm.scheduler.leader.retention.archive_reader import ArchiveReader, Request
-from swarm.scheduler.leader.retention.periods import LARGE_TASKS, keep_of, period_text, ttl_of
+from swarm.scheduler.leader.retention.periods import keep_of, period_text, ttl_of
 from swarm.scheduler.leader.subscriptions import Watches
 from swarm.scheduler.records.archived_jobs import ARCHIVE_TASK, pack_objects
 from swarm.scheduler.records.job_facts import JobRecord
@@ -31,10 +31,8 @@ from swarm.scheduler.recovery.loading import verdict_of
 from swarm.scheduler.replication.replicator import Entry, Owner, Replicator
 from swarm.scheduler.replication.snapshots import result_head
 from swarm.scheduler.term import Term
-from swarm.scheduler.workers import lowest_level
 from swarm.wire.codec import Body
 from swarm.wire.facts import digest_of
-from swarm.wire.levels import LEVEL_0_2, LEVEL_0_3
 from swarm.wire.messages import ENCODING_RAW, JOB_FORGET, KIND_DATA, KIND_PYTHON
 from swarm.wire.orders import InputRef
 
@@ -85,12 +83,9 @@ class Archivist(Owner):
         keep_s, record = keep_of(job, self._config), self._records.record(job.job)
         if record is None or record.is_oversized:  # its archive would lack results
             return math.inf
-        # A node of 0.1.0 drops all objects of a job that gets a tombstone, and one of 0.2.0 reads no pages.
-        level = lowest_level(self._workers)
-        may_archive = level >= LEVEL_0_3 or (level == LEVEL_0_2 and len(job.tasks) <= LARGE_TASKS)
         idle_s = now - max(self._begun.get(job.job, now), self._synced_at)
         is_writing = self._background.has(job.job)
-        is_stuck = not may_archive or (idle_s >= self._config.session_ttl_s and not is_writing)
+        is_stuck = idle_s >= self._config.session_ttl_s and not is_writing
         is_crowded = job.is_crowded_out or len(self._jobs) > self._config.jobs_max // 2
         why = ""
         if (job.is_crowded_out and not keep_s) or (is_crowded and is_stuck and keep_s):
@@ -106,10 +101,9 @@ class Archivist(Owner):
         is_whole = len(draft) > 0 and all(
             [len(self._replicator.holders_of(job.job, ref)) > 0 for ref in draft]
         )
-        if may_archive and not is_whole and not is_writing:
+        if not is_whole and not is_writing:
             self._begun.setdefault(job.job, now)
-            page_bytes = PAGE_BYTES if level >= LEVEL_0_3 else INDEX_MAX
-            self._background.add(job.job, self._write(job, record, page_bytes), now)
+            self._background.add(job.job, self._write(job, record, PAGE_BYTES), now)
             self._background.defer(job.job, True, now)
         return now + max(self._config.session_ttl_s, ttl_of(job, self._config))
 
@@ -189,7 +183,7 @@ class Archivist(Owner):
     def update(self, entry: Entry, now: float) -> bool:
         """Say how many replicas a page or a result is to have."""
         config = self._config
-        entry.level, entry.must_sync = LEVEL_0_2, entry.key[0] in self._drafts
+        entry.must_sync = entry.key[0] in self._drafts
         entry.not_before = 0.0 if entry.must_sync else self._check_from
         entry.wanted = config.replicas if entry.key[1] == ARCHIVE_TASK else config.result_copies
         return True

@@ -9,7 +9,6 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.leader.retention.periods import keep_of
 from swarm.scheduler.leader.subscriptions import Watches
 from swarm.scheduler.term import Part, Term
-from swarm.wire.levels import LEVEL_0_2, LEVEL_0_4
 
 PAUSE_S: Final = 2.0
 BYTES_S: Final = 50_000
@@ -50,7 +49,6 @@ class LogReplicas(Part):
         """Send the last `count` rows of a log, or all, to keepers; return the most bytes that one gets."""
         workers, size = self.term.workers, 0
         for node in keepers:
-            if node in workers and workers[node].level >= LEVEL_0_2:
-                wanted = count if workers[node].level >= LEVEL_0_4 else 0
-                size = max(size, self._records.send_log(node, job, wanted))
+            if node in workers:
+                size = max(size, self._records.send_log(node, job, count))
         return size

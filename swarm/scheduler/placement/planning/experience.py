@@ -20,7 +20,6 @@ from swarm.scheduler.placement.planning.links import VOTES_MAX, Links
 from swarm.scheduler.workers import Worker
 from swarm.wire.batches import cut_rows
 from swarm.wire.codec import Body, body_of
-from swarm.wire.levels import LEVEL_0_2
 from swarm.wire.messages import ESTIMATES
 
 HEIRS: Final = 4
@@ -81,9 +80,7 @@ class Experience:
 
     def tell(self, workers: dict[NodeId, Worker], me: NodeId, now: float) -> list[Effect]:
         """Return the messages that bring the heirs up to date; one that is new is told everything."""
-        others = [
-            one for one in workers.values() if one.node != me and one.has_reported and one.level >= LEVEL_0_2
-        ]
+        others = [one for one in workers.values() if one.node != me and one.has_reported]
         heirs = sorted(others, key=_by_fitness)[:HEIRS]
         estimates, links = self.estimates, self.links
         nodes: list[object] = [

@@ -10,6 +10,7 @@ from swarm.core.errors import ConfigError
 from swarm.core.machines import CPU, cpu_bits, machine_tags
 from swarm.core.variants import conditions_in, first_met
 from swarm.scheduler.workers import Worker
+from swarm.wire.levels import LEVEL
 
 THREE = {"arch=amd64, avx2": ["./fast"], "arch=arm64 memory>=2G": ["./large"], "arch=arm64": ["./small"]}
 
@@ -30,7 +31,7 @@ def test_the_leader_and_the_node_agree_on_who_has_a_variant(arch, tags, memory, 
         first_met(conditions_in(options.tags[0]), [*tags, f"arch={arch}"], {"memory": float(memory)})
         == chosen
     )
-    facts = {"cores": 1.0, "arch": arch, "tags": tags, "memory": memory, "version": "0.2.0"}
+    facts = {"cores": 1.0, "arch": arch, "tags": tags, "memory": memory, "level": LEVEL}
     why = Worker(b"", facts).why_unfit(options)
     assert (f"no variant for it (arch={arch})" in why) if chosen < 0 else why == ""
 

@@ -11,6 +11,7 @@ from swarm.wire.messages import (
     ANSWER,
     ASK,
     COMPLETIONS,
+    ESTIMATES,
     FACTS,
     INTENT_CLOSE,
     INTENT_END,
@@ -59,11 +60,27 @@ def test_the_keepers_of_a_record_get_the_facts_soon() -> None:
     env.submit(bag(2))
     env.receive(ONE, RECORD_OFFER, [[[JOB, [0], 1, False, 0]]])
     given = env.take_given(2)
+    given.sort(key=lambda one: one.node != ME)
     env.done(given[0])
     assert env.take(FACTS) == []
     env.wait(0.1)
     assert len(env.take(FACTS, ONE)) == 1
     env.done(given[1])
+    assert env.take(FACTS) == [], "it keeps its own"
+    env.take(JOB_INTENT)
+    env.take(ESTIMATES)
+    env.check_empty()
+
+
+def test_the_keepers_of_a_record_get_its_last_fact_at_once() -> None:
+    env = SchedulerEnv(2)
+    env.submit(bag(2))
+    env.receive(ONE, RECORD_OFFER, [[[JOB, [0], 1, False, 0]]])
+    first, last = sorted(env.take_given(2), key=lambda one: one.node == ME)
+    env.done(first)
+    env.wait(0.1)
+    env.take(FACTS)
+    env.done(last)
     assert len(env.take(FACTS, ONE)) == 1, "at the end at once"
     env.take(JOB_INTENT)
     env.check_empty()
@@ -192,6 +209,7 @@ def test_an_ended_job_runs_nothing_again() -> None:
     let_end(env)
     env.take(JOB_ENDED)
     env.take(OBJECT_WANTED)
+    env.take(ESTIMATES)
     assert env.job().verdict == "done"
     env.lose(given.node)
     env.take_given(0)

@@ -9,6 +9,7 @@ from swarm.scheduler.config import SchedulerConfig
 from swarm.scheduler.records.archived_jobs import EXPIRED
 from swarm.wire.messages import (
     ANSWER,
+    ESTIMATES,
     INTENT_CANCEL,
     INTENT_END,
     JOB_ENDED,
@@ -151,6 +152,7 @@ def test_an_ended_job_expires_and_leaves_a_tombstone() -> None:
     env.wait(3601.0)
     assert JOB not in env.core.jobs
     assert env.take(JOB_FORGET, ONE) == [[[[JOB, "done"]]]]
+    env.take(ESTIMATES)
     assert env.records.verdict(JOB) == "done"
     env.watch(ONE)
     (update,) = env.take_updates(ONE)

@@ -58,6 +58,8 @@ def test_where_a_task_fits_nowhere_else_it_is_made_there_again() -> None:
     two_steps(env)
     env.lost(ONE, 0, ME)
     env.retracted(ONE, env_attempts(env.take_retracts(ONE)))
+    assert env.fail_pushes() == [(ME, ONE)]
+    env.wait(0.2)
     (elsewhere,) = env.take_given(1)
     assert (elsewhere.order.task, elsewhere.node) == (0, ONE)
     env.lose(ONE)

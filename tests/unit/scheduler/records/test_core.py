@@ -178,7 +178,9 @@ def test_all_is_offered_to_the_leader_that_asks() -> None:
         (TWO, RECORD_OFFER),
         (TWO, FACTS),
         (TWO, FACTS),
+        (TWO, FACTS),
     ]
+    assert [len(message.body[1]) for message in sent[1:]] == [256, 1, 0], "two pages, then their digests"
     assert sent[0].body == [[[JOB, [0], 1, True, 0, [], 257]]]
     env.core.offer(ME)
     assert env.take() == []

@@ -43,19 +43,11 @@ def facts_in(sent):
 
 def test_only_the_newest_pages_and_those_that_differ_are_sent():
     leader, replica = node(ME, [*range(1, TASKS), TASKS + 1]), node(ONE, range(TASKS))
-    replica.offer(ME, True)
+    replica.offer(ME)
     assert facts_in(talk({ME: leader, ONE: replica})) == 256 * (PUSHED_PAGES + 1)
     assert len(leader.facts_of(JOB)) == TASKS + 1
     assert not leader.pulls.is_awaited(JOB)
     assert leader.pulls.take_lacking(ONE, JOB, TASKS) == [20]
-
-
-def test_a_leader_of_release_0_2_is_sent_everything():
-    replica = node(ONE, range(TASKS))
-    replica.offer(ME)
-    sent = talk({ONE: replica})
-    assert facts_in(sent) == TASKS
-    assert {len(message.body) for message in sent if message.kind == FACTS} == {2}
 
 
 def test_a_leader_without_the_record_gets_each_item_once_and_jobs_take_turns():
@@ -63,7 +55,7 @@ def test_a_leader_without_the_record_gets_each_item_once_and_jobs_take_turns():
     nodes[ONE].accept(1, OTHER_JOB, 0, 1, BLOB, PART, 0.0)
     nodes[ONE].take_effects()
     for replica in (ONE, TWO):
-        nodes[replica].offer(ME, True)
+        nodes[replica].offer(ME)
     wants = [message.body[0] for message in talk(nodes) if message.kind == RECORD_WANT]
     items = [(job, item) for rows in wants for job, numbers in rows for item in numbers]
     assert len(items) == len(set(items)) == 30 + 1 + 20 - PUSHED_PAGES
@@ -74,10 +66,10 @@ def test_a_leader_without_the_record_gets_each_item_once_and_jobs_take_turns():
 
 def test_what_a_silent_node_was_asked_for_comes_from_another():
     leader, silent, other = node(ME, [], 0), node(ONE, [], 5), node(TWO, [], 5)
-    silent.offer(ME, True)
+    silent.offer(ME)
     for effect in silent.take_effects():
         leader.receive_message(ONE, effect.kind, effect.body, 0.0)
-    other.offer(ME, True)
+    other.offer(ME)
     talk({ME: leader, TWO: other})
     assert leader.pulls.is_awaited(JOB)
     leader.handle_deadline(PATIENCE_S)

@@ -68,7 +68,8 @@ def test_a_job_that_is_named_many_times_is_sent_once() -> None:
     pair.keeper.add_completion(JOB, success(0))
     pair.keeper.take_effects()
     pair.keeper.receive_message(ME, RECORD_COMPARE, [[[JOB, b""]] * 100], 0.0)
-    assert [one.kind for one in pair.keeper.take_effects() if isinstance(one, Message)].count(FACTS) == 1
+    sent = [one for one in pair.keeper.take_effects() if isinstance(one, Message) and one.kind == FACTS]
+    assert [len(message.body[1]) for message in sent] == [1, 0], "its page, then that page's digest"
 
 
 def test_nobody_but_the_leader_gets_an_answer() -> None:

@@ -271,7 +271,12 @@ def test_who_could_not_fetch_is_asked_again_after_the_others() -> None:
     ((second, _),) = wanted(env)
     assert second not in (first, maker)
     env.lost(second, 0, maker)
-    env.wait(PAUSE_FIRST_S + LOOK_S)
+    pushes = []
+    for _ in range(2):
+        env.wait(LOOK_S + 0.1)
+        pushes += env.fail_pushes()
+    assert sorted(pushes) == sorted([(maker, first), (maker, second)])
+    env.wait(PAUSE_FIRST_S)
     assert [node for node, _ in wanted(env)] == [first], "its pause is over first"
 
 
@@ -282,6 +287,7 @@ def test_pauses_get_longer_and_what_cannot_be_fetched_is_asked_for_seldom() -> N
         for node, _ in wanted(env):
             env.lost(node, 0, maker)
             asked += 1
+        asked += len(env.fail_pushes())
         env.wait(1.0)
     assert 10 <= asked <= 600.0 / PAUSE_MAX_S + 6
 

@@ -13,7 +13,6 @@ from swarm.scheduler.records.core import JobRecords
 from swarm.scheduler.records.replica_selection import Keeper
 from swarm.wire.codec import Body
 from swarm.wire.job_part import Hints, TaskOptions, TaskSpec
-from swarm.wire.levels import LEVEL_0_3, LEVEL_0_4
 from swarm.wire.messages import ASSIGN, FACTS, JOB_UPDATE, KIND_PROGRAM, RECORD_OFFER, RECORD_STORE
 from swarm.wire.orders import PAYLOAD_AT
 from tests.unit.scheduler.records_env import RecordsEnv
@@ -24,24 +23,19 @@ CONFIG = SchedulerConfig(replicas=3)
 LONG = part(TaskSpec(KIND_PROGRAM, "t", -1, bytes(10_000), [], 1, TaskOptions(), True))
 
 
-def kept_by_two(work, level):
+def kept_by_two(work):
     env = SchedulerEnv(1, cores=0.0, config=CONFIG)
     env.submit(work)
     for node in (ONE, TWO):
-        env.join(node, level=level)
+        env.join(node)
         env.receive(node, RECORD_OFFER, [[[JOB, [0], 1, False, 0, [], 0]]])
     env.wait(1.0)
-    env.join(ONE, level=level, cores=1.0)
+    env.join(ONE, cores=1.0)
     return env
 
 
-def test_an_older_node_gets_the_payload():
-    (given,) = kept_by_two(LONG, LEVEL_0_3).take_given(1)
-    assert given.order.payload == bytes(10_000)
-
-
 def test_a_holder_finds_the_payload_in_its_part_or_gives_the_task_back():
-    env = kept_by_two(LONG, LEVEL_0_4)
+    env = kept_by_two(LONG)
     (body,) = env.take(ASSIGN, ONE)
     assert not isinstance(body[0][0][PAYLOAD_AT], bytes)
     for blob, is_found in [(LONG.to_wire(), True), (bag(1).to_wire(), False), (b"", False)]:
@@ -55,14 +49,14 @@ def test_a_holder_finds_the_payload_in_its_part_or_gives_the_task_back():
 
 
 def test_a_result_goes_to_the_holders_that_did_not_make_it():
-    env = kept_by_two(bag(2), LEVEL_0_4)
+    env = kept_by_two(bag(2))
     env.done(env.take_given()[0])
     env.wait(1.0)
     assert (len(env.take(FACTS, ONE)), len(env.take(FACTS, TWO))) == (0, 1)
 
 
 def test_the_holder_at_which_a_client_waits_gets_a_result_once():
-    env, text = kept_by_two(bag(2), LEVEL_0_4), "x" * 5000
+    env, text = kept_by_two(bag(2)), "x" * 5000
     env.watch(TWO)
     env.take(JOB_UPDATE)
     env.done(env.take_given()[0], text=text)
@@ -76,7 +70,7 @@ def test_the_holder_at_which_a_client_waits_gets_a_result_once():
 
 def test_an_order_follows_the_copy_of_its_part_and_refers_to_it():
     env = SchedulerEnv(1, cores=0.0, config=CONFIG)
-    env.join(ONE, level=LEVEL_0_4, cores=1.0)
+    env.join(ONE, cores=1.0)
     env.records.acceptances.on_keepers(Keeper(ME, ME, 0), [Keeper(ONE, ONE, 0)], 0.0)
     env.submit(part(data(), session=True), total=0)
     env.outbox.clear()
@@ -121,10 +115,10 @@ def test_a_node_without_the_part_gets_only_tasks_that_outlast_their_transfer(dur
     env = SchedulerEnv(1, cores=0.0, config=CONFIG)
     env.submit(part(*[spec] * 6))
     for node in (ONE, THREE):
-        env.join(node, level=LEVEL_0_4, cores=1.0, held="paused")
+        env.join(node, cores=1.0, held="paused")
     env.receive(ONE, RECORD_OFFER, [[[JOB, [0], 1, False, 0, [], 0]]])
     for node in (ONE, THREE):
-        env.join(node, level=LEVEL_0_4, cores=1.0)
+        env.join(node, cores=1.0)
     assert {message.peer for message in env.outbox if message.kind == ASSIGN} == nodes
 
 
