@@ -94,8 +94,9 @@ class GraphJob:
         """
         with Progress(list(self._futures.values()), self.job):
             try:
-                step_aside()
-                self.mesh.run_trio(lambda: self.mesh.engine.wait_finished(self.job), timeout)
+                if not self.job.is_finished():  # so that results can be read after the mesh has closed
+                    step_aside()
+                    self.mesh.run_trio(lambda: self.mesh.engine.wait_finished(self.job), timeout)
             except TimeoutError:
                 raise TimeoutError(f"not done after {timeout} s: {self.job.reason_text()}") from None
         if self.job.files is not None:

@@ -187,7 +187,7 @@ def test_names_logs_and_tracebacks_stay_text(browser, site):
 
     graph = nx.DiGraph()
     graph.add_node(SCRIPT, task=swarm.task(fail, SCRIPT))
-    site.mesh.run_graph(graph, name=SCRIPT)
+    site.mesh.run_graph(graph, name=SCRIPT, detach=True)
     with opened(browser, f"{site.url}#/jobs") as page:
         dialogs = []
         page.on("dialog", dialogs.append)

@@ -182,7 +182,7 @@ def chain(**works):
 def test_python_gives_the_inputs_and_takes_another_function():
     with swarm.connect() as mesh:
         run = mesh.run_graph(chain(text=swarm.task(str, "1.5"), number=int, shown=str), on_error="continue")
-        run.wait()
+        run.results(return_exceptions=True)
         job = mesh.get_job(run.id)
         task = job.fetch_task()
         assert (task.name, task.args, task.kwargs) == ("number", ("1.5",), {})

@@ -117,7 +117,8 @@ def test_a_failure_that_was_retrieved_is_not_raised_again(project):
                 print("caught")
             mesh.run_graph(endless).cancel()
             held = mesh.submit(report)
-        print(held.exception() is not None)
+            later = mesh.run_graph(graph, targets=["extract"])
+        print(held.exception() is not None and later.results() == {"extract": None})
     """)
     assert dag.python("dag.py", "fail")[0] == "caught\nTrue\n"
 

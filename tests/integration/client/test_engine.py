@@ -425,7 +425,7 @@ def test_as_completed_and_first_completed() -> None:
 def test_a_graph_is_left_to_the_mesh_only_when_the_mesh_has_it() -> None:
     async def body(mesh: aio.Mesh, fake: FakeMesh) -> None:
         fake.is_working = False
-        mesh.run_graph({"tasks": [{"id": "a", "command": ["x"]}]})
+        mesh.run_graph({"tasks": [{"id": "a", "command": ["x"]}]}, detach=True)
 
     fake = FakeMesh("a")
     run(body, fake)

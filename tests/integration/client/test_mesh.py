@@ -328,7 +328,7 @@ def test_closing_waits_until_the_mesh_has_a_graph(monkeypatch: pytest.MonkeyPatc
     fake = FakeMesh("a")
     fake.is_working = False
     with Mesh(SlowTransport(fake), [fake.address("a")], "testing", "test").open() as mesh:
-        mesh.run_graph({"tasks": [{"id": "a", "command": ["x"]}]})
+        mesh.run_graph({"tasks": [{"id": "a", "command": ["x"]}]}, detach=True)
     assert len(fake.parts) == 1
 
 
