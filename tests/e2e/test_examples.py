@@ -111,7 +111,9 @@ def test_wordcount(host: Host) -> None:
 def test_build_c(member: Host) -> None:
     workflow = EXAMPLES / "build_c" / "workflow.toml"
     output = member.folder / "results"
-    report = finished_json(member.swarm("submit", str(workflow), "--json", "-o", str(output)))
+    report = finished_json(
+        member.swarm("submit", "--no-workspace", str(workflow), "--json", "-o", str(output))
+    )
     assert report["state"] == "done"
     assert report["tasks"] == {"total": 6, "done": 6, "failed": 0}
     assert report["results"]["check"] == "78498 primes up to 1000000, the last is 999983\n"

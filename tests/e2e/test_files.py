@@ -91,7 +91,8 @@ def test_results_are_handled_as_they_come_and_once_across_restarts(laptop):
     gate = laptop.folder / "gate"
     script = f'[ "$1" = late ] && until [ -e {gate} ]; do sleep 0.1; done; echo "$1" | tee f; [ "$1" != bad ]'
     items = "$(touch pwned) x\nbad\nstop\nlate\n"
-    job = laptop.run("map", "--detach", "--", "sh", "-c", script, "sh", "{}", stdin=items)[0].strip()
+    command = ("--", "sh", "-c", script, "sh", "{}")
+    job = laptop.run("map", "--no-workspace", "--detach", *command, stdin=items)[0].strip()
     handler = (
         '[ "$SWARM_TASK_NAME" != stop ] || [ -e go ] || exit 3; [ "$SWARM_TASK_NAME" != stop ] || touch gate;'
         'echo "$SWARM_TASK_NAME|$SWARM_TASK_STATE|$(cat)|$(ls {} | xargs)|$SWARM_TASK_ERROR" >> handled.txt'
@@ -136,22 +137,22 @@ def test_a_node_runs_the_first_variant_that_fits_it_or_says_that_none_does(lapto
 
 def test_map_can_stop_at_the_first_failure_and_names_the_workspace(laptop):
     words = ("--range", "1-50", "--fail-fast", "--json", "--", "cat", "forgotten.txt", "{}")
-    out, err = laptop.run("map", *words, code=1)
+    out, err = laptop.run("map", "--no-workspace", *words, code=1)
     assert json.loads(out)["tasks"] == {"total": 50, "done": 0, "failed": 1}
-    assert "--workspace" in err
+    assert "workspace" in err
 
 
 def test_files_have_the_same_names_from_every_command_and_flat_ones_keep_theirs(laptop):
     command = ["sh", "-c", "cat in | gzip -n > out.txt.gz"]
     task = {"id": "a", "command": command, "inputs": {"in": "text:hi"}, "outputs": ["out.txt.gz"]}
     file = laptop.workflow("one.json", task, {"id": "b", "command": ["echo", "two"]})
-    out, err = laptop.run("submit", file)
+    out, err = laptop.run("submit", "--no-workspace", file)
     assert re.fullmatch(r"a: out.txt.gz \(\d+ B\)\nb: two\n", out)
     job = job_in(err)
     assert f"(2 of 2 tasks succeeded); `swarm results {job} --save DIR` saves its results\n" in err
     closing = err.splitlines()[-1]
     assert re.fullmatch(r"swarm: ran on attic: .+ of work in .+; no other node runs tasks; .+", closing)
-    laptop.run("submit", file, "--save", "first", "-o", "flat")
+    laptop.run("submit", "--no-workspace", file, "--save", "first", "-o", "flat")
     laptop.run("results", job, "--save", "second", "-o", "flat")
     laptop.run("attach", job, "--save", "third")
     saved = laptop.files("first")
@@ -162,21 +163,21 @@ def test_files_have_the_same_names_from_every_command_and_flat_ones_keep_theirs(
 
 def test_results_that_cannot_be_saved_can_be_asked_for_again(laptop):
     (laptop.folder / "cat.jpg").write_text("cat")
-    words = ("--with", "cat.jpg", "--save", ".", "--", "cp", "{}", "{.}.png")
+    words = ("--no-workspace", "--with", "cat.jpg", "--save", ".", "--", "cp", "{}", "{.}.png")
     _, err = laptop.run("map", *words, stdin="cat.jpg\n", code=1)
     assert "cannot write into .: cat.jpg: File exists" in err
     laptop.run("results", job_in(err), "--save", "small")
     assert laptop.files("small") == {"cat.jpg/cat.png": b"cat"}
 
 
-def test_files_of_a_script_come_back_in_a_new_folder(laptop):
+def test_files_of_a_script_come_back_in_place_or_without_the_workspace_in_a_new_folder(laptop):
     (laptop.folder / "beside.py").write_text("ANSWER = '42'\n")
     (laptop.folder / "write.py").write_text(
         "import beside, pathlib\npathlib.Path('a.txt').write_text(beside.ANSWER)\n"
     )
+    _, err = laptop.run("submit", "--no-workspace", "write.py")
+    assert laptop.files(re.search("its results are in (.*)", err)[1]) == {"write.py/a.txt": b"42"}
     _, err = laptop.run("submit", "write.py")
-    assert laptop.files(re.search("its files are in ([^;]*)", err)[1]) == {"a.txt": b"42"}
-    _, err = laptop.run("submit", "--workspace", "write.py")
     assert ((laptop.folder / "a.txt").read_text(), "are in this folder" in err) == ("42", True)
 
 
@@ -212,7 +213,7 @@ def test_retry_keeps_the_files_of_finished_tasks_and_saves_all_results(laptop):
         },
         on_error="continue",
     )
-    job = job_in(laptop.run("submit", file, code=1)[1])
+    job = job_in(laptop.run("submit", "--no-workspace", file, code=1)[1])
     assert laptop.run("logs", job, "bad")[0] == "made\n", "the standard output of a task that failed"
     rows = json.loads(laptop.run("job", job, "--json")[0])["tasks_detail"]
     assert [row["number"] for row in rows] == [0, 1, 2]
@@ -227,7 +228,7 @@ def test_retry_keeps_the_files_of_finished_tasks_and_saves_all_results(laptop):
 
 def test_logs_of_a_retry_show_the_named_task_whichever_job_ran_it(laptop):
     command = ("sh", "-c", "echo said $0; [ $0 != 3 ]")
-    job = job_in(laptop.run("map", "--range", "1-3", "--", *command, code=1)[1])
+    job = job_in(laptop.run("map", "--no-workspace", "--range", "1-3", "--", *command, code=1)[1])
     retry = job_in(laptop.run("retry", job, code=1)[1])
     assert laptop.run("logs", retry, "2") == ("said 2\n", ""), "2 is also the index of the task named 3"
     assert laptop.run("logs", retry, "3") == ("said 3\n", "")
@@ -246,7 +247,7 @@ def test_a_task_is_suspended_and_cancelled_by_its_name(laptop):
 def test_a_dry_run_names_the_nodes_and_submits_nothing(laptop):
     fits = {"id": "fits", "command": ["true"], "resources": {"gpu": 1}}
     file = laptop.workflow("dry.json", fits, {"id": "large", "command": ["true"], "cpus": 8})
-    out, _ = laptop.run("submit", file, "--dry-run", code=1)
+    out, _ = laptop.run("submit", "--no-workspace", file, "--dry-run", code=1)
     assert out.splitlines()[1].split() == ["fits", "attic"]
     assert re.search(r"large +none \(attic: .*8", out)
     assert "dry.json" not in [row["name"] for row in laptop.host.nodes[0].ask("jobs")]
@@ -285,7 +286,8 @@ def test_two_hundred_files_are_there_in_the_morning(host):
     line = f"echo $3 >> {ran}; echo note $3 >&2; case $3 in 8|100|200) test -e {mended} || exit 3; esac; "
     line += 'tr a-z A-Z < "$1" > "$2"; echo $3'
     command = ["sh", "-c", line, "sh", "{}", "{.}.up", "{#}"]
-    job = laptop.run("map", *[f"in/{name}" for name in texts], "--detach", "--", *command)[0].strip()
+    inputs = [f"in/{name}" for name in texts]
+    job = laptop.run("map", "--no-workspace", *inputs, "--detach", "--", *command)[0].strip()
     wait_for(lambda: left[0].ask("job", {"job": job})["state"] == "failed", 120.0, "the end of the job")
     # The end of a job waits only two seconds for the second copies of its large results.
     rows = wait_for(lambda: left[0].ask("results", {"job": job}))["results"]

@@ -38,7 +38,7 @@ def test_results_are_there_after_every_node_was_killed_at_once(host: Host) -> No
     wait_for(lambda: agreed_leader(nodes), what="two nodes that agree")
     (host.folder / "job.toml").write_text(PROGRAM)
     home = ("--home", str(nodes[0].home.root))
-    finished_well(host.swarm("submit", "job.toml", "--output", "first", *home))
+    finished_well(host.swarm("submit", "--no-workspace", "job.toml", "--output", "first", *home))
     (first,) = (host.folder / "first").iterdir()
     assert first.stat().st_size == SIZE
     (row,) = nodes[0].ask("jobs")

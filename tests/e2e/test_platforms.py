@@ -87,7 +87,7 @@ def test_windows_is_a_client(host, phone):
     assert out == "one\n"
     job = re.findall(r"swarm: job (\w+) ", err)[-1]
     windows(host, "swarm", "results", job, "--save", "saved")
-    assert (host.folder / "saved/a b.txt/copy").read_text() == "one\n"
+    assert (host.folder / "saved/copy").read_text() == "one\n"
     (host.folder / "hello.py").write_text("print('hello')")
     out, err = windows(host, "swarm", "submit", "hello.py")
     assert "hello" in windows(host, "swarm", "logs", re.findall(r"swarm: job (\w+) ", err)[-1])[0]

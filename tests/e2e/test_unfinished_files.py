@@ -245,9 +245,9 @@ if not Path("state").exists():
 print(Path("link").read_text(), Path("old").exists(), max(Path().iterdir()).stat().st_size)
 """
     write({"old": "old", "zz": "old and "})
-    out, err = steps.run("attach", steps.detach(source, "--checkpoint", "./state/", "--retries", "1"))
+    out, _ = steps.run("attach", steps.detach(source, "--checkpoint", "./state/", "--retries", "1"))
     assert out == "saved False 13\n"
-    assert tree(f"swarm-{job_in(err)}/job.py") == {
+    assert {name: text for name, text in tree(".").items() if name in ("state/a", "link", "zz", "old")} == {
         "state/a": "saved",
         "link": "saved",
         "zz": "old and more\n",

@@ -157,7 +157,7 @@ def test_scripts_and_paths_with_backslashes(house):
     house.sh("swarm cp n0:bin/go.sh back; swarm cp n0:bin/go.sh back")
 
 
-@pytest.mark.parametrize("layout", ["", "--tree"])
+@pytest.mark.parametrize("layout", ["", "--no-workspace"])
 def test_results_of_every_name_come_back(house, layout):
     house.sh(f"swarm submit --save out {layout} --command -- {WRITE_NAMES}")
     assert contents(house.work / "out") == sorted(NAMES)

@@ -227,7 +227,7 @@ def test_make_and_a_database_find_files_that_no_command_names(house):
     with house.boards_work():
         assert house.sh("swarm submit read.py")[0] == "b\n"
         house.sh("swarm submit --command -- make")
-    assert house.sh("cat swarm-*/make/all.txt")[0] == "ab"
+    assert house.sh("cat all.txt")[0] == "ab"
 
 
 def test_a_flask_service_has_its_templates(house):

@@ -34,12 +34,12 @@ SWEEP = """
 
 def test_every_row_stands_once(house):
     def rows_in(folder):
-        return sorted(map(int, (house.work / folder / "sweep.py/rows.csv").read_text().split()))
+        return sorted(map(int, (house.work / folder / "rows.csv").read_text().split()))
 
     def look(turn):
         wait_for(lambda: f"in round {turn}" in house.sh(f"swarm logs {job}")[0], 180.0, f"round {turn}")
         print(*house.sh(f"swarm results {job}; swarm jobs"))
-        assert rows_in(f"swarm-{job}-partial") == list(range(5 * turn + 5))
+        assert rows_in(f"swarm-{job}-partial/sweep.py") == list(range(5 * turn + 5))
 
     house.write("sweep.py", SWEEP)
     job = house.sh("swarm submit --spread --detach --checkpoint state sweep.py")[0].strip()
@@ -52,5 +52,5 @@ def test_every_row_stands_once(house):
     finally:
         house.power_on(board)
     print(*house.sh(f"swarm cancel {job}; swarm results {job}; swarm retry {job} --save final; swarm jobs"))
-    assert rows_in(f"swarm-{job}-failed") == rows_in("final") == list(range(15))
-    assert len(list(house.work.glob("final/sweep.py/*.out"))) == 15
+    assert rows_in(f"swarm-{job}-failed/sweep.py") == rows_in("final") == list(range(15))
+    assert len(list(house.work.glob("final/*.out"))) == 15

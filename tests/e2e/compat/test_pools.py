@@ -366,7 +366,7 @@ def test_a_submitted_script_is_spread_or_told_of_the_flag(rig):
     assert (output.strip(), errors.count("--spread")) == ("{'Fork'} alpha", 1), errors
     _, output, errors = rig.run([*SWARM, "submit", "--no-stdin", "--spread", "job.py"], source)
     assert (output.strip(), errors.count("--spread")) == ("{'Mesh'} alpha", 0), errors
-    assert len(list(rig.folder.glob("swarm-*/**/*.out"))) == 4
+    assert len(list(rig.folder.glob("*.out"))) == 4
 
 
 def test_a_detached_script_is_spread_with_the_settings_of_its_libraries(rig):
