@@ -1,4 +1,4 @@
-"""Module paths of earlier releases, which programs import and which stored pickles name."""
+"""Module paths of earlier releases that stored pickles and installed commands name."""
 
 from __future__ import annotations
 
@@ -21,13 +21,7 @@ MOVED: Final = {
     "swarm.exec.stand_ins": "swarm.serialization.stand_ins",
     "swarm.exec.unfinished": "swarm.serialization.deferred_state",
 }
-"""Where each module is now; a package stands for the modules in it. A released path is never taken out."""
-
-
-def moved_to(name: str) -> str | None:
-    """Return the present name of a module that has moved, None for any other."""
-    package, _, module = name.rpartition(".")
-    return MOVED.get(name) or (f"{MOVED[package]}.{module}" if package in MOVED else None)
+"""Where each module is now."""
 
 
 class AliasFinder:
@@ -35,11 +29,11 @@ class AliasFinder:
 
     def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
         """Return a spec for an old path, None for any other."""
-        return ModuleSpec(name, self, origin=name) if moved_to(name) else None  # type: ignore[arg-type]  # importlib.abc is slow to load
+        return ModuleSpec(name, self, origin=name) if name in MOVED else None  # type: ignore[arg-type]  # importlib.abc is slow to load
 
     def create_module(self, spec: ModuleSpec) -> None:
         """Let Python make the placeholder that `exec_module` replaces."""
 
     def exec_module(self, module: ModuleType) -> None:
         """Put the moved module in the placeholder's place."""
-        sys.modules[module.__name__] = importlib.import_module(str(moved_to(module.__name__)))
+        sys.modules[module.__name__] = importlib.import_module(MOVED[module.__name__])

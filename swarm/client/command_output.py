@@ -41,7 +41,7 @@ class CommandOutput:
         """
         if future.task in self._flooded:
             return "it printed too much at once; write to a file, and fetch that with `swarm cp`"
-        printed = int(future.result() or 0)  # nodes before 0.9 do not count
+        printed = int(future.result() or 0)
         if self._received[future.task] < printed:
             self._read_log(future.task)
         received = self._received[future.task]

@@ -1,8 +1,7 @@
 """The live view of a mesh, for the dashboard and `swarm top`.
 
 Each node is asked directly for a sample of its counters, so watching costs a node the same in a mesh of any
-size, and nothing once the watcher has gone. A node that cannot be reached, or runs 0.1.0, shows what gossip
-tells of it.
+size, and nothing once the watcher has gone. A node that cannot be reached shows what gossip tells of it.
 """
 
 from __future__ import annotations
@@ -104,7 +103,7 @@ class Monitor:
         """Return what a node, given by its id, tells of a subject of `swarm.daemon.watchers`.
 
         Raises:
-            TransportError: it cannot be reached, or runs 0.1.0.
+            TransportError: it cannot be reached.
             TimeoutError: it does not answer.
         """
         return self._mesh.run_trio(partial(self._ask_node, node, subject), ANSWER_TIMEOUT_S)

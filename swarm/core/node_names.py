@@ -27,7 +27,7 @@ def need_long_names(nodes: list[tuple[str, bool]]) -> list[bool]:
 
 
 def named_apart(rows: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Return the rows of `swarm nodes` with those names, which a node before swarm 0.8 does not give."""
+    """Return the rows of members with those names."""
     are_long = need_long_names([(row["name"], row["state"] in ("alive", "suspect")) for row in rows])
     return [
         {**row, "name": long_name(row["name"], row["id"])} if are_long[at] else row

@@ -27,9 +27,8 @@ from typing import Any, Final, final
 from swarm.client.jobs.futures import Future
 from swarm.client.mesh import Mesh
 from swarm.client.node_calls import call_on
-from swarm.client.node_rows import is_present, why_not_callable
+from swarm.client.node_rows import why_not_callable
 from swarm.core.errors import ConfigError, SwarmError
-from swarm.core.node_names import named_apart
 from swarm.errors import ConnectionLost, TaskCancelled
 from swarm.tools.agents import in_thread
 from swarm.tools.commands import write_all
@@ -237,7 +236,7 @@ class Gateway:
             rows = []
         nodes = {
             row["id"]: {**row, "cores": max(1, int(row["slots"])), "speed": row["speed"] or 0}
-            for row in named_apart([row for row in rows if is_present(row)])
+            for row in rows
             if (self._chosen is None or row["id"] in self._chosen) and not why_not_callable(mesh, row)
         }
         with self._changed:

@@ -209,7 +209,7 @@ def _run(stream: Stream, site: Site, settings: dict[str, str], words: list[str])
     """In an agent: run one of Spark's scripts, with its files outside the folder that goes back."""
     own = Path(tempfile.mkdtemp())
     (own / "spark-defaults.conf").write_text("".join([f"{key} {value}\n" for key, value in settings.items()]))
-    log = settings.get(LOG_SETTING)  # a client of 0.3.0 names none
+    log = settings.get(LOG_SETTING)
     (own / "log4j2.properties").write_text(_LOGGING + (logging_of_commits(log) if log else ""))
     # The driver tells the executors which Python to run, so its name must be valid on every node.
     write_script(own / "swarm-python", 'exec "$SWARM_SPARK_PYTHON" "$@"\n')

@@ -191,12 +191,6 @@ def test_a_node_that_cannot_trace_refuses_added_folders(laptop, home):
     assert (out, "SWARM_WATCH_OPENS" in err) == ("", True)
 
 
-@pytest.mark.parametrize(("options", "name"), [(UNTRACED, "'Pictures'"), ((), "'PICTURES'.title()")])
-def test_an_added_folder_is_still_found_by_its_base_name(laptop, home, options, name):
-    write({"job.py": f"print(open({name} + '/2024/b.jpg').read())"})
-    assert laptop.run("submit", *options, "--with", "../Pictures", "job.py")[0] == "bb\n"
-
-
 def count_in(folder):
     write({"where": folder})
     code = "print(len(list(Path(Path('where').read_text()).expanduser().resolve().rglob('*.jpg'))))"

@@ -20,6 +20,7 @@ BREAKS = {
     "keep_results": ("swarm.Mesh", "swarm.aio.Mesh"),
     "make_future": ("swarm.Mesh", "swarm.aio.Mesh"),
     "map_with": ("swarm.Mesh", "swarm.aio.Mesh"),
+    "sent_libraries": ("swarm.adapter.variables",),
     "shows_output": ("swarm.MeshExecutor",),
 }
 """The flags and names that were removed on purpose, each with the commands, modules or classes of it."""
@@ -120,14 +121,7 @@ def test_commands_and_flags_remain():
     assert found == []
 
 
-def aliases():
-    for old, new in MOVED.items():
-        yield old, new
-        for one in pkgutil.iter_modules(getattr(importlib.import_module(new), "__path__", [])):
-            yield f"{old}.{one.name}", f"{new}.{one.name}"
-
-
-@pytest.mark.parametrize(("old", "new"), list(aliases()))
+@pytest.mark.parametrize(("old", "new"), MOVED.items())
 def test_an_alias_is_the_moved_module(old, new):
     module = importlib.import_module(old)
     assert module is importlib.import_module(new)

@@ -180,12 +180,12 @@ def test_what_each_release_began_to_store_opens(stored, monkeypatch):
     if release in RELEASES[4:]:
         check_workspaces_late_packages_and_spread_scripts(node, before["tally"])
     if release in RELEASES[5:]:
-        check_added_folders_and_records_of_runs_and_calls(node)
+        check_added_folders_and_records_of_runs_and_calls(release, node)
     if release in RELEASES[6:]:
         check_steps_and_checkpoints_of_scripts(node)
         check_failed_jobs_reuse_their_finished_work(node)
     if release in RELEASES[7:]:
-        check_submitted_graphs_keep_their_finished_tasks(node)
+        check_submitted_graphs_keep_their_finished_tasks(release, node)
     check_quorums(node)  # last, since it adds a node
 
 
@@ -282,7 +282,7 @@ def check_workspaces_late_packages_and_spread_scripts(node, before):
     wait_for(lambda: tally.read_text().startswith(f"{before}2\n"), 120, "a run of the schedule")
 
 
-def check_added_folders_and_records_of_runs_and_calls(node):
+def check_added_folders_and_records_of_runs_and_calls(release, node):
     home, saved = node.home.root, node.host.folder / "around"
 
     names = {"added", "rounds"}
@@ -297,7 +297,8 @@ def check_added_folders_and_records_of_runs_and_calls(node):
     drawn = [(saved / f"{number}.drawn").read_text() for number in range(6)]
     printed = recorder.run(home, "-m", "swarm", "attach", jobs["rounds"])
     assert printed.split() == ["first", *drawn[:3], "last", *drawn[3:]]
-    if sys.version_info[:2] == (3, 11):  # that of the recording; another has other code
+    # Python 3.11 is that of the recording, and another has other code. The records of 0.6.0 are not read.
+    if sys.version_info[:2] == (3, 11) and release.name != "0.6.0":
         assert drawn[:3] == read(node.host.folder / "facts.json")["drawn"], "finished calls do not run again"
 
 
@@ -341,18 +342,18 @@ def check_failed_jobs_reuse_their_finished_work(node):
         assert [(project / name).read_text() for name in names] == [facts["finished"][name] for name in names]
 
 
-def check_submitted_graphs_keep_their_finished_tasks(node):
+def check_submitted_graphs_keep_their_finished_tasks(release, node):
     home = node.home.root
     drawn = read(node.host.folder / "facts.json")["graphs"]
     waiting = job_named(node, "half_graph")["job"]
     printed = {"half_graph": recorder.run(home, "-m", "swarm", "attach", waiting)}
     printed["failed_graph"], log = update_and_attach(node, "failed_graph")
-    # A record of 0.8.0 holds only beside exactly the packages of the recording. All three must be found.
+    # A record holds only beside exactly the packages of the recording. All three must be found.
     has_other_packages = "3 not, because packages have changed" in log
 
     for name, tokens in drawn.items():
         assert len(printed[name].split()) == len(tokens)
-        if name == "failed_graph" and has_other_packages:
+        if release.name == "0.8.0" or (name == "failed_graph" and has_other_packages):  # 0.8 had other keys
             assert set(printed[name].split()).isdisjoint(tokens)
         elif sys.version_info[:2] == (3, 11):  # that of the recording; another has other code
             assert sorted(printed[name].split()) == tokens, f"finished tasks of {name} do not run again"

@@ -29,7 +29,7 @@ ROUGH = replace(
     ),
 )
 POLICIES = """
-from sims.lab.policy import Assignment, Download, Withdrawal
+from sims.lab.scheduling.policy import Assignment, Download, Withdrawal
 
 class Once:  # plans everything once, and knows nothing of faults
     def begin(self, view, rng):

@@ -394,7 +394,7 @@ def health_untrusted(body: bytes) -> tuple[str, float | None]:
 
 
 def _hardware_in(told: dict[str, Any]) -> set[tuple[str, str, str]]:
-    """Return the notices about hardware in what a node has told; older releases tell none."""
+    """Return the notices about hardware in what a node has told; nothing if that is malformed."""
     try:
         return {(str(disk["code"]), str(disk["text"]), str(disk["cure"])) for disk in told["disks"]}
     except (KeyError, TypeError):

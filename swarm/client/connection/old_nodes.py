@@ -11,7 +11,6 @@ from typing import Any, final
 
 from swarm.client.connection.session import Session
 from swarm.client.jobs.notices.left_out import say_left_out
-from swarm.client.node_rows import is_present
 from swarm.core.errors import SwarmError
 from swarm.wire.levels import OLDEST_LEVEL, level_of
 
@@ -57,8 +56,5 @@ class OldNodes:
 
 def _older(rows: object, level: int) -> list[dict[str, Any]]:
     """Return the present nodes below a level, given the answer to "nodes" or its error."""
-    return (
-        [row for row in rows if is_present(row) and 0 < level_of(row) < level]
-        if isinstance(rows, list)
-        else []
-    )
+    present = [row for row in rows if row["state"] in ("alive", "suspect")] if isinstance(rows, list) else []
+    return [row for row in present if 0 < level_of(row) < level]

@@ -59,7 +59,7 @@ class TaskNews:
     Attributes:
         progress: the fraction done and what it does, by task.
         newest: the task that told its progress last, with what it told; task -1 before.
-        report: the leader's latest on the whole job; None before the first, and under an older leader.
+        report: the leader's latest on the whole job; None before the first.
         origins: the folders of this computer that the job's files come from.
         missed_data: the notes about the user's data that tasks have missed.
         warns_of_data: False if those are reported at the job's end instead.

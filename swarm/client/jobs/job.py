@@ -25,8 +25,6 @@ from swarm.core.errors import DecodeError, SwarmError, TaskCancelled, TaskError
 from swarm.core.ids import JobId, short
 from swarm.wire.checkpoint import Checkpoint, Scope
 from swarm.wire.facts import completion_untrusted, outputs_untrusted
-from swarm.wire.job_part import GROUP_TAG
-from swarm.wire.levels import LEVEL_TAG
 from swarm.wire.live import TEXT_STREAM_MAX
 from swarm.wire.messages import AUXILIARY, sending_reason
 
@@ -397,8 +395,6 @@ class ClientJob(FutureSource):
         self.counts = (numbers[0], numbers[1], numbers[2], numbers[3])
         if is_whole and (state == "done" or self.state == "done"):
             self._is_whole_coming = True
-        if LEVEL_TAG in reason or GROUP_TAG in reason:  # only a leader that does not know them names them
-            reason += "; the leader runs an older swarm: upgrade it, or stop it so that another node leads"
         if reason != sending_reason(self.state):  # else a new leader repeats the results of an ended job
             self.state, self.reason = state, reason
         if state in ("failed", "cancelled"):
@@ -429,7 +425,6 @@ class ClientJob(FutureSource):
 
     def on_left_out(self, rows: list[object]) -> None:
         """Take which nodes cannot run tasks of the job; DecodeError if a row is malformed."""
-        self.standstill.python = ""
         self.left_out.take(rows, self._owner.node_name)
 
     def on_output_rows(self, rows: list[object]) -> None:
@@ -448,7 +443,7 @@ class ClientJob(FutureSource):
             if stream == 1 and self.on_stdout is not None:
                 self.on_stdout(attempt, offset, row[4])
                 continue
-            node = row[5] if len(row) > 5 and isinstance(row[5], bytes) else b""  # older leaders tell none
+            node = row[5] if len(row) > 5 and isinstance(row[5], bytes) else b""
             fresh = self._printed.setdefault((task, attempt, stream, node), Printed()).take(offset, row[4])
             if fresh:
                 for callback in self.on_output:

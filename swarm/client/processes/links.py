@@ -84,6 +84,6 @@ def _shake_hands(sock: socket.socket, context: KeyContext) -> tuple[NodeId, Fram
     stream.advance_handshake()
     role, node = peer_identity(stream.tls)
     if role != ROLE_NODE or stream.tls.selected_alpn_protocol() != ALPN_CHANNEL:
-        raise RemoteProtocolError("it runs a release without processes and actors; upgrade it")
+        raise RemoteProtocolError("it is no node that takes channels")
     sock.setblocking(False)
     return node, FramedStream(stream)

@@ -214,8 +214,6 @@ def ask(mesh: OpenMesh, op: str, args: dict[str, object]) -> Any:
         try:
             return mesh.call(op, args)
         except Refused as refusal:
-            if op in words.PROCESS_OPS and str(refusal).startswith(("unknown operation", "name a job")):
-                raise Refused("a node runs a release without processes and actors; upgrade it") from None
             if refusal.code != CODE_NO_MESH or time.monotonic() > give_up_at:
                 raise
         time.sleep(0.1)

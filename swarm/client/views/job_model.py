@@ -15,7 +15,6 @@ from dataclasses import asdict, dataclass
 from operator import attrgetter
 from typing import Any, Final, NamedTuple, final
 
-from swarm.core.errors import SwarmError
 from swarm.scheduler.jobs.history import RUN, RUN_DONE, RUN_FETCHED, RUN_LOST, RUNS_MAX
 from swarm.scheduler.jobs.stages import OTHERS, STAGES_MAX, stage_name
 from swarm.scheduler.jobs.task_states import STATE_NAMES
@@ -190,9 +189,7 @@ class JobModel:
 
     def take(self, answer: Mapping[str, Any]) -> bool:
         """Take the answer to :meth:`question`; return whether there is more to ask for at once."""
-        page = answer.get("history")
-        if page is None:
-            raise SwarmError("the leader runs a release of swarm without timelines; upgrade that node")
+        page = answer["history"]
         if page["view"] != self._cursor[0] or self._run_count > 2 * RUNS_MAX:
             self._reset(page["view"])
             self.undrawn = page["dropped"]

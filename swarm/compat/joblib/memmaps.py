@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import importlib
 import mmap
 import os
@@ -51,9 +50,9 @@ def _by_value() -> tuple[Callable[[str], object], Callable[..., Any]]:
         if copy is None:
             raise FileNotFoundError(f"{NOT_VISIBLE} {path!r}")
         copy.flags.writeable = False
-        with contextlib.suppress(ImportError):  # an older node
-            found = importlib.import_module("swarm.compat.joblib.memmaps")
-            found.copies.append((copy, zlib.crc32(copy.tobytes())))
+        importlib.import_module("swarm.compat.joblib.memmaps").copies.append(
+            (copy, zlib.crc32(copy.tobytes()))
+        )
         return copy.view(kind)
 
     return identity_of, reopen

@@ -3,7 +3,7 @@
 ``GET /batch`` names objects in ``X-Swarm-Objects``. The answer's ``X-Swarm-Sizes`` has the size of each, "-"
 for one that does not come, and its body their bytes one after the other. ``PUT /batch`` lists
 ``name:size:encoding`` in ``X-Swarm-Objects``, has such a body, and is answered with the digests. All lists
-are separated by commas. Whoever is refused, as by a node of 0.1.0, moves the objects one by one.
+are separated by commas. Whoever is refused moves the objects one by one.
 
 On the node's own host, ``GET /store`` gives the store's path. A client that has copied objects of any size
 there lists them as ``name:size:encoding:digest`` in ``PUT /store/<its process id>``, without a body.

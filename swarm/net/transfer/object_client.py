@@ -110,7 +110,6 @@ class ObjectClient:
         self.compression: Compression | None = None
         self._idle: Final[list[tuple[tuple[Address, ...], float, TlsStream]]] = []
         self._counts: Final[dict[str, int]] = dict.fromkeys(_COUNTERS, 0)
-        self._unbatched: Final[set[Address]] = set()
         self._shared: Final = SharedChunks()
 
     async def __aenter__(self) -> ObjectClient:
@@ -326,15 +325,11 @@ class ObjectClient:
         Raises:
             ConnectFailed, ConnectionLost: the node gave no answer.
         """
-        if address in self._unbatched:
-            return {}
         headers = [(batches.HEADER_OBJECTS, ",".join([object_path(name) for name in wanted]).encode())]
         headers.append(ACCEPTS_DEFLATE)
         parts: list[list[bytes]] = [[] for _ in wanted]
         try:
             async with self.request((node, [address]), "GET", batches.BATCH_PATH, headers) as http:
-                if http.status == 404:
-                    self._unbatched.add(address)
                 sizes = batches.sizes_untrusted(http.headers.get(batches.HEADER_SIZES, b""), len(wanted))
                 cut = batches.cutter(sizes, lambda number, piece: parts[number].append(bytes(piece)))
                 await http.receive_body(cut, sum(sizes))
@@ -393,16 +388,12 @@ class ObjectClient:
         Raises:
             ConnectFailed, ConnectionLost: as :meth:`put_object`.
         """
-        if address in self._unbatched:
-            return False
         listed = [f"{object_path(item.name)}:{len(item.data)}:{item.encoding}" for item in objects]
         headers = [(batches.HEADER_OBJECTS, ",".join(listed).encode())]
         spans = [Span(item.data, 0, len(item.data)) for item in objects]
         status, body = await self._put(
             (b"", [address]), batches.BATCH_PATH, headers + _DRAFT * is_draft, spans
         )
-        if status == 404:
-            self._unbatched.add(address)
         if status == 201:
             digests = [(item.digest or digest_of(item.data)).hex() for item in objects]
             _check_receipt(address, body, "digests", digests)

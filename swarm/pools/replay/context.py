@@ -25,7 +25,7 @@ class Scope(NamedTuple):
 
     Attributes:
         names: the definitions that calls have named.
-        variables: the program's global ones, in the records of 0.6.0. Later ones count what the names reach.
+        variables: empty; it keeps the place that it has in stored records.
         packages: whose settings were sent.
         environ: the names of environment variables.
     """
@@ -37,7 +37,7 @@ class Scope(NamedTuple):
 
 
 class Context(NamedTuple):
-    """What a record depends on besides its arguments and files. Those of 0.6.0 have a scope and one digest.
+    """What a record depends on besides its arguments and files.
 
     Attributes:
         parts: what each part of the scope is, in words, and its digest.
@@ -75,13 +75,6 @@ def parts_of_scope(writer: LayerWriter, scope: Scope, root: str) -> list[tuple[s
     parts |= {"the initializer, or an argument of it": writer.initializer, "a library's setting": settings}
     digests = Fingerprints(root, WITHOUT_GLOBALS, writer.reduce, across_edits=True).of_each(parts.values())
     return list(zip(parts, digests, strict=True))
-
-
-def digest_of_scope(writer: LayerWriter, scope: Scope, root: str) -> bytes:
-    """Return the one digest that a record of 0.6.0 has for the same."""
-    values = [(name in (known := vars(sys.modules[home])), known.get(name)) for home, name in scope.variables]
-    whole = writer.initializer, values, _settings_of(writer, scope)
-    return Fingerprints(root, WITHOUT_GLOBALS, writer.reduce).of(whole)
 
 
 def _settings_of(writer: LayerWriter, scope: Scope) -> list[tuple[Any, Any]]:

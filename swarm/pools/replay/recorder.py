@@ -18,7 +18,7 @@ from swarm.pools.calls import Conflict, NeedsClient
 from swarm.pools.core.state import Batch, Chunk
 from swarm.pools.driver import Driver
 from swarm.pools.remote import Remote
-from swarm.pools.replay.context import Context, Scope, digest_of_scope, parts_of_scope, sent_packages
+from swarm.pools.replay.context import Context, Scope, parts_of_scope, sent_packages
 from swarm.pools.replay.files import inputs_of
 from swarm.pools.replay.matching import Entry, Matching, Run, split_keys
 from swarm.pools.replay.store import Store
@@ -172,7 +172,7 @@ class Recorder:
 
     def _keys_of(self, calls: Iterable[tuple[Chunk, int, int]]) -> list[bytes]:
         depth = WITH_GLOBALS if self._pool.standby is None else BY_NAME
-        prints = Fingerprints(str(self._root), depth, across_edits=not self._store.began_in_0_6)
+        prints = Fingerprints(str(self._root), depth, across_edits=True)
 
         def keys_of(chunk: Chunk, start: int, count: int) -> bytes:
             def digest(function: Any, items: Sequence[Any]) -> bytes:
@@ -225,13 +225,6 @@ class Recorder:
                 return f"{part} has changed" + f" ({VARYING})" * (not part.startswith("the definition"))
         changed = [one for one in context.programs if (context.node, one) in self._store.changed_programs]
         return min(changed).change() if changed else ""
-
-    def _change_since_0_6(self, scope: Scope, digest: bytes) -> str:
-        standby, root = self._pool.standby, str(self._root)
-        self._remote.include(set(scope.names), set(scope.packages))
-        inner = b"" if standby is None else standby.call(digest_of_scope, scope, root)
-        is_same = Fingerprints(root, BY_NAME).of(self._remote.process(scope.environ), inner) == digest
-        return "" if is_same else f"a global or a setting has changed ({VARYING})"
 
     # Replaying
 
@@ -292,10 +285,7 @@ class Recorder:
     def _suits(self, entry: Entry, with_files: bool) -> bool:
         try:
             if (context := entry.context) not in self._changes:
-                is_current = isinstance(context, Context)
-                self._changes[context] = (
-                    self._change_of(context) if is_current else self._change_since_0_6(*context)
-                )
+                self._changes[context] = self._change_of(context)
             if not (change := self._changes[context]) and with_files:
                 with self._store.body_of(entry) as file:
                     inputs, record = pickle.load(file)

@@ -25,7 +25,6 @@ from swarm.adapter.replay import Journal, changed_files
 from swarm.adapter.traces import NodeFile
 from swarm.pools import summary
 from swarm.pools.options import may_spread
-from swarm.pools.replay.context import Context
 from swarm.pools.replay.matching import Entry, Index
 from swarm.pools.replay.order import call_totals, script_id
 from swarm.pools.replay.tally import Tally
@@ -34,7 +33,6 @@ BYTES_MAX: Final = 1024**3
 CALLS_MAX: Final = 2_000_000
 """Of all attempts together."""
 _DISK_SHARE: Final = 8
-_FORMAT_0_6: Final = 2
 _FORMAT: Final = 3
 """Raise it when a record or a fingerprint changes: the nodes may be upgraded between two attempts."""
 _FRAME: Final = struct.Struct("<BQQ")
@@ -55,7 +53,6 @@ class Store:
         index: the earlier records that have not been used.
         is_open: whether it takes new ones.
         tally: what has become of each call.
-        began_in_0_6: whether that release has written records. All keys are then made as it made them.
     """
 
     def __init__(self, journal: Journal, bytes_max: int) -> None:
@@ -69,7 +66,8 @@ class Store:
         )
         self._sent = self._end = 0
         self._chunks = deque[range]()
-        self.tally, self.began_in_0_6, self._programs = Tally(), False, set[tuple[str, NodeFile]]()
+        self.tally = Tally()
+        self._programs: set[tuple[str, NodeFile]] = set()
         for segments in journal.earlier():
             self._load(segments)
         threading.Thread(target=self._keep_sending, name="swarm journal", daemon=True).start()
@@ -82,10 +80,7 @@ class Store:
     def report(self) -> None:
         """Say how many calls were reused, and why the others were not."""
         if may_spread() and (totals := call_totals()):
-            line = self.tally.line(totals, summary.reasons.get(summary.OBSTACLE, ""))
-            summary.say(
-                line + "; the records of swarm 0.6.0 name no programs or packages" * self.began_in_0_6
-            )
+            summary.say(self.tally.line(totals, summary.reasons.get(summary.OBSTACLE, "")))
 
     @contextlib.contextmanager
     def body_of(self, entry: Entry) -> Iterator[IO[bytes]]:
@@ -139,15 +134,13 @@ class Store:
         while file.seek(at) + _FRAME.size <= end:
             layout, head_bytes, body_bytes = _FRAME.unpack(file.read(_FRAME.size))
             at += _FRAME.size + head_bytes + body_bytes
-            if layout not in (_FORMAT_0_6, _FORMAT) or at > end:  # the attempt has ended in mid-record
+            if layout != _FORMAT or at > end:  # the attempt has ended in mid-record
                 return
             entry = pickle.loads(file.read(head_bytes))
             entry.offset, self._call_count = at - body_bytes, self._call_count + entry.count
             self.index.add(entry)
             self.tally.on_loaded(entry.series, entry.runs)
-            self.began_in_0_6 |= layout == _FORMAT_0_6
-            if isinstance(context := entry.context, Context):
-                self._programs.update([(context.node, one) for one in context.programs])
+            self._programs.update([(entry.context.node, one) for one in entry.context.programs])
 
     def _keep_sending(self) -> None:
         began_s = time.monotonic()

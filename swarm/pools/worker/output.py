@@ -116,10 +116,8 @@ def show(output: Output, redirected: dict[int, Any], handlers: dict[str, list[lo
         elif number:
             with contextlib.suppress(OSError), open(number, "wb", closefd=False) as stream:
                 stream.write(content)
-        elif _HANDLER in content:
+        else:
             name, at = vars(record := logging.makeLogRecord(content)).pop(_HANDLER)
             for handler in handlers.get(name, [])[at : at + 1]:
                 if logging.getLogger(record.name).filter(record):
                     handler.handle(record)
-        else:  # as 0.6.0 has recorded it
-            logging.getLogger(content["name"]).handle(logging.makeLogRecord(content))

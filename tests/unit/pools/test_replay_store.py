@@ -9,6 +9,7 @@ import numpy as np
 
 from swarm.adapter.fingerprints import WITH_GLOBALS, Fingerprints
 from swarm.pools import summary
+from swarm.pools.replay.context import Context, Scope
 from swarm.pools.replay.matching import Entry
 from swarm.pools.replay.store import Store
 
@@ -77,7 +78,7 @@ def store_after(streams, bytes_max, count):
     for at in range(count):
         body = bytes([at]) * 700_000
         store.add(
-            Entry("f", [(at, 1)], bytes(16)),
+            Entry("f", [(at, 1)], bytes(16), context=Context(Scope(), ())),
             len(body),
             lambda file, body=body: [range(start := file.tell(), start + file.write(body))],
         )

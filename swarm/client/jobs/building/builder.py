@@ -404,7 +404,7 @@ class JobBuilder:
         if (not is_constant or (has_functions and plain is None)) and may_share(args, kwargs):
             sharing = self.snapshots.sharing(function, outputs, batch, (args, kwargs))
         if plain is not None and len(plain) <= INLINE_SIZE_MAX and not (sharing or outputs or needs):
-            options = self._pinned(options, python) if python else options
+            options = pinned_to_python(options, python) if python else options
             if (last := self._last_call) is not None and last.given is options and last.function is data:
                 if _GLOBAL not in plain and time.monotonic() < last.fresh_until_s:
                     return self._add(KIND_PYTHON, name, data, plain, None, last.followed, (), call, True)
@@ -421,7 +421,7 @@ class JobBuilder:
             for need in needs:
                 inputs.add(need)
             if python or in_args:
-                options = self._pinned(options, stricter_python(python, in_args))
+                options = pinned_to_python(options, stricter_python(python, in_args))
             payload += self._trailer(outputs, options) if outputs else b""
         followed = self._followed(options, cast(Data, data), payload, inputs)
         if self.following and self.following.modules != modules:  # what they define now travels by name
@@ -497,7 +497,7 @@ class JobBuilder:
 
         path = Path(str(self._meta["script"])) if "script" in self._meta else None
         if python := python_for_script(payload, self.list_nodes, path, bool(options.tags)):
-            options = self._pinned(options, python)
+            options = pinned_to_python(options, python)
         if self.following is not None:
             named = options.environment or self.environment
             options = self._inside(options, self.following.for_script(named, payload, path))
@@ -1048,10 +1048,6 @@ class JobBuilder:
         self._pending_bytes += len(pending.payload) + pending.upload_size
         self._pending.append(pending)  # now it is a task; an interrupt before this leaves none behind
         return index
-
-    def _pinned(self, options: TaskOptions, python: str) -> TaskOptions:
-        self.standstill.python = python
-        return pinned_to_python(options, python)
 
     def _append_data(self, data: Data, is_kept: bool | None, key: bytes = BROUGHT) -> int:
         if is_kept is False:

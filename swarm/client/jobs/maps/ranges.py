@@ -420,7 +420,7 @@ class ArrayTask:
             if not isinstance(packed, Output):
                 raise DecodeError("the range has failed")
             report = range_report_untrusted(packed.data or await self.job.fetch(one.future.index, 1))
-        except SwarmError:  # as on a node of an older release
+        except SwarmError:
             self._is_plain = self._is_plain or not one.future.cancelled()
             report = RangeReport([], b"", STOP_END)
         if isinstance(error := one.future.outcome(), SwarmError) and (

@@ -7,7 +7,6 @@ from typing import Final, final
 
 from swarm.client.console.stderr import say
 from swarm.client.specs.sendable import readable
-from swarm.serialization.source.python_needs import explain_need
 
 STALL_S: Final = 3.0
 """How long a job must stand still for the same reason before that is told."""
@@ -15,14 +14,9 @@ STALL_S: Final = 3.0
 
 @final
 class Standstill:
-    """Says on stderr why one job stands still; to be looked at about every second.
-
-    Attributes:
-        python: what code of the job needs, until the leader reports nodes as left out; older ones do not.
-    """
+    """Says on stderr why one job stands still; to be looked at about every second."""
 
     def __init__(self) -> None:
-        self.python = ""
         self._reason = self._told = ""
         self._since = time.monotonic()
 
@@ -34,5 +28,3 @@ class Standstill:
         if reason and reason != self._told and now - self._since >= STALL_S:
             self._told = reason
             say(f"swarm: {readable(reason)}\n")
-            if self.python and "Python" in reason:  # an older leader says so only in words
-                say(f"swarm: {readable(explain_need(self.python))}\n")

@@ -10,7 +10,6 @@ from swarm.client.views.graph import graph_svg
 from swarm.client.views.job_model import GROUPS_MAX, OTHERS, JobModel, NodeRuns, Run, group_name
 from swarm.client.views.layout import arrange
 from swarm.client.views.timeline import BARS_MAX, timeline_svg
-from swarm.core.errors import SwarmError
 from swarm.formats.terminal import seconds_text
 from swarm.scheduler.jobs.history import RUN, RUN_DONE, RUNS_DROPPED, RUNS_MAX, History
 from swarm.scheduler.jobs.job import Job
@@ -177,14 +176,12 @@ def test_an_input_that_was_fetched_ahead_is_drawn_by_the_leaders_clock_and_is_no
     assert "retry" not in drawn
 
 
-def test_runs_of_an_older_node_are_counted_and_an_older_leader_is_named():
+def test_runs_of_an_older_node_are_counted():
     env = SchedulerEnv()
     env.submit(bag(1))
     env.done(*env.take_given())
     (note,) = texts(timeline_svg(JobModel(JOB).refresh(caller(env))))
     assert "older release" in note
-    with pytest.raises(SwarmError, match="upgrade"):
-        JobModel(JOB).refresh(lambda *_: {"tasks_detail": []})
 
 
 def test_a_large_graph_is_collapsed_by_name():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import shutil
 import sqlite3
 from collections.abc import Callable
@@ -12,7 +13,7 @@ import pytest
 from swarm.core.effects import Erase, Persist
 from swarm.core.errors import StorageError
 from swarm.daemon.storage import journal as storage
-from swarm.daemon.storage.journal import Journal, Loaded, row_checksum
+from swarm.daemon.storage.journal import LAYOUT_VERSION, Journal, Loaded, row_checksum
 
 
 def opened(path: Path) -> Journal:
@@ -385,3 +386,16 @@ def test_it_shrinks_when_most_of_it_is_erased(erased: int, shrinks: bool, tmp_pa
     after_crash.close()
     journal.close()
     assert (loaded.rows, loaded.damage) == ([*rows[erased:], ("u", b"", b"later")], "")
+
+
+def test_the_journal_of_a_later_layout_is_refused_and_left_alone(tmp_path: Path) -> None:
+    journal = Journal(tmp_path / "journal.db")
+    journal.open()
+    journal.commit([Persist("table", b"key", b"value", True)], durable=True)
+    journal.close()
+    with contextlib.closing(sqlite3.connect(journal.path)) as connection:
+        connection.execute(f"PRAGMA user_version={LAYOUT_VERSION + 1}")
+    before = journal.path.read_bytes()
+    with pytest.raises(StorageError, match="a later release of swarm has written"):
+        Journal(journal.path).open()
+    assert journal.path.read_bytes() == before
