@@ -6,6 +6,7 @@ names, separated by slashes.
 
 from __future__ import annotations
 
+import contextlib
 import os
 from collections.abc import Iterable
 from typing import Final, final
@@ -35,7 +36,8 @@ class FolderOrders:
                 ranks[folder][last] = entry.rank
         for folder, names in ranks.items():
             self._orders[folder] = os.fsencode("/".join(sorted(names, key=names.__getitem__)))
-            self.write(folder)
+            with contextlib.suppress(FileNotFoundError):  # it is deferred
+                self.write(folder)
 
     def write(self, folder: str) -> None:
         """Write the order of a folder, unless the file for its present inode has it."""

@@ -48,6 +48,7 @@ class Gate:
         self._tree, self._header = tree, header
         self.claims: set[str] = set()
         self._stored: dict[str, str] | None = None
+        self._deferred: dict[str, list[str]] | None = None
         self._roots = tuple([f"{root}/" for root in header.roots.splitlines() if header.is_of_windows])
 
     def answer(self, request: Request | None) -> int | None:
@@ -70,6 +71,16 @@ class Gate:
         else:
             self._prepare(request)
         return None
+
+    def build_named(self, *paths: str) -> None:
+        """Build the deferred folders whose names some paths have, in any spelling; raises as `Tree` does."""
+        if self._deferred is None:
+            self._deferred = {}
+            for name in self._tree.deferred:
+                self._deferred.setdefault(_folded(name), []).append(name)
+        for step in _folded("/".join(paths)).replace("\\", "/").split("/"):
+            if step in self._deferred:
+                self._tree.build_deferred(self._deferred[step])
 
     def turn_backslashes(self, request: Request) -> None:
         """Give a call from Windows its paths with slashes, before anything judges them; raises OSError."""
@@ -214,6 +225,10 @@ class Gate:
             before, _, name = real_path(path).partition(f"{self._tree.root}/")
             return "" if before else name
         return ""
+
+
+def _folded(text: str) -> str:
+    return unicodedata.normalize("NFC", text).casefold()
 
 
 def _with_slashes(given: str, path: str) -> str:

@@ -2,6 +2,8 @@
 
 The tree is built once. After each task, what has changed is put back, and another version of the manifest
 changes only what differs. Placeholders are known by their inodes, so they may be renamed and linked.
+
+A *deferred* folder at the top is left empty until a task names it, so that nobody pays for unused files.
 """
 
 from __future__ import annotations
@@ -55,6 +57,7 @@ class Tree:
         twins: all names of each file that has several, by name; the first one gives the content.
         held: files that the executor keeps open from task to task; they are never replaced.
         unfillable: those of them that were placeholders when another version came.
+        deferred: the folders that are still empty.
         folder_times: of the given folders that `take_changes` has last found with another time.
     """
 
@@ -71,6 +74,8 @@ class Tree:
         self.unfillable: Final[set[str]] = set()
         self.twins: dict[str, list[str]] = {}
         self.folder_times: dict[str, int] = {}
+        self.deferred: set[str] = set()
+        self._may_defer = False
         self._events, self._device = events, -1
         self._signatures: dict[str, int] = {}
         self._folder_modes: dict[str, int] = {}
@@ -81,6 +86,10 @@ class Tree:
         self._orders, self._reordered = FolderOrders(self.root), set[str]()
         events.watch(self.root, "")
 
+    def defer(self, is_wanted: bool) -> None:
+        """Let the first version have deferred folders. The caller has to see each path before its use."""
+        self._may_defer = is_wanted
+
     def update(self, entries: dict[str, Entry], content: ContentCache) -> None:
         """Change to another version."""
         before, self.entries, self.content = self.entries, entries, content
@@ -90,16 +99,41 @@ class Tree:
         self.unfillable.update([name for name in names & self.held if name in self.placeholders.values()])
         self._unfinished |= self._with_twins(names | (before.keys() - entries.keys()))
         self.twins = _twins_in(entries)
-        self._rebuild(set(self._unfinished))
+        if self._may_defer:
+            self._may_defer = False
+            self.deferred = set() if self.twins else _deferrable(entries)
+        elif self.deferred:  # what changes is in use, and a link may lead anywhere
+            has_links = self.twins or any(
+                [stat.S_ISLNK(entries[one].mode) for one in names if one in entries]
+            )
+            tops = self.deferred if has_links else {name.partition("/")[0] for name in self._unfinished}
+            self._unfinished |= self._take_deferred(tops)
+        if self._rebuild(set(self._unfinished)):
+            self._events.take()
         self._unfinished.clear()
         self._orders.update(entries, self._reordered)
         self._reordered.clear()
         if self.is_locked:
             self.lock()
 
+    def is_watched(self) -> bool:
+        """Return whether inotify covers all its folders."""
+        return self._events.is_complete
+
+    def build_deferred(self, folders: Collection[str] | None = None) -> None:
+        """Make what is in some deferred folders, by default in all. A task may be running."""
+        if names := self._take_deferred(self.deferred if folders is None else folders):
+            self._rebuild(names)
+
+    def _take_deferred(self, folders: Collection[str]) -> set[str]:
+        starts = tuple([f"{name}/" for name in self.deferred.intersection(folders)])
+        self.deferred = self.deferred.difference(folders)
+        return {name for name in self.entries if name.startswith(starts)} if starts else set()
+
     def restore(self, changes: Iterable[str]) -> None:
         """Put back what has changed, and what was adopted."""
-        self._rebuild({*changes, *self._adopted})
+        if self._rebuild({*changes, *self._adopted}):
+            self._events.take()
 
     def adopt(self, changes: Changes, with_digests: bool = True, known: Mapping[str, bytes] = {}) -> None:
         """Let some changes count as given to the next task, such as inputs; `known` has digests by path."""
@@ -190,6 +224,7 @@ class Tree:
 
     def lock(self) -> None:
         """Fill the smallest placeholders if the client is there, and make the others unreadable."""
+        self.build_deferred()
         self.is_locked = True
         sizes = {name: one.size for name, one in self.entries.items() if one.state in (ON_DEMAND, ON_OPEN)}
         wanted = {*smallest_first(sizes, UNASKED_BYTES_MAX)}.intersection(self.placeholders.values())
@@ -280,14 +315,18 @@ class Tree:
             *{self.twins[name][0]: self.twins[name] for name in names & self.twins.keys()}.values()
         )
 
-    def _rebuild(self, names: set[str]) -> None:
+    def _rebuild(self, names: set[str]) -> bool:
+        """Make some names as the version has them; return whether that has caused events."""
+        if self.deferred:
+            starts = tuple([f"{name}/" for name in self.deferred])
+            names = {name for name in names if not name.startswith(starts)}
         names = self._with_twins(names)
         names -= self._with_twins(self.held) | {
             str(folder) for name in self.held for folder in Path(name).parents
         }
         dated, self.folder_times = self.folder_times, {}
         if not (names or dated):
-            return
+            return False
         if any(
             [name not in self._digests for name in names if name in self._signatures or name in self._adopted]
         ):
@@ -306,7 +345,7 @@ class Tree:
         for name in {*names, *dated, *[name.rpartition("/")[0] for name in names]}:
             if name in entries and entries[name].is_folder:
                 os.utime(f"{self.root}/{name}", ns=(entries[name].mtime_ns,) * 2)
-        self._events.take()
+        return True
 
     def _link(self, links: dict[str, str]) -> None:
         made: set[str] = set()
@@ -375,6 +414,15 @@ class Tree:
             elif is_needed:
                 with contextlib.suppress(FileUnavailable):
                     self.fill(path, status)
+
+
+def _deferrable(entries: dict[str, Entry]) -> set[str]:
+    """Return the top folders whose content only a path with their name can reach."""
+    if any([stat.S_ISLNK(entry.mode) for entry in entries.values()]):
+        return set()
+    tops = {name for name, one in entries.items() if "/" not in name and one.is_folder and not one.state}
+    # An executor looks for packages before it is traced.
+    return {name for name in tops if f"{name}/__init__.py" not in entries and "\\" not in name}
 
 
 def _twins_in(entries: dict[str, Entry]) -> dict[str, list[str]]:

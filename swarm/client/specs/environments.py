@@ -329,7 +329,7 @@ def working_dir_error() -> ConfigError:
 def pinned_folder() -> str:
     """Return the folder of the workspace that this thread is `seeing`, else ""."""
     pinned = _pinned.get()
-    return str(pinned[0].root) if pinned else ""
+    return os.fspath(pinned[0].root) if pinned else ""
 
 
 @contextlib.contextmanager

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import ctypes
+import functools
 import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Literal, TypeAlias, final
 
@@ -19,6 +21,8 @@ if TYPE_CHECKING:
 
 INHERIT: Final = "inherit"
 WorkspaceOption: TypeAlias = "bool | Sequence[str | Path] | Literal['inherit'] | None"
+
+_path_buffer: Final = ctypes.create_string_buffer(4096)
 
 
 @final
@@ -38,6 +42,7 @@ class SessionFolder:
         self.own: OwnFolder | None = None
         self.has_folder = self.follows = False
         self._takes_layers = False
+        self._pinned_folder: Callable[[], str] = str
         self._option = option
         self._by_folder: dict[str, bytes] = {}
 
@@ -50,6 +55,7 @@ class SessionFolder:
         from swarm.client.specs import environments  # most commands need none of it
         from swarm.client.specs.own_folder import own_folder
 
+        self._pinned_folder = environments.pinned_folder
         environments.forget_environments()
         named = environments.packed_environment(given, self)
         self.bare = named or environments.inherited_environment()
@@ -95,10 +101,8 @@ class SessionFolder:
 
     def current(self) -> bytes:
         """Return the environment with a live workspace of the current folder; raises ConfigError."""
-        from swarm.client.specs.environments import pinned_folder
-
         try:
-            folder = pinned_folder() or os.getcwd()  # noqa: PTH109 - quicker
+            folder = self._pinned_folder() or _current_folder()
         except OSError:  # it was deleted
             return self.environment
         if folder not in self._by_folder:
@@ -144,6 +148,22 @@ class SessionFolder:
 
         packed = packed_environment(folder, self)
         return with_workspace_of(packed, bare, self) if bare else packed
+
+
+def _current_folder() -> str:
+    """Do `os.getcwd`, which would let the session's thread in after each submit, to send many small parts."""
+    if os.name != "posix":
+        return os.getcwd()  # noqa: PTH109
+    path = _getcwd()(_path_buffer, len(_path_buffer))
+    return os.getcwd() if path is None else os.fsdecode(path)  # noqa: PTH109 - it raises the error
+
+
+@functools.cache
+def _getcwd() -> Callable[..., bytes | None]:
+    function = ctypes.PyDLL(None).getcwd
+    function.restype = ctypes.c_char_p
+    function.argtypes = (ctypes.c_char_p, ctypes.c_size_t)
+    return function
 
 
 def _has_project() -> bool:

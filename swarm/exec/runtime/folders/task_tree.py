@@ -128,6 +128,7 @@ class TaskTree(TaskFolder):
         self.layers: list[TaskInput] = []
         self.held: dict[str, bool] = {}
         self._needs_showing = False
+        self._is_deferring: bool | None = None
         self._return_count = 0
         self._paths = ClientPaths(self.root)
         self._threads: TracingThreads | None = None
@@ -176,6 +177,12 @@ class TaskTree(TaskFolder):
         self.folder = self.root / self.header.layout.project
         for pack in lacking:
             self._fetch([pack])  # what no peer has comes from the client
+        if self._is_deferring is None:  # programs get their inputs, and pools their files, without a trace
+            attempt = self.link.attempt
+            is_call = attempt.kind == KIND_PYTHON and POOL_VARIABLE.encode() not in attempt.environment
+            is_plain = self.header.is_watched and not (self.header.is_whole or self.header.layout.top)
+            self._is_deferring = is_call and is_plain
+            self.watcher.files.tree.defer(self._is_deferring)
         self.link.events.is_complete = self.watcher.files.build(ahead)
         importlib.invalidate_caches()
         self._paths.follow(self.header, is_nested)
@@ -357,6 +364,8 @@ class TaskTree(TaskFolder):
         self.named = []
         denied = locked.take_denied() if locked else ""
         self.link.clear_alarm()
+        if self._is_deferring:  # a folder that was built since may have taken the last watch
+            self.link.events.is_complete = self.watcher.files.tree.is_watched()
         if misses := self.watcher.check(named + locked.take_uses() if locked else []):
             progress_reporting.note(misses)
         if locked and denied:
@@ -453,6 +462,10 @@ class TaskTree(TaskFolder):
     # Programs, scripts and steps
 
     def run_program(self, run: Callable[[], T], say: Callable[[int, bytes], None], /) -> T:
+        if self._is_deferring:
+            self._is_deferring = False
+            self.watcher.files.tree.build_deferred()
+            self.link.events.is_complete = self.watcher.files.tree.is_watched()
         try:
             return self._threads.run(run, self.link.attempt.kind == KIND_PROGRAM) if self._threads else run()
         except NeedsPrivileges as obstacle:

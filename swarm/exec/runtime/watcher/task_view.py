@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import functools
 from pathlib import Path
 from typing import final
@@ -13,7 +14,7 @@ from swarm.workspace.folders.several import SeveralFolders
 from swarm.workspace.folders.single import SingleFolder
 from swarm.workspace.folders.view import ClientView
 from swarm.workspace.opens import VIEW_ACTIONS, Request
-from swarm.workspace.paths import scratch_of
+from swarm.workspace.paths import real_path, scratch_of
 from swarm.workspace.surroundings import Surroundings
 
 
@@ -87,8 +88,14 @@ class TaskView:
         gate = self._files.gate
         if request is None:
             return gate.answer(None)
+        if self._files.tree.deferred:
+            other = request.other_path()
+            gate.build_named(request.given, other[0] if other else "")
         gate.turn_backslashes(request)
         result = self._client.answer(request) if self._client else self._divert(request)
+        if self._files.tree.deferred and request.given:
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the caller has died
+                gate.build_named(real_path(request.path))  # through a link that the task has made
         return result if result is not None or request.action in VIEW_ACTIONS else gate.answer(request)
 
     def _divert(self, request: Request) -> int | None:
