@@ -36,6 +36,11 @@ SHAPES = {
     "graph": (SCRIPT, SUBMIT, 10_000),
     "futures": (FUTURES % "[mesh.submit(empty, number) for number in numbers]", ["main.py"], 10_000),
     "map": (FUTURES % "mesh.map(empty, numbers)", ["main.py"], 100_000),
+    "dependent": (
+        FUTURES % "[mesh.submit(empty, mesh.submit(empty, n)) for n in numbers]",
+        ["main.py"],
+        3_000,
+    ),
     "nested": (FUTURES % "[mesh.submit(nested, number) for number in numbers]", ["main.py"], 100),
     "submitted-futures": (FUTURES % "[mesh.submit(empty, number) for number in numbers]", SUBMIT, 10_000),
 }

@@ -217,3 +217,22 @@ def test_a_task_that_misses_a_file_beside_the_project_fails(project):
     """
     (line,) = run(project, body)
     assert "outside the workspace" in line
+
+
+def test_calls_that_use_no_file_ask_nothing_and_get_no_files_made(project):
+    body = """
+    from swarm.client.specs.workspaces import SessionFiles
+    asked, answer = [], SessionFiles._version
+    SessionFiles._version = lambda *given: asked.append(1) or answer(*given)
+    def made(*_):  # without a name that the tracer would see
+        return sum(len(files) for _, _, files in swarm.exec.runtime.current.current.untraced(walked))
+    def walked(): return list(os.walk("/proc/self/cwd/"))
+    with swarm.connect() as mesh:
+        future = mesh.submit(int)
+        for _ in range(20):
+            future = mesh.submit(abs, future)
+        print(future.result(), mesh.submit(made).result(), asked)
+        slow = mesh.submit(time.sleep, 1)
+        print(mesh.submit(count, mesh.submit(write, "data/3.csv", "", "w", slow)).result(), bool(asked))
+    """
+    assert run(project, body) == ["0 1 []", "3 True"]

@@ -77,7 +77,7 @@ class SessionFolder:
             self.has_folder = True
             self.follows = is_plain
             self.environment = self._live(named, is_plain or option)
-            self._by_folder = {os.path.realpath("."): self.environment}
+            self._by_folder = dict.fromkeys([os.path.realpath("."), _current_folder()], self.environment)
 
     def take_files_of(self, job: ClientJob) -> None:
         """Have what the futures of a new job write saved in the folder of this script or task."""

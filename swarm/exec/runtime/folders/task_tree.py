@@ -26,6 +26,7 @@ from swarm.exec.runtime.folders.task_folder import ChangedFiles, CommandTracer, 
 from swarm.exec.runtime.folders.tracing_threads import TracingThreads
 from swarm.exec.runtime.folders.watcher_link import WatcherLink
 from swarm.exec.runtime.import_probes import sitecustomize
+from swarm.exec.runtime.watcher.late_version import CallMark
 from swarm.exec.runtime.workspace.locked_opens import unheard
 from swarm.exec.runtime.workspace.open_files import open_to_write
 from swarm.trees.changes import Written
@@ -127,7 +128,8 @@ class TaskTree(TaskFolder):
         self.passes_files: Final = passes_files
         self.layers: list[TaskInput] = []
         self.held: dict[str, bool] = {}
-        self._needs_showing = False
+        self._needs_showing = self._is_marked = False
+        self._mark: CallMark | None = None
         self._is_deferring: bool | None = None
         self._return_count = 0
         self._paths = ClientPaths(self.root)
@@ -156,6 +158,9 @@ class TaskTree(TaskFolder):
         answer = b""
         has_inputs = has_inputs and AS_SUBMITTED_VARIABLE not in os.environ
         if has_inputs and self.header.is_live and current.ticket and not is_nested:
+            if self.link.attempt.kind == KIND_PYTHON and self.is_tracing() and not self.is_newer:
+                self._mark_call(ahead)
+                return
             answer = self.watcher.files.newer(self.link.attempt.job, self.link.attempt.task)
         if answer:
             digest = answer if len(answer) == DIGEST_SIZE else digest_of(answer)
@@ -163,6 +168,15 @@ class TaskTree(TaskFolder):
             self.is_newer = True  # also if it cannot be built
         self._build(ahead, manifest, is_nested)
         self.is_newer = bool(answer)
+
+    def _mark_call(self, ahead: TaskInput) -> None:
+        """Leave it to the watcher to catch up, if the call uses a path at all."""
+        if self._mark is None:
+            path = self.home / "environment" / "mark"
+            self._mark = self.untraced(CallMark, path)
+            self.watcher.view.follow_marks(path, ahead, current.ticket, self._store)
+        self._mark.set(self.link.attempt.task)
+        self._is_marked = True
 
     def _build(self, ahead: TaskInput, manifest: TaskInput, is_nested: bool) -> None:
         job = self.link.attempt.job
@@ -172,7 +186,7 @@ class TaskTree(TaskFolder):
         for given in (ahead, manifest):
             if given.data is None and given.path is not None and not given.path.exists():
                 raise AttemptFailed(missing_object(given.path))
-        self._version = None
+        self._version = self._mark = None
         self.header, lacking = self.watcher.load(job, current.ticket, ahead, manifest, self.passes_files)
         self.folder = self.root / self.header.layout.project
         for pack in lacking:
@@ -202,7 +216,7 @@ class TaskTree(TaskFolder):
 
     def is_inheritable(self) -> bool:
         """Return whether the tasks that its task submits run in it too."""
-        return self.passes_files or not (self.header.is_whole or self.is_newer)
+        return self.passes_files or not (self.header.is_whole or self.is_newer or self._is_marked)
 
     def own_files(self) -> OwnFiles | str:
         """Return what the running task has inherited and written, or why that cannot be had; any thread."""
@@ -308,6 +322,11 @@ class TaskTree(TaskFolder):
                 self.check()
             raise
         finally:
+            if self._is_marked:
+                self._is_marked = False
+                if self._mark is not None and self._mark.clear():
+                    self._version = None
+                    self.is_newer = True
             if (left := self.left) is not None and not self.passes_files:
                 self.left = None
                 self._upload(left.originals, is_done)

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import contextlib
 import functools
+from collections.abc import Callable
 from pathlib import Path
-from typing import final
+from typing import Final, final
 
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
+from swarm.exec.runtime.data.task_data import TaskInput
+from swarm.exec.runtime.watcher.late_version import CallMark
 from swarm.exec.runtime.watcher.workspace_files import WorkspaceFiles
 from swarm.workspace.folders.node_home import NodeHome
 from swarm.workspace.folders.several import SeveralFolders
@@ -16,6 +19,8 @@ from swarm.workspace.folders.view import ClientView
 from swarm.workspace.opens import VIEW_ACTIONS, Request
 from swarm.workspace.paths import real_path, scratch_of
 from swarm.workspace.surroundings import Surroundings
+
+_OF_SYSTEM: Final = ("/dev/", "/proc/", "/sys/")
 
 
 @final
@@ -37,6 +42,7 @@ class TaskView:
         self._own = own
         self._client: ClientView | None = None
         self._around: Surroundings | None = None
+        self._catch_up: Callable[[], None] | None = None
 
     def translate(self, libraries: list[str]) -> None:
         """Let tasks use the client's paths, given the folders of the node's packages."""
@@ -50,6 +56,10 @@ class TaskView:
             is_outdated = None if self._files.submitted is None else self._files.is_outdated
             folder = SingleFolder(tree, header, own, self._divert, is_outdated)
             self._client = ClientView(tree.root, folder.tops, folder)
+
+    def follow_marks(self, path: Path, first: TaskInput, ticket: bytes, store: Path) -> None:
+        """Do `CallMark.update` before a call's first use of a path, for the job of the present version."""
+        self._catch_up = functools.partial(CallMark(path).update, self._files, first, ticket, store)
 
     def stop_translating(self) -> None:
         """Undo that."""
@@ -85,6 +95,8 @@ class TaskView:
 
     def answer(self, request: Request | None) -> int | None:
         """Make the file of a call ready; return the call's result, or None to let it go on."""
+        if self._catch_up and (request is None or not request.given.startswith((*self._own, *_OF_SYSTEM))):
+            self._catch_up()
         gate = self._files.gate
         if request is None:
             return gate.answer(None)
