@@ -15,7 +15,7 @@ from typing import IO, Any, Final, final
 from swarm.trees.layout import is_within
 from swarm.wire.codec import pack, unpack_untrusted
 from swarm.workspace.errors import CHANGED, ClientGone, ClientRefused, FileUnavailable
-from swarm.workspace.manifest import ON_DEMAND, WITHHELD, Entry, Manifest
+from swarm.workspace.manifest import AHEAD, ON_DEMAND, WITHHELD, Entry, Manifest
 from swarm.workspace.packs import CHUNK_BYTES_MAX, MAGIC, Pack, chunks_in
 from swarm.workspace.source import CHUNKS, RECIPES
 
@@ -40,6 +40,7 @@ class ContentCache:
         reserve: is told the size of the log and by how much it will grow; raises OSError if it may not.
         ask_peer: returns the records to which the client has pointed, b"" if they do not come.
         node: the name of this one.
+        mend: returns whole copies of the packs that are damaged, as far as other nodes have them.
 
     Attributes:
         with_paths: the first file that was read and has absolute paths into the client's folder, else "".
@@ -54,7 +55,9 @@ class ContentCache:
         reserve: Callable[[int, int], object],
         ask_peer: Callable[..., bytes],
         node: str,
+        mend: Callable[[], list[IO[bytes]]] = list,
     ) -> None:
+        self._mend = mend
         self._ask_peer, self._uses_peers, self._node = ask_peer, True, node
         self._manifest, self._log_path, self._ask, self._reserve = manifest, log, ask, reserve
         self._packs = [Pack(io.BytesIO()), *map(Pack, packs)]  # the first is the latest reply
@@ -172,6 +175,9 @@ class ContentCache:
         return [key for key in dict.fromkeys(digests) if not any([key in one.places for one in kept])]
 
     def _fetch(self, digests: list[bytes], name: str) -> None:
+        if self._manifest.entries[name].state == AHEAD and self._lacking(digests):
+            mend, self._mend = self._mend, list  # it reads all packs, so once is enough
+            self._packs += map(Pack, mend())
         if not self._lacking(digests):
             return
         if self._log is None:

@@ -18,7 +18,7 @@ from swarm.core.machines import trusted_ids
 from swarm.daemon.storage.job_files import Program, answer_about_files
 from swarm.exec.ipc.cached_files import mark_used
 from swarm.exec.ipc.store_quota import store_size
-from swarm.exec.ipc.wheels import WHEEL_FILES, wheel_file, wheel_name
+from swarm.exec.ipc.wheels import ONLY_ROOM, WHEEL_FILES, wheel_file, wheel_name
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime.packages.env_cache import PACKAGES, remove_unmarked, remove_unused
 from swarm.gossip.table.members import Member
@@ -161,6 +161,8 @@ class WheelStore:
 
     async def fetch(self, wanted: list[tuple[bytes, int]], may_share: bool = False) -> str:
         """Copy wheels, given by digest and size, from the peers that have them; return why not, else ""."""
+        if wanted and wanted[0][0] == ONLY_ROOM:
+            return "" if await self._make_room(wanted[0][1]) else "its disk has no room"
         async with self._fetching:
             lacking = [one for one in wanted if not (self._store / wheel_file(one[0])).exists()]
             if lacking and (reason := self._why_closed()):

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from typing import Final
 
-from swarm.core.ids import JOB_ID_SIZE, ObjectName, object_path
+from swarm.core.ids import DIGEST_SIZE, JOB_ID_SIZE, ObjectName, object_path
 
 _PREFIX: Final = b"\xffwhls"
 """Five bytes make eight whole characters of a file name."""
+ONLY_ROOM: Final = bytes(DIGEST_SIZE)
+"""In place of a digest, when an executor asks its node to make room for an output."""
 
 
 def wheel_name(digest: bytes) -> ObjectName:

@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import IO, Any, NoReturn
 
 from swarm.core.ids import DIGEST_ATTRIBUTE, DIGEST_SIZE, OBJECT_MODE
-from swarm.exec.ipc.store_quota import check_room
 from swarm.exec.isolation.usage import folder_bytes
+from swarm.exec.runtime.data.store_room import make_room
 from swarm.exec.runtime.failures import AttemptFailed, failure_of, missing_object, node_failure
 from swarm.serialization.buffers import Piece, write_with_digest
 from swarm.serialization.folders.directories import pack_directory
@@ -133,7 +133,7 @@ class OutputWriter:
             return Output(digest_of(data), size, encoding, data)
         temporary = self.temporary_path(index)
         try:
-            check_room(self._store, size)
+            make_room(self._store, size)
             with open(temporary, "wb", opener=open_own) as file:
                 digest = write_with_digest(file, pieces)
             self._publish(temporary, index, digest)
@@ -151,7 +151,7 @@ class OutputWriter:
         def write(piece: Piece | bytearray, is_last: bool = False) -> None:
             digest.update(piece)
             try:
-                check_room(self._store, len(piece))
+                make_room(self._store, len(piece))
                 with temporary.open("ab" if size else "wb") as file:
                     file.write(piece)
                 if is_last:
@@ -191,7 +191,7 @@ class OutputWriter:
         packed = self.temporary_path(index)
         try:
             if (size := folder_bytes(path)) > self._inline_room:
-                check_room(self._store, size)
+                make_room(self._store, size)
             pack_directory(path, packed, comment, since)
             size = packed.stat().st_size
             if size <= self._inline_room:
@@ -211,7 +211,7 @@ class OutputWriter:
             return self.keep(index, encoding, path.read_bytes())
         temporary = self.temporary_path(index)
         try:
-            check_room(self._store, size)
+            make_room(self._store, size)
             stays = bool(self._staying) and Path(os.path.realpath(path)) in self._staying
             digest = _move_with_digest(path, temporary, stays)
             self._publish(temporary, index, digest)

@@ -20,8 +20,7 @@ from swarm.exec.runtime.client_requests import ask_desk, ask_peer, tell_waiting
 from swarm.exec.runtime.current import current
 from swarm.exec.runtime.failures import AttemptFailed, sendable
 from swarm.exec.runtime.watcher.server import Watcher
-from swarm.exec.runtime.watcher.transfers import ClientAccess, RangeRequest, Waiting
-from swarm.wire.executor_frames import RANGE
+from swarm.exec.runtime.watcher.transfers import ClientAccess, NodeRequest, Waiting
 from swarm.wire.facts import Failure
 from swarm.wire.messages import ERROR_TASK, KIND_PYTHON
 from swarm.workspace.errors import FileUnavailable, NeedsPrivileges
@@ -110,8 +109,8 @@ class WatcherLink:
                 match receive(self._side):
                     case Waiting(text, is_away):
                         tell_waiting(text, is_away)
-                    case RangeRequest() as request:
-                        send(self._side, current.ask_node(RANGE, *request))
+                    case NodeRequest(kind, fields):
+                        send(self._side, current.ask_node(kind, *fields))
                     case Warning() as warning:
                         progress_reporting.warn(str(warning))
                     case failure:

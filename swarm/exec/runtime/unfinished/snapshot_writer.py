@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import Final, NamedTuple, final
 
 from swarm.core.ids import DIGEST_SIZE, OBJECT_MODE
-from swarm.exec.ipc.store_quota import check_room
+from swarm.exec.runtime.data.store_room import make_room
 from swarm.serialization.folders.snapshots import TAR_BLOCK, Extents, SavedFile, SnapshotReader, pack_index
 from swarm.trees.changes import Written, version_of
 from swarm.wire.facts import Output, digest_of
@@ -68,7 +68,7 @@ class _Segment:
         return self.output
 
     def _write(self) -> None:
-        check_room(self.path.parent, len(self._unwritten))
+        make_room(self.path.parent, len(self._unwritten))
         with self.path.open("ab") as file:
             file.write(self._unwritten)
         self._unwritten.clear()

@@ -14,12 +14,12 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import IO, Final, final
 
-from swarm.exec.ipc.store_quota import check_room
 from swarm.exec.isolation.freezing import signal_trees
 from swarm.exec.isolation.usage import children_of
 from swarm.exec.runtime import progress_reporting
 from swarm.exec.runtime.data import relocated
 from swarm.exec.runtime.data.files import wrong
+from swarm.exec.runtime.data.store_room import make_room
 from swarm.exec.runtime.unfinished import stopping
 
 BYTES_MAX: Final = 4 * 1024**3
@@ -135,7 +135,7 @@ class StdoutFile:
 
     def _write(self, data: bytes) -> None:
         if self.size % _CHECKED_BYTES + len(data) >= _CHECKED_BYTES:
-            check_room(self._store, _CHECKED_BYTES)
+            make_room(self._store, _CHECKED_BYTES)
         while data:
             written = os.write(self._descriptor, data)
             self.size, data = self.size + written, data[written:]

@@ -14,11 +14,11 @@ from typing import Final, final
 
 from swarm.core.ids import JOB_ID_SIZE, object_path, parse_short
 from swarm.exec.ipc.cached_files import UNCOPIED, mark_used
-from swarm.exec.ipc.store_quota import check_room
 from swarm.exec.ipc.wheels import wheel_file
 from swarm.exec.isolation.usage import descendants_of
 from swarm.exec.runtime import progress_reporting
 from swarm.exec.runtime.current import current
+from swarm.exec.runtime.data.store_room import make_room
 from swarm.exec.runtime.data.task_data import OutputWriter
 from swarm.exec.runtime.failures import AttemptFailed, node_failure
 from swarm.exec.runtime.this_task import this_task
@@ -136,7 +136,7 @@ class TaskSnapshots:
             mark_used(self._store, self._name, one.digest.hex())
             cached = self._store / wheel_file(one.digest)
             if not (cached.exists() or try_link(self._path_of(one.digest), cached)):
-                check_room(self._store, one.size)
+                make_room(self._store, one.size)
                 shutil.copyfile(self._path_of(one.digest), cached)
         mark_used(self._store, self._name, UNCOPIED + digest_of(head).hex())
 
@@ -153,7 +153,7 @@ class TaskSnapshots:
             for one in head.stored
         }
         if lacking := [one for one in head.stored if not paths[one.digest].exists()]:
-            check_room(self._store, sum([one.size for one in lacking]))
+            make_room(self._store, sum([one.size for one in lacking]))
         if not is_cached:
             self._tell([], data, is_checkpoint=False)
             _wait_for([paths[one.digest] for one in lacking])

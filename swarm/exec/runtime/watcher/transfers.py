@@ -13,6 +13,7 @@ from swarm.exec.ipc.downloads import keep_to_rates, why_none
 from swarm.serialization.folders.directories import pack_directory
 from swarm.trees.originals import Original, pack_originals
 from swarm.wire.codec import pack
+from swarm.wire.executor_frames import RANGE
 from swarm.workspace.errors import (
     ClientGone,
 )
@@ -37,12 +38,11 @@ class Waiting(NamedTuple):
     is_away: bool
 
 
-class RangeRequest(NamedTuple):
-    """To the executor, which asks its node: the fields of `swarm.wire.executor_frames.RANGE`."""
+class NodeRequest(NamedTuple):
+    """To the executor, which asks its node: a frame of `swarm.wire.executor_frames`."""
 
-    start: int
-    size: int
-    place: bytes
+    kind: int
+    fields: list[object]
 
 
 @final
@@ -94,10 +94,15 @@ class Transfers:
         keep_to_rates(self._shared, 0, len(records))
         return records
 
+    def ask_node(self, kind: int, *fields: object) -> object:
+        """Return the node's answer to a frame."""
+        self.tell(NodeRequest(kind, list(fields)))
+        (answer,) = self._tracer.run_blocking(partial(receive, self._side)) or ["it is stopping"]
+        return answer
+
     def fetch_range(self, place: bytes, start: int, size: int) -> bytes:
         """Return a part of a layer that other nodes have; raises OSError."""
-        self.tell(RangeRequest(start, size, place))
-        (answer,) = self._tracer.run_blocking(partial(receive, self._side)) or ["it is stopping"]
+        answer = self.ask_node(RANGE, start, size, place)
         if not isinstance(answer, bytes):
             raise OSError(f"the files of earlier steps do not arrive: {answer}")
         return answer
@@ -114,7 +119,7 @@ class Transfers:
         finally:
             packed.unlink(missing_ok=True)
 
-    def tell(self, message: Waiting | RangeRequest | Exception) -> None:
+    def tell(self, message: Waiting | NodeRequest | Exception) -> None:
         """Send the executor's thread a message, a `Warning`, or why its task has been killed."""
         send(self._side, message)
 

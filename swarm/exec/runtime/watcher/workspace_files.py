@@ -17,7 +17,8 @@ from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.watcher.transfers import Transfers
 from swarm.wire.codec import pack, unpack_body_untrusted
-from swarm.wire.facts import digest_of
+from swarm.wire.executor_frames import WHEELS
+from swarm.wire.facts import digest_of, digest_of_file
 from swarm.workspace.cache import ContentCache
 from swarm.workspace.errors import (
     ClientGone,
@@ -133,10 +134,12 @@ class WorkspaceFiles:
         log = self._shared / f"files-{project}-{self.job}" / LOG
         paths = [self._store / wheel_file(digest) for digest in self.manifest.cached]
         paths += list(self._shared.glob(f"files-{project}-*/{LOG}"))[:_LOGS_MAX]
+        sizes = self.manifest.cached.copy()
         packs: list[IO[bytes]] = [io.BytesIO(ahead.data or b"")]
         if ahead.path is not None:
             cache_if_pack(ahead.path, ahead.digest)
             paths.insert(0, ahead.path)
+            sizes[ahead.digest] = ahead.path.stat().st_size
         for path in paths:
             with contextlib.suppress(OSError):  # then the client is asked
                 packs.append(path.open("rb", buffering=0))
@@ -150,6 +153,7 @@ class WorkspaceFiles:
             partial(self._reserve, self.job, log),
             self._transfers.ask_peer,
             os.environ.get(NODE_VARIABLE, ""),
+            partial(self._mend, sizes),
         )
         self.steps = None
         self.tree.update(self.manifest.entries, self._content)
@@ -199,6 +203,19 @@ class WorkspaceFiles:
                 self._transfers.tell(Warning(text))
 
     # The node's cache
+
+    def _mend(self, sizes: dict[bytes, int]) -> list[IO[bytes]]:
+        """Have the node replace damaged packs by other nodes' copies; return all that it has then."""
+        found: list[IO[bytes]] = []
+        for digest, size in sizes.items():
+            path = self._store / wheel_file(digest)
+            with contextlib.suppress(FileNotFoundError), path.open("rb") as file:
+                if digest_of_file(file) != digest:
+                    path.unlink()
+            self._transfers.ask_node(WHEELS, [[digest, size]])
+            with contextlib.suppress(FileNotFoundError):  # then the client is asked
+                found.append(path.open("rb", buffering=0))
+        return found
 
     def _open_layer(self, digest: bytes, place: bytes) -> IO[bytes]:
         from swarm.exec.runtime.watcher.remote_layer import open_remote_layer  # only graphs need it
