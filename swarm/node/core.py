@@ -533,7 +533,7 @@ class Node:
         self.records.evict(job, self._config.name, now)
 
     def fetched_jobs(self) -> list[tuple[JobId, int]]:
-        """Return the archived jobs whose results a client has, oldest first, and their bytes here."""
+        """Return the jobs whose results a client has, oldest first, and their bytes here."""
         found: list[tuple[JobId, int]] = []
         for job in self.records.archived.fetched():
             size = sum([one[2] for one in self.exec.inventory([job])[1]])

@@ -95,7 +95,8 @@ JOB_FORGET: Final = 57
 """[list of [job, verdict: str, more]]: ended, keep a tombstone only. `more` may be missing; it is a list that
 describes the job's archive, or a text that says why its results are gone"""
 JOB_ENDED: Final = 58
-"""[list of job]: ended; who is no holder of its record may forget its completions"""
+"""[list of job, list of [job, verdict]]: ended; who is no holder of its record may forget its completions.
+The second list may be missing; a client has the results of its jobs, which a full store may now drop"""
 
 # Streams between nodes: orders (fenced by the ballot of their stamp) and reports
 

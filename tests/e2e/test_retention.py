@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import os
 import re
+import shutil
 
 import pytest
 
+from swarm.exec.ipc.wheels import WHEEL_FILES
 from tests.e2e.test_files import ALONE, Laptop, job_in
 from tests.mesh_processes import agreed_leader, free_port, wait_for
 
@@ -69,3 +72,65 @@ def test_a_full_store_drops_fetched_results_and_keeps_older_ones_that_nobody_has
     assert "had been fetched, and the store of a was full" in laptop.run("results", saved, code=1)[1]
     laptop.run("results", detached, "--save", "out")
     assert len(laptop.files("out")["1/f"]) == 3_200_000
+
+
+GRAPH = """
+import os, pathlib, sys, networkx, swarm
+def write():
+    pathlib.Path("raw").write_bytes(os.urandom(3_000_000))
+graph = networkx.DiGraph()
+graph.add_node("write", task=write)
+with swarm.connect() as mesh:
+    mesh.run_graph(graph).result()
+print(os.path.getsize("raw"))
+os.remove("raw")
+"""
+
+
+@pytest.mark.slow
+def test_the_graphs_of_finished_scripts_make_room_for_an_output(host):
+    node = host.node("a", *ALONE, "--cores", "1", "--disk", "8M")
+    node.join("--new")
+    laptop = Laptop(host, node)
+    (host.folder / "project").mkdir()
+    (host.folder / "project/dag.py").write_text(GRAPH)
+    line = f"cd project; exec {host.python} -m swarm submit dag.py"
+    for _ in range(4):
+        process = host.spawn("sh", "-c", line, environment={"SWARM_MESH": laptop.invitation})
+        out, err = process.communicate(timeout=120)
+        assert (process.returncode, out) == (0, "3000000\n"), err
+    assert node.count("node", "exec", "failed") == 0
+    shutil.rmtree(node.home.store / "cache", ignore_errors=True)  # it has the layers of slow runs
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("damage", [lambda data: data[:500_000], lambda data: data[:-9] + b"x" * 9])
+def test_a_damaged_pack_is_replaced_by_the_copy_of_another_node(host, damage):
+    invitation = "--new"
+    for name in "ab":
+        node = host.node(name, "--cores=1", "--listen", "127.0.0.1", "--no-multicast")
+        invitation = node.join(invitation).get("invitation", "")
+    wait_for(lambda: agreed_leader(host.nodes))
+    (host.folder / "project").mkdir()
+    (host.folder / "project/table").write_bytes(table := os.urandom(1_000_000))
+    (host.folder / "project/size.py").write_text("print(len(open('table', 'rb').read()))")
+
+    def submit(name):
+        words = f"submit --home {node.home.root} --tag node={name} size.py"
+        line = f"cd project; exec {host.python} -m swarm {words}"
+        out, err = host.spawn("sh", "-c", line).communicate(timeout=120)
+        assert out == "1000000\n", err
+
+    submit("a")
+    submit("b")
+    node.kill()
+    (pack,) = [
+        one for one in (node.home.root / "store").glob(f"{WHEEL_FILES}*") if table[-99:] in one.read_bytes()
+    ]
+    whole = pack.read_bytes()
+    pack.unlink()
+    pack.write_bytes(damage(whole))
+    node.join()
+    wait_for(lambda: agreed_leader(host.nodes))
+    submit("b")
+    assert pack.read_bytes() == whole

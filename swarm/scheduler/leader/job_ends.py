@@ -49,7 +49,7 @@ class JobEnds:
         if self._may_end(job, now):
             self._custody.spread(now)
             self._logs.write(job, now)
-            self._archivist.note_end(job, len(self._watches.watchers(job_id)) > 0)
+            self._archivist.note_end(job, len(self._watches.watchers(job_id)) > 0, now)
             keepers = self._custody.new_keepers(job_id)
             self._effects.extend(finish_job(job, self._dispatcher, self._records, self._me, keepers, now))
             summary = summary_to_keep(job, self._jobs, self._records, self._dispatcher, now)

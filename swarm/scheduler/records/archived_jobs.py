@@ -93,12 +93,14 @@ class ArchivedJobs:
 
     Attributes:
         jobs: only to be read.
+        saved: the verdicts of the jobs that are fetched and not yet archived, oldest first; not on disk.
         wall_offset_s: Unix time less the monotonic time; 0 where there is no wall clock.
         save_at: when :meth:`save` is wanted.
     """
 
     def __init__(self, effects: list[Effect]) -> None:
         self.jobs: Final[dict[JobId, Archived]] = {}
+        self.saved: Final[dict[JobId, str]] = {}
         self.wall_offset_s = 0.0
         self.save_at = math.inf
         self._effects: Final = effects
@@ -138,6 +140,7 @@ class ArchivedJobs:
         Raises:
             DecodeError: it is neither.
         """
+        is_saved = self.saved.pop(job, None) is not None
         if field is None or field == "" or job in self._notes:
             return False
         if isinstance(field, str):
@@ -148,7 +151,7 @@ class ArchivedJobs:
         told = Archived(body_of(field), self.uptime_s(now))
         known = self.jobs.setdefault(job, told)
         is_news = known is told or (told.is_fetched and not known.is_fetched)
-        known.is_fetched = known.is_fetched or told.is_fetched
+        known.is_fetched = known.is_fetched or told.is_fetched or is_saved
         if is_news:
             self.save(now)
             self._effects.append(Persist(TABLE_ARCHIVED, job, pack(known.to_wire(0.0)), False))
@@ -173,9 +176,9 @@ class ArchivedJobs:
             self._effects.append(Erase(TABLE_ARCHIVED, job))
 
     def fetched(self) -> list[JobId]:
-        """Return the archived jobs whose results a client has, oldest first."""
+        """Return the jobs whose results a client has, oldest first."""
         order = sorted([(one.ended_s, job) for job, one in self.jobs.items() if one.is_fetched])
-        return [job for _, job in order]
+        return [*[job for _, job in order], *self.saved]
 
     def note(self, why: str, now: float) -> str:
         """Return the note for results that go now, for a reason."""

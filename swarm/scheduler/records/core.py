@@ -570,7 +570,7 @@ class JobRecords:
         elif kind == JOB_FORGET:
             self._on_forget(sender, body.take_list(), now)
         elif kind == JOB_ENDED:
-            self._on_ended(sender, body.take_list())
+            self._on_ended(sender, body)
         elif kind in SPARING:
             self._on_spare(sender, kind, body.take_id(JOB_ID_SIZE), body, now)
         elif kind in MORE_FACTS:
@@ -619,15 +619,18 @@ class JobRecords:
                 self._effects.append(Message(sender, JOB_FORGET, [[self.tombstone(job)]]))
             self.forget(job, verdict, now, more)
 
-    def _on_ended(self, sender: NodeId, rows: list[object]) -> None:
+    def _on_ended(self, sender: NodeId, body: Body) -> None:
         """Forget jobs that others keep, if the present leader says so: it counts on what it was told."""
-        for row in rows:
+        for row in body.take_list():
             job = Body([row]).take_id(JOB_ID_SIZE)
             record = self._records.get(job)
             if record is not None and not record.is_kept and sender == self._leader != self._me:
                 self.budget.count(self._records.pop(job), -1)
                 if record.has_intents():
                     self._effects.append(Erase(TABLE_INTENTS, job))
+        for row in body.take_list() if body.has_more() else []:
+            entry = body_of(row)
+            self.note_saved(entry.take_id(JOB_ID_SIZE), entry.take_text())
 
     def _on_spare(self, sender: NodeId, kind: int, job: JobId, body: Body, now: float) -> None:
         record = self._records.get(job)
@@ -927,11 +930,17 @@ class JobRecords:
             self._effects.append(Erase(table, job))
         self._news.append(News(NEWS_FORGET, job, 1 if is_more else 0))
 
+    def note_saved(self, job: JobId, verdict: str) -> None:
+        """Take that a client has the results of an ended job that is not archived."""
+        if job not in self._tombs:
+            self.archived.saved[job] = verdict
+
     def evict(self, job: JobId, node_name: str, now: float) -> None:
-        """Drop an archived job from all nodes, because the store of this one is full."""
-        if job in self.archived.jobs:
+        """Drop a fetched job from all nodes, because the store of this one is full."""
+        if job in self.archived.jobs or job in self.archived.saved:
+            verdict = self.archived.saved.get(job) or self.verdict(job)
             why = f"they had been fetched, and the store of {node_name} was full"
-            self.forget(job, self.verdict(job), now, self.archived.note(why, now))
+            self.forget(job, verdict, now, self.archived.note(why, now))
             if self._leader not in (b"", self._me):
                 self._effects.append(Message(self._leader, JOB_FORGET, [[self.tombstone(job)]]))
 

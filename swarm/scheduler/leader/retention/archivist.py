@@ -33,8 +33,9 @@ from swarm.scheduler.replication.snapshots import result_head
 from swarm.scheduler.term import Term
 from swarm.wire.codec import Body
 from swarm.wire.facts import digest_of
-from swarm.wire.messages import ENCODING_RAW, JOB_FORGET, KIND_DATA, KIND_PYTHON
+from swarm.wire.messages import ENCODING_RAW, JOB_ENDED, JOB_FORGET, KIND_DATA, KIND_PYTHON
 from swarm.wire.orders import InputRef
+from swarm.wire.step_outputs import has_step_outputs
 
 TICK_S: Final = 1.0
 SYNCED_MIN: Final = 2
@@ -64,19 +65,26 @@ class Archivist(Owner):
         self._begun: Final[dict[JobId, float]] = {}  # when the first draft was begun
         self._synced_at = -math.inf  # when a page of any draft last reached a disk: they queue for transfers
         self._unfetched: Final[dict[JobId, dict[tuple[int, int], bool]]] = {}
+        self._fetched_at: Final[dict[JobId, float]] = {}
         self._untracked: Final = dict.fromkeys(self._archived, True)
         self._check_from = 0.0
         self._expire_at = math.inf
 
     # Jobs in memory
 
-    def note_end(self, job: Job, is_watched: bool) -> None:
-        """Take that a job has ended. A Python client that waits gets the small values by that."""
+    def note_end(self, job: Job, is_watched: bool, now: float) -> None:
+        """Take that a job has ended. A Python client that waits gets the small values by that.
+
+        Nobody can ask for the values of a script's jobs once it has succeeded.
+        """
         is_asked = keep_of(job, self._config) > 0 and not job.tasks.packed_count  # those take long to read
         kinds = [task.spec.kind for task in job.tasks.unpacked()] if is_asked else []
         if is_watched and kinds and all([kind in (KIND_DATA, KIND_PYTHON) for kind in kinds]):
-            results = [ref for ref in large_objects(job) if job.tasks[ref.task].is_kept]
-            self._unfetched[job.job] = {(ref.task, ref.output): True for ref in results}
+            self._unfetched[job.job] = _results_of(job)
+        if job.is_single() and not (job.failed or job.cancelled or job.is_session):
+            for other in self._jobs.values():
+                if other.script == job.job and other.life[0] and other.verdict:
+                    self._note_fetched(other.job, now)
 
     def let_go(self, job: Job, now: float) -> float:
         """Archive or forget an ended job whose time in memory is over; return when to call this again."""
@@ -134,7 +142,7 @@ class Archivist(Owner):
             entry = self._replicator.find((job.job, ref.task, ref.output))
             if entry is None or entry.owner is not self or len(self._replicator.synced(entry)) < wanted:
                 return
-        is_fetched = job.job in self._unfetched and not self._unfetched[job.job]
+        is_fetched = self._unfetched.get(job.job) == {} or job.job in self._records.archived.saved
         fields: list[object] = [now - job.ended_at, keep_of(job, self._config), is_fetched]
         head = result_head(job)
         objects = [draft[-1], *draft[:-1], *large_objects(job), *(head.refs() if head else [])]
@@ -152,6 +160,7 @@ class Archivist(Owner):
         self._drafts.pop(job_id, None)
         self._begun.pop(job_id, None)
         self._unfetched.pop(job_id, None)
+        self._fetched_at.pop(job_id, None)
         archived = self._archived.get(job_id)
         self._untrack(job_id, archived is None)
         if archived is None:
@@ -252,7 +261,10 @@ class Archivist(Owner):
         if request.op == "remove" or (is_discarded and job_id in self._archived):
             return self._reply(request, self._remove(job_id, now), job_id)
         if request.op == "fetched":
-            self._note_fetched(job_id, now)
+            if request.args.get("files") is not True:
+                self._note_fetched(job_id, now)
+            elif job_id in self._jobs:
+                self._note_files_saved(self._jobs[job_id], now)
             return self._reply(request, "", job_id)
         if job_id in self._archived:
             self.reader.ask(job_id, request, now)
@@ -260,7 +272,8 @@ class Archivist(Owner):
             return True
         task, output = request.args.get("task"), request.args.get("output", 0)
         if request.op == "locate" and isinstance(task, int) and isinstance(output, int):
-            self._unfetched.get(job_id, {}).pop((task, output), None)
+            if self._unfetched.get(job_id, {}).pop((task, output), False):
+                self._announce_later(job_id, now)
         return False
 
     def _find(self, wanted: object) -> list[JobId]:
@@ -302,8 +315,24 @@ class Archivist(Owner):
             fields = archived.to_wire(self._records.archived.uptime_s(now))
             fields[2] = True
             self._records.forget(job_id, self._records.verdict(job_id), now, fields)
-        elif self._jobs[job_id].verdict:
-            self._unfetched[job_id] = {}
+        elif (job := self._jobs[job_id]).verdict and job_id not in self._records.archived.saved:
+            self._records.note_saved(job_id, job.verdict)
+            for node in self._workers:
+                if node != self._me:
+                    self.effects.append(Message(node, JOB_ENDED, [[], [[job_id, job.verdict]]]))
+
+    def _note_files_saved(self, job: Job, now: float) -> None:
+        """Take that a client has saved the files of a graph; it may still want large values."""
+        if job.verdict and job.has_layers:
+            wanted = self._unfetched[job.job] if job.job in self._unfetched else _results_of(job)
+            self._unfetched[job.job] = {name: True for name in wanted if not _is_of_step(job, *name)}
+            self._announce_later(job.job, now)
+
+    def _announce_later(self, job_id: JobId, now: float) -> None:
+        """Let a job count as fetched once the download of its last result has had time to begin."""
+        if not self._unfetched[job_id]:
+            self._fetched_at[job_id] = now + TICK_S
+            self.wake_at(now + TICK_S)
 
     def _retries(self) -> dict[JobId, JobId]:
         """Return the jobs that hold results of a retry that is kept, and that retry."""
@@ -318,6 +347,9 @@ class Archivist(Owner):
     def handle_deadline(self, now: float) -> None:
         """Do what is due."""
         self.reader.tick(now)
+        for job_id in [job_id for job_id, due_at in self._fetched_at.items() if due_at <= now]:
+            del self._fetched_at[job_id]
+            self._note_fetched(job_id, now)
         for job_id, draft in self._drafts.items():
             self._commit(self._jobs[job_id], draft, now)
         if self._expire_at <= now:
@@ -328,7 +360,7 @@ class Archivist(Owner):
             for ref in self._archived[job_id].objects() if job_id in self._archived else []:
                 self._replicator.track(self, (job_id, ref.task, ref.output), [ref], now)
                 room -= 1
-        if self._drafts or self._untracked or not self.reader.is_idle():
+        if self._drafts or self._untracked or self._fetched_at or not self.reader.is_idle():
             self.wake_at(now + TICK_S)
         self.wake_at(self._expire_at)
 
@@ -348,3 +380,15 @@ class Archivist(Owner):
                 self._records.forget(job_id, self._records.verdict(job_id), now, note)
             else:
                 self._expire_at = min(self._expire_at, now + ended_s + keep_s - uptime_s)
+
+
+def _results_of(job: Job) -> dict[tuple[int, int], bool]:
+    """Return the task and output of each large result."""
+    return {(ref.task, ref.output): True for ref in large_objects(job) if job.tasks[ref.task].is_kept}
+
+
+def _is_of_step(job: Job, index: int, output: int) -> bool:
+    """Return whether an output is a layer, records, or a value that is kept only because of those."""
+    task = job.tasks[index]
+    outputs = task.outputs or []
+    return has_step_outputs(outputs) and (output >= len(outputs) - 2 or not task.spec.is_kept)
