@@ -94,7 +94,6 @@ from swarm.wire.slices import slices_asked, slices_trailer
 
 if TYPE_CHECKING:
     from swarm.client.jobs.future_table import FutureTable
-    from swarm.client.jobs.returned_files import ReturnedFiles
     from swarm.client.specs.environments import JobEnvironments, JobHost
     from swarm.client.specs.sent_code import Follower, SettingsFollower
     from swarm.client.specs.signing import JobSigner
@@ -152,7 +151,7 @@ class JobBuilder:
         is_detached: whether its tasks have to do without this client, even while it is connected.
         expect_writes: is told each call whose files are merged into a workspace; see `SessionFiles.expect`.
         folder_layers: returns what this script or task has written, for a task in an environment.
-        returned: saves the files of its tasks in the folder of this script or task; None for a graph.
+        returned: the `ReturnedFiles` that save what the futures of this script or task write, else None.
         as_step: None unless its tasks are steps; completes options that name an environment or a quorum.
         is_named: whether its id follows from its content, which then must not depend on this computer.
         following: adds packages and modules to environments; None where there is no mesh.
@@ -196,7 +195,7 @@ class JobBuilder:
         self.expect_writes: Callable[..., None] = lambda *_: None
         self.is_detached = self.is_named = self._has_catalog = False
         self.folder_layers: Callable[[bytes], list[Data]] | None = None
-        self.returned: ReturnedFiles | None = None
+        self.returned: Any = None
         self.as_step: Callable[[TaskOptions], TaskOptions] | None = None
         self._offered = ""
         self._fixed_inputs: dict[bytes, list[int]] = {b"": []}  # of environments without a workspace
