@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import textwrap
 
 import pytest
@@ -52,11 +53,12 @@ class Project:
 
     def __init__(self, host, node, folder, ending):
         self.host, self.node, self.folder = host, node, folder
+        self.prefix = []
         (folder / "raw.csv").write_text("a,b")
         (folder / "dag.py").write_text(GRAPH + textwrap.dedent(ending) + "\n")
 
     def python(self, *words, code=0, folder=None):
-        command = ["env", "-C", str(folder or self.folder), self.host.python, *words]
+        command = [*self.prefix, "env", "-C", str(folder or self.folder), self.host.python, *words]
         home = {"SWARM_HOME": str(self.node.home.root)}
         ended, out, err = finished(self.host.spawn(*command, environment=home))
         assert ended == code, err
@@ -212,3 +214,23 @@ def test_without_the_workspace_work_has_only_what_is_declared(project, work):
     code = set() if "--command" in work else {"lists.py", "helper.py"}
     assert set(out.split()) - {"__pycache__"} == {"given.txt", *code}
     assert len(list(dag.folder.glob("out/*/made"))) == 1
+
+
+def test_files_that_a_read_only_folder_refuses_stay_in_the_mesh(project, tmp_path):
+    dag = project(ENDINGS["block"])
+    dag.folder.chmod(0o555)
+    if os.geteuid() == 0:
+        dag.prefix = ["setpriv", "--bounding-set=-dac_override"]
+    assert dag.swarm("submit", "--command", "--", "cat", "raw.csv")[0] == "a,b"
+    _, err = dag.swarm("submit", "dag.py", code=1)
+    dag.swarm(*err.partition("keeps its results; `swarm ")[2].split()[:3], str(tmp_path / "out"))
+    assert (dag.made(), (tmp_path / "out/report.txt").read_text()) == ({}, "A,B")
+
+
+def test_the_home_folder_sends_only_what_is_named_and_gets_the_files(project):
+    dag = project(ENDINGS["block"])
+    dag.prefix = ["env", f"HOME={dag.folder}"]
+    dag.swarm("submit", "dag.py")
+    assert (dag.folder / "report.txt").read_text() == "A,B"
+    (dag.folder / "diary").write_text("private")
+    assert "diary" not in dag.swarm("submit", "--command", "--", "ls")[0]
