@@ -26,9 +26,9 @@ SHORT_HELP: Final = {
         ],
     ),
     "map": (
-        "--workspace --range --lines --with --save --wait --cpus --memory --retries --timeout",
+        "--range --lines --with --save --wait --cpus --memory --retries --timeout",
         [
-            ("swarm map --workspace *.log -- gzip -k {}", "Run once for each file."),
+            ("swarm map *.log -- gzip -k {}", "Run once for each file."),
             ("swarm map --range 1-20 -- python sim.py {}", "Run once for each number."),
             ("swarm map -- echo {1} {2} ::: a b ::: 1 2", "Run every combination."),
         ],

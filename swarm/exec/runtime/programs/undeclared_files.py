@@ -32,6 +32,6 @@ def undeclared_files(context: TaskContext, declared: list[str]) -> Iterator[None
         folder.warned_job = attempt.job
         text = (
             f"files that programs write besides their outputs are deleted; to keep {name!r} of task "
-            f"{attempt.name!r}, use `swarm submit --workspace` or connect(workspace=True)"
+            f"{attempt.name!r}, leave out --no-workspace or workspace=False"
         )
         progress_reporting.note(WARNING + sendable(text))

@@ -112,7 +112,7 @@ def _about_other_work(before: os.times_result, seconds: float) -> str:
         sys.modules.get("threading"),
     )
     if "xdist.dsession" in sys.modules:
-        cure = "use `swarm map --workspace -- python -m pytest {} ::: tests/test_*.py`"
+        cure = "use `swarm map -- python -m pytest {} ::: tests/test_*.py`"
         return f"{_HERE}the workers of pytest-xdist are not spread; {cure}"
     # Threads and executors are numbered. A single thread is usually a library's helper.
     executors = sys.modules.get("concurrent.futures.thread")
