@@ -22,6 +22,9 @@ _ABOVE: Final = 1 << 7
 _REPLACED: Final = 1 << 8
 _EMPTIED: Final = 1 << 9
 _NEW_FOLDER: Final = 1 << 10
+_READ_BACK: Final = 1 << 11
+_UPDATED: Final = 1 << 12
+"""It was opened as a database is, so the program would have gone on with any content."""
 _VIRTUAL: Final = ("/dev/", "/proc/", "/sys/")
 _INSTALLED: Final = ("/bin/", "/etc/", "/lib/", "/lib64/", "/run/", "/sbin/", "/usr/", "/var/run/")
 _WITHOUT_CONTENT: Final = os.O_EXCL | getattr(os, "O_PATH", 0)
@@ -99,6 +102,7 @@ class TaskObserver:
             use = use | _CREATED if creates else _MISSED | _WRITTEN * (action == REMOVE)
             use |= _EMPTIED * bool(flags & os.O_TRUNC or request.source)
             use |= _NEW_FOLDER if request.makes_folder else 0
+            use |= _UPDATED if flags & (os.O_ACCMODE | os.O_TRUNC | os.O_EXCL) == os.O_RDWR else 0
             if creates and not os.access(os.path.dirname(path.rstrip("/")), os.F_OK):
                 self._add(os.path.dirname(absolute(given, path)), _MISSED)
             if creates and not (self.is_full or os.access(os.path.dirname(path.rstrip("/")), os.W_OK)):
@@ -123,6 +127,8 @@ class TaskObserver:
         if use and "/__pycache__" not in path:
             name = f"{path}/".removeprefix(self._root)[:-1] or "."
             before = self._uses.get(name, 0)
+            if use & _READ and before & (_CREATED | _UPDATED) == _CREATED:
+                use |= _READ_BACK
             if before & _EMPTIED and not self.is_full:  # a command reads only what it has written
                 use &= ~(_READ | _TESTED * bool(before & _CREATED))
             self._uses[name] = before | (use & ~_REPLACED if before & _CREATED else use)
@@ -161,6 +167,10 @@ class TaskObserver:
         files = [name for name, use in uses.items() if not use & (_EMPTIED | _NEW_FOLDER)]
         return files, [name for name, use in uses.items() if use & _NEW_FOLDER]
 
+    def read_back(self) -> list[str]:
+        """Return the new files in the task's folder that it has read after it had written them."""
+        return sorted([name for name, use in self._uses.items() if use & _READ_BACK and name[0] != "/"])
+
     def with_paths(self, trace: Trace) -> Trace:
         """Return a trace with the paths of this record that are in the task's folder."""
         read, written, replaced = [
@@ -170,12 +180,12 @@ class TaskObserver:
         is_complete = trace.is_complete and self._is_complete
         return trace._replace(is_complete=is_complete, read=read, written=written, replaced=replaced)
 
-    def lacking(self, node_home: str, entries: Container[str] | None = None) -> Iterator[str]:
+    def lacking(self, node_home: str, entries: Container[str]) -> Iterator[str]:
         """Yield patterns for what the task did without, as `swarm.exec.ipc.missed_files` takes them.
 
         Args:
             node_home: the folder of the node.
-            entries: of its workspace, if it has one. Then listings are true.
+            entries: of its workspace, whose listings are true.
         """
         for name, use in self._uses.items():
             path, is_inside = os.path.join(self._root, name), name[0] != "/"
@@ -183,18 +193,18 @@ class TaskObserver:
                 yield from self._lacking_inside(name, use)
                 continue
             # A task that empties a folder beside the added ones and makes it anew has not seen its files.
-            is_unseen = use & _LISTED and name in (entries or ()) and not self._layout.covers(name)
+            is_unseen = use & _LISTED and name in entries and not self._layout.covers(name)
             if (use & _WRITTEN and not is_unseen) or not use & (_MISSED | _LISTED):
                 continue
             if use & _MISSED and not is_unseen:
-                end = None if name in (entries or ()) or os.path.lexists(path) else ""
+                end = None if name in entries or os.path.lexists(path) else ""
             elif not is_inside:  # a folder with content keeps its meaning on the node, unless it is swarm's
                 is_above = use & _ABOVE and path.startswith(f"{node_home}/")
-                end = "/*" if (is_above and entries is not None) or not names_in(path) else None
+                end = "/*" if is_above or not names_in(path) else None
             elif not self._layout.covers(name):
                 end = "\0".join(["/*", *names_in(path)[:_LISTED_NAMES_MAX]])
             else:
-                end = self._listing(name, use) if entries is None else None
+                end = None
             for place in () if end is None else [name] if is_inside else self._on_client(path, node_home):
                 yield f"{glob.escape(place)}{end}"
 
@@ -207,14 +217,6 @@ class TaskObserver:
         is_kept = use & _CREATED and not use & _EMPTIED  # as a database is, if it exists
         is_needed = (use & _MISSED or is_kept) and not use & _NEW_FOLDER
         return [glob.escape(name)] if is_needed and not name.endswith(".py") else []  # tracebacks seek those
-
-    def _listing(self, name: str, use: int) -> str | None:
-        names = names_in(self._root + name)
-        # Python lists the folders that it imports from, by absolute paths. A missing module is an error.
-        is_import = not use & _BY_RELATIVE_PATH and (
-            name == "." or any([one.endswith(".py") for one in names])
-        )
-        return None if is_import or len(names) > _LISTED_NAMES_MAX else "/*\0" + "\0".join(names)
 
     def _on_client(self, path: str, node_home: str) -> list[str]:
         """Return what a path outside the task's folder may mean on the client."""

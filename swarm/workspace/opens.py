@@ -156,7 +156,7 @@ _SECCOMP: Final = {
 
 _IO_URING_SETUP: Final = 425
 _X32: Final = 0x40000000
-_LOAD, _IS_EQUAL, _IS_AT_LEAST, _HAS_BITS, _AND, _RETURN = 0x20, 0x15, 0x35, 0x45, 0x54, 0x06
+_LOAD, _IS_EQUAL, _IS_AT_LEAST, _HAS_BITS, _RETURN = 0x20, 0x15, 0x35, 0x45, 0x06
 _JUMP: Final = 0x05
 _ALLOW, _STOP, _REFUSE = 0x7FFF0000, 0x7FF00000, 0x00050000 | errno.ENOSYS
 _SPEC_ALLOW, _CLONE_UNTRACED, _SYS_CONNECT = 4, 0x800000, 3
@@ -199,21 +199,17 @@ def allow_tracer(pid: int) -> None:
     _prctl(_PR_SET_PTRACER, pid)
 
 
-def install_filter(
-    actions: Iterable[int] = TREE_ACTIONS, is_strict: bool = True, quiet_site: int = -1
-) -> None:
+def install_filter(actions: Iterable[int] = TREE_ACTIONS, is_strict: bool = True) -> None:
     """Stop this thread, which must have a tracer, and all that it starts at some kinds of system calls.
 
     Args:
         actions: those kinds.
         is_strict: refuse io_uring, which opens files unseen.
-        quiet_site: the address of an instruction whose plain reading `openat` is not stopped. Each process
-            loads a library elsewhere, so only the place within a page is compared.
 
     Raises:
         OSError: this node cannot; `strerror` says why.
     """
-    code = filter_code(frozenset(actions), is_strict, quiet_site)
+    code = filter_code(frozenset(actions), is_strict)
     text = ctypes.create_string_buffer(code, len(code))
     program = struct.pack("HP", len(code) // 8, ctypes.addressof(text))
     _prctl(_PR_SET_NO_NEW_PRIVS, 1)
@@ -222,22 +218,16 @@ def install_filter(
 
 
 @functools.cache
-def filter_code(actions: Container[int], is_strict: bool = True, quiet_site: int = -1) -> bytes:
+def filter_code(actions: Container[int], is_strict: bool = True) -> bytes:
     """Return the filter as the kernel takes it."""
     rows = [(_LOAD, 0, 0, 4)]
     for machine, known in _CALLS.items():
         calls = {number: call for number, call in known.items() if call.action in actions}
         rules = [(_LOAD, 0, 0, 0)]
         for number, call in calls.items():
-            is_quiet = quiet_site >= 0 and call == _Call(OPEN, 0, 1, 2)
-            if not is_quiet and (exemption := _exemption(call)):
+            if exemption := _exemption(call):
                 at = 1 if call.name == "fcntl" else max(call.at_flags, 0)
                 rules += [(_IS_EQUAL, 0, 3 + len(exemption), number), (_LOAD, 0, 0, 16 + 8 * at), *exemption]
-                rules += [(_RETURN, 0, 0, _ALLOW), (_RETURN, 0, 0, _STOP)]
-            elif is_quiet:
-                rules += [(_IS_EQUAL, 0, 8, number), (_LOAD, 0, 0, 8), (_AND, 0, 0, _PAGE_BYTES - 1)]
-                rules += [(_IS_EQUAL, 0, 4, quiet_site % _PAGE_BYTES), (_LOAD, 0, 0, 32)]
-                rules += [(_HAS_BITS, 2, 0, CHANGING_FLAGS | os.O_DIRECTORY), (_HAS_BITS, 0, 1, os.O_CLOEXEC)]
                 rules += [(_RETURN, 0, 0, _ALLOW), (_RETURN, 0, 0, _STOP)]
         rules += _by_number(machine, calls, _STOP if UNKNOWN in actions else _ALLOW, is_strict)
         rows += [(_IS_EQUAL, 1, 0, machine), (_JUMP, 0, 0, len(rules)), *rules]

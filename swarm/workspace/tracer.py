@@ -85,7 +85,6 @@ class Tracer:
 
     Attributes:
         lock: is held while `judge` runs, which it does in a thread of its own.
-        site: the address from which the call that is judged was made.
         recorder: is told of all processes, and of the calls that were judged.
     """
 
@@ -93,7 +92,8 @@ class Tracer:
         self.lock: Final = threading.Lock()
         self.recorder: Final = Recorder()
         self._access = ctypes.PyDLL(None, use_errno=True).access
-        self._judge, self._thread, self.site = judge, 0, 0
+        self._judge = judge
+        self._thread = 0
         self._ptrace = ctypes.PyDLL(None, use_errno=True).ptrace
         self._ptrace.argtypes = (ctypes.c_int, ctypes.c_int, ctypes.c_void_p, ctypes.c_void_p)
         self._info = ctypes.create_string_buffer(_INFO.size)
@@ -205,7 +205,7 @@ class Tracer:
             if ctypes.get_errno() != errno.ESRCH:
                 raise OSError(ctypes.get_errno(), "ptrace does not show system calls")
             return
-        machine, self.site, stack, number, *arguments = _INFO.unpack(self._info)
+        machine, _, stack, number, *arguments = _INFO.unpack(self._info)
         request, result = self._verdict(pid, machine, stack, number, arguments)
         if request is not None:
             with self.recorder.lock:

@@ -161,7 +161,7 @@ def test_without_the_workspace_a_task_has_only_its_declared_inputs(laptop):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("flags", [(), ("--id", "night")])
-def test_attach_saves_in_place_only_in_the_folder_of_the_map(laptop, monkeypatch, tmp_path, flags):
+def test_attach_saves_in_the_folder_of_the_map(laptop, monkeypatch, tmp_path, flags):
     write({"in/day 1": "A", "in/b": "B", "log": "old\n", ".swarmignore": ""})
     script = 'cp "$0" "$0.out"; echo row >> log'
     out, err = laptop.run(
@@ -171,13 +171,11 @@ def test_attach_saves_in_place_only_in_the_folder_of_the_map(laptop, monkeypatch
     write({"in/b.out": "mine"})
     job, before = out.strip(), tree(".")
     laptop.run("attach", job, "--save", str(tmp_path / "named"))
-    with monkeypatch.context() as patch:
-        patch.chdir(tmp_path)
-        assert str(laptop.project) in laptop.run("attach", job)[1]
-    assert tree(tmp_path / f"swarm-{job}") == tree(tmp_path / "named") != {}
-    assert tree(".") == before
-    for _ in range(2):
-        laptop.run("attach", job)
+    assert (tree(tmp_path / "named")["in/b.out"], tree(".")) == ("B", before)
+    for folder in (tmp_path, laptop.project):
+        with monkeypatch.context() as patch:
+            patch.chdir(folder)
+            laptop.run("attach", job)
         (beside,) = Path().glob("in/b.*.out")
         assert tree(".") == before | {"in/day 1.out": "A", str(beside): "B", "log": "old\nrow\nrow\n"}
 
@@ -486,6 +484,7 @@ def test_a_header_that_each_task_adds_to_a_new_table_is_named(laptop):
     script = (
         "for f in new.csv old.csv; do [ -s $f ] || echo n >> $f; echo {} >> $f; done; echo {} >> rows.csv"
     )
-    err = laptop.run("map", "--workspace", "--", "sh", "-c", script, stdin="0\n1\n2\n")[1]
+    err = laptop.run("map", "--workspace", "--", "sh", "-c", script, stdin="0\n1\n2\n", code=1)[1]
+    assert "missing edge: step '0' misses 'new.csv', which step '1' writes" in err
     assert ["new.csv" in line for line in err.splitlines() if "header" in line] == [True], err
     assert sorted(Path("old.csv").read_text().split()) == ["0", "1", "2", "n"]

@@ -48,7 +48,7 @@ def test_a_map_that_did_without_a_program_of_the_client_fails_and_saves_its_resu
     report = json.loads(
         laptop.run("map", "--json", "--save", "r", "a", "--", "sh", "job.sh", "{}", code=1)[0]
     )
-    assert (report["missed"], Path("r/a/out").read_text()) == (["readpage"], "")
+    assert (report["missed"], Path("r/out").read_text()) == (["readpage"], "")
     assert "start readpage" in laptop.run("results", report["job"], code=1)[1]
     laptop.run("results", report["job"], "--allow-missing")
     assert missed_without_log(report["job"]) == ["readpage"]
@@ -91,13 +91,49 @@ def test_a_pipeline_that_lacks_a_program_after_an_effect_fails_and_is_not_repeat
     assert (tmp_path / "log").read_text() == "once\n"
 
 
-def test_a_task_that_misses_the_new_file_of_an_earlier_one_fails_the_map(laptop):
+def map_of(laptop, tasks, *flags, code=0):
+    out, err = laptop.run("map", "--json", *flags, "--", "sh", "-c", "{}", ":::", *tasks, code=code)
+    return json.loads(out).get("stale", []), err
+
+
+@pytest.mark.parametrize(
+    ("writer", "reader", "use"),
+    [
+        ("echo 1 > new", "sort new | uniq", "misses 'new'"),
+        ("echo 1 > new", "cat new", "misses 'new'"),
+        ("mkdir new", "test -d new || true", "misses 'new'"),
+        ("echo 1 > in/old", "cat in/old", "reads 'in/old'"),
+        ("echo 1 >> in/old", "cat link", "reads 'in/old'"),
+        ("mv in out", "cat in/old", "reads 'in/old'"),
+        ("echo 1 > in/new", "cat in/*", "lists the folder of 'in/new'"),
+        ("rm in/old", "ls in", "lists the folder of 'in/old'"),
+    ],
+)
+def test_a_task_that_uses_the_file_of_another_fails_the_map_in_any_order(laptop, writer, reader, use):
+    for tasks in ([writer, reader], [reader, writer]):
+        Path("in").mkdir(exist_ok=True)
+        Path("in/old").write_text("0")
+        Path("link").is_symlink() or Path("link").symlink_to("in/old")
+        stale, err = map_of(
+            laptop, tasks, "--save", str(laptop.host.folder / f"{use}{writer}{tasks[0]}"), code=1
+        )
+        assert f"missing edge: step {reader!r} {use}, which step {writer!r}" in err
+        assert stale == [use.split("'")[1]]
+
+
+def test_tasks_of_a_map_may_share_what_makes_no_difference_to_them(laptop):
+    Path("same").write_text("1\n")
+    Path("a.txt").write_text("a")
+    Path("globs.py").write_text("import glob, json; print(glob.glob('*.txt'))")
+    common = "mkdir -p out; [ -e cache ] || echo 1 > cache; echo row >> log"
     tasks = [
-        "test -e later; mkdir d; echo 1 | tee counts cache gone; rm gone",
-        "[ -e cache ] || echo 1 > cache; test -e d; test -e gone; sort counts | uniq > later",
+        f"{common}; echo 1 | tee same gone; rm gone; cp a.txt tmp; cat tmp > out/1",
+        f"{common}; test -e gone; cp same tmp; cat tmp *.txt > out/2",
+        f"{common}; test -e tmp; {sys.executable} globs.py > tmp; cat tmp > out/3",
     ]
-    report = laptop.run("map", "--workspace", "--json", "--", "sh", "-c", "{}", ":::", *tasks, code=1)[0]
-    assert json.loads(report)["stale"] == ["counts"]
+    assert map_of(laptop, tasks)[0] == []
+    assert [Path(f"out/{number}").read_text() for number in "123"] == ["a", "1\na", "['a.txt']\n"]
+    assert map_of(laptop, ["ls", "touch new"], "--allow-missing")[0] == []
 
 
 @pytest.mark.parametrize("exists", [True, False])

@@ -103,7 +103,7 @@ def test_a_command_resumes_with_its_output_and_files(steps):  # noqa: F811
     assert steps.run("attach", steps.run("submit", *words)[0].strip())[0] == "one\ntwo\n"
 
 
-@pytest.mark.parametrize("words", [("--in-place",), ("--workspace",)])
+@pytest.mark.parametrize("words", [("--no-workspace", "--save=.", "--tree"), ()])
 def test_the_task_of_a_map_resumes_only_if_that_loses_nothing(steps, tmp_path, words):  # noqa: F811
     write({"quiet": ":", "prints": "echo one", "writes": "echo two > made"})
     line = f"""if [ -e s/n ]; then echo resumed; else . ./$0; echo > s/n; fi

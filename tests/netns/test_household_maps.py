@@ -153,9 +153,9 @@ def test_without_checks_nothing_runs_twice_and_the_builds_are_named(unlike, opti
     assert "stamp" in errors.splitlines()[-1]
 
 
-def test_a_task_that_missed_an_earlier_ones_change_fails_the_map(unlike):
+def test_a_task_that_missed_another_ones_change_fails_the_map(unlike):
     unlike.sh("echo old | tee count same later")
     tasks = "'cat later' 'echo new | tee count later; echo old > same' 'cat count same'"
     output, errors = unlike.sh(f"swarm map --workspace --json -- sh -c {{}} ::: {tasks} < /dev/null", 1)
-    assert json.loads(output)["stale"] == ["count"]
-    assert "'count'" in errors
+    assert json.loads(output)["stale"] == ["later"]
+    assert "reads 'later'" in errors

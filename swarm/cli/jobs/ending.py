@@ -11,8 +11,8 @@ import click
 from swarm.cli.jobs.delivery import Delivery, default_folder
 from swarm.cli.jobs.detached.destinations import note_saved, remember_destination
 from swarm.cli.jobs.detached.missed_data import report_missed
+from swarm.cli.jobs.map_conflicts import report_conflicts
 from swarm.cli.jobs.retrying.submissions import running_update, submission_of
-from swarm.cli.jobs.stale_reads import report_stale_reads
 from swarm.cli.jobs.unfinished.failed import save_failed_files
 from swarm.cli.jobs.unfinished.partial import drop_partial_files
 from swarm.cli.shared import complain, print_json, to_json
@@ -111,7 +111,7 @@ def show_end(
     elif delivery.places() and not delivery.lost:
         drop_partial_files(name, None if delivery.save == default_folder(job.job) else delivery.save)
     missed = report_missed(opened, tasks, job.news.missed_data, delivery.origins)
-    stale = report_stale_reads(opened, tasks, delivery.save, delivery.contested) if row.get("is_map") else []
+    stale = report_conflicts(opened, tasks, delivery.save, bool(failed)) if row.get("is_map") else []
     unrelocated = delivery.report_unrelocated()
     if delivery.as_json:
         counts = {"total": total, "done": done, "failed": failed}

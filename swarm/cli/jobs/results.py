@@ -11,10 +11,10 @@ import click
 from swarm.cli.jobs.delivery import Delivery
 from swarm.cli.jobs.detached.destinations import note_saved, restore_destination
 from swarm.cli.jobs.detached.missed_data import report_missed
+from swarm.cli.jobs.map_conflicts import report_conflicts
 from swarm.cli.jobs.result_text import described
 from swarm.cli.jobs.save_options import keep_newer_option, save_options
 from swarm.cli.jobs.service_names import AMBIGUOUS_LENGTH_MAX
-from swarm.cli.jobs.stale_reads import report_stale_reads
 from swarm.cli.jobs.unfinished.failed import fetch_failed_files
 from swarm.cli.jobs.unfinished.partial import drop_partial_files, save_partial_files
 from swarm.cli.shared import (
@@ -119,8 +119,8 @@ def results_command(
             delivery.report_fetched(opened, tasks)
             note_saved(row["job"], delivery)
         missed = report_missed(opened, listing)
-        if delivery.save:
-            missed += report_stale_reads(opened, listing, delivery.save, delivery.contested)
+        if delivery.save and row.get("is_map"):
+            missed += report_conflicts(opened, listing, delivery.save, bool(row["tasks"]["failed"]))
         missed += delivery.report_unrelocated()
     if as_json:
         rows = [described(result, value) for pairs in delivery.values for result, value in pairs]

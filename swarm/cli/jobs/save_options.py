@@ -4,17 +4,34 @@ from __future__ import annotations
 
 import time
 from pathlib import Path
+from typing import Final
 
 import click
 
 from swarm.cli.jobs.detached.missed_data import allow_missing_option
+from swarm.cli.jobs.retrying.submissions import running_update
 from swarm.cli.shared import C
-from swarm.trees.walk import absolute
+
+_REMOVED: Final = {
+    "--in-place": "leave it out, since files are saved in the current folder unless you pass --save DIR",
+    "--keep-paths": "leave it out, since tasks see their files under the paths that you gave",
+    "--out-dir": "leave it out, since tasks see your folders and save into them; make the folder first",
+}
 
 
 def save_options(command: C) -> C:
     """Add ``--save``, ``--tree``, ``-o`` and ``--allow-missing``."""
     command = allow_missing_option(command)
+    for name in _REMOVED:
+        refused = click.option(
+            name,
+            is_flag=name != "--out-dir",
+            hidden=True,
+            expose_value=False,
+            is_eager=True,
+            callback=_refuse,
+        )
+        command = refused(command)
     folder = click.Path(file_okay=False, path_type=Path)
     save = click.option("--save", type=folder, metavar="DIR", help="Save the results as DIR/TASK/FILE.")
     flat = "Save each output as one numbered file in DIR; directories are tar archives."
@@ -31,23 +48,10 @@ def keep_newer_option(command: C) -> C:
         type=click.DateTime(),
         callback=lambda _ctx, _option, moment: time.time() if moment is None else moment.timestamp(),
         metavar="TIME",
-        help="With --tree or --out-dir, do not replace files that changed after TIME (2026-05-01T14:30:00).",
+        help="In a tree, do not replace files that changed after TIME (2026-05-01T14:30:00).",
     )(command)
 
 
-def out_dir_option(command: C) -> C:
-    """Add ``--out-dir``; the command gets relative paths with slashes."""
-
-    def relative(_ctx: click.Context, _option: click.Parameter, folders: tuple[str, ...]) -> list[str]:
-        paths = [absolute(folder) for folder in folders]
-        for path in paths:
-            if Path.cwd() not in path.parents:
-                cure = f"let the command write to '.' and add --save {path} --tree"
-                raise click.UsageError(f"--out-dir {path} is not inside the current directory; {cure}")
-        return [path.relative_to(Path.cwd()).as_posix() for path in paths]
-
-    text = (
-        "An output folder of the tasks: what they write there is saved in the same folder here. Repeatable."
-    )
-    folder = click.Path(file_okay=False)
-    return click.option("--out-dir", multiple=True, type=folder, callback=relative, help=text)(command)
+def _refuse(_ctx: click.Context, option: click.Parameter, value: object) -> None:
+    if value and not running_update():  # which repeats a stored command line
+        raise click.UsageError(f"{option.opts[0]} is gone; {_REMOVED[option.opts[0]]}")

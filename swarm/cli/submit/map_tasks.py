@@ -50,7 +50,7 @@ class MapTasks:
         self, template: Template, rows: Sequence[Row], options: dict[str, Any], args: MapArguments
     ) -> None:
         from swarm.client.specs.local_inputs import read_input
-        from swarm.trees.privacy import is_home
+        from swarm.exec.runtime.listing_order import MAP_VARIABLE
 
         self._template = template
         self._rows = rows
@@ -65,11 +65,13 @@ class MapTasks:
             self._workspace, shared = workspace_for(self._files.words_to_scan(rows), args, in_place)
         self._shared = shared_inputs(shared, template.words, self._workspace)
         self._writable = writable_among(self._shared, template.words[0]) if self._workspace else []
-        self._is_partial = args.workspace and is_home(Path.cwd())
+        self._is_partial = self._workspace is not None and self._workspace.is_partial
         self._included: set[Path] = set()
         if self._workspace is not None:
             self._include_outside(self._workspace)
             self._scan(self._workspace)
+            environment = options.setdefault("environment", {})
+            environment["env_vars"] = {**environment.get("env_vars", {}), MAP_VARIABLE: "1"}
         use_workspace(self._workspace, options)
 
     def _include_outside(self, workspace: Workspace) -> None:

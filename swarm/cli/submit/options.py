@@ -32,9 +32,9 @@ class JobCommand(SectionedCommand):
     """A command with `job_options`."""
 
     sections: ClassVar = {
-        "Files, packages and variables": "--workspace --with --keep-paths --working-dir --requirements "
+        "Files, packages and variables": "--workspace --with --working-dir --requirements "
         "--py-module --env --allow-missing",
-        "Results": "--save --tree --in-place --out-dir --output --task-output --json --keep",
+        "Results": "--save --tree --output --task-output --json --keep",
         "The job": "--wait --dry-run --reuse --rerun --target --name --id --priority",
         "What a task needs": "--cpus --memory --disk --tag --resource",
         "Failed and slow tasks": "--retries --fail-fast --timeout --checkpoint --speculative --unchecked",

@@ -27,8 +27,6 @@ if TYPE_CHECKING:
 PLACEHOLDER: Final = "PATH"
 """Stands for the file in the cure of a note."""
 _CURE: Final = f"to send it, add --with {PLACEHOLDER}"
-PLAIN_CURE: Final = f"add --with {PLACEHOLDER}"
-"""The cure for a program that has no workspace."""
 OUTSIDE_MARK: Final = "?"
 """Begins a name in `Output.unstarted` that is one of `Trace.outside`."""
 DOUBT, UNASKED, GUESS = range(3)
@@ -108,8 +106,7 @@ class Miss(NamedTuple):
         """Whether the task would not find a copy in its own folder."""
         from swarm.trees.privacy import is_home  # nodes do not need it
 
-        has_no_root = self.cure == PLAIN_CURE or is_home(self.project)
-        starts = ("~/", "/") if has_no_root else ("~/",)
+        starts = ("~/", "/") if is_home(self.project) else ("~/",)
         return self.project not in self.path.parents or self.pattern.startswith(starts)
 
 
@@ -211,7 +208,7 @@ def advice_for(misses: Sequence[Miss]) -> str:
     if not (misses := [one for one in misses if not is_home(one.path)]):
         return "a home folder cannot be sent, so use a folder in it that exists"
     first = misses[0]
-    if first.cure not in (_CURE, PLAIN_CURE):
+    if first.cure != _CURE:
         name = first.name
         cure = re.sub(
             f"('?){PLACEHOLDER}'?", lambda at: repr(name) if at[1] else shlex.quote(name), first.cure
@@ -224,11 +221,7 @@ def advice_for(misses: Sequence[Miss]) -> str:
             by_top.setdefault(one.name.partition("/")[0], []).append(one.name)
     inside = sorted(map(posixpath.commonpath, by_top.values()))
     outside = _folders_for({one.path for one in misses if one.is_elsewhere}, first.project)
-    if first.cure == PLAIN_CURE and (outside or len(inside) > 1 or "\0" in first.pattern):
-        words = ["--workspace", *[word for name in outside for word in ("--with", name)]]
-    else:
-        words = [word for name in (*inside, *outside) for word in ("--with", name)]
-        words += ["--keep-paths"] * (first.cure == PLAIN_CURE and first.base != first.project)
+    words = [word for name in (*inside, *outside) for word in ("--with", name)]
     return f"to send it, add {shlex.join(words)}"
 
 

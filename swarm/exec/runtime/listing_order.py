@@ -22,6 +22,9 @@ WINDOWS_MODULE = "_swarm_windows_defaults"
 """Is beside that link if the client runs Windows."""
 STEP_VARIABLE = "SWARM_STEP"
 """Is set in the steps of a graph, which tell why they list a folder (`swarm.workspace.steps.listings`)."""
+MAP_VARIABLE = "SWARM_MAP"
+"""Likewise in the tasks of a map."""
+_TELLS_PATTERNS = (STEP_VARIABLE, MAP_VARIABLE, "SWARM_PASSES_FILES")
 _MARK = "/dev/null/listing/"
 _GLOBS = {"glob.glob": (0, ""), "pathlib.Path.glob": (1, ""), "pathlib.Path.rglob": (1, "**/")}
 _MATCHERS = ("_iglob", "_select_from", "select_wildcard")
@@ -138,7 +141,7 @@ def audited_caller(event: str, frame: FrameType) -> FrameType:
 
 def install(orders: str) -> None:
     """Follow the orders in a folder from now on, none for an empty name."""
-    if (STEP_VARIABLE in os.environ or os.environ.get("SWARM_PASSES_FILES")) and hasattr(sys, "addaudithook"):
+    if any(map(os.environ.get, _TELLS_PATTERNS)) and hasattr(sys, "addaudithook"):
         _Ordered.is_in_step = True
         sys.addaudithook(_tell_pattern)
         os.access(f"{_MARK}started", os.F_OK)

@@ -91,12 +91,13 @@ class _Writers:
         return None
 
 
-def missing_edges(records: Iterable[StepRecord]) -> list[MissingEdge]:
+def missing_edges(records: Iterable[StepRecord], begun: Iterable[str] = ()) -> list[MissingEdge]:
     """Return the first `EDGES_MAX`, one for each pair of steps. The records include their ancestors'.
 
-    Unordered runs may change the same file, unless a run reads what another has left there.
+    Unordered runs may change the same file, unless a run reads what another has left there, or it is among
+    the new files that were `begun` by a run that would have added to one, as to a database.
     """
-    graph = _Graph(records)
+    graph = _Graph(records, begun)
     found: dict[frozenset[int], MissingEdge] = {}
     for edge in graph.conflicts(graph.uses_of):
         found.setdefault(frozenset([edge.user.order[0], edge.writer.order[0]]), edge)
@@ -130,7 +131,7 @@ def why_unverified(runs: list[StepRecord]) -> str:
 
 @final
 class _Graph:
-    def __init__(self, records: Iterable[StepRecord]) -> None:
+    def __init__(self, records: Iterable[StepRecord], begun: Iterable[str] = ()) -> None:
         runs = self._runs = sorted(records, key=lambda run: run.order)
         self._changes = defaultdict[str, list[tuple[StepRecord, _Outcome]]](list)
         self._by_folder = defaultdict[str, dict[str, None]](dict)  # names that appear or disappear
@@ -140,7 +141,7 @@ class _Graph:
         self._left = defaultdict[str, dict[int, tuple[str, StepRecord]]](dict)  # by path and step
         self._passed_on = {
             name for run in runs for name, seen in run.seen.items() if seen.is_inherited and seen.is_read
-        }
+        }.union(begun)
         for run in runs:
             for path in run.left_outside:
                 for place in steps_to(path):

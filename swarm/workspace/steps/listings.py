@@ -39,9 +39,10 @@ _ANY: Final = "\0"
 
 @final
 class Listings:
-    """Those of one run, given the root of its tree."""
+    """Those of one run, given the root of its tree; see :func:`shell_words` for `is_literal`."""
 
-    def __init__(self, root: str) -> None:
+    def __init__(self, root: str, is_literal: bool = False) -> None:
+        self._is_literal = is_literal
         self._root = root
         self._found: dict[tuple[str, int, str], list[str]] = {}  # patterns by folder, thread and cause
         self._causes: dict[int, str] = {}
@@ -74,7 +75,11 @@ class Listings:
             if cause != "import" and not name.startswith("../"):
                 self._found[name, thread, cause] = self._globs if cause == "glob" else []
                 if cause in _SHELLS:
-                    key = (name, thread, ascii(words := _words_of_shell(Path(f"/proc/{thread}"))))
+                    key = (
+                        name,
+                        thread,
+                        ascii(words := _words_of_shell(Path(f"/proc/{thread}"), self._is_literal)),
+                    )
                     self._found[key] = words  # it may go on to `exec` another script
                     del self._found[name, thread, cause]
 
@@ -86,7 +91,7 @@ class Listings:
         return {folder: tuple(sorted(patterns)) for folder, patterns in found.items()}
 
 
-def _words_of_shell(process: Path) -> list[str]:
+def _words_of_shell(process: Path, is_literal: bool) -> list[str]:
     arguments, variables = [
         os.fsdecode((process / one).read_bytes()).split("\0")[:-1] for one in ("cmdline", "environ")
     ]
@@ -101,19 +106,22 @@ def _words_of_shell(process: Path) -> list[str]:
         source = os.fsdecode(scripts[0].read_bytes())
     named = [one.partition("=")[2] for one in variables if one.partition("=")[0] in source]
     first = at + 2 if "c" in "".join(arguments[1:at]) else at + 1  # after -c, the first word is $0
-    return shell_words(source, [*arguments[at + 1 :], *named], arguments[first:])
+    return shell_words(source, [*arguments[at + 1 :], *named], arguments[first:], is_literal)
 
 
-def shell_words(source: str, values: list[str], positional: Sequence[str] = ()) -> list[str]:
+def shell_words(
+    source: str, values: list[str], positional: Sequence[str] = (), is_literal: bool = False
+) -> list[str]:
     """Return all that a shell may expand as a pattern; [] if that is unknown.
 
     Args:
         source: its script.
         values: of its arguments and variables.
         positional: those of ``$1``, ``$2`` and so on.
+        is_literal: take it that substituted commands give no patterns. A map has no edge to add if they do.
     """
     tokens, words = [one for one in _TOKEN.findall(source) if one[0] != "#"], list[str]()
-    if _OTHER_SYNTAX.search(source) or not _READERS.isdisjoint(tokens):
+    if (not is_literal and _OTHER_SYNTAX.search(source)) or not _READERS.isdisjoint(tokens):
         return []
     known = known_parameters(source, tokens, positional)
     for before, token in zip(["\n", *tokens], tokens, strict=False):

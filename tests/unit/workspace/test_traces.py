@@ -24,23 +24,35 @@ from tests.netns.phone import compile_source
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux traces")
 
+TRACER = """
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from swarm.exec.runtime.workspace.trace_server import TraceServer
+from swarm.workspace import opens
+from swarm.workspace.tracer_process import TracerProcess
+
+def start_tracer():
+    process = TracerProcess(lambda calls: TraceServer(Path("node")).serve(calls))
+    thread = ThreadPoolExecutor(1)
+    thread.submit(lambda: (process.trace_this_thread(), opens.install_filter(is_strict=False))).result()
+    return process.server, lambda work: thread.submit(work).result()
+"""
 EXECUTOR = """
 import os, pickle, subprocess, sys, tempfile
 from pathlib import Path
 from swarm.exec.isolation.priority import adopt_orphans
-from swarm.exec.runtime.import_probes import python_path
-from swarm.exec.runtime.workspace.plain_commands import PlainCommands
+from swarm.exec.runtime import import_probes
 from swarm.workspace.opens import obey_modes
 
 adopt_orphans(), obey_modes()
-os.environ["PYTHONPATH"] = python_path({"PYTHONPATH": os.path.abspath("../site-packages")})
-commands = PlainCommands(Path("node"))
+os.environ["PYTHONPATH"] = f"{os.path.abspath('../site-packages')}:{import_probes.__path__[0]}"
+watcher, traced = start_tracer()
 while argv := pickle.load(sys.stdin.buffer):
     Path(folder := tempfile.mkdtemp(dir=os.getcwd()), "in").write_text("a\\n")
-    commands.watcher.begin_command(os.getcwd(), folder, os.get_exec_path(), [])
+    watcher.begin_command(os.getcwd(), folder, os.get_exec_path(), [])
     with tempfile.TemporaryFile() as out:
-        commands.traced(lambda: subprocess.call(argv, cwd=folder, stdin=subprocess.DEVNULL, stdout=out))
-    os.write(1, pickle.dumps(commands.watcher.end_command()[0]))
+        traced(lambda: subprocess.call(argv, cwd=folder, stdin=subprocess.DEVNULL, stdout=out))
+    os.write(1, pickle.dumps(watcher.end_command()[0]))
 """
 PROBES = """
 import os, shutil, sys
@@ -67,7 +79,7 @@ def traced(system, tmp_path_factory):
     (top / "site-packages/keeper.py").write_text(f"{PROBES}frame = sys._getframe()")
     (top / "secret").touch(0)
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "env": variables}
-    with subprocess.Popen([sys.executable, "-c", EXECUTOR], cwd=top / "home", **pipes) as executor:
+    with subprocess.Popen([sys.executable, "-c", TRACER + EXECUTOR], cwd=top / "home", **pipes) as executor:
 
         def run(code, program="sh"):
             executor.stdin.write(pickle.dumps([program, "-c", code]))

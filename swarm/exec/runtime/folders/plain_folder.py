@@ -9,31 +9,23 @@ from typing import IO, TYPE_CHECKING, TypeVar, final
 
 from swarm.exec.runtime.calls.work_folder import WorkFolder
 from swarm.exec.runtime.data.files import AsSent
-from swarm.exec.runtime.folders.task_folder import ChangedFiles, CommandTracer, TaskFolder
+from swarm.exec.runtime.folders.task_folder import ChangedFiles, TaskFolder
 from swarm.trees.walk import walk
 
 if TYPE_CHECKING:
     from swarm.exec.runtime.folders.archive_tree import ArchiveTree
-    from swarm.exec.runtime.workspace.plain_commands import PlainCommands
 
 T = TypeVar("T")
 
 
 @final
 class PlainFolder(TaskFolder):
-    """The untraced form. Only commands whose files return are traced, to tell what they have missed.
+    """The untraced form. Its `home` is the executor's scratch folder."""
 
-    Args:
-        home: the executor's scratch folder.
-        node_home: holds the folders of all work.
-    """
-
-    def __init__(self, home: Path, node_home: Path) -> None:
+    def __init__(self, home: Path, _node_home: Path) -> None:
         self.home = home
         self.calls = WorkFolder(home / "work")
-        self._node_home = node_home
         self._archive: ArchiveTree | None = None
-        self._commands: PlainCommands | None = None
 
     def load_archive(self, root: Path, open_archive: Callable[[], IO[bytes]]) -> None:
         """Let all tasks from now on run in a tree with the files of a zip archive."""
@@ -65,19 +57,8 @@ class PlainFolder(TaskFolder):
         given = _files_in(scratch, is_expected)
         return lambda: list(_files_in(scratch, is_expected) - given)
 
-    def tracer_for(self, variables: dict[str, str], returns_files: bool) -> CommandTracer | None:
-        if not returns_files:
-            return None
-        from swarm.exec.runtime.workspace.plain_commands import PlainCommands  # most executors need none
-        from swarm.workspace.tracing.support import WATCH_VARIABLE
-
-        if variables.get(WATCH_VARIABLE) == "0":
-            return None
-        self._commands = self._commands or PlainCommands(self._node_home)
-        return self._commands if self._commands.is_tracing() else None
-
     def helper_pids(self) -> list[int]:
-        return [self._commands.pid] if self._commands else []
+        return []
 
 
 def _files_in(folder: Path, is_skipped: Callable[[str], bool]) -> set[str]:

@@ -8,7 +8,7 @@ It has two forms:
   file when it is first opened.
 
 A program uses it in this order: `run_program` around all, `place_for`, `vacate`, its inputs are put, `adopt`,
-`changes` or `watch_writes`, `tracer_for`, the program runs, `check`. A plain call only uses `calls`.
+`changes` or `watch_writes`, the program runs, `check`. A plain call only uses `calls`.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 from swarm.exec.runtime.data.files import AsSent, inside
 
 if TYPE_CHECKING:
-    from swarm.exec.runtime.workspace.trace_server import TraceServer
+    from swarm.exec.runtime.watcher.server import Watcher
     from swarm.trees.changes import Written
     from swarm.trees.layout import Layout
     from swarm.trees.originals import Original
@@ -69,20 +69,11 @@ class ChangedFiles(Protocol):
 
 
 class CommandTracer(Protocol):
-    """Starts programs whose system calls are recorded."""
+    """Has the process that records the system calls of programs."""
 
     @property
-    def watcher(self) -> TraceServer:
-        """Keeps the record, in another process."""
-
-    def with_probes(self, variables: dict[str, str] | None) -> dict[str, str] | None:
-        """Return a program's variables, with those that make its Pythons tell of their imports."""
-
-    def traced(self, work: Callable[[], T]) -> T:
-        """Call a function that starts the program."""
-
-    def check_command(self) -> None:
-        """Report on the program that has ended; raises NeedsPrivileges if it has to start again untraced."""
+    def watcher(self) -> Watcher:
+        """That process."""
 
 
 class TaskFolder(ABC):
@@ -136,9 +127,14 @@ class TaskFolder(ABC):
         """Return whether the client gets what such a program wrote besides some paths, and gather that."""
         return False
 
-    @abstractmethod
+    def tracer(self) -> Watcher | None:
+        """Return what records the system calls of programs, in another process; None if nothing does."""
+        tracer = self.tracer_for({}, returns_files=True)
+        return None if tracer is None else tracer.watcher
+
     def tracer_for(self, variables: dict[str, str], returns_files: bool) -> CommandTracer | None:
-        """Return the tracer for a program with some variables of its own; None if it runs without."""
+        """Return what has that."""
+        return None
 
     def traced(self, work: Callable[..., T], *arguments: object) -> T:
         """Call a function that uses paths as the task means them, and may need files to arrive."""

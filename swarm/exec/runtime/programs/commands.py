@@ -104,7 +104,9 @@ def run_program(
         if order.has_size:
             outputs[0] = context.writer.keep(0, ENCODING_RAW, str(process.streamed_bytes).encode())
         if order.has_record:
-            outputs.append(_record(context, command, process, len(outputs)))
+            outputs.append(
+                context.writer.keep(len(outputs), ENCODING_RAW, _record(context, command, process))
+            )
         if task_files is not None and order.created is not None and 0 <= order.created < output_count:
             outputs[order.created] = task_files.keep(order.created, command.label, context.writer, stream)
         if step and task_files:
@@ -179,15 +181,18 @@ def _run(
             saving = folder.traced(_checkpointing, path, order, command.folder, task_files, command.stdout)
             folder.traced(saving.__enter__)
             stack.push(partial(folder.traced, saving.__exit__))
-        tracer = folder.tracer_for(order.environment, returns_files=task_files is not None)
-        process = ProgramProcess(
-            context, command, _guard_output(home, tracer is not None, stream), tracer, task_files
-        )
+        guarded = _guard_output(home, folder.tracer() is not None, stream)
+        process = ProgramProcess(context, command, guarded, task_files)
         if task_files is not None:
             process.cpu_share = stack.enter_context(closing(CpuShare(context.attempt, process.pid(), home)))
         if step is not None:
             stack.callback(lambda: step.observe(command.variables, process.trace, process.seen))
-        process.finish(PIECE_SIZE if task_files is None else FAILED_STDOUT_SIZE_MAX)
+        try:
+            process.finish(PIECE_SIZE if task_files is None else FAILED_STDOUT_SIZE_MAX)
+        except AttemptFailed as error:
+            if order.has_record and process.seen is not None:  # it may have missed another task's file
+                error.records = _record(context, command, process)
+            raise
     return process
 
 
@@ -256,7 +261,7 @@ def _collect(
     return outputs
 
 
-def _record(context: TaskContext, command: Command, process: ProgramProcess, index: int) -> Output:
+def _record(context: TaskContext, command: Command, process: ProgramProcess) -> bytes:
     from swarm.exec.runtime.reuse.task_record import record_of  # only maps need it
 
     layout = context.folder.layout()
@@ -265,4 +270,8 @@ def _record(context: TaskContext, command: Command, process: ProgramProcess, ind
     make = partial(record_of, process.trace, process.seen, command.folder, layout, node_home, search_path)
     # With added folders, only the tracer knows where the run's paths have led.
     record = context.folder.traced(make) if layout and layout.top else make()
-    return context.writer.keep(index, ENCODING_RAW, record.packed())
+    is_needed = record.listed or not record.versions.keys().isdisjoint(record.created)
+    if is_needed and (tracer := context.folder.tracer()):
+        read_back, wildcards = tracer.explanations()
+        record = record._replace(read_back=read_back, wildcards=wildcards)
+    return record.packed()

@@ -32,7 +32,6 @@ from swarm.exec.runtime.cpu_share import CpuShare
 from swarm.exec.runtime.current import current
 from swarm.exec.runtime.data.files import wrong
 from swarm.exec.runtime.failures import AttemptFailed
-from swarm.exec.runtime.folders.task_folder import CommandTracer
 from swarm.exec.runtime.programs.context import Stream, TaskContext
 from swarm.exec.runtime.start_errors import (
     is_first_step,
@@ -99,7 +98,6 @@ class ProgramProcess:
     """One run of a program: starts it, passes on what it prints, and waits for its end.
 
     Args:
-        tracer: None if it runs untraced.
         files: what it writes, if that returns.
 
     Attributes:
@@ -111,7 +109,6 @@ class ProgramProcess:
         context: TaskContext,
         command: Command,
         stream: Stream,
-        tracer: CommandTracer | None = None,
         files: TaskFiles | None = None,
     ) -> None:
         self.trace = context.attempt.trace = Trace()
@@ -123,7 +120,7 @@ class ProgramProcess:
         self._command = command
         self._stdout = command.stdout
         self._stream = stream
-        self._tracer = tracer
+        self._tracer = context.folder.tracer()
         self._files = files
         self._write_error: OSError | None = None
         self._kill_at = 0.0
@@ -139,8 +136,6 @@ class ProgramProcess:
                 self._process = self._start(source, target)
             except (OSError, ValueError) as error:
                 self._end_trace()
-                if tracer is not None:
-                    tracer.check_command()
                 if is_shortage(error):
                     raise
                 raise self._folder.traced(
@@ -175,6 +170,7 @@ class ProgramProcess:
             subprocess.Popen,
             command.argv,
             cwd=command.folder,
+            env=command.variables,
             shell=command.is_shell,
             stdin=source,
             stdout=target,
@@ -184,19 +180,16 @@ class ProgramProcess:
             process_group=0 if can_measure() else None,
         )
         if self._tracer is None:
-            return spawn(env=command.variables)
-        variables = self._tracer.with_probes(command.variables)
+            return spawn()
         home = str(self._folder.home)
-        search = os.get_exec_path(variables)
-        places = self._tracer.watcher.begin_command(
-            home, str(command.folder), search, self._siblings, may_go_home()
-        )
+        search = os.get_exec_path(command.variables)
+        places = self._tracer.begin_command(home, str(command.folder), search, self._siblings, may_go_home())
         program = None if command.is_shell else _located(command.argv[0], search, places, home)
-        return self._tracer.traced(partial(spawn, executable=program, env=variables))
+        return self._folder.traced(partial(spawn, executable=program))
 
     def _end_trace(self) -> None:
         if self._tracer is not None:
-            self.trace, self.seen = self._tracer.watcher.end_command()
+            self.trace, self.seen = self._tracer.end_command()
             self._context.attempt.trace = self.trace
 
     def pid(self) -> int:
@@ -263,8 +256,6 @@ class ProgramProcess:
 
     def _check_files(self) -> None:
         """Fail a program that has lost output or missed a file; give its output the client's paths."""
-        if self._tracer is not None:
-            self._tracer.check_command()
         if self._write_error is not None:
             raise self._write_error
         if self._files is not None and self._stdout is not None:

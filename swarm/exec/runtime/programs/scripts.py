@@ -94,8 +94,7 @@ def run_script(context: TaskContext, inputs: list[TaskInput], stream: Stream) ->
                 variables[own_files.FOLDER_VARIABLE] = str(tree.seen_folder)
             argv = [sys.executable, "-u", name, *args]
             command = Command(label, argv, place, variables, stdin=stdin, inherited=inherited)
-            tracer = folder.tracer_for(variables, returns_files=False)
-            process = ProgramProcess(context, command, stream, tracer, created)
+            process = ProgramProcess(context, command, stream, created)
             process.finish()
         if created is None:
             files = context.writer.keep(0, ENCODING_RAW, b"")

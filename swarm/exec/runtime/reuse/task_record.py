@@ -62,6 +62,8 @@ class TaskRecord(NamedTuple):
         loads_code: whether it has got one of those by its name, as pickle does; its key does not cover that.
         imported: those of `sources` that its own ``import`` statements have named; nor does it cover these.
         of_imports: the names of those `node_files` that only imports or earlier calls' libraries have used.
+        read_back: those of `created` that the command of a map has read afterwards.
+        wildcards: of such a command, as in `StepRecord`.
     """
 
     node: str
@@ -83,6 +85,8 @@ class TaskRecord(NamedTuple):
     loads_code: bool = False
     imported: tuple[str, ...] = ()
     of_imports: tuple[str, ...] = ()
+    read_back: tuple[str, ...] = ()
+    wildcards: dict[str, tuple[str, ...]] = {}  # noqa: RUF012
 
     def seen_at(self, name: str) -> Seen:
         """Return what it has found at one of the names in `versions`."""
@@ -108,7 +112,7 @@ def task_record_untrusted(data: bytes) -> TaskRecord:
         fields: Any = msgpack.unpackb(plain, use_list=False, unicode_errors="surrogatepass")
         record = TaskRecord(*fields[: len(TaskRecord._fields)])
         tables: list[Any] = [record.versions, record.digests, record.listed, record.modules, record.sources]
-        tables.append(record.packages or {})
+        tables += [record.packages or {}, record.wildcards]
         lists: list[Any] = [
             record.read,
             record.written,
@@ -117,6 +121,8 @@ def task_record_untrusted(data: bytes) -> TaskRecord:
             record.sought,
             record.imported,
             record.of_imports,
+            record.read_back,
+            *record.wildcards.values(),
             *record.node_files,
         ]
         if {*map(type, tables)} != {dict} or {*map(type, [*lists, *record.versions.values()])} != {tuple}:

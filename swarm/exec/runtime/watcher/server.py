@@ -11,9 +11,9 @@ import stat
 from collections import ChainMap
 from collections.abc import Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Final, final
+from typing import Final, final
 
-from swarm.exec.ipc.missed_files import PLACEHOLDER, missed_note
+from swarm.exec.ipc.missed_files import PLACEHOLDER, MissNotes, missed_note
 from swarm.exec.ipc.node_requests import is_stop_announced
 from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime.data.task_data import TaskInput
@@ -38,10 +38,8 @@ from swarm.workspace.observer import TaskObserver, installation
 from swarm.workspace.opens import LIST, LOOK, OPEN, Request
 from swarm.workspace.paths import scratch_of
 from swarm.workspace.source import MISSED
+from swarm.workspace.steps.listings import Listings
 from swarm.workspace.tracing.trace import Trace
-
-if TYPE_CHECKING:
-    from swarm.workspace.steps.listings import Listings
 
 
 @final
@@ -87,6 +85,9 @@ class Watcher(TraceServer):
         self._harmless: set[str] = set()  # patterns at which the client has nothing
         self._tree = self.files.tree
         self._alarm = alarm
+        self._notes = MissNotes()
+        self._listings: Listings | None = None  # of a command that is no step
+        self._of_command: TaskObserver | None = None
         self._skipped = (*installation(), *own)
         self._call: CallObserver | None = None
         self._observer = TaskObserver(self._tree.root, self._skipped)
@@ -117,8 +118,22 @@ class Watcher(TraceServer):
     def adopt(self, digests: Mapping[str, bytes]) -> None:
         """Let what the executor has put into the tree, and has looked for, not count as a program's doing."""
         self._scratch = scratch_of(self._tree.root)
+        self._listings = Listings(self._tree.root, is_literal=True)
         self.changes.reset(keeps_changes=True, known=digests)
         self.forget_observations()
+
+    def end_command(self) -> tuple[Trace, Observations]:
+        self._of_command = self._observer
+        return super().end_command()
+
+    def explanations(self) -> tuple[tuple[str, ...], dict[str, tuple[str, ...]]]:
+        """Return `TaskRecord.read_back` and `TaskRecord.wildcards` of the command that has ended."""
+        assert self._listings is not None, "`adopt` comes first"
+        assert self._of_command is not None, "a command has ended"
+        own_name = self.files.header.layout.own_name
+        patterns = self._listings.patterns(has_links=False)
+        wildcards = {own_name(folder): some for folder, some in patterns.items()}
+        return tuple(map(own_name, self._of_command.read_back())), wildcards
 
     def take_observations(self, skipped: tuple[str, ...] | None) -> tuple[Observations, str, str]:
         """Return the record so far, the tree's root and the node's home, and begin a full record."""
@@ -191,7 +206,10 @@ class Watcher(TraceServer):
         cure = cure.replace("{!r}", "'{}'").replace("{}", PLACEHOLDER)
         if header.is_live and header.home and self.transfers.ticket and not self.confined.is_pool:
             self._refuse_misses(patterns, cure)
-        return self._note_about(self.files.job, patterns, cure)
+        if self._outside is not None:
+            patterns += self._outside.patterns
+            self._outside.patterns.clear()
+        return self._notes.note(self.files.job, patterns, cure)
 
     def _refuse_misses(self, patterns: list[str], cure: str) -> None:
         """Fail a task that has done without a file which the client has, and the workspace does not list."""
@@ -221,9 +239,6 @@ class Watcher(TraceServer):
             self._raise_alarm()  # for the next function too
             raise self._refusal
 
-    def _outside_for(self, _folder: str, /) -> OutsideFiles | None:
-        return self._outside
-
     def _is_pool(self) -> bool:
         return self.confined.is_pool
 
@@ -240,12 +255,11 @@ class Watcher(TraceServer):
             return -errno.EIO  # a thread of the refused task
         had_news = self._has_news()
         result = super()._judge(request)
-        if self.files.steps is not None and request is not None and request.action == LIST:
-            self.files.steps.listings.note_listing(request.pid, request.path)
-        elif self.files.steps is not None and request is not None:
-            self.files.steps.listings.note_path(
-                request.pid, request.given, bool(request.flags & os.O_DIRECTORY)
-            )
+        listings = self._listings if self.files.steps is None else self.files.steps.listings
+        if listings is not None and request is not None and request.action == LIST:
+            listings.note_listing(request.pid, request.path)
+        elif listings is not None and request is not None:
+            listings.note_path(request.pid, request.given, bool(request.flags & os.O_DIRECTORY))
         if not had_news and self._has_news():
             self._raise_alarm()
         return result

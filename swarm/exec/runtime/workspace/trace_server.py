@@ -16,7 +16,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from swarm.core.errors import SwarmError
-from swarm.exec.ipc.missed_files import PLAIN_CURE, MissNotes
 from swarm.exec.ipc.withdrawal import Withdrawn, before_effect
 from swarm.exec.isolation import priority
 from swarm.exec.isolation.killing import kill_descendants
@@ -24,13 +23,11 @@ from swarm.exec.isolation.sandbox import ENVIRONMENTS
 from swarm.exec.runtime.workspace.outside_effects import effect_of, uses_only_scratch
 from swarm.exec.runtime.workspace.outside_files import OutsideFiles
 from swarm.workspace.errors import NeedsPrivileges
-from swarm.workspace.folders.node_home import NodeHome, prefixes
 from swarm.workspace.manifest import Entry
 from swarm.workspace.observations import Observations
 from swarm.workspace.observer import TaskObserver
 from swarm.workspace.opens import RUN, UNKNOWN, VIEW_ACTIONS, Request
 from swarm.workspace.paths import OPTIONAL
-from swarm.workspace.surroundings import Surroundings
 from swarm.workspace.tracer import Tracer
 from swarm.workspace.tracer_process import MethodCall, receive, send
 from swarm.workspace.tracing.trace import Trace
@@ -38,8 +35,6 @@ from swarm.workspace.tracing.trace import Trace
 if TYPE_CHECKING:
     from swarm.exec.runtime.workspace.setuid_proxy import SetuidPrograms
 
-SITE_PROBE: Final = "/dev/null/site/"
-"""Begins the paths by which a thread shows from where the C library opens files."""
 _OUTSIDE_MAX: Final = 32
 """Of the paths in a trace."""
 
@@ -54,7 +49,6 @@ class TraceServer:
     def __init__(self, node_home: Path) -> None:
         self._tracer = Tracer(self._judge)
         self._node_home = str(node_home.resolve())
-        self._notes = MissNotes()
         self._tracer.pass_libraries(str(node_home), self._node_home, packages=str(node_home / ENVIRONMENTS))
         self._observer: TaskObserver | None = None
         self._outside: OutsideFiles | None = None
@@ -64,7 +58,6 @@ class TraceServer:
         self._temporary: set[str] = set()
         self._is_call = False  # whether the executor itself does the recorded work
         self._effect = ""
-        self._sites: dict[str, int] = {}
 
     def serve(self, calls: socket.socket) -> None:
         """Work until the parent hangs up; raises EOFError then."""
@@ -84,11 +77,6 @@ class TraceServer:
     def trace(self, thread: int) -> None:
         """Trace a thread, which then installs the filter."""
         self._tracer.attach(thread)
-
-    def quiet_site(self) -> int:
-        """Return that argument of `install_filter`, after the opens below `SITE_PROBE`."""
-        own = self._sites.pop("own", -1)
-        return own if all([(own - other) % 4096 for other in self._sites.values()]) else -1
 
     def begin_command(
         self,
@@ -112,7 +100,6 @@ class TraceServer:
         self._observer.records_all = True
         search_path, self._is_call = self._on_node(search_path), not is_command
         self._tracer.recorder.begin(str(self._scratch), folder, search_path, is_command)
-        self._outside = self._outside_for(folder)
         if self._outside is not None:
             self._outside.begin(search_path, may_go_home)
         return search_path
@@ -140,30 +127,6 @@ class TraceServer:
         if failure is not None:
             raise failure
 
-    def check_command(self, job: str) -> str:
-        """Do :meth:`raise_failure` for a command without a workspace; return the note about its misses."""
-        self.raise_failure()
-        assert self._observer is not None, "`begin_command` comes first"
-        return self._note_about(job, list(self._observer.lacking(self._node_home)), PLAIN_CURE)
-
-    def _note_about(self, job: str, patterns: list[str], cure: str) -> str:
-        """Return the note about some misses, and about what the client has not confirmed."""
-        if self._outside is not None:
-            patterns += self._outside.patterns
-            self._outside.patterns.clear()
-        return self._notes.note(job, patterns, cure)
-
-    def _outside_for(self, folder: str, /) -> OutsideFiles | None:
-        """Without a workspace there is no way to the client, which judges the findings with the results."""
-        assert self._scratch is not None, "a command begins"
-        if self._outside is None:
-            node = NodeHome(self._scratch, [self._node_home])
-            own = prefixes([f"{self._scratch}/environment", f"{self._node_home}/{ENVIRONMENTS}"])
-            around = Surroundings(f"{folder}/", self._scratch, own, node, [], self._node_home)
-            self._outside = OutsideFiles(around, lambda _findings: {})
-        self._outside.around.root = folder
-        return self._outside
-
     def _observer_for(self, folder: str, /) -> TaskObserver:
         return TaskObserver(folder)
 
@@ -184,9 +147,7 @@ class TraceServer:
         """Make the file of a call ready; see `Tracer`. SwarmError and OSError kill the work."""
         if self._failure is not None:
             raise self._failure
-        if request and request.given.startswith(SITE_PROBE):
-            self._sites[request.given.removeprefix(SITE_PROBE)] = self._tracer.site
-        elif request and (obstacle := request.obstacle()):
+        if request and (obstacle := request.obstacle()):
             self._note(None)
             if request.action == RUN:
                 with contextlib.suppress(OSError):

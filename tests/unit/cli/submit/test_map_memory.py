@@ -86,10 +86,13 @@ def run_map(tmp_path, monkeypatch):
 def test_few_objects_are_kept_for_each_item(run_map):
     retained = []
 
-    def measure():
+    def blocks():
         re.purge()
         gc.collect()
-        retained.append(sys.getallocatedblocks())
+        return sys.getallocatedblocks()
+
+    def measure():
+        retained.append(blocks() - before)
 
     def follow(work, given):
         job, terminal = empty_job(), SimpleNamespace(write=lambda *_: None)
@@ -106,6 +109,7 @@ def test_few_objects_are_kept_for_each_item(run_map):
         assert [results[0].task for results in listing] == list(delivery.task_names) == list(job.table.bare)
 
     for count in (600, 100, 600):  # the first is for imports, and fills the folder that is described
+        before = blocks()
         run_map(count, follow)
     growth = [(more - less) / 500 for less, more in zip(retained[2:4], retained[4:], strict=True)]
     assert 0 < min(growth) <= max(growth) <= ITEM_BLOCKS_MAX
