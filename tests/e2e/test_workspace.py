@@ -417,7 +417,7 @@ def test_a_cell_sends_no_private_file_and_names_an_ignored_one(laptop):
     assert all(name in errors for name in (".env", ".ssh/id", "closed", "data/a", "--files"))
     assert laptop.run("map", "--files", *words)[0].split() == [*files.values()]
     write({"lines": "closed\n"})
-    assert "closed (private)" in laptop.run("map", "--lines", "lines", "--", "wc", "{}")[1]
+    assert "--with closed" in laptop.run("map", "--lines", "lines", "--", "wc", "{}", code=1)[1]
 
 
 @pytest.mark.parametrize("words", ["d -- ls {}", "--workspace d -- ls {}", "-- ls {} ::: d"])
