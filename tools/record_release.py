@@ -442,7 +442,20 @@ def write_project(home: Path) -> None:
     run(home, *as_user, *gated, "--name=required", "--requirements=pins.txt", "--working-dir=data", "pin.py")
     run(home, *as_user, "submit", "--name=logged", "--command", "--", "sh", "-c", SLOW_LINES)
     inputs = [name for name in PROJECT if name.startswith("inputs/")]
-    run(home, *as_user, "map", "--detach", "--name=map", "--cpus=0.25", *inputs, "--", "sh", "-c", COUNT)
+    run(
+        home,
+        *as_user,
+        "map",
+        "--detach",
+        "--name=map",
+        "--no-workspace",
+        "--cpus=0.25",
+        *inputs,
+        "--",
+        "sh",
+        "-c",
+        COUNT,
+    )
     wait_for_task(home, "map")
 
 
@@ -559,7 +572,7 @@ def write_halves(home: Path) -> dict[str, list[str]]:
         "functions": "submit --workspace functions.py",
         "mixed": "submit --workspace mixed.py",
         "fan_out": "submit --workspace fan_out.toml",
-        "declared": "submit declared.toml",
+        "declared": "submit --no-workspace declared.toml",
         "counts": f"map --workspace --cpus=0.25 {inputs} -- sh -c {shlex.quote(COUNT)}",
     }
     jobs = {}

@@ -76,7 +76,8 @@ def main():
     unfinished.add_node("describe", task=last)
     unfinished.add_edge("pack", "describe")
     with swarm.connect() as mesh:
-        jobs = [mesh.run_graph(finished, name="finished"), mesh.run_graph(unfinished, name="unfinished")]
+        jobs = [mesh.run_graph(finished, name="finished")]
+        jobs.append(mesh.run_graph(unfinished, name="unfinished", detach=True))
         jobs[0].wait()  # they stay referenced: a result is released with its last future
 
 

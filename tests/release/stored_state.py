@@ -54,7 +54,7 @@ def archived(mesh):
 
 def running(mesh):
     assert mesh.options(name="visits", detached=True, max_restarts=-1).actor(Counter, 40).add().result() == 41
-    return mesh.run_graph(graph_of(long=swarm.task(resume)), name="resumed")
+    return mesh.run_graph(graph_of(long=swarm.task(resume)), name="resumed", detach=True)
 
 
 def quorum(mesh):
@@ -62,7 +62,7 @@ def quorum(mesh):
     checked = swarm.remote(quorum=2)(text_of)
     graph = graph_of(first=checked(42), last=checked.options(tags=["gate=open"])(swarm.result_of("first")))
     graph.add_edge("first", "last")
-    return mesh.run_graph(graph, name="quorum")
+    return mesh.run_graph(graph, name="quorum", detach=True)
 
 
 def files(mesh):

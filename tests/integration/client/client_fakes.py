@@ -258,8 +258,8 @@ class FakeTransport:
         assert self.mesh.large is not None
         return self.mesh.large
 
-    async def put_batch(self, address, objects) -> bool:
-        return False  # as a node of 0.1.0
+    async def put_batch(self, address, objects, is_draft=False) -> bool:
+        return False  # so that each upload is seen
 
     async def fetch_batch(self, node, address, wanted) -> dict[ObjectName, bytes]:
         return {}

@@ -54,7 +54,11 @@ def test_a_dead_node_is_invisible() -> None:
     run(body)
 
 
-def test_a_part_that_was_not_acknowledged_is_sent_again_elsewhere() -> None:
+@pytest.mark.parametrize("is_lent", [False, True])
+def test_a_part_that_was_not_acknowledged_is_sent_again_elsewhere(is_lent, monkeypatch) -> None:
+    if not is_lent:
+        monkeypatch.setattr("swarm.client.connection.loans.MEMORY_BYTES_MAX", 0)
+
     async def body(mesh: aio.Mesh, fake: FakeMesh) -> None:
         fake.is_acknowledging = False
         future = mesh.submit(len, b"x" * 100_000)
@@ -65,7 +69,8 @@ def test_a_part_that_was_not_acknowledged_is_sent_again_elsewhere() -> None:
         nodes = [name for name, _ in fake.submissions]
         assert nodes[0] == "a"
         assert nodes[1] in ("b", "c")
-        assert [name for name, _ in fake.puts] == nodes
+        # The leader asks for a lent upload that it lacks.
+        assert [name for name, _ in fake.puts] == (["a"] if is_lent else nodes)
 
     run(body)
 
