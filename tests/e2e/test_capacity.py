@@ -95,7 +95,7 @@ def test_a_changed_sensor_is_seen_by_another_node(host: Host) -> None:
         os.mkfifo(end)
         tasks = [{"id": "one", "command": ["sh", "-c", f"read line < {end}"], "tags": ["node=laptop"]}]
         (host.folder / "job.json").write_text(json.dumps({"tasks": tasks}))
-        run = host.swarm("submit", "job.json", "--home", str(first.home.root))
+        run = host.swarm("submit", "--no-workspace", "job.json", "--home", str(first.home.root))
         wait_for(lambda: own(home)["slots_free"] == 0, what="a task on the laptop")
         assert own(home)["reason"] == ""
         wait_for(lambda: row()["reason"] == "", 15.0, "news of the work")

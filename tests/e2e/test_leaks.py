@@ -22,7 +22,9 @@ def test_it_tells_leaks_from_what_is_kept(host: Host) -> None:
     home = node.home
     (host.folder / "brought").write_bytes(bytes(LARGE))
     (host.folder / "work.json").write_text(json.dumps({"tasks": TASKS}))
-    job = finished_json(host.swarm("submit", "work.json", "--json", "--home", str(home.root)))["job"]
+    job = finished_json(
+        host.swarm("submit", "--no-workspace", "work.json", "--json", "--home", str(home.root))
+    )["job"]
     with swarm.connect(home=home.root) as mesh:
         assert mesh.submit(len, mesh.put(bytes(LARGE))).result(60) == LARGE
     assert_no_leaks([home])

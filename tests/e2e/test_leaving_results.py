@@ -27,7 +27,7 @@ def test_a_large_result_is_there_after_its_maker_left(host: Host) -> None:
     row = {"id": "large", "command": ["sh", "-c", line], "tags": ["node=two"]}
     (host.folder / "flow.json").write_text(json.dumps({"tasks": [row]}))
     at = ("--home", str(first.home.root))
-    job = finished_json(host.swarm("submit", "flow.json", "--detach", "--json", *at))["job"]
+    job = finished_json(host.swarm("submit", "--no-workspace", "flow.json", "--detach", "--json", *at))["job"]
     wait_for(lambda: first.ask("job", {"job": job})["state"] == "done", 60.0, "the end of the job")
     wait_for(lambda: (large_objects(first), large_objects(second)) == (1, 1), 60.0, "the second copy")
     said = finished_well(host.swarm("leave", "--home", str(second.home.root)), LEAVING_S)

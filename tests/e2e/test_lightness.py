@@ -176,7 +176,9 @@ def test_what_a_working_daemon_has_imported(host: Host) -> None:
             "import swarm\nwith swarm.connect() as mesh:\n    print(mesh.submit(max, 3, 8).result())\n"
         )
         at_home = {"SWARM_HOME": str(home)}
-        report = finished_json(host.swarm("submit", "job.json", "--json", environment=at_home))
+        report = finished_json(
+            host.swarm("submit", "--no-workspace", "job.json", "--json", environment=at_home)
+        )
         assert report["state"] == "done"
         code, out, err = finished(host.swarm("submit", "script.py", environment=at_home))
         assert (code, out, without_summary(err)) == (0, "8\n", "")

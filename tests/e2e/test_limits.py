@@ -47,7 +47,9 @@ def test_a_workflow_goes_on_without_the_tasks_that_took_too_much(host: Host) -> 
     ]
     file, saved = host.folder / "work.json", host.folder / "saved"
     file.write_text(json.dumps({"on_error": "continue", "tasks": tasks}))
-    code, out, err = finished(host.swarm("submit", str(file), "--json", "-o", str(saved), *home))
+    code, out, err = finished(
+        host.swarm("submit", "--no-workspace", str(file), "--json", "-o", str(saved), *home)
+    )
     assert code == 1, err
     told = json.loads(out.splitlines()[-1])
     assert told["results"] == {"two": "one\n"}

@@ -30,7 +30,9 @@ def test_logs_of_tasks_that_move_to_another_node(host: Host) -> None:
     end: Path = host.folder / "end"
     tasks = [{"id": f"t{number}", "command": ["sh", "-c", TICK.format(end)]} for number in range(4)]
     (host.folder / "work.json").write_text(json.dumps({"tasks": tasks}))
-    job = finished_well(host.swarm("submit", "--detach", str(host.folder / "work.json"), *home)).strip()
+    job = finished_well(
+        host.swarm("submit", "--no-workspace", "--detach", str(host.folder / "work.json"), *home)
+    ).strip()
 
     def ticks() -> list[str]:
         rows = finished_json(host.swarm("logs", job, "--json", *home))

@@ -49,7 +49,7 @@ def submit(host: Host, node: Node, tasks: dict[str, str], **options: object) -> 
     """Submit shell commands as a workflow through a node; return the job's id."""
     rows = [{"id": name, "command": ["sh", "-c", line], **options} for name, line in tasks.items()]
     (host.folder / "flow.json").write_text(json.dumps({"tasks": rows}))
-    words = ["submit", "flow.json", "--detach", "--json", *at(node)]
+    words = ["submit", "--no-workspace", "flow.json", "--detach", "--json", *at(node)]
     return str(finished_json(host.swarm(*words))["job"])
 
 

@@ -135,7 +135,7 @@ def test_single_tasks_are_suspended_and_cancelled_while_the_others_go_on(host: H
     waiting = ["sh", "-c", f"until test -e {sign}; do sleep 0.2; done"]
     tasks = [{"id": name, "command": waiting} for name in ("held", "doomed", "other")]
     (host.folder / "flow.json").write_text(json.dumps({"on_error": "continue", "tasks": tasks}))
-    words = ["submit", "flow.json", "--detach", "--json", "--home", str(node.home.root)]
+    words = ["submit", "--no-workspace", "flow.json", "--detach", "--json", "--home", str(node.home.root)]
     job = finished_json(host.swarm(*words))["job"]
 
     def column(key: str) -> dict[str, object]:
@@ -171,7 +171,7 @@ def test_an_input_that_may_not_be_copied_is_waited_for_and_not_made_again(host: 
         "tags": ["node=two"],
     }
     (host.folder / "flow.json").write_text(json.dumps({"tasks": [make, use]}))
-    words = ["submit", "flow.json", "--detach", "--json", "--home", str(first.home.root)]
+    words = ["submit", "--no-workspace", "flow.json", "--detach", "--json", "--home", str(first.home.root)]
     job = finished_json(host.swarm(*words))["job"]
     wait_for(lambda: len(events(second, "object_refused")) > 1, 120.0, "two attempts that found it forbidden")
     assert first.ask("job", {"job": job})["state"] == "running"

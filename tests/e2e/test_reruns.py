@@ -257,10 +257,19 @@ def test_programs_and_the_command_line_mean_the_same_by_an_id(host: Host, nodes:
     line = ["sh", "-c", f"echo run >> '{ran}'; echo told"]
     workflow = host.folder / "work.json"
     workflow.write_text(json.dumps({"tasks": [{"id": "a", "command": line}]}))
-    with swarm.connect(home=nodes[0].home.root) as mesh:
+    with swarm.connect(home=nodes[0].home.root, workspace=False) as mesh:
         submitted = mesh.run_graph(workflow, id="either")
         assert submitted.result(timeout=ENDED_S) == b"told\n"
-    words = ["submit", "--id", "either", "--json", "--home", str(nodes[1].home.root), str(workflow)]
+    words = [
+        "submit",
+        "--no-workspace",
+        "--id",
+        "either",
+        "--json",
+        "--home",
+        str(nodes[1].home.root),
+        str(workflow),
+    ]
     told = finished_json(host.swarm(*words))
     assert told["job"] == submitted.id
     assert told["state"] == "done"

@@ -27,7 +27,7 @@ def test_tasks_hold_units_one_at_a_time(host: Host) -> None:
     tasks = [{"id": str(number), "command": HOLD, **asked} for number in range(6)]
     file = host.folder / "work.json"
     file.write_text(json.dumps({"tasks": tasks}))
-    told = finished_json(host.swarm("submit", str(file), "--json", *home))
+    told = finished_json(host.swarm("submit", "--no-workspace", str(file), "--json", *home))
     assert set(told["results"].values()) == {"gpu=0\n", "gpu=1\n"}
 
     finished_well(host.swarm("submit", "--detach", "--resource", "gpu=3", "--command", *home, "--", "true"))

@@ -40,7 +40,9 @@ def failed_job(host: Host, node: Node) -> str:
         {"id": "last", "command": ["sh", "-c", f"{note}; cat; echo last", "last"], "stdin": "task:breaks"},
     ]
     file.write_text(json.dumps({"tasks": tasks}))
-    submitted = host.swarm("submit", str(file), "--json", "--name", "work", "--home", str(node.home.root))
+    submitted = host.swarm(
+        "submit", "--no-workspace", str(file), "--json", "--name", "work", "--home", str(node.home.root)
+    )
     code, out, err = finished(submitted)
     assert code == 1, err
     assert ran(host) == ["breaks", "large", "small"]

@@ -72,7 +72,7 @@ def test_a_second_user_takes_the_next_free_slot_and_is_told_why_it_waits(nodes: 
         {"id": "film", "command": ["true"], "tags": ["camera"]},
     ]
     (folder / "bob.json").write_text(json.dumps({"tasks": tasks}))
-    bobs = submit(nodes[1], "bob", "submit", "bob.json")
+    bobs = submit(nodes[1], "bob", "submit", "--no-workspace", "bob.json")
     wait_for(lambda: node.ask("job", {"job": anns})["tasks"]["running"] == 3, what="empty queues")
 
     home = ("--home", str(node.home.root))

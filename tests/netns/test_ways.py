@@ -44,7 +44,7 @@ def submit_detached(node: Node, program: str) -> str:
     """Return the job of a shell program that was accepted through a node."""
     tasks = [{"id": "only", "command": program, "shell": True}]
     (node.host.folder / "work.json").write_text(json.dumps({"tasks": tasks}))
-    words = ["submit", "work.json", "--detach", "--json", "--home", str(node.home.root)]
+    words = ["submit", "--no-workspace", "work.json", "--detach", "--json", "--home", str(node.home.root)]
     return str(finished_json(node.host.swarm(*words))["job"])
 
 
