@@ -13,7 +13,7 @@ from swarm.trees.layout import Layout
 from swarm.workspace.manifest import ENTRIES_MAX, Entry
 from swarm.workspace.observations import Observations, names_in, version_of
 from swarm.workspace.opens import CHANGING_FLAGS, LIST, NETWORK, OPEN, REMOVE, RUN, Request
-from swarm.workspace.paths import UNOBSERVED
+from swarm.workspace.paths import UNOBSERVED, quick_real_path, real_path
 from swarm.workspace.tracing.trace import Trace
 
 _READ, _LISTED, _TESTED, _MISSED, _WRITTEN, _CREATED, _BY_RELATIVE_PATH = (1 << bit for bit in range(7))
@@ -143,7 +143,7 @@ class TaskObserver:
             return frozenset([name for name, use in self._uses.items() if use & uses])
 
         targets = {
-            name: f"{os.path.realpath(self._root + name)}/".removeprefix(self._root)
+            name: f"{quick_real_path(self._root + name)}/".removeprefix(self._root)
             for name in having(_READ | _LISTED | _TESTED | _MISSED)
             if name[0] != "/"
         }
@@ -251,7 +251,7 @@ def installation() -> tuple[str, ...]:
 def absolute(given: str, path: str) -> str:
     """Return the absolute path of a call. Links stay in it, since they may lead elsewhere on the client."""
     if ".." in given or given.startswith(_VIRTUAL):
-        return os.path.realpath(path)
+        return real_path(path)
     whole = given if given[0] == "/" else f"{os.readlink(path[: -len(given) - 1])}/{given}"
     return os.path.normpath(whole)
 

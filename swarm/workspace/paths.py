@@ -38,6 +38,9 @@ def open_own(path: str | Path, flags: int) -> int:
     return os.open(path, flags, 0o666, dir_fd=OWN_USE)
 
 
+_OWN_ROOT: Final = "/proc/self/root" if hasattr(os, "O_PATH") and os.path.exists("/proc/self/root") else ""
+
+
 def is_link(path: str) -> bool:
     """Return whether a path is a symbolic link. The tracer does not see the test of an installed file."""
     try:
@@ -62,6 +65,11 @@ def real_path(path: str) -> str:
     finally:
         os.close(descriptor)
     return found if found[0] == "/" else os.path.realpath(path)
+
+
+def quick_real_path(path: str) -> str:
+    """Do `os.path.realpath` for an absolute path, with the help of /proc if there is one; in the watcher."""
+    return real_path(_OWN_ROOT + path)
 
 
 def scratch_of(root: Path | str) -> Path:

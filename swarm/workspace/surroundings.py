@@ -20,6 +20,7 @@ from swarm.workspace.folders.logins import GIT_SETTINGS, NETRC, git_command
 from swarm.workspace.folders.node_home import NodeHome, only_tests, prefixes
 from swarm.workspace.observer import absolute, installation
 from swarm.workspace.opens import LIST, LOCK, NETWORK, OPEN, REMOVE, RUN, SIGNAL, UNKNOWN, Request
+from swarm.workspace.paths import quick_real_path
 from swarm.workspace.tracing import termux
 
 _SYSTEM: Final = (
@@ -206,14 +207,16 @@ class Surroundings:
         is_plain = (is_inside or used in self._plain) and not request.is_change and request.name != "link"
         if is_plain or request.action in (LOCK, SIGNAL, UNKNOWN):
             return False
-        self._has_links |= request.name == "symlink"
+        self._has_links |= request.name == "symlink" and not (
+            is_of_executor and used.startswith(self._writable)
+        )
         are_harmless = []
         with contextlib.suppress(OSError):  # the caller has died, or has passed a bad descriptor
             if request.action == NETWORK:
                 self._note_peer(*request.peer())
             request = request.new_link() or request
             for given in _paths_of(request):
-                path = os.path.realpath(given) if self._has_links and given.startswith(self.root) else given
+                path = quick_real_path(given) if self._has_links and given.startswith(self.root) else given
                 are_harmless.append(self._note_path(path, request, is_of_executor, only_libraries))
         return request.is_change and bool(are_harmless) and all(are_harmless)
 

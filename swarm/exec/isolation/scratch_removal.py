@@ -11,6 +11,9 @@ from pathlib import Path
 
 def remove_folder(folder: Path) -> None:
     """Delete a scratch folder, also when the task made parts of it unwritable or still writes into it."""
+    with suppress(OSError):
+        folder.rmdir()  # most are empty
+        return
     for _ in range(2):
         with suppress(RecursionError):  # there are more folders in folders than Python counts
             shutil.rmtree(folder, ignore_errors=True)

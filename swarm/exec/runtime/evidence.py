@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import importlib
 import io
 import re
@@ -111,7 +112,7 @@ def evidence_of(
         has_workspace,
         settings.is_checked,
         trace.is_repeatable and settings.may_repeat,
-        f"{sys.platform} {own_architecture()} {locale_text()}",
+        _system_of(attempt.job),
         tuple(trace.builds.items()),
         tuple(told),
         tuple(unstarted(trace)[:DOUBTS_MAX]),
@@ -123,6 +124,11 @@ def evidence_of(
     return evidence._replace(
         sample=tuple(sample().items()) if _is_sampled(attempt, evidence) else ()
     ).packed()
+
+
+@functools.lru_cache(1)
+def _system_of(_job: str) -> str:
+    return f"{sys.platform} {own_architecture()} {locale_text()}"
 
 
 def _is_sampled(attempt: Attempt, evidence: Evidence) -> bool:

@@ -48,7 +48,7 @@ def programs_of(trace: Trace, search: list[str]) -> frozenset[NodeFile]:
         if one.path.startswith("/") and not (_is_sent(one.path) or _is_own_python(one)):
             folder, name = os.path.split(one.path)
             # Then a new program in an earlier folder is a change too.
-            is_searched = _build_in(one.name, whole) == one.build
+            is_searched = _is_found(one, whole)
             found.add(
                 NodeFile(one.name, whole, one.build) if is_searched else NodeFile(name, folder, one.build)
             )
@@ -104,6 +104,11 @@ def present_versions(files: list[tuple[str, str]]) -> tuple[list[tuple[str, str]
 
 def _build_in(name: str, search: str | None) -> str:
     return build_of(shutil.which(name, path=search) or "")
+
+
+@functools.lru_cache(256)  # if another one comes to be found, that is started from then on
+def _is_found(program: Program, search: str) -> bool:
+    return _build_in(program.name, search) == program.build
 
 
 def _is_sent(path: str) -> bool:

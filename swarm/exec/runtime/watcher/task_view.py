@@ -42,6 +42,7 @@ class TaskView:
         self._own = own
         self._client: ClientView | None = None
         self._around: Surroundings | None = None
+        self._outside_path: tuple[ClientView, list[str]] | None = None
         self._catch_up: Callable[[], None] | None = None
 
     def translate(self, libraries: list[str]) -> None:
@@ -91,7 +92,12 @@ class TaskView:
 
     def on_node(self, search_path: list[str]) -> list[str]:
         """Return the folders to which those of a task's search path lead."""
-        return list(map(self._client.on_node, search_path)) if self._client else search_path
+        if self._client is None or self._outside_path == (self._client, search_path):
+            return search_path
+        places = list(map(self._client.on_node, search_path))
+        if places == search_path and not self._files.header.layout.top:  # as for each command of a map
+            self._outside_path = (self._client, search_path)
+        return places
 
     def answer(self, request: Request | None) -> int | None:
         """Make the file of a call ready; return the call's result, or None to let it go on."""

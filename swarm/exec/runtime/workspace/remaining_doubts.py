@@ -29,8 +29,10 @@ def with_unstarted(outputs: list[Output], trace: Trace, variables: Iterable[str]
 
 def lacked_variables(trace: Trace, root: Path, variables: Mapping[str, str]) -> list[str]:
     """Return the submitter's variables that a command's scripts use, given those that the command had."""
+    if not (scripts := trace.scripts()):
+        return []
     unsent = [name for name in submitter().variable_names if name not in variables]
-    return sorted(variables_used(root, trace.scripts(), unsent))
+    return sorted(variables_used(root, scripts, unsent))
 
 
 def doubts_for_archive(trace: Trace) -> dict[str, str]:
