@@ -23,7 +23,7 @@ CLAIMED: Final = 3
 
 UNRELOCATED: Final = (
     "a node's path of the folder, a link that leads outside, a pipe or a socket; "
-    "use relative paths or a map, and let the task remove the rest"
+    "use relative paths or --workspace, and let the task remove the rest"
 )
 """What such files are or have, and the fix."""
 

@@ -39,38 +39,38 @@ def flags_in(errors):
 
 
 @pytest.mark.parametrize(
-    ("item", "line", "missed"),
+    ("line", "missed"),
     [
-        ("a.txt", "cat 'my [1].ini'", "my [1].ini"),
-        ("a.txt", "[ -f .env ] && echo found", ".env"),
-        ("a.txt", "[ -d .git ] && cat .git/HEAD", ".git"),
-        ("a.txt", "cat more/*", "more"),
-        ("runs/a.txt", 'cat "$(dirname $1)/gain"', "runs/gain"),
-        ("runs/a.txt", 'cat "$(dirname $1)"/g*', None),
+        ("cat 'my [1].ini'", None),
+        ("[ -f .env ] && echo found", None),
+        ("cat more/*", None),
+        ('cat "$(dirname $1)"/g*', None),
+        ("[ -d .git ] && cat .git/HEAD", ".git"),
     ],
 )
-def test_a_plain_map_names_a_missed_file_with_flags_that_send_it(laptop, item, line, missed):
-    names = ["a.txt", "runs/a.txt", "runs/gain", "my [1].ini", ".env", ".git/HEAD", "more/1"]
+def test_a_map_finds_a_file_or_names_the_flag_that_sends_it(laptop, line, missed):
+    names = ["runs/a.txt", "runs/gain", "my [1].ini", ".env", ".git/HEAD", "more/1"]
     write(dict.fromkeys(names, "found\n") | {"job.sh": f"{line}; cat nowhere; true"})
-    is_data = missed is not None and not missed.startswith(".")
-    out, err = laptop.run("map", item, "--", "sh", "job.sh", "{}", code=int(is_data))
-    assert (out, flags_in(err)[:2]) == ("", ["--with", missed] if missed else ["--workspace"])
-    out, err = laptop.run("map", *flags_in(err), item, "--", "sh", "job.sh", "{}")
+    out, err = laptop.run("map", "runs/a.txt", "--", "sh", "job.sh", "{}")
+    if missed:
+        assert (out, flags_in(err)) == ("", ["--with", missed])
+        out, err = laptop.run("map", *flags_in(err), "runs/a.txt", "--", "sh", "job.sh", "{}")
     assert (out, flags_in(err)) == ("found\n", [])
 
 
 def test_outputs_and_the_searches_of_tools_are_no_misses(laptop):
-    line = f"gzip -k $1; [ -f out ] || echo > out; rm -f old; mkdir -p d/e; {sys.executable} -c 'import json'"
+    line = (
+        f"gzip -kf $1; [ -f out ] || echo > out; rm -f old; mkdir -p d/e; {sys.executable} -c 'import json'"
+    )
     write(dict.fromkeys(["a", "a.gz", "out", "old", "d/e/f", "unused.py"], "1") | {"job.sh": line})
     assert "warning" not in laptop.run("map", "a", "--", "sh", "job.sh", "{}")[1]
 
 
-@pytest.mark.parametrize("options", [[], ["--workspace"]])
-def test_a_program_that_uses_ptrace_starts_again_untraced(laptop, options):
+def test_a_program_that_uses_ptrace_starts_again_untraced(laptop):
     write({".git/HEAD": "1"})
     code = "import ctypes; print(ctypes.CDLL(None).ptrace(0, 0, 0, 0))"
-    assert laptop.run("map", *options, "--range", "1-3", "--", sys.executable, "-c", code)[0] == "0\n" * 3
-    later = laptop.run("map", *options, "--range", "1-1", "--", sys.executable, "-c", LOOKS_FOR_GIT)
+    assert laptop.run("map", "--range", "1-3", "--", sys.executable, "-c", code)[0] == "0\n" * 3
+    later = laptop.run("map", "--range", "1-1", "--", sys.executable, "-c", LOOKS_FOR_GIT)
     assert flags_in(later[1]) == ["--with", ".git"]
 
 

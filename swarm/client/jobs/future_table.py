@@ -145,7 +145,8 @@ class FutureTable:
         """
         reference = self._first.get(task)
         if reference is None and task in self.bare:
-            self.bare.settle(task, outcomes[0])
+            files = outcomes[1] if len(outcomes) > 1 else None  # those of a map's command
+            self.bare.settle(task, outcomes[0], isinstance(files, Output) and files.size > 0)
             return
         others: Sequence[weakref.ref[Future[Any]]] = ()
         if has_others or self.remembers:

@@ -9,7 +9,7 @@ from swarm.client.jobs.futures import replaces
 from swarm.core.errors import SwarmError
 from swarm.wire.facts import Output
 
-_OTHER, _OPEN, _DONE, _FAILED = range(4)
+_OTHER, _OPEN, _DONE, _WITH_FILES, _FAILED = range(5)
 
 
 @final
@@ -18,11 +18,13 @@ class Outcomes(Collection[int]):
 
     Attributes:
         error: of all tasks that have not ended, once their job has.
+        have_files: whether any has returned files.
     """
 
     def __init__(self) -> None:
         self.error: SwarmError | None = None
         self._states: Final = bytearray()  # by task
+        self.have_files = False
         self._count = 0
         self._unread: Final[dict[int, Output | SwarmError]] = {}
 
@@ -40,11 +42,13 @@ class Outcomes(Collection[int]):
         self._states.extend([_OTHER] * (task - len(self._states)) + [_OPEN])
         self._count += 1
 
-    def settle(self, task: int, outcome: Output | SwarmError) -> None:
+    def settle(self, task: int, outcome: Output | SwarmError, has_files: bool = False) -> None:
         """Give a task its error or its first output; see `Future.settle` for later ones."""
+        self.have_files |= has_files
+        done = _WITH_FILES if has_files else _DONE
         if self._states[task] == _OPEN and self.error is None:
             self._unread[task] = outcome
-            self._states[task] = _DONE if isinstance(outcome, Output) else _FAILED
+            self._states[task] = done if isinstance(outcome, Output) else _FAILED
         elif (known := self._unread.get(task)) is not None and replaces(outcome, known):
             self._unread[task] = outcome
 
@@ -52,7 +56,11 @@ class Outcomes(Collection[int]):
         """Return whether a task has ended badly; None while it has not ended, or if it is not here."""
         if task not in self or (self.error is None and self._states[task] == _OPEN):
             return None
-        return self._states[task] != _DONE
+        return self._states[task] not in (_DONE, _WITH_FILES)
+
+    def has_files(self, task: int) -> bool:
+        """Return whether a task has succeeded, and has returned files."""
+        return self._states[task] == _WITH_FILES
 
     def peek(self, task: int) -> bytes | None:
         """Return the latest output of a task that has not been taken; None if it is large or absent."""

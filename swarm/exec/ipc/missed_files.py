@@ -134,7 +134,7 @@ def misses_in(note: str, origins: Sequence[str], since: float) -> Iterator[Miss]
             for base in reversed(folders if is_relative else folders[:1]):
                 if path := _users_file(pattern, base, since):
                     is_listed = pattern.partition("\0")[0].endswith("/*")
-                    is_partial = is_relative and "\0" in pattern  # as a plain map's folders are meant to be
+                    is_partial = is_relative and "\0" in pattern  # as those of a partial workspace are
                     is_own = is_users(path, folders[0]) or (not is_listed and _is_setting(path, folders))
                     is_data = not is_partial and _has_existed(path, since) and is_own
                     if is_listed and not is_partial:

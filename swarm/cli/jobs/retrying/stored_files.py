@@ -5,8 +5,6 @@ from __future__ import annotations
 import contextlib
 import io
 import os
-import zipfile
-import zlib
 from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, final
@@ -18,7 +16,6 @@ from swarm.core.ids import DIGEST_SIZE
 from swarm.exec.ipc.environment import attached, described
 from swarm.exec.runtime.reuse.task_record import is_results_folder
 from swarm.wire.codec import unpack_untrusted
-from swarm.wire.facts import digest_of
 from swarm.wire.job_part import TaskOptions, TaskSpec, data_output_untrusted
 from swarm.wire.messages import ENCODING_RAW, KIND_DATA, KIND_PROGRAM, KIND_SCRIPT
 from swarm.wire.orders import without_attachment
@@ -50,7 +47,7 @@ class StoredFiles:
         """Return the paths that differ from what the tasks get, None if the job's folder is not here."""
         if not self._origins:
             return None
-        found = [*self._changed_inputs(), *self._changed_in_archive(), *self._changed_in_workspace()]
+        found = [*self._changed_inputs(), *self._changed_in_workspace()]
         return list(dict.fromkeys(map(str, found)))
 
     def serve(self, opened: Mesh) -> None:
@@ -117,18 +114,6 @@ class StoredFiles:
                 digest, encoding = content_of(data_output_untrusted(source.payload))
                 if encoding == ENCODING_RAW and digest not in map(digest_at, paths):
                     yield paths[-1]
-
-    def _changed_in_archive(self) -> Iterator[Path]:
-        """Yield the scripts of a map without the workspace, and the files that those name."""
-        for task in self._tasks[:1]:
-            packed = task.options.environment
-            digest = described(packed).working_dir if packed else b""
-            for data in map(self._bytes_of, task.inputs[::2] if digest else ()):
-                for one in zipfile.ZipFile(io.BytesIO(data)).infolist() if digest_of(data) == digest else ():
-                    path = self._origins[0] / one.filename
-                    with contextlib.suppress(OSError):
-                        if path.is_file() and zlib.crc32(path.read_bytes()) != one.CRC:
-                            yield path
 
     def _changed_in_workspace(self) -> Iterator[Path]:
         root = next(filter(self._is_root, [*self._origins, Path.cwd()]), self._origins[0])
