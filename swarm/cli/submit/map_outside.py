@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import sys
+import os
 from collections import defaultdict
 from collections.abc import Collection, Iterator
 from pathlib import Path
@@ -27,7 +27,7 @@ def include_items(workspace: Workspace, items: Collection[Path], is_partial: boo
     root = workspace.root
     reachable = [item for item in items if item.anchor == root.anchor and not is_home(item)]
     # A node that cannot trace has no other way to these paths than to share them with this computer.
-    may_be_shared = sys.platform == "win32" or bool(why_untraceable())
+    may_be_shared = not hasattr(os, "uname") or bool(why_untraceable())
     included: set[Path] = set()
     for place, some in _places(Path(root.anchor), reachable, root) if root != root.parent else ():
         if is_partial and place.parent == root and not place.is_dir():
