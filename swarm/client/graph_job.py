@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, final
 
 from swarm.client.console.stderr import say_once
 from swarm.client.errors import Refused
-from swarm.client.jobs.closing import cancel_job
+from swarm.client.jobs.closing import CANCEL_TIMEOUT_S, cancel_job
 from swarm.client.jobs.futures import Future
 from swarm.client.jobs.reruns import is_left_to_next_attempt
 from swarm.client.jobs.task_errors import fresh
@@ -180,6 +180,8 @@ class GraphJob:
         if self.job.builder.is_found():
             self.mesh.run_trio(self._abandon)
         elif not is_left_to_next_attempt(self.job):
+            with contextlib.suppress(TimeoutError):  # a cancel that overtakes its job is refused
+                self.mesh.run_trio(lambda: self.mesh.engine.wait_accepted(self.job), CANCEL_TIMEOUT_S)
             self.mesh.call("cancel", {"job": self.job.job})
 
     async def _abandon(self) -> None:

@@ -297,22 +297,25 @@ def _as_input(piped: bytes | None) -> Data | None:
     return Data(piped, ENCODING_RAW, "stdin") if piped else None
 
 
+def _sources_of(words: tuple[str, ...], payload: dict[str, Any], args: SubmitArguments) -> dict[str, Path]:
+    """Return the files of a script or module and of the modules that it imports, by their names beside it."""
+    from swarm.client.specs.scripts import imported_modules
+
+    if args.is_module:
+        names = imported_modules(Path("__main__.py"), f"import {words[2].replace('-', '_')}.__main__")
+        return {name: Path(name) for name in names}
+    folder = Path(words[0]).resolve().parent
+    return {payload["name"]: Path(words[0])} | {name: folder / name for name in payload["files"]}
+
+
 def _declared_workspace(words: tuple[str, ...], payload: dict[str, Any], args: SubmitArguments) -> Workspace:
     """Return a folder with only a script, its modules and the files of ``--with``."""
-    from swarm.client.specs.scripts import imported_modules
     from swarm.workspace.project import Workspace
 
     empty = click.get_current_context().with_resource(tempfile.TemporaryDirectory(prefix="swarm-"))
     workspace = Workspace(empty, detached=True, relocate=False)
-    if args.is_module:
-        folder = Path()
-        names = list(imported_modules(Path("__main__.py"), f"import {words[2].replace('-', '_')}.__main__"))
-    else:
-        folder = Path(words[0]).resolve().parent
-        names = list(payload["files"])
-        workspace.add(words[0], payload["name"])
-    for name in names:
-        workspace.add(folder / name, name)
+    for name, path in _sources_of(words, payload, args).items():
+        workspace.add(path, name)
     for path in args.shared:
         workspace.add(path)
     return workspace
@@ -325,6 +328,10 @@ def _workspace_of_script(words: tuple[str, ...], payload: dict[str, Any], args: 
     workspace, shared = workspace_for(words, args)
     for path in shared:
         workspace.add(path)
+    if workspace.is_partial:  # it has only what is added
+        for path in _sources_of(words, payload, args).values():
+            if absolute(path).is_relative_to(Path.cwd()):
+                workspace.add(path)
     if args.is_module:
         workspace.scan(words, args.env)
         return workspace
