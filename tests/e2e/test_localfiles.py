@@ -5,7 +5,6 @@ from __future__ import annotations
 import hashlib
 import os
 import random
-import re
 import tempfile
 from pathlib import Path
 
@@ -16,7 +15,6 @@ from swarm.adapter import original_errors
 from swarm.errors import ConfigError, LocalProtocolError
 from swarm.localfiles import FileChanged, SharedPath, share
 from tests.apart import mesh_apart
-from tests.mesh_processes import wait_for
 
 LARGE = random.Random(0).randbytes(5_000_001)
 
@@ -28,7 +26,7 @@ def hidden(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def mesh(hidden):
-    with mesh_apart(hidden) as mesh:
+    with mesh_apart(hidden), swarm.connect(workspace=False) as mesh:  # so only a share reaches the files
         yield mesh
 
 
@@ -195,17 +193,15 @@ def test_faulty_shares_are_refused(run):
         share(".", "rw")
 
 
-def test_a_file_that_stays_on_a_node_is_reported_and_one_that_arrives_is_not(run, hidden, tmp_path, capfd):
+def test_a_file_at_an_absolute_path_arrives(run, tmp_path):
     def write(*paths):
         for path in paths:
             path.write_text("x")
-        return open
 
-    said = []
-    assert run(write, tmp_path / "arrives", hidden / "it stays") is open
-    wait_for(lambda: said.append(capfd.readouterr().err) or "swarm cp" in "".join(said))
-    assert re.search(rf"`swarm cp -r pi.:'{hidden}/it stays' \.`, or write to a \S+\n", "".join(said))
-    assert "arrives" not in "".join(said)
+    paths = [tmp_path / "shared disk", Path("workspace").absolute()]
+    with swarm.connect() as mesh:
+        mesh.submit(write, *paths).result(60)
+    assert [path.read_text() for path in paths] == ["x", "x"]
 
 
 def test_a_share_that_is_taken_for_a_local_path_names_the_cure(run, mesh):
@@ -219,4 +215,8 @@ def test_a_joblib_cache_that_the_nodes_lack_is_reported(run):
 
     cached = joblib.Memory("cache", verbose=0).cache(lambda n: n + 1)
     with pytest.warns(UserWarning, match="joblib.Memory in '.*cache"):
+        assert joblib.Parallel(2, backend=SwarmBackend(workspace=False))([joblib.delayed(cached)(1)]) == [2]
+    assert not cached.check_call_in_cache(1)
+    with swarm.connect():
         assert joblib.Parallel(2, backend=SwarmBackend())([joblib.delayed(cached)(1)]) == [2]
+    assert cached.check_call_in_cache(1)

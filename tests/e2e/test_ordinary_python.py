@@ -357,8 +357,9 @@ found = [call(change, *stored, memory="1GB"), call(change, *given), call(lambda 
     assert script(source) == [(5, 2, 0.5), (5, 2, 0.5), 4]
 
 
-def test_a_missing_file_or_module_names_the_cure(mesh):
-    assert "workspace=True" in str(mesh.submit(open, "table.csv").exception(WAIT_S))
+def test_a_missing_file_or_module_names_the_cure(mesh, connect):
+    with connect(workspace=False) as bare:
+        assert "workspace=True" in str(bare.submit(open, "table.csv").exception(WAIT_S))
     assert "py_modules" in str(mesh.submit(importlib.import_module, "own_absent").exception(WAIT_S))
 
 
@@ -378,7 +379,8 @@ def test_files_left_behind_cause_one_warning_per_function(connect, capsys, tmp_p
         return swarm.stage("out-staged.txt")
 
     (tmp_path / "given.txt").write_text("")
-    with connect(environment={"working_dir": str(tmp_path)} if with_working_dir else None) as opened:
+    options = {"environment": {"working_dir": str(tmp_path)}} if with_working_dir else {"workspace": False}
+    with connect(**options) as opened:
         opened.gather([opened.submit(abs, 1), opened.submit(staged), *opened.map(save, range(4))], WAIT_S)
         opened.submit(lambda: save("last")).result(WAIT_S)
         heard = wait_for(capsys, "<lambda>")

@@ -28,7 +28,7 @@ def test_relative_paths_are_the_callers(mesh, run, tmp_path, monkeypatch):
         monkeypatch.chdir(tmp_path / name)
         Path("in").write_text(name)
         run(mesh, lambda: Path("out").write_text(Path("in").read_text()))
-        assert mesh.gather([mesh.submit(os.listdir) for _ in range(4)]) == [[]] * 4
+        assert mesh.gather([mesh.submit(os.listdir) for _ in range(4)]) == [os.listdir()] * 4  # noqa: PTH208
         assert Path("out").read_text() == name
     with pytest.raises(FileNotFoundError) as caught:
         run(mesh, lambda: Path("missing").read_text())
