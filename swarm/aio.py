@@ -57,7 +57,7 @@ from swarm.client.local_nodes import LocalNodes
 from swarm.client.management import handle
 from swarm.client.processes import handles, process
 from swarm.client.remote import remote
-from swarm.client.specs.session_folder import WorkspaceOption
+from swarm.client.session_folder import WorkspaceOption
 from swarm.client.tasks import as_file, program, result_of, task
 from swarm.client.waiting import checked_count, futures_in, split_ready
 from swarm.core.errors import SwarmError

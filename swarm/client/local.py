@@ -12,7 +12,7 @@ from swarm.client.local_nodes import LocalNodes
 
 if TYPE_CHECKING:
     from swarm.client.local_mesh import LocalMesh
-    from swarm.client.specs.session_folder import WorkspaceOption
+    from swarm.client.session_folder import WorkspaceOption
 
 __all__ = ["LocalMesh", "LocalNodes", "local"]
 

@@ -12,7 +12,7 @@ from swarm.client.connection.transport import NetTransport
 from swarm.client.console.task_output import is_shown
 from swarm.client.local_nodes import LocalNodes
 from swarm.client.mesh import Mesh
-from swarm.client.specs.session_folder import WorkspaceOption
+from swarm.client.session_folder import WorkspaceOption
 
 
 class LocalMesh(Mesh):

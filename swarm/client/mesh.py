@@ -58,11 +58,11 @@ from swarm.client.processes.mailbox import Site, open_sites, process_box
 from swarm.client.processes.process import Process, ask
 from swarm.client.processes.spawner import Spawner
 from swarm.client.progress import Progress
+from swarm.client.session_folder import INHERIT, SessionFolder, WorkspaceOption
 from swarm.client.session_jobs import CLOSED, SessionJobs
 from swarm.client.specs.pickling.snapshots import running_in
 from swarm.client.specs.sendable import checked_text, readable
 from swarm.client.specs.sent_code import modules_of
-from swarm.client.specs.session_folder import INHERIT, SessionFolder, WorkspaceOption
 from swarm.client.specs.shared_future import SharedFuture
 from swarm.client.specs.signatures import open_parameters
 from swarm.client.specs.signing import SigningKey, chosen_key

@@ -117,10 +117,13 @@ def test_without_it_tasks_have_an_empty_folder(project, words):
     body = """
     with swarm.connect(workspace=False) as mesh:
         print(mesh.submit(os.listdir).result(), mesh.run_graph(graph_of(os.listdir)).result())
+        mesh.submit(write, "scratch", "x").result()
+    with swarm.connect(workspace="inherit") as mesh:
+        mesh.submit(write, "scratch", "x").result()
     with swarm.connect(), swarm.MeshExecutor(workspace=False) as pool:
         print(pool.submit(os.listdir).result())
     """
-    assert run(project, body, words=words) == ["[] []", "[]"]
+    assert (run(project, body, words=words), names(project)) == (["[] []", "[]"], set())
 
 
 @pytest.mark.parametrize("words", [(), SUBMIT], ids=["python", "submit"])

@@ -55,6 +55,7 @@ from swarm.exec.ipc.environment import (
 )
 from swarm.exec.ipc.submitter import umask_variables
 from swarm.exec.ipc.variables import (
+    AS_SUBMITTED_VARIABLE,
     IN_PLACE_VARIABLE,
     NO_WORKSPACE_VARIABLE,
     NODE_VARIABLE,
@@ -353,7 +354,8 @@ def in_own_folder(environment: bytes, entered: Path, holder: object) -> bytes:
     outer = described(inherited)
     own = described(environment)._replace(workspace=b"")
     # How the outer job treats what its tasks write does not hold for those of a task.
-    skipped = (PASSES_FILES_VARIABLE, RECORDS_VARIABLE, IN_PLACE_VARIABLE) if entered_folder() else ()
+    of_job = (AS_SUBMITTED_VARIABLE, PASSES_FILES_VARIABLE, RECORDS_VARIABLE, IN_PLACE_VARIABLE)
+    skipped = of_job if entered_folder() else ()
     lower = outer._replace(
         variables={name: text for name, text in outer.variables.items() if name not in skipped}
     )

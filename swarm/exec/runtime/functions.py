@@ -234,7 +234,7 @@ class PythonRunner:
 
     def _report_lost_file(self, call: object, task_name: str, path: str) -> None:
         name = task_name if call is operator.call else function_name(call)
-        if IN_PLACE_VARIABLE in os.environ:
+        if os.environ.get(IN_PLACE_VARIABLE):
             message = f"{name!r} wrote {path!r}, which would be lost; return swarm.stage({path!r})"
             raise wrong_result(sendable(message))
         if name not in self._functions.job.warned:

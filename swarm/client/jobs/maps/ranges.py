@@ -14,7 +14,6 @@ from __future__ import annotations
 
 import contextlib
 import contextvars
-import functools
 import threading
 import time
 from collections import deque
@@ -166,7 +165,7 @@ class ArrayTask:
         self._function = function
         # Held items leave later, but see the folder that the others see.
         self._options = changed(options, environment=options.environment or job.builder.environment)
-        self._add = functools.partial(contextvars.copy_context().run, job.builder.add_pickled)
+        self._context = contextvars.copy_context()
         self._lock = threading.Condition(threading.Lock())
         self._paused_until = 0.0
         self._held: deque[Item] = deque()  # those that are done or have a task are skipped
@@ -298,7 +297,8 @@ class ArrayTask:
         elif item.range is not None:
             payload = SEQUEL + pack([item.call, item.position, self._options.retries > 0, b""])
             inputs = [(item.range.future.index, 0), (item.range.future.index, 1)]
-        self._add(item, self.name, self._function, payload, self._options, inputs)
+        add = self.job.builder.add_pickled
+        self._context.run(add, item, self.name, self._function, payload, self._options, inputs)
         item.call = b""
         if item.cancelled():  # perhaps by another thread, which has not seen the number
             self.job.cancel_task(item.index)
@@ -400,7 +400,10 @@ class ArrayTask:
             one.future = Future(self.job, -1)
             self._ranges.append(one)
             payload = RANGE + pack([[item.call for item in items], time.time(), self._sizes.lease_s])
-            self._add(one.future, self.name, self._function, payload, self._options, outputs=("0", "1"))
+            add = self.job.builder.add_pickled
+            self._context.run(
+                add, one.future, self.name, self._function, payload, self._options, (), ("0", "1")
+            )
             self.job.dismiss(one.future.index)  # if it fails, each call meets its own fate
         return one
 

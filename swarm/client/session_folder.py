@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal, TypeAlias, final
 
 from swarm.client.processes.mailbox import process_box
 from swarm.exec.ipc.environment import INHERITED_VARIABLE
-from swarm.exec.ipc.variables import NO_WORKSPACE_VARIABLE, NODE_VARIABLE
+from swarm.exec.ipc.variables import IN_PLACE_VARIABLE, NO_WORKSPACE_VARIABLE, NODE_VARIABLE
 from swarm.exec.runtime.folders.entered import entered
 
 if TYPE_CHECKING:
@@ -70,13 +70,15 @@ class SessionFolder:
             self.bare = environments.with_workspace_of(b"", self.bare, self)
         elif self.own is not None and (is_plain or not self.bare):
             self.bare = environments.in_own_folder(named, self.own.entered, self)
+        if option in (INHERIT, False) and os.environ.get(IN_PLACE_VARIABLE):  # their tasks' files may be lost
+            self.bare = environments.with_variables(self.bare, {IN_PLACE_VARIABLE: ""}, self)
         self.environment = self.bare
         if is_plain and self.own is not None and not process_box:  # a process may submit without end
             self.has_folder = self._takes_layers = True
-        elif option not in (INHERIT, False) and (option is not None or _has_project()):
+        elif option not in (INHERIT, False) and (option is not None or _has_project(self.own)):
             self.has_folder = True
             self.follows = is_plain
-            self.environment = self._live(named, is_plain or option)
+            self.environment = self._live(self.bare if self.own else named, is_plain or option)
             self._by_folder = dict.fromkeys([os.path.realpath("."), _current_folder()], self.environment)
 
     def take_files_of(self, job: ClientJob) -> None:
@@ -120,7 +122,7 @@ class SessionFolder:
         if not (self.has_folder or self.own):
             return None
         bare = environments.with_workspace_of(b"", self.bare, self)
-        return {"inherit": bare, "env_vars": {NO_WORKSPACE_VARIABLE: "1"}}
+        return {"inherit": bare, "env_vars": {NO_WORKSPACE_VARIABLE: "1", IN_PLACE_VARIABLE: ""}}
 
     def for_process(self, is_lasting: bool) -> bytes:
         """Return the environment of a process. One that outlives this program keeps what it writes."""
@@ -166,10 +168,12 @@ def _getcwd() -> Callable[..., bytes | None]:
     return function
 
 
-def _has_project() -> bool:
-    """Return whether the current folder exists, and is the user's or a node's copy of theirs."""
+def _has_project(own: OwnFolder | None) -> bool:
+    """Return whether the current folder exists, and is the user's or a node's copy of their workspace."""
     from swarm.workspace.project import is_in_tree
 
+    if (entered.tree and entered.tree.header.is_whole) or (own is None and INHERITED_VARIABLE in os.environ):
+        return False  # it is a `working_dir`
     try:
         folder = Path.cwd()
     except OSError:
