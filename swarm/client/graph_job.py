@@ -78,7 +78,7 @@ class GraphJob:
     def futures(self) -> dict[Hashable, Future[Any]]:
         """Of the sinks and the kept nodes, by node. One is done when its task's files are saved."""
         if self.job.files is not None:
-            self.job.files.save_early(self._futures.values())
+            self.job.files.save_early()
         return self._futures
 
     @property
@@ -99,8 +99,6 @@ class GraphJob:
                     self.mesh.run_trio(lambda: self.mesh.engine.wait_finished(self.job), timeout)
             except TimeoutError:
                 raise TimeoutError(f"not done after {timeout} s: {self.job.reason_text()}") from None
-        if self.job.files is not None:
-            self.job.files.note_waited()
         if self.job.state == "failed" and ALLOWS_FAILURE in self.job.meta:  # the program may never ask
             say_once(f"job {self.id} failed: {self.job.reason}")
         return self.job.state

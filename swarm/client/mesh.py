@@ -44,6 +44,7 @@ from swarm.client.jobs import futures
 from swarm.client.jobs.building.builder import JobBuilder
 from swarm.client.jobs.future_source import FutureSource
 from swarm.client.jobs.futures import Future
+from swarm.client.jobs.graph_plans import GraphPlan, read_graph
 from swarm.client.jobs.graphs import add_graph, new_job, refuse_failing_whole
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.maps.window import Window, in_flight_for
@@ -335,7 +336,7 @@ class Mesh:
             keep: nodes whose results are wanted besides those of the sinks.
             targets: run only these nodes, those in `keep`, and their ancestors. They stand for the sinks.
             on_error: "fail" ends the job at the first failed task, "continue" only what needs it. The
-                default is "fail", but "continue" for commands in the workspace, and with `allow_failure`.
+                default is "fail", but "continue" with `allow_failure`.
             priority: higher goes first.
             id: any word. The same work under the same word is one job, however often and through whichever
                 node it is submitted, also with ``swarm submit --id``, and after it has ended or was
@@ -372,14 +373,7 @@ class Mesh:
         reusing = self._begin_graph(job, reuse, rerun, dry_run)
         try:
             with reusing.pickling if reusing else contextlib.nullcontext():
-                if self.environment:
-                    from swarm.client.steps.passing import add_graph_with_files  # it needs a workspace
-
-                    kept = add_graph_with_files(
-                        self, job, self._own_folder, graph, keep, defaults, on_error, chosen, reusing
-                    )
-                else:
-                    kept = add_graph(job, graph, keep, defaults, None, chosen)
+                kept = self._add_graph(job, read_graph(graph, chosen), keep, defaults)
             if ALLOWS_FAILURE in job.meta:
                 refuse_failing_whole(on_error)
         except GraphError as error:  # the fault is in the graph, so swarm's own frames would only bury it
@@ -403,6 +397,17 @@ class Mesh:
             return GraphJob(self, job, kept)
         self._jobs.start_graph(job)
         return self._jobs.take_graph(GraphJob(self, job, kept), detach, origins)
+
+    def _add_graph(
+        self, job: ClientJob, plan: GraphPlan, keep: list[Hashable], defaults: dict[str, Any]
+    ) -> dict[Hashable, Future[Any]]:
+        if not self.environment:
+            return add_graph(job, plan, keep, defaults)
+        from swarm.client.steps.passing import add_graph_with_files  # it needs a workspace
+
+        if not job.builder.is_named and any(task.fans_out() for task in plan.tasks):
+            self.allow_groups(job)  # each task behind a fan-out needs all its items
+        return add_graph_with_files(self, job, self._own_folder, plan, keep, defaults)
 
     def _prepare_to_leave(self, detach: bool) -> None:
         """Let a graph that cannot ask this program for files take them along."""

@@ -6,8 +6,20 @@ nothing. Its success then has two outputs more than its task says.
 
 from __future__ import annotations
 
-from swarm.wire.facts import Output
+from typing import Final
+
+from swarm.wire.facts import Failure, Output
 from swarm.wire.messages import ENCODING_STEP
+
+MAY_LACK_EDGE: Final = b"\xffmissed\xff"
+"""Ends the records of a command that has failed for a missing file. Their reader ignores it."""
+
+
+def may_lack_edge(failure: Failure) -> bool:
+    """Return whether a step has failed for want of a file, which an unordered one may write."""
+    if failure.type_name == "FileNotFoundError":
+        return len(failure.records) > 0
+    return failure.records.endswith(MAY_LACK_EDGE)
 
 
 def has_step_outputs(outputs: list[Output]) -> bool:

@@ -204,7 +204,7 @@ def test_a_program_takes_part(project):
     with swarm.connect() as mesh:
         print(mesh.run_graph(graph).result())
     """
-    assert run(project, body, {"a": "0", "b": "0"}).stdout == "(['11'], False)\n"
+    assert run(project, body, {"a": "0", "b": "0"}).stdout == "(['11'], True)\n"
 
 
 @pytest.mark.parametrize("way", ["submit", "python"])

@@ -131,7 +131,7 @@ def test_an_update_takes_a_new_time_for_a_change():
     job = run("submit", "--workspace", "--json", "flow.json")["job"]
     os.utime("data/a.txt", (11 * 10**8, 11 * 10**8))
     second = run("retry", "--update", "--json", job)
-    assert second["ran"] == ["copy", "date"]
+    assert second["ran"] == ["copy", "date", "stamp"]
     assert run("retry", "--update", second["job"]).stdout == "2004\n"
 
 
@@ -150,7 +150,7 @@ def test_a_detached_graph_fans_out_over_new_files_and_is_saved_once(tmp_path):
     assert list(map(text, ["all", "log", "x y"])) == ["A\nB C\nD\n1\n2\n3\n", "aa\nab\nac\n", "0.5\n"]
     assert {*map(str, Path().iterdir())} == {"all", "data", "flow.json", "log", "parts", "x y", "z"}
     run("results", job, "split", "--save", tmp_path)
-    assert text(tmp_path / "split/parts/ab") == "b c\n"
+    assert text(tmp_path / "parts/ab") == "b c\n"
 
 
 def test_an_update_runs_only_what_has_read_a_change():
@@ -170,11 +170,8 @@ def test_an_update_runs_only_what_has_read_a_change():
     assert (first["missing_edges"], text("out/a.up")) == ([], "A\n")
     flow(*steps, step("join", "cat out/*.up > all", "up"))
     second = run("retry", "--update", "--json", first["job"])
-    assert second["ran"] == ["clean", "join", "total"]
+    assert second["ran"] == ["join", "total"]
     Path("data/d.txt").write_text("new\n")
-    assert "'log'" in run("retry", "--update", second["job"], code=1).stderr
-    assert text("log") == "1\n2\n3\n"
-    Path("log").unlink()
     third = run("retry", "--update", "--json", second["job"])
     assert third["ran"] == ["copy[data/d.txt]", "up[out/d.txt]", "join", "total"]
     before = Path("size").stat().st_mtime_ns
@@ -186,17 +183,84 @@ def test_an_update_runs_only_what_has_read_a_change():
 def test_an_edited_step_does_not_append_twice():
     job = run("submit", "--workspace", "--json", flow(step("row", "echo old >> rows")))["job"]
     flow(step("row", "echo new >> rows"))
+    job = run("retry", "--update", "--json", job)["job"]
+    assert text("rows") == "new\n"
+    Path("rows").write_text("new\nmine\n")
     assert "'rows'" in run("retry", "--update", job, code=1).stderr
-    assert text("rows") == "old\n"
+    assert text("rows") == "new\nmine\n"
+
+
+def test_an_update_that_is_refused_leaves_the_appends_in_place():
+    Path("rows").write_text("head\n")
+    row = step("row", "echo 1 >> rows")
+    job = run("submit", "--json", flow(row))["job"]
+    flow(row, step("none", "echo {}", for_files="dta/*"))
+    run("retry", "--update", job, code=2)
+    assert text("rows") == "head\n1\n"
+
+
+def test_an_update_reuses_a_step_that_has_replaced_its_input_or_stops():
+    edit = step("edit", "sed -i s/^/x/ data/a.txt")
+    job = run("submit", "--json", flow(edit, step("show", "exit 1", "edit")), code=1)["job"]
+    flow(edit, step("show", "cat data/a.txt", "edit"))
+    second = run("retry", "--update", "--json", job)
+    assert (second["ran"], text("data/a.txt")) == (["show"], "xa\n")
+    flow(step("edit", "sed -i s/^/y/ data/a.txt"))
+    assert "'data/a.txt'" in run("retry", "--update", second["job"], code=1).stderr
+    assert text("data/a.txt") == "xa\n"
+
+
+def test_a_dry_run_of_a_workflow_names_what_would_run_and_changes_nothing():
+    flow(
+        step("count", "wc -c < {} > {/.}.n", for_files="data/*.txt"),
+        step("join", "cat a.n d.n > all", "count"),
+    )
+    run("submit", "flow.json")
+    Path("data/0.txt").write_text("first\n")
+    Path("data/d.txt").write_text("longer\n")
+    before = files(".")
+    plan = run("submit", "--reuse", "--dry-run", "flow.json").stdout
+    listed = {line.strip() for line in plan.splitlines() if line.startswith("  ")}
+    assert (listed, files(".")) == ({"count[data/0.txt]", "count[data/d.txt]", "join"}, before)
+    assert set(run("submit", "--reuse", "--json", "flow.json")["ran"]) == listed
+    assert text("all") == "2\n7\n"
+    assert run("submit", "--rerun=count", "--json", "flow.json")["reused"] == 1
+
+
+def test_a_step_that_has_read_a_large_file_is_reused():
+    Path("large").write_bytes(os.urandom(3_000_000))
+    flow(step("copy", "gzip -1 < large > large.gz"), step("sum", "cksum large.gz", "copy"))
+    first = run("submit", "flow.json").stdout
+    assert run("submit", "--reuse", "--json", "flow.json")["ran"] == []
+    Path("large").write_bytes(os.urandom(3_000_000))
+    assert run("submit", "--reuse", "flow.json").stdout != first
+
+
+def test_a_command_changes_no_default_of_its_graph(tmp_path, capsys):
+    graph = networkx.DiGraph([("first", "last")])
+    graph.add_node("first", task=lambda: Path("first").write_text("1"))
+    graph.add_node("last", command=f"until [ -e {tmp_path}/go ]; do sleep 0.1; done; cp first last")
+    with swarm.connect(workspace=True) as mesh:
+        job = mesh.run_graph(graph, keep=["first"], reuse=True)
+        job.futures["first"].result()
+        assert (text("first"), Path("last").exists()) == ("1", False)
+        (tmp_path / "go").touch()
+        job.results()
+        mesh.run_graph(graph, keep=["first"], dry_run=True)
+        assert "first" not in capsys.readouterr().out
+        graph.add_node("last", command="sleep 600")
+        graph.add_node("broken", command="exit 3")
+        with pytest.raises(swarm.TaskError, match="broken"):
+            mesh.run_graph(graph).results()
 
 
 def test_a_later_step_reads_a_file_whose_appends_are_all_saved():
     steps = flow(
         step("a", "cat {} >> all.log", for_files="data/*.txt"), step("b", "wc -c < all.log", needs=["a"])
     )
-    size = run("submit", "--workspace", steps).stdout
-    Path("data/a.txt").unlink()
-    assert run("submit", "--workspace", "--reuse", steps).stdout == size
+    job = run("submit", "--json", steps)["job"]
+    flow(step("a", "cat {} >> all.log", for_files="data/*.txt"), step("b", "cat all.log", needs=["a"]))
+    assert run("retry", "--update", job).stdout == text("all.log") == "a\nb c\nd\n"
 
 
 def test_a_program_that_asks_for_reuse_appends_and_consumes_as_a_script_does():
@@ -348,10 +412,9 @@ def test_a_networkx_graph_passes_files_between_commands_and_functions():
         mesh.submit(swarm.program(["cp", "all", "copy"])).result()
         assert text("copy") == "2\n2\n2\n4\nin\nout\n"
         graph.add_node("early", command="echo > sum")
-        job = mesh.run_graph(graph)
         with pytest.raises(swarm.TaskError) as raised:
-            job.results()
-        assert (raised.value.failure_code, mesh.get_job(job.id).info().state) == ("missing_edge", "failed")
+            mesh.run_graph(graph).results()
+        assert raised.value.failure_code == "missing_edge"
 
 
 @pytest.mark.parametrize(
@@ -562,10 +625,9 @@ def test_debugging_information_and_caches_may_have_a_nodes_path():
     assert run("submit", "--workspace", UNTRACED, "--json", "flow.json", code=1)["unrelocated"] == ["b.o"]
 
 
-def test_without_the_workspace_a_dropped_file_is_named_with_the_flag():
-    errors = run("submit", flow(step("s", "touch kept lost", shell=True, outputs=["kept"]))).stderr
-    assert "'lost'" in errors
-    assert "--workspace" in errors
+def test_a_workflow_keeps_its_undeclared_files_and_equal_outputs_do_not_conflict():
+    run("submit", flow(*[step(name, f"echo {name} | tee out > {name}", outputs=["out"]) for name in "ab"]))
+    assert list(map(text, ["a", "b", "out"])) == ["a\n", "b\n", "b\n"]
 
 
 @pytest.mark.gate

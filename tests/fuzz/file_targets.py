@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 from swarm.cli.doctor.probing import health_untrusted
 from swarm.client.connection import locate
-from swarm.client.jobs.graphs import read_graph
+from swarm.client.jobs.graph_plans import read_graph
 from swarm.core.effects import Persist
 from swarm.core.errors import (
     ConfigError,

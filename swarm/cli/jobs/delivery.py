@@ -19,7 +19,15 @@ from swarm.cli.jobs.terminal import write_stream
 from swarm.cli.shared import complain
 from swarm.client.management.queries import ASK_TIMEOUT_S
 from swarm.client.management.result_files import ResultFolder, save_flat, writing_into
-from swarm.client.management.results import CREATED, FILE, STDOUT, VALUE, Result, list_results, report_fetched
+from swarm.client.management.results import (
+    CREATED,
+    FILE,
+    STDOUT,
+    VALUE,
+    Result,
+    list_results,
+    report_fetched,
+)
 from swarm.core.errors import StorageError, SwarmError
 from swarm.core.ids import short
 from swarm.trees.originals import UNRELOCATED
@@ -121,7 +129,7 @@ class Delivery:
                 pause_s = max(pause_s, STEPS_PAUSE_S)
                 for step in steps:  # they are saved together, once their edges are checked
                     self._step_results(opened).source_of(step.step[0])
-                self.deliver_steps(opened, job.job, "cancelled", tasks if is_last else ())
+                self.deliver_steps(opened, job.job, "", tasks if is_last else ())
             for listed in (
                 self._fetched_ahead(opened, tasks) if self.save or self.output or self.folders else ()
             ):
@@ -151,18 +159,23 @@ class Delivery:
         self._steps = self._steps or StepResults(opened)
         return self._steps
 
-    def deliver_steps(self, opened: Mesh, job: bytes, state: str, tasks: Iterable[list[Result]]) -> None:
-        """Save the files of a graph's steps in a tree, unless it lacks an edge; raises SwarmError."""
+    def deliver_steps(self, opened: Mesh, job: bytes, _state: str, tasks: Iterable[list[Result]]) -> None:
+        """Save the files of a graph's steps in a tree, unless its `listing` shows a missing edge.
+
+        Raises SwarmError.
+        """
         if not (steps := _steps_among(tasks)):
             return
-        from swarm.workspace.steps.edges import why_unverified
+        from swarm.client.steps.results import kept_as_it_was
+        from swarm.workspace.steps.edges import missing_edges, scratch_files, why_unverified
 
         results = self._step_results(opened)
+        records = results.graph_records(list_results(opened, job)[1])
         self.runs = [run for step in steps for run in results.records(step)]
-        self.missing_edges = [] if state == "done" else results.missing_edges(job, steps)
+        self.missing_edges = missing_edges(records)
         for edge in self.missing_edges:
             complain(f"missing edge: {edge}")
-        if why := why_unverified(self.runs):
+        if why := why_unverified(records):
             self.is_unverified = True
             complain(f"{why}; if the edges are complete, submit the workflow with --unchecked")
         if self.save is not None and self.is_tree and not self.missing_edges:
@@ -170,7 +183,9 @@ class Delivery:
             # Its own folder may have files of an earlier try, and edits there are known by their versions.
             is_own = str(self.save.resolve()) in origins
             tree = ResultTree(self.save, (), math.inf if is_own else self.submitted_at)
-            for archive in results.archives(steps, self.save):
+            kept = kept_as_it_was(scratch_files(records), self.save)
+            names = {change.name for step in steps for change in results.changes(step)}.difference(kept)
+            for archive in results.archives(steps, self.save, names):
                 tree.save(replace(archive, origins=origins))
             self._unrelocated = results.unrelocated(steps)
 
@@ -350,7 +365,7 @@ class Delivery:
 
     def report_fetched(self, opened: Mesh, tasks: Iterable[list[Result]]) -> None:
         """Tell the mesh if these, all results of an ended job, are saved: a full store may then drop them."""
-        if (self.save or self.output) and not (self.lost or self.is_tree):
+        if (self.save or self.output) and not self.lost:
             report_fetched(opened, tasks)
 
     def values_by_task(self) -> dict[str, object]:

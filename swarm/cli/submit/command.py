@@ -163,8 +163,6 @@ def _check_reuse(args: SubmitArguments, is_script: bool, is_workflow: bool) -> N
         raise click.UsageError(
             "--id returns the earlier job as a whole; leave out --id, or --reuse and --rerun"
         )
-    if args.dry_run and is_workflow:
-        raise click.UsageError("the nodes decide which steps of a workflow are reused; leave out --dry-run")
 
 
 def _command(words: tuple[str, ...], options: dict[str, Any], args: SubmitArguments) -> Work:

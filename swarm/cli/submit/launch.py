@@ -67,7 +67,8 @@ class Work:
         workspace: what its tasks see of the current folder.
         words: its command line, for the variables that it names.
         origins: folders that its files come from, besides the current one.
-        reused_file: under ``--reuse``, that of a workflow in the workspace.
+        is_reusing: it is a workflow under ``--reuse``, whose dry run asks the mesh what would run.
+        offer: gives the filled job of a workflow the earlier results that still count.
         on_stdout: is shown the position, from 0, and the standard output of each task of a map.
     """
 
@@ -86,7 +87,8 @@ class Work:
     words: Sequence[str] = ()
     origins: tuple[Path, ...] = ()
     on_stdout: Callable[[int, bytes], None] | None = None
-    reused_file: str = ""
+    is_reusing: bool = False
+    offer: Callable[[], object] = bool
 
 
 def launch(work: Work, args: JobArguments) -> int:
@@ -95,7 +97,7 @@ def launch(work: Work, args: JobArguments) -> int:
     from swarm.client.jobs.graphs import new_job
     from swarm.client.views.own_node import Stopwatch
 
-    if args.dry_run:
+    if args.dry_run and not work.is_reusing:
         from swarm.cli.submit.dry_run import dry_run
 
         return dry_run(work.fill, args.home, args.mesh, args.as_json, work.workspace)
@@ -124,6 +126,8 @@ def launch(work: Work, args: JobArguments) -> int:
         if not args.idempotency_key:  # else its id follows from its content, on any mesh
             opened.allow_groups(job)
         kept, submission = _fill(opened, job, work, args)
+        if args.dry_run:  # it has printed what would be reused
+            return 0
         job.is_complete = True
         is_reused = bool(args.idempotency_key) and _name(opened, job, work, args.idempotency_key, submitter)
         delivery = _delivery(work, args, job, kept)
@@ -166,14 +170,8 @@ def launch(work: Work, args: JobArguments) -> int:
 
 def _fill(opened: Mesh, job: ClientJob, work: Work, args: JobArguments) -> tuple[Kept, Submission | None]:
     """Add the tasks to a job; under `swarm retry --update`, without those that are reused."""
-    if work.reused_file and not running_update():
-        from swarm.cli.jobs.retrying.update import update_latest
-
-        update_latest(opened, work.reused_file)
     if update := running_update():  # else the same code would get other packages
         opened.following.may_leave |= update.earlier.takes_extras
-        if work.has_steps:
-            update.find_steps(opened, current_submission(opened, work.workspace, args.shared), args)
     with opened.engine.bunch():  # else each task wakes the session's thread
         kept = work.fill(job)
     if work.workspace is not None and not args.unchecked:
@@ -183,6 +181,7 @@ def _fill(opened: Mesh, job: ClientJob, work: Work, args: JobArguments) -> tuple
     submission = current_submission(opened, work.workspace, args.shared)
     if update and not work.has_steps:
         update.reuse(opened, job, submission, args)
+    work.offer()
     return kept, submission
 
 

@@ -2,49 +2,86 @@
 
 from __future__ import annotations
 
+import contextlib
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+import click
+
 from swarm.cli.jobs.retrying.submissions import running_update
+from swarm.cli.shared import connect
 from swarm.cli.submit.arguments import SubmitArguments
 from swarm.cli.submit.input_files import use_workspace, workspace_for
 from swarm.cli.submit.launch import Kept, Work
-from swarm.client.jobs.graphs import add_graph, read_graph
+from swarm.client.jobs.graph_plans import GraphPlan, read_graph
+from swarm.client.jobs.graphs import add_graph
+from swarm.core.errors import StorageError
 
 if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
-    from swarm.client.specs.parts import Data
+    from swarm.client.reuse.graph_reuse import GraphReuse
+    from swarm.client.reuse.saved_changes import SavedChanges
 
 
 def workflow_work(path: str, options: dict[str, Any], args: SubmitArguments) -> Work:
     """Return what is submitted; raises GraphError and ConfigError for a faulty file."""
-    tasks, _, graph = read_graph(path, args.workspace, args.targets)
-    if not args.workspace:
-        return Work("", lambda job: add_graph(job, path, (), options, None, args.targets))
-    from swarm.client.reuse.forcing import forced_steps
+    plan = read_graph(path, args.targets)
+    if not args.workspace or _has_working_dir(plan):
+        return Work("", lambda job: add_graph(job, plan, (), options))
+    from swarm.client.reuse.graph_reuse import GraphReuse
     from swarm.client.specs.environments import packed_environment
     from swarm.client.steps.building import Steps
     from swarm.client.steps.scanning import files_of, words_of
 
-    words = words_of(tasks) or [path]
+    saved = _saved_changes(args)
+    words = words_of(plan.tasks) or [path]
     workspace, shared = workspace_for(words, args, in_place=True)
     for one in shared:
         workspace.add(one)
     workspace.scan(words, args.env, hides_made=False)
-    workspace.send_ahead(files_of(tasks) if workspace.is_detached else ())
+    workspace.send_ahead(files_of(plan.tasks) if workspace.is_detached else ())
     use_workspace(workspace, options)
     environment = options.pop("environment")
+    reuse: GraphReuse | None = None
 
     def fill(job: ClientJob) -> Kept:
+        nonlocal reuse
         job.builder.environment = packed_environment(environment)
-        steps = Steps(job, workspace, None, earlier_runs if running_update() else None, not args.unchecked)
-        steps.whole_graph = graph if args.targets and not args.unchecked else None
-        return add_graph(job, path, (), options, steps, args.targets)
+        if job.engine is not None and not job.builder.is_named:
+            reuse = GraphReuse(job.mesh, job, "", args.reuse, list(args.rerun), args.dry_run, saved)
+        steps = Steps(job, workspace, not args.unchecked, has_home=True)
+        with reuse.pickling if reuse else contextlib.nullcontext():
+            return add_graph(job, plan, (), options, steps)
 
-    def earlier_runs(name: str, environment: bytes) -> Data | None:
-        return running_update().steps.offer(forced, name, environment)  # type: ignore[no-any-return]  # an `Update`
+    def offer() -> None:
+        if reuse is not None:
+            reuse.prepare([])
+        if saved is not None:
+            saved.hand_over()
 
-    forced = forced_steps(args.rerun, tasks)
-    reused_file = path if args.reuse else ""
     return Work(
-        "", fill, "continue", has_steps=True, workspace=workspace, words=words, reused_file=reused_file
+        "", fill, has_steps=True, workspace=workspace, words=words, is_reusing=args.reuse, offer=offer
     )
+
+
+def _has_working_dir(plan: GraphPlan) -> bool:
+    environment = plan.graph.graph.get("environment")
+    return isinstance(environment, dict) and bool(environment.get("working_dir"))
+
+
+def _saved_changes(args: SubmitArguments) -> SavedChanges | None:
+    """Under `swarm retry --update`, prepare the folder that the earlier job has changed."""
+    if not (update := running_update()):
+        return None
+    from swarm.client.reuse.saved_changes import SavedChanges
+
+    with connect(args.home, args.mesh, "swarm retry") as opened:
+        saved = SavedChanges(opened, update.job, args.save or Path())
+    click.get_current_context().call_on_close(saved.restore_appends)
+    try:
+        saved.remove_appends()
+    except OSError as error:
+        raise StorageError(
+            f"cannot update {error.filename!r}: {error.strerror}; delete it and retry"
+        ) from None
+    return saved

@@ -30,6 +30,7 @@ from typing import Any, Final, NamedTuple
 
 import networkx
 
+from swarm.client.specs.tasks import Program
 from swarm.core.errors import GraphError
 from swarm.core.sizes import missing_unit
 from swarm.formats.documents import NESTING_MAX, excerpt
@@ -132,6 +133,18 @@ class GraphTask:
     def name(self) -> str:
         """Return what its task is called."""
         return str(self.attributes.get("name") or self.key)
+
+    def is_command(self) -> bool:
+        """Return whether it runs a program."""
+        return "command" in self.attributes or isinstance(self.attributes.get("task"), Program)
+
+    def fans_out(self) -> bool:
+        """Return whether it runs once for each of some items."""
+        return "for_each" in self.attributes or "for_files" in self.attributes
+
+    def is_replay(self) -> bool:
+        """Return whether it is a task of a swarm-graph, which names the outputs that it takes."""
+        return "duration_s" in self.attributes and "inputs" in self.attributes
 
 
 def order_graph(
@@ -237,10 +250,8 @@ def _of_dot(attributes: Mapping[str, Any]) -> dict[str, Any]:
     return found
 
 
-def graph_of_document(document: object, has_workspace: bool = False) -> networkx.DiGraph[Any]:
+def graph_of_document(document: object) -> networkx.DiGraph[Any]:
     """Return the graph that a parsed JSON or TOML file describes, attributes checked.
-
-    In the workspace, a command that is one string is for the shell.
 
     Raises:
         GraphError: not one of the forms above, or a task with a wrong attribute or an unknown dependency.
@@ -249,21 +260,12 @@ def graph_of_document(document: object, has_workspace: bool = False) -> networkx
         raise GraphError(f"a graph file holds an object, this one {_kind_text(document)}")
     if "format" in document:
         return _graph_of_swarm_graph(document)
-    for key in ("tasks", "nodes") if has_workspace else ():
-        if isinstance(document.get(key), (list, tuple)):
-            document = {**document, key: list(map(with_shell, document[key]))}
     if "tasks" in document:
         _refuse_unknown_key("the workflow", document, DOCUMENT_KEYS)
         return _with_graph_keys(_graph_of_workflow(document["tasks"], ()), document)
     if "nodes" in document:
         return _graph_of_node_link(document)
     raise GraphError("a graph file has 'tasks' (a workflow) or 'nodes' and 'links' (networkx node-link)")
-
-
-def with_shell(task: Any) -> Any:
-    """Return the attributes of a task with ``shell`` as the default for a command that is one string."""
-    is_line = isinstance(task, Mapping) and isinstance(task.get("command"), str)
-    return {"shell": True, **task} if is_line else task
 
 
 def _graph_of_node_link(document: Mapping[str, object]) -> networkx.DiGraph[Any]:
@@ -486,16 +488,14 @@ def _check_command(key: str, task: Mapping[str, object]) -> None:
     command, shell = task.get("command", ["-"]), task.get("shell")
     if shell not in (None, True, False):
         raise GraphError(f"task {key!r}: 'shell' is true or false, without quotes, not {excerpt(shell)}")
-    if shell and isinstance(command, str):
+    if shell is not False and isinstance(command, str):
         return
     if (
         not isinstance(command, (list, tuple))
         or not command
         or not all(isinstance(word, str) for word in command)
     ):
-        hint = (
-            "; for a shell command line, add shell = true or --workspace" if isinstance(command, str) else ""
-        )
+        hint = "; for a shell command line, leave out shell = false" if isinstance(command, str) else ""
         raise GraphError(
             f'task {key!r}: \'command\' is a list of words such as ["cc", "-c", "a.c"], '
             f"not {excerpt(command)}{hint}"

@@ -23,14 +23,12 @@ import socket
 import sys
 import time
 import traceback
-from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Mapping
-from dataclasses import replace
+from collections.abc import Hashable, Iterable, Iterator, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, Protocol, cast
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeAlias
 
 from swarm import builtins
 from swarm.client.console.stderr import say_once
-from swarm.client.jobs import tracing
 from swarm.client.jobs.building.edge_arguments import with_results
 from swarm.client.jobs.building.nested_tasks import arguments_of
 from swarm.client.jobs.building.node_options import NodeOptions
@@ -57,33 +55,34 @@ from swarm.client.specs.tasks import (
 )
 from swarm.core.errors import ConfigError, GraphError
 from swarm.core.ids import JOB_ID_SIZE
-from swarm.formats.documents import parse_json, parse_toml
-from swarm.formats.text import DATA_SIZE_MAX, MIB, decode_text, read_bytes
 from swarm.serialization.serialize import FileOf, Reference
-from swarm.wire.job_part import ALLOWS_FAILURE, TASKS_MAX
+from swarm.wire.job_part import ALLOWS_FAILURE
 
 if TYPE_CHECKING:
     import networkx
 
     from swarm.client.jobs.graph_import import GraphTask
+    from swarm.client.jobs.graph_plans import GraphPlan
 
 PRIORITY_MAX: Final = 1_000_000_000
-_FAN_OUT_KEYS: Final = frozenset({"for_each", "for_files"})
+
+Sources: TypeAlias = tuple[tuple[int, int], ...]
+"""Tasks, each with the number of an output."""
 
 
 class StepBuilder(Protocol):
     """Adds the nodes of a graph as steps in the workspace; see `swarm.client.steps.building`."""
 
     def begin(
-        self, tasks: list[GraphTask], built: list[Call | Program], works: Mapping[Call | Program, Hashable]
-    ) -> None:
-        """Take the whole graph."""
+        self, plan: GraphPlan, built: Iterable[Call | Program], works: Mapping[Call | Program, Hashable]
+    ) -> Iterable[tuple[GraphTask, Call | Program]]:
+        """Take the whole graph, and return the nodes to add with their work."""
 
-    def add(self, task: GraphTask, work: Call | Program, needs: list[Hashable], is_kept: bool) -> Future[Any]:
+    def add(self, task: GraphTask, work: Call | Program, waits: Sources, is_kept: bool) -> Future[Any]:
         """Add one node."""
 
     def finish(self) -> None:
-        """Add what follows all nodes."""
+        """Take that all nodes are added."""
 
 
 def new_job(
@@ -127,60 +126,21 @@ def new_job(
     return ClientJob(os.urandom(JOB_ID_SIZE), meta, owner)
 
 
-def read_graph(
-    source: object, has_workspace: bool = False, targets: Collection[Hashable] = ()
-) -> tuple[list[GraphTask], Path, networkx.DiGraph[Any]]:
-    """Return (tasks in order, the folder that relative paths mean, the graph) of a DiGraph, mapping or file.
-
-    With `targets`, the tasks are those and their ancestors.
-
-    Raises:
-        GraphError: the graph is wrong; the message names the nodes.
-        ConfigError: the file cannot be read, or is no JSON or TOML.
-    """
-    # Before networkx, which is slow to import: a file that cannot be read is refused at once.
-    document = _read_document(Path(source)) if isinstance(source, (str, os.PathLike)) else None
-    import networkx
-
-    from swarm.client.jobs.graph_import import graph_of_document, order_graph
-
-    folder = Path.cwd()
-    if isinstance(source, (str, os.PathLike)):
-        path = Path(source)
-        try:
-            graph = graph_of_document(document, has_workspace)
-            return order_graph(graph, is_stable=has_workspace, targets=targets), path.resolve().parent, graph
-        except GraphError as error:
-            raise GraphError(f"{path}: {error}") from None
-    if isinstance(source, Mapping):
-        graph = graph_of_document(source, has_workspace)
-    elif isinstance(source, networkx.Graph):
-        graph = cast("networkx.DiGraph[Any]", source)  # `order_graph` refuses the other kinds
-    else:
-        raise GraphError(f"a graph is a networkx.DiGraph, a mapping or a file, not {source!r}")
-    return order_graph(graph, is_stable=has_workspace, targets=targets), folder, graph
-
-
 def add_graph(
     job: ClientJob,
-    source: object,
+    plan: GraphPlan,
     keep: Iterable[Hashable],
     defaults: Mapping[str, Any],
     steps: StepBuilder | None = None,
-    targets: Collection[Hashable] = (),
-    may_need_trace: Callable[[list[GraphTask]], bool] | None = None,
 ) -> dict[Hashable, Future[Any]]:
     """Add every node of a graph to an empty job and return the futures of its sinks and of `keep`.
 
     Args:
-        job: gets the tasks, and the name of the graph or its file when it has none; complete afterwards.
-        source: a networkx.DiGraph, a mapping in one of the forms of `swarm.client.jobs.graph_import`, or
-            the path of a JSON or TOML file.
+        job: gets the tasks, and the name of the graph when it has none; complete afterwards.
+        plan: of the graph.
         keep: further nodes whose results are wanted.
         defaults: options of nodes that do not say theirs.
         steps: adds the nodes if they run in the workspace.
-        targets: if there are any, they stand for the sinks: only they and their ancestors are added.
-        may_need_trace: judges the nodes if they pass files, and some machine cannot trace.
 
     Raises:
         GraphError: the graph is wrong, or keeps a node that it does not have; nothing is submitted.
@@ -188,48 +148,35 @@ def add_graph(
         SerializationError: something in it cannot travel.
     """
     wanted = dict.fromkeys(keep)
-    tasks, folder, graph = read_graph(source, steps is not None, targets)
-    defaults = {**_own_defaults(graph, folder, is_document=graph is not source), **defaults}
+    defaults = {**_own_defaults(plan), **defaults}
     # A job that is named by its content must not depend on which machines are there.
     options = NodeOptions(defaults, list if job.builder.is_named else job.builder.list_nodes)
-    allows_failure = any(edge.allows_failure for task in tasks for edge in task.edges)
-    mode = tracing.ANYWHERE
-    needs_trace = may_need_trace is not None and may_need_trace(tasks)
-    if needs_trace:
-        tasks, _, _ = read_graph(graph, True, targets)  # in the order of a script
+    allows_failure = any(edge.allows_failure for task in plan.tasks for edge in task.edges)
     futures: dict[Hashable, Future[Any]] = {}
     held: list[Future[Any]] = []
     builder = job.builder
     batch: Batch = {}
     # Without a bunch, each task wakes the session's thread, which has nothing to send.
-    with job.engine.bunch() if job.engine else contextlib.nullcontext(), _works_of(graph) as works:
-        each: Iterable[Call | Program] = _built(tasks, folder, options, works, steps is not None)
-        if steps is not None:
-            steps.begin(tasks, each := list(each), works)
-        elif needs_trace:
-            mode = tracing.choose_mode(job, tasks, each := list(each), has_home=False)
-        if mode == tracing.SERIAL:
-            tasks = tracing.in_turns(tasks, each)
-        tolerates = allows_failure or mode == tracing.SERIAL
-        for graph_task, built in zip(tasks, each, strict=True):
+    with job.engine.bunch() if job.engine else contextlib.nullcontext(), _works_of(plan.graph) as works:
+        each = _built(plan, options, works, steps is not None)
+        for graph_task, built in (
+            steps.begin(plan, each, works) if steps else zip(plan.tasks, each, strict=True)
+        ):
             key = graph_task.key
-            needs = [tasks[position].key for position in graph_task.needs]
-            is_replay = {"inputs", "duration_s"} <= graph_task.attributes.keys()
-            waits = [] if is_replay else needs
+            needs = () if graph_task.is_replay() else graph_task.edges
+            waits = tuple([(task, 0) for edge in needs for task in builder.tasks_of(edge.source)])
             is_kept = graph_task.is_sink or key in wanted
-            builder.may_slice = not (is_replay or is_kept or steps or tolerates)
-            builder.tolerated = _tolerated_tasks(job, graph_task) if tolerates else set()
+            builder.may_slice = not (graph_task.is_replay() or is_kept or allows_failure)
+            builder.tolerated = _tolerated_tasks(job, graph_task)
             try:
                 future = (
-                    steps.add(graph_task, built, needs, is_kept)
+                    steps.add(graph_task, built, waits, is_kept)
                     if steps
-                    else builder.add_task(built, tuple([(builder.nodes[need], 0) for need in waits]), batch)
+                    else builder.add_task(built, waits, batch)
                 )
             except TypeError as error:  # the arguments do not fit the function
                 raise GraphError(f"task {key!r}: {error}") from None
             builder.nodes[key] = future.task
-            if graph_task.attributes.keys() & _FAN_OUT_KEYS:
-                builder.fan_outs.add(key)
             held.append(future)
             built.future = None
             work = graph_task.attributes.get("task")
@@ -241,35 +188,36 @@ def add_graph(
     if wanted:
         raise GraphError(f"keep names {next(iter(wanted))!r}, which is no node of the graph")
     builder.tolerated = set()
-    _describe(job, source, graph, allows_failure)
+    _describe(job, plan, allows_failure)
     if steps is not None:
         steps.finish()
-    tracing.restrict_nodes(job, mode)
     job.is_complete = True
     return futures
 
 
-def _describe(job: ClientJob, source: object, graph: networkx.DiGraph[Any], allows_failure: bool) -> None:
+def _describe(job: ClientJob, plan: GraphPlan, allows_failure: bool) -> None:
     """Give a job the name of its graph, and say what a failure ends."""
-    if "on_error" in graph.graph:
-        job.meta["on_error"] = graph.graph["on_error"]
+    about = plan.graph.graph
+    if "on_error" in about:
+        job.meta["on_error"] = about["on_error"]
     if allows_failure:
-        refuse_failing_whole(graph.graph.get("on_error"))
+        refuse_failing_whole(about.get("on_error"))
         job.meta.update({"on_error": "continue", ALLOWS_FAILURE: True})
     if not job.meta.get("name"):
-        job.meta["name"] = checked_text(_name_of(source, graph), "the job's name")
+        job.meta["name"] = checked_text(plan.name, "the job's name")
 
 
-def _own_defaults(graph: networkx.DiGraph[Any], folder: Path, is_document: bool) -> dict[str, Any]:
-    environment = graph.graph.get("environment")
-    if environment and not (is_document or isinstance(environment, Mapping)):
+def _own_defaults(plan: GraphPlan) -> dict[str, Any]:
+    environment = plan.graph.graph.get("environment")
+    if environment and not (plan.is_document or isinstance(environment, Mapping)):
         say_once(f"the graph's attribute environment={shown(environment)} is ignored: it is no mapping")
         return {}
-    return {"environment": _anchored(environment, folder)} if environment else {}
+    return {"environment": _anchored(environment, plan.folder)} if environment else {}
 
 
 def _tolerated_tasks(job: ClientJob, task: GraphTask) -> set[int]:
-    tolerated = {job.builder.nodes[edge.source] for edge in task.edges if edge.allows_failure}
+    sources = [edge.source for edge in task.edges if edge.allows_failure]
+    tolerated = {index for source in sources for index in job.builder.tasks_of(source)}
     if any(map(job.is_sliced, tolerated)):
         raise GraphError(f"task {task.key!r}: allow_failure does not go with slices=; use outputs= instead")
     return tolerated
@@ -302,12 +250,6 @@ def _works_of(graph: networkx.DiGraph[Any]) -> Iterator[dict[Call | Program, Has
             known.future = future
 
 
-def _name_of(source: object, graph: networkx.DiGraph[Any]) -> str:
-    """Return what a graph is called by itself, else by its file."""
-    by_default = Path(source).name if isinstance(source, (str, os.PathLike)) else "graph"
-    return str(graph.graph.get("name") or by_default)
-
-
 @contextlib.contextmanager
 def naming_task(key: Hashable) -> Iterator[None]:
     """Begin the GraphError or ConfigError of a block with the node that it is about."""
@@ -318,29 +260,20 @@ def naming_task(key: Hashable) -> Iterator[None]:
 
 
 def _built(
-    tasks: list[GraphTask],
-    folder: Path,
-    options: NodeOptions,
-    works: Mapping[Call | Program, Hashable],
-    has_workspace: bool,
+    plan: GraphPlan, options: NodeOptions, works: Mapping[Call | Program, Hashable], has_workspace: bool
 ) -> Iterator[Call | Program]:
-    from swarm.client.jobs.graph_import import with_shell
-
-    for task in tasks:
+    for task in plan.tasks:
         attributes = task.attributes
         with naming_task(task.key):
-            if not has_workspace and attributes.keys() & _FAN_OUT_KEYS:
-                raise GraphError(
-                    "only a command in the workspace can fan out; add --workspace, or workspace=True"
-                )
+            if task.fans_out() and not has_workspace:
+                raise GraphError("a step can fan out only in the workspace, which is turned off")
             if "allow_failure" in attributes:
                 say_once("allow_failure is ignored on a node; use add_edge(FIRST, NEXT, allow_failure=True)")
-            own = replace(task, attributes=with_shell(attributes)) if has_workspace else task
             if "task" in attributes:
-                built = _of_object(own, options)
-                placed = _placed_nodes(built, own, works)
+                built = _of_object(task, options)
+                placed = _placed_nodes(built, task, works)
             else:
-                built = _of_keys(own, folder, options.defaults)
+                built = _of_keys(task, plan.folder, options.defaults)
                 placed = None
             if isinstance(built, Call):
                 built = with_results(built, task.edges, placed)
@@ -422,7 +355,7 @@ def _of_command(attributes: Mapping[str, Any], folder: Path, options: dict[str, 
         stdin=_source(attributes["stdin"], folder, key) if "stdin" in attributes else None,
         checkpoint=attributes.get("checkpoint"),
         env=attributes.get("env"),
-        shell=bool(attributes.get("shell", False)),
+        shell=bool(attributes.get("shell", isinstance(command, str))),
         write=list(attributes.get("write", ())),
         variants=_variants(attributes["variants"], folder, key) if attributes.get("variants") else None,
         **options,
@@ -549,26 +482,6 @@ def nodes_used(work: Call | Program, works: Mapping[Call | Program, Hashable]) -
         elif isinstance(item, (list, tuple, set, frozenset)):
             stack.extend(item)
     return found
-
-
-def _read_document(path: Path) -> object:
-    is_toml = path.name.lower().removesuffix(".gz").endswith(".toml")
-    text = decode_text(_within_task_limit(read_bytes(path, DATA_SIZE_MAX), path, is_toml), str(path))
-    return parse_toml(text, str(path)) if is_toml else parse_json(text, str(path))
-
-
-def _within_task_limit(data: bytes, path: Path, is_toml: bool) -> bytes:
-    """Return a file's content unless it plainly has too many tasks: parsing those would take gigabytes."""
-    # Arguments may have a key "id" too, so the keys that say what a task does are counted as well.
-    id_key = b"[[tasks]]" if is_toml else b'"id"'
-    work_keys = (id_key,) if is_toml else (b'"command"', b'"call"', b'"duration_s"')
-    ids = works = 0
-    for start in range(0, len(data), MIB):
-        ids += data.count(id_key, start, start + MIB)
-        works += sum([data.count(key, start, start + MIB) for key in work_keys])
-        if min(ids, works) > TASKS_MAX:
-            raise GraphError(f"{path}: it has more than {TASKS_MAX} tasks; split it into several jobs")
-    return data
 
 
 def _anchored(environment: Any, folder: Path) -> Any:

@@ -6,7 +6,7 @@ updates applied by the thread of the session.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 from swarm.client.jobs.building.builder import JobBuilder
@@ -56,11 +56,8 @@ class FileGate(Protocol):
     def holds(self, update: Update) -> bool:
         """Return whether the outcomes in an update have to wait for files."""
 
-    def save_early(self, futures: Iterable[Future[Any]]) -> None:
+    def save_early(self) -> None:
         """Have each future settled as soon as its task has ended."""
-
-    def note_waited(self) -> None:
-        """Take that the program has waited for the whole job."""
 
 
 class Owner(Protocol):

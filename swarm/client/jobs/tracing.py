@@ -114,5 +114,5 @@ def in_turns(tasks: list[GraphTask], works: Iterable[Call | Program]) -> list[Gr
 
 def _is_chain(tasks: list[GraphTask]) -> bool:
     """Return whether no two runs are unordered."""
-    fans_out = any(task.attributes.keys() & {"for_each", "for_files"} for task in tasks)
+    fans_out = any(task.fans_out() for task in tasks)
     return not fans_out and all(before in task.needs for before, task in enumerate(tasks[1:]))

@@ -79,7 +79,7 @@ def retry_job(opened: Session, identity: str) -> tuple[ClientJob, int, bytes]:
         SwarmError: there is no such job, or nothing of it to run again, or nobody to ask.
     """
     from swarm.client.jobs.graphs import new_job
-    from swarm.wire.job_part import STEPS, job_part_untrusted
+    from swarm.wire.job_part import COMMANDS, STEPS, job_part_untrusted
     from swarm.wire.messages import KIND_SCRIPT
     from swarm.wire.snapshots import PAYLOAD_KEY
 
@@ -102,6 +102,7 @@ def retry_job(opened: Session, identity: str) -> tuple[ClientJob, int, bytes]:
                 "allows_missing",
                 "in_order",
                 "has_workspace",
+                COMMANDS,
                 STEPS,
                 PAYLOAD_KEY,
             )

@@ -9,7 +9,7 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from itertools import groupby
-from typing import TYPE_CHECKING, Any, Final, TypeAlias, final
+from typing import TYPE_CHECKING, Any, Final, TypeAlias, cast, final
 
 from swarm.client.management.queries import ASK_TIMEOUT_S, Say, warn
 from swarm.client.management.stdout import logged_stdout
@@ -132,7 +132,7 @@ class _JobResults:
             self.unstarted.extend([(task, name) for task, name in page.pop("unstarted", ())])
             self._pages.append((Shrunk(list(map(_described, rows))), [row["data"] for row in rows]))
         self.answer: Final = page
-        self._opened, self._order_of, self.is_updated = opened, order_of, False
+        self._opened, self.order_of, self.is_updated = opened, order_of, False
         self.origins: Final = tuple(map(str, page.get("origins", ()))) if origins is None else origins
 
     def earlier(self) -> _JobResults:
@@ -142,7 +142,7 @@ class _JobResults:
 
         def order_of(task: int) -> int | None:
             place = task + shift if places is None else places.get(task)
-            return None if place is None else self._order_of(place)
+            return None if place is None else self.order_of(place)
 
         found = _JobResults(self._opened, self.answer["retry_of"], order_of, self.origins)
         found.is_updated = self.is_updated or places is not None
@@ -160,7 +160,7 @@ class _JobResults:
             results = (
                 Result(job, row[0], row[1], order, *row[2:], data, False, self.origins)
                 for row, data in zip(rows.restored(), contents, strict=True)
-                if (order := self._order_of(row[0])) is not None
+                if (order := self.order_of(row[0])) is not None
             )
             for own in (list(some) for _, some in groupby(results, lambda result: result.task)):
                 if own[-1].encoding not in (ENCODING_LAYER, ENCODING_STEP):
@@ -189,6 +189,10 @@ class Listing:
     def jobs(self) -> list[tuple[bytes, tuple[str, ...]]]:
         """Return the id and the origins of the job, and of those before it up to the last update."""
         return [(one.answer["job"], one.origins) for one in self._jobs if not one.is_updated]
+
+    def orders(self) -> list[tuple[bytes, Callable[[int], int]]]:
+        """Return each job of a graph, the latest first, and what gives the `Result.order` of its tasks."""
+        return [(one.answer["job"], cast("Callable[[int], int]", one.order_of)) for one in self._jobs]
 
     def __iter__(self) -> Iterator[list[Result]]:
         printed = [] if self.printed is None else [self.printed]

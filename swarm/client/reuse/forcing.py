@@ -4,12 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Mapping
 from fnmatch import fnmatchcase
-from typing import TYPE_CHECKING
 
 from swarm.core.errors import GraphError
-
-if TYPE_CHECKING:
-    from swarm.client.jobs.graph_import import GraphTask
 
 
 def nodes_matching(pattern: Hashable, names: Mapping[Hashable, str]) -> list[Hashable]:
@@ -32,9 +28,3 @@ def forced_nodes(patterns: Iterable[Hashable], names: Mapping[Hashable, str]) ->
             raise GraphError(f"rerun names {pattern!r}, which matches no task of the graph")
         forced += nodes
     return forced
-
-
-def forced_steps(patterns: Iterable[Hashable], tasks: list[GraphTask]) -> tuple[str, ...]:
-    """Return the names of the steps among the `forced_nodes` of a graph that is not built yet."""
-    names = {task.key: task.name() for task in tasks}
-    return tuple([names[node] for node in forced_nodes(patterns, names)])

@@ -17,48 +17,43 @@ import threading
 import time
 from collections.abc import Hashable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, cast, final
+from typing import TYPE_CHECKING, Any, Final, final
 
 from swarm.client.connection.script_restart import ask_patiently, pick_up_graph
 from swarm.client.console.stderr import say
 from swarm.client.errors import Refused
 from swarm.client.jobs.building.task_keys import BROUGHT, TaskKeys
 from swarm.client.management.journal import jobs_of_scripts, retry_chain
-from swarm.client.management.misses import sought_names
-from swarm.client.management.results import list_results
 from swarm.client.management.task_records import finished_tasks
 from swarm.client.reuse.cached_results import CachedResults
 from swarm.client.reuse.earlier_runs import EarlierRuns, Submission
-from swarm.client.reuse.finished_tasks import Present, reuse_line
-from swarm.client.reuse.forcing import forced_nodes, forced_steps, nodes_matching
+from swarm.client.reuse.finished_tasks import reuse_line
+from swarm.client.reuse.forcing import forced_nodes, nodes_matching
 from swarm.client.reuse.graph_pickling import GraphPickling
 from swarm.client.reuse.module_sources import digest_of_skeletons
 from swarm.client.reuse.planner import Graph, Plan
 from swarm.client.reuse.record_check import RecordCheck
 from swarm.client.specs.environments import packed_environment
 from swarm.client.specs.sendable import readable
-from swarm.core.errors import ConfigError, SwarmError
+from swarm.core.errors import SwarmError
 from swarm.exec.ipc.environment import attached, described
 from swarm.exec.ipc.variables import CHECKPOINT_VARIABLE, RECORDS_VARIABLE
 from swarm.exec.runtime.reuse.script_environment import ANY_MODULE, forget_versions, module_version
 from swarm.serialization.modules.local_modules import loaded_modules
 from swarm.wire.batches import cut_rows
-from swarm.wire.job_part import REUSE, STEPS, TaskSpec
+from swarm.wire.job_part import REUSE, TaskSpec
 from swarm.wire.messages import KIND_DATA
 from swarm.workspace.project import Workspace
 
 if TYPE_CHECKING:
-    from swarm.client.jobs.graph_import import GraphTask
     from swarm.client.jobs.job import ClientJob
     from swarm.client.management.session import WorkSession
-    from swarm.client.steps.building import EarlierSteps
+    from swarm.client.reuse.saved_changes import SavedChanges
 
 SUBMISSIONS_MAX: Final = 10
 """So many of the latest submissions from a folder are searched when the user asks for reuse."""
 FINISHING_S: Final = 10.0
 """How long a restarted script waits for the running tasks of the graph that it has replaced."""
-_SURROUNDINGS: Final = "*"
-"""In the `REUSE` of a graph that runs as a workflow, the key of its packages and added folders."""
 _SCRIPT: Final = Path(getattr(sys.modules["__main__"], "__file__", ""))
 _HAS_RESUMED: Final = os.path.lexists(os.environ.get(CHECKPOINT_VARIABLE, ""))
 """A script that resumes skips graphs, and must not get their results for later, equal ones."""
@@ -116,6 +111,7 @@ class GraphReuse:
         script: the short id of the job whose script this program is, else "".
         is_asked: whether the caller of `Mesh.run_graph` has asked for reuse.
         rerun, dry_run: as for `Mesh.run_graph`.
+        updated: of the job whose update this is.
 
     Attributes:
         pickling: the block in which the graph is built.
@@ -132,12 +128,14 @@ class GraphReuse:
         is_asked: bool,
         rerun: list[Hashable],
         dry_run: bool,
+        updated: SavedChanges | None = None,
     ) -> None:
         self._mesh = mesh
         self._job = job
         self._parent = script
         self._rerun = rerun
         self._is_asked = is_asked
+        self._updated = updated
         with _lock:
             if script and script not in _scripts:
                 _scripts[script] = _Script(mesh, script)
@@ -149,41 +147,9 @@ class GraphReuse:
         job.meta[REUSE] = pickling.digests  # which grow while the graph is built
         self.pickling = pickling.active()
         if not script:
-            job.meta["origins"] = [_own_folder()]
+            job.meta.setdefault("origins", [_own_folder()])
             job.builder.environment = _traced(job)
             forget_versions()  # a notebook may have installed packages since its last graph
-
-    def earlier_steps(self, tasks: list[GraphTask], workspace: Workspace) -> EarlierSteps | None:
-        """Return the offers for a graph that runs as a workflow, from the latest one with some of its steps.
-
-        A script gets none: it may be running in another copy of the folder than the one with their files.
-
-        Raises:
-            GraphError: a name in `rerun` matches no task.
-            ConfigError: it is a dry run.
-            SwarmError: the mesh is out of reach.
-        """
-        if self._script is not None:
-            return None
-        from swarm.client.reuse.finished_steps import FinishedSteps  # few graphs have commands
-
-        if self._is_dry:
-            raise ConfigError("only its node can tell whether a command is reused; leave out dry_run")
-        forced = forced_steps(self._rerun, tasks)
-        steps = {task.name() for task in tasks}
-        surroundings = f"{module_version(ANY_MODULE)} {workspace.included()!a}"
-        cast("dict[str, str]", self._job.meta[REUSE])[_SURROUNDINGS] = surroundings
-        for submission in self._own_submissions():
-            row = submission.graphs[-1]
-            if _SURROUNDINGS not in row.get(REUSE, ()):
-                continue
-            results = list_results(self._mesh, row["job"])[1]
-            if any([outputs[0].name.partition("[")[0] in steps for outputs in results]):
-                is_other = row[REUSE][_SURROUNDINGS] != surroundings
-                present = Present(workspace.root, [], is_other, is_other, sought_names(self._mesh, results))
-                finished = FinishedSteps(self._mesh, results, present, is_update=False)
-                return functools.partial(finished.offer, forced)
-        return None
 
     def prepare(self, kept: list[int]) -> None:
         """Let the built graph leave records, and offer it the runs that still count.
@@ -196,10 +162,8 @@ class GraphReuse:
             SwarmError: the mesh is out of reach.
         """
         job = self._job
-        if STEPS in job.meta and self._script is None:  # it has its `earlier_steps`
-            return
         forced = self._forced()
-        if job.builder.signer is None and STEPS not in job.meta:  # a signature covers the tasks' environments
+        if job.builder.signer is None:  # a signature covers the tasks' environments
             skeletons = digest_of_skeletons(tuple(loaded_modules().values()), _SCRIPT)
             variable = f"{module_version(ANY_MODULE)} {self._parent}:{skeletons} {_SCRIPT.name}"
             job.builder.describe_client(functools.partial(_with_records, variable))
@@ -222,8 +186,11 @@ class GraphReuse:
         return EarlierRuns(self._own_submissions(), set())
 
     def _own_submissions(self) -> list[Submission]:
+        chain = retry_chain(self._mesh, self._updated.job) if self._updated else []
+        rows = {row["job"]: row for row in ask_patiently(self._mesh, "jobs", {})} if chain else {}
         own = {"folder": _own_folder(), "submitter": self._job.meta["submitter"]}
-        return _submissions_from(self._mesh, own, [])
+        others = _submissions_from(self._mesh, own, chain) if self._is_asked else []
+        return [Submission([rows[job]]) for job in chain if job in rows] + others
 
     def _forced(self) -> set[int]:
         builder = self._job.builder
@@ -231,12 +198,13 @@ class GraphReuse:
         if not (patterns or self._rerun):
             return set()
         names = {node: builder.task_name(task) for node, task in builder.nodes.items()}
+        names |= {node: names[node].partition("[")[0] for node in builder.fan_outs}
         forced = forced_nodes(self._rerun, names)
         for pattern in patterns:
             if (nodes := nodes_matching(pattern, names)) and self._script is not None:
                 self._script.unmatched.discard(pattern)
             forced += nodes
-        return {builder.nodes[node] for node in forced}
+        return {task for node in forced for task in builder.tasks_of(node)}
 
     def _plan(self, earlier: EarlierRuns, forced: set[int]) -> None:
         mesh, job = self._mesh, self._job
@@ -248,13 +216,15 @@ class GraphReuse:
         ]
         earlier.read_for(mesh, own_keys)
         runs = [run for key in own_keys for run in earlier.untaken(key)]
-        check = RecordCheck(mesh, runs, job, _SCRIPT)
+        check = RecordCheck(mesh, runs, job, _SCRIPT, self._updated)
         wanted = list(filter(job.table.is_wanted, range(len(specs))))
         plan = Plan(Graph(specs, keys, wanted, forced), earlier, check)
         stored = CachedResults(mesh, job.job)
         needed = plan.settle(stored.has)
         while not (self._is_dry or stored.adopt(needed)):
             needed = plan.settle(stored.has)
+        if self._updated is not None:
+            self._updated.refuse_second_change({specs[task].name for task in plan.open})
         if self._is_dry:
             _print_plan(plan, specs)
         elif not self._offer(plan):
@@ -263,7 +233,7 @@ class GraphReuse:
         reasons = list(filter(None, plan.reasons.values()))
         line = reuse_line(total - len(plan.open), total, reasons, len(plan.open) - len(plan.reasons))
         say(f"swarm: {'would have ' if self._is_dry else ''}{line}\n")
-        if len(plan.open) > len(plan.reasons) and not self._is_dry:
+        if len(plan.open) > len(plan.reasons) and job.is_graph and not self._is_dry:
             mesh.on_close.append(self._say_outcome)
 
     def _say_outcome(self, _cancel: bool) -> None:

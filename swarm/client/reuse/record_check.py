@@ -25,12 +25,15 @@ if TYPE_CHECKING:
     from swarm.client.jobs.job import ClientJob
     from swarm.client.management.session import WorkSession
     from swarm.client.reuse.earlier_runs import Run
+    from swarm.client.reuse.saved_changes import SavedChanges
     from swarm.wire.job_part import TaskSpec
 
 
 @final
 class RecordCheck:
     """Checks some runs for a job that has not been sent, given the file of the running script.
+
+    What the job that is `updated` has saved is no change.
 
     Attributes:
         indexes: of the layers that have what the script has written.
@@ -39,7 +42,14 @@ class RecordCheck:
         SwarmError: the mesh is out of reach.
     """
 
-    def __init__(self, mesh: WorkSession, runs: Iterable[Run], job: ClientJob, script: Path) -> None:
+    def __init__(
+        self,
+        mesh: WorkSession,
+        runs: Iterable[Run],
+        job: ClientJob,
+        script: Path,
+        updated: SavedChanges | None = None,
+    ) -> None:
         records = {id(run.task.record): run.task.record for run in runs if run.task.record}
         used = {(record.node, file) for record in records.values() for file in record.node_files}
         environment = job.builder.environment
@@ -47,7 +57,10 @@ class RecordCheck:
         self.indexes = [index_of(layer_untrusted(layer.read())) for layer in layers]
         self._changed = changed_files(mesh, used)
         self._identity = _workspace_in(environment)
-        self._workspace = functools.cache(lambda: WorkspaceVersion(environment, script))
+        self._workspace = functools.cache(
+            lambda: WorkspaceVersion(environment, script, updated.own if updated else ())
+        )
+        self._consumed = updated.consumed if updated else {}
         self._modules = loaded_modules()
         self._digests: Any = job.meta.get(REUSE, {})
         self._known: dict[tuple[object, ...], str] = {}  # many tasks share one record
@@ -112,7 +125,11 @@ class RecordCheck:
             }
 
         def is_skipped(name: str) -> bool:
-            if name in covered or record.versions[name] in (INHERITED, (stat.S_IFDIR,)):
+            if (
+                name in covered
+                or name in self._consumed
+                or record.versions[name] in (INHERITED, (stat.S_IFDIR,))
+            ):
                 return True
             if record.inherited.get(encoded(name), TAIL)[:1] != TAIL:
                 return True

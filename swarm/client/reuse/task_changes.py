@@ -11,7 +11,7 @@ import posixpath
 import stat
 import tarfile
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from pathlib import Path, PurePosixPath
 from typing import Any, Final, NamedTuple, TypeAlias, final
 
@@ -118,9 +118,13 @@ class Folder:
 
 @final
 class WorkspaceVersion:
-    """The workspace that the functions of a script's graph would get in an environment, given that script."""
+    """The workspace that the functions of a script's graph would get in an environment, given that script.
 
-    def __init__(self, environment: bytes, script: Path) -> None:
+    The `saved` names have the results of the job that is updated.
+    """
+
+    def __init__(self, environment: bytes, script: Path, saved: Container[str] = ()) -> None:
+        self._saved = saved
         self._entries, self._layout = workspace_entries(environment)
         self._root, self._script = Path.cwd(), script.absolute()
         if own := workspace_of(environment):
@@ -128,7 +132,7 @@ class WorkspaceVersion:
         self._names = defaultdict[str, list[str]](list)
         for folder, name in map(posixpath.split, self._entries):
             self._names[folder or "."].append(name)
-        self._digest_of = functools.cache(self._digest_of_folder)
+        self._digests_of = functools.cache(self._digests_of_folder)
 
     def is_folder(self, name: str) -> bool:
         """Return whether it has a folder at a name."""
@@ -162,15 +166,21 @@ class WorkspaceVersion:
                     for start, _, last in [name.rpartition(b"/")]
                     if start == encoded(folder)
                 ]
-                if self._digest_of(folder, ending, tuple(above)) != digest:
+                if digest not in self._digests_of(folder, ending, tuple(above)):
                     changed.append(f"{folder}/*{ending}" if ending else folder)
         return min(changed, default="")
 
-    def _digest_of_folder(self, folder: str, ending: str, above: tuple[tuple[str, bool], ...]) -> bytes:
-        names = dict.fromkeys(self._names[self._layout.tree_name(folder)], True) | dict(above)
-        return digest_of_names(
-            [name for name, is_there in names.items() if is_there and name.endswith(ending)]
-        )
+    def _digests_of_folder(self, folder: str, ending: str, above: tuple[tuple[str, bool], ...]) -> set[bytes]:
+        """Return the digests of a folder's names, with and without what the job itself has saved there."""
+        now = self._names[self._layout.tree_name(folder)]
+        before = [name for name in now if posixpath.normpath(f"{folder}/{name}") not in self._saved]
+        listings = [dict.fromkeys(names, True) | dict(above) for names in (now, before)]
+        return {
+            digest_of_names(
+                [name for name, is_there in listing.items() if is_there and name.endswith(ending)]
+            )
+            for listing in listings
+        }
 
     def _is_as_seen(self, name: str, record: TaskRecord) -> bool:
         place, before = self._layout.tree_name(name), record.versions[name]
@@ -186,7 +196,9 @@ class WorkspaceVersion:
             return True  # a traceback tests the script, and so does `Path(__file__).resolve()`
         if name in record.read and (entry.state in WITHHELD or version_at(path)[:3] != version[:3]):
             return False  # the script has changed it, unlike what its tasks get
-        return record.seen_at(name).matches(path, version, is_written_by_script(entry.mtime_ns))
+        return record.seen_at(name).matches(
+            path, version, name in self._saved or is_written_by_script(entry.mtime_ns)
+        )
 
 
 @final

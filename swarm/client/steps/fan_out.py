@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 import posixpath
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from difflib import get_close_matches
 from typing import TYPE_CHECKING, Any, Final
@@ -32,7 +32,11 @@ BATCHES_MAX: Final = 100_000
 
 
 def fan_out(
-    attributes: Mapping[str, Any], work: Call | Program, order: StepOrder, workspace: Workspace, width: int
+    attributes: Mapping[str, Any],
+    work: Call | Program,
+    order: StepOrder,
+    folder: Callable[[], Workspace],
+    width: int,
 ) -> list[tuple[Call | Program, StepOrder]]:
     """Return the tasks of a node with some attributes, whose parents have `width` tasks.
 
@@ -40,7 +44,7 @@ def fan_out(
     """
     patterns, (values, columns) = patterns_of(attributes), values_of(attributes)
     batches = attributes.get("batches", min(max(BATCHES, width), WIDTH_MAX))
-    if "batches" in attributes and not (patterns and order.parents):
+    if "batches" in attributes and not (patterns and width):
         raise GraphError("'batches' applies only to a step with 'for_files' that needs others; leave it out")
     if type(batches) is not int or not 1 <= batches <= BATCHES_MAX:
         raise GraphError(f"'batches' is a whole number from 1 to {BATCHES_MAX}, not {excerpt(batches)}")
@@ -58,24 +62,28 @@ def fan_out(
     from swarm.exec.placeholders.fan_out import commands_of, rows_of  # it loads click
 
     order = order._replace(for_files=patterns)
-    if patterns and order.parents:
+    if patterns and width:
         commands_of(argv, work.shell, rows_of(["file"], values), columns, range(len(values) or 1))
+        # Where nothing is traced, each item must see the files of those before it.
+        batches = 1 if order.is_serial else batches
         order = order._replace(batches=batches, values=values, columns=columns)
         return [
             (replace(work, name=f"{work.name}[#{at + 1}]"), order._replace(item=at)) for at in range(batches)
         ]
-    files = [checked_text(one, "the file") for one in matching(patterns, workspace.refresh())]
+    names = matching(patterns, folder().refresh()) if patterns else []
+    files = [checked_text(name, "the file") for name in names]
     if patterns and not files:
         cure = (
             "add its folder with --with"
             if patterns[0].startswith("../")
             else "if a step makes them, need that"
         )
-        raise GraphError(f"no file matches {patterns[0]!r} in {workspace.root}; {cure}")
+        raise GraphError(f"no file matches {patterns[0]!r} in {folder().root}; {cure}")
     rows = rows_of(files, values)
+    # An item's task does not tell its position, so a new item leaves the keys of the others as they are.
     names = [row[0].text if files else "" for row in rows]
     return [
-        (replace(work, argv=words, name=f"{work.name}[{label}]"), order._replace(item=at, file=names[at]))
+        (replace(work, argv=words, name=f"{work.name}[{label}]"), order._replace(file=names[at]))
         for at, (label, words) in enumerate(commands_of(argv, work.shell, rows, columns, range(len(rows))))
     ]
 

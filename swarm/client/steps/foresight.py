@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, Final
 
 import cloudpickle
 
-from swarm.client.specs.tasks import Program
 from swarm.serialization.by_value import name_class
 from swarm.serialization.caching.fingerprint import is_importable, script_objects
 from swarm.serialization.modules.local_modules import loaded_modules
@@ -32,9 +31,11 @@ def may_need_trace(tasks: list[GraphTask]) -> bool:
     """Return whether some nodes may start programs, or may write files beside native code."""
     import pickletools  # few meshes need it
 
-    works = [task.attributes.get("task") for task in tasks]
-    if any("command" in task.attributes for task in tasks) or Program in map(type, works):
+    if any(task.is_command() for task in tasks):
         return True
+    works = [task.attributes.get("task") for task in tasks]
+    if None in works:  # a workflow's function, which is not imported yet
+        return not all(task.is_replay() for task in tasks)
     functions = [getattr(work, "function", work) for work in works]
     words = [line for path in loaded_modules().values() for line in linecache.getlines(str(path))]
     for function in {id(getattr(item, "__code__", item)): item for item in functions}.values():

@@ -12,21 +12,17 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, final
 
 from swarm.client.jobs.job import FINAL_STATES, Update
-from swarm.client.jobs.task_errors import fresh, unsaved_error
+from swarm.client.jobs.task_errors import unsaved_error
 from swarm.core.errors import SwarmError
 from swarm.wire.facts import completion_untrusted
-from swarm.wire.job_part import STEPS
+from swarm.wire.job_part import LEFT_OUT
 from swarm.wire.step_outputs import has_step_outputs
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from swarm.client.jobs.futures import Future
     from swarm.client.jobs.job import ClientJob
-    from swarm.client.steps.building import EarlierSteps
-    from swarm.client.steps.saving import FileSaver, LiveSession
+    from swarm.client.management.session import WorkSession
+    from swarm.client.steps.saving import FileSaver
     from swarm.workspace.project import Workspace
-    from swarm.workspace.steps.records import StepRecord
 
 
 @final
@@ -35,32 +31,24 @@ class GraphFiles:
 
     Args:
         folder: the live workspace, or the folder of the script or task that this program is.
-
-    Attributes:
-        left_out: the `left_out_writers` of a graph of functions.
-        earlier_steps: what a graph of commands is offered; its temporary files last as long as it does.
     """
 
-    def __init__(self, mesh: LiveSession, job: ClientJob, folder: Workspace | Path) -> None:
+    def __init__(self, mesh: WorkSession, job: ClientJob, folder: Workspace | Path) -> None:
         self._mesh = mesh
         self._job = job
         self._folder = folder
         self._saver: FileSaver | None = None
         self._held: list[Update] = []
-        self.left_out: list[StepRecord] = []
-        self.earlier_steps: EarlierSteps | None = None
         # The reads of a task's graph count as that task's.
         self._has_files = "caller" in job.meta
         self._is_eager = False
-        self._futures: list[Future[Any]] = []
         self._is_saving = False
         self._has_ended = False
-        self._untold: SwarmError | None = None
 
     def holds(self, update: Update) -> bool:
         """Return whether the outcomes in an update have to wait; it is applied later then."""
         if not self._has_files:
-            is_checked = STEPS in self._job.meta or self.left_out or self._job.news.missed_data
+            is_checked = LEFT_OUT in self._job.meta or self._job.news.missed_data
             self._has_files = bool(is_checked) or any(map(_has_written, update.completions))
         if not self._has_files or self._has_ended:
             return False
@@ -68,18 +56,11 @@ class GraphFiles:
         self._save_if_due()
         return True
 
-    def save_early(self, futures: Iterable[Future[Any]]) -> None:
+    def save_early(self) -> None:
         """Have each of the job's futures settled as soon as its task has ended; any thread."""
         if not self._is_eager:
             self._is_eager = True
-            self._futures = list(futures)
             self._mesh.in_session(self._save_if_due)
-            self._mesh.on_close.append(self._check_at_close)
-
-    def note_waited(self) -> None:
-        """Take that the program has waited for the whole job, and so learns how it has ended; any thread."""
-        if self._check_at_close in self._mesh.on_close:
-            self._mesh.on_close.remove(self._check_at_close)
 
     def _save_if_due(self) -> None:
         if self._is_saving or not self._held:
@@ -102,7 +83,7 @@ class GraphFiles:
     def _file_saver(self) -> FileSaver:
         from swarm.client.steps.saving import FileSaver  # most graphs write no file
 
-        self._saver = self._saver or FileSaver(self._mesh, self._job, self._folder, self.left_out)
+        self._saver = self._saver or FileSaver(self._mesh, self._job, self._folder)
         return self._saver
 
     def _release(self, count: int, has_ended: bool, error: SwarmError | None) -> None:
@@ -116,21 +97,8 @@ class GraphFiles:
                 self._job.apply_update(*update)
             self._save_if_due()
         else:
-            self._untold = error
             self._job.fail_with(error)
         self._mesh.engine.notify()
-
-    def _check_at_close(self, cancel: bool) -> None:
-        """In the closing thread: raise a missing edge that is found after a future has given its value."""
-        job = self._job
-        self.note_waited()
-        futures = self._futures
-        if cancel or not any([future.done() and future.failure() is None for future in futures]):
-            return
-        if not job.is_finished() and self._file_saver().has_readers():
-            self._mesh.run_trio(lambda: self._mesh.engine.wait_finished(job))
-        if self._untold is not None and not any([future.failure() is self._untold for future in futures]):
-            raise fresh(self._untold)
 
 
 def _has_written(row: Any) -> bool:

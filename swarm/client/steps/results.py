@@ -8,28 +8,31 @@ import os
 import shutil
 import tempfile
 import weakref
+from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from hashlib import blake2b
 from pathlib import Path
-from typing import TYPE_CHECKING, final
+from typing import TYPE_CHECKING, Final, final
 
-from swarm.client.management.queries import ASK_TIMEOUT_S, asker, job_details
-from swarm.client.management.results import Result
+from swarm.client.console.stderr import say_once
+from swarm.client.management.queries import ASK_TIMEOUT_S
+from swarm.client.management.results import Listing, Result
 from swarm.client.management.task_records import without_origin
 from swarm.core.errors import StorageError
-from swarm.core.ids import DIGEST_SIZE, short
+from swarm.core.ids import DIGEST_SIZE
 from swarm.trees.originals import APPENDED, DELETED, NEW_MODE, REPLACED, Original
-from swarm.wire.facts import completion_untrusted
 from swarm.wire.messages import ENCODING_DIRECTORY
 from swarm.workspace.observations import digest_at
 from swarm.workspace.steps import layers
-from swarm.workspace.steps.edges import MissingEdge, missing_edges
+from swarm.workspace.steps.edges import MissingEdge
 from swarm.workspace.steps.layers import FILE, FOLDER, LINK, NOTE, REMOVED, TAIL, TAILS, Change
 from swarm.workspace.steps.records import StepRecord, from_behind_task_record, step_records_untrusted
 
 if TYPE_CHECKING:
     from swarm.client.management.session import Session
+
+_NO_USES: Final = StepRecord((0, 0), (), "", "", is_checked=False, is_stacked=True)
 
 
 @final
@@ -42,6 +45,7 @@ class StepResults:
     def __init__(self, opened: Session) -> None:
         self._opened = opened
         self._fetched: dict[object, Path] = {}
+        self._reused: set[tuple[bytes, int]] = set()
         self._parse = functools.cache(step_records_untrusted)
 
     @functools.cached_property
@@ -70,46 +74,44 @@ class StepResults:
         return self._fetched[key]
 
     def records(self, files: Result) -> list[StepRecord]:
-        """Return those of a task's runs."""
+        """Return those of a task's runs. Only :meth:`graph_records` learns which are reused."""
         source = self.source_of(files.step[1])
         records = self._parse(source if isinstance(source, bytes) else source.read_bytes())
-        return [
-            _placed(record, files.order, files.name) if record.is_stacked else record for record in records
-        ]
+        is_reused = (files.job, files.task) in self._reused
+        return [_placed(record, files.order, files.name, is_reused) for record in records]
 
     def changes(self, files: Result) -> list[Change]:
         """Return those of a task's runs."""
         changes = layers.layer_untrusted(self.source_of(files.step[0]))
         if any([record.is_stacked for record in self.records(files)]):
-            return [change._replace(order=(files.order, 0)) for change in changes]
+            return [change._replace(order=(files.order, change.order[1])) for change in changes]
         return changes
 
-    def stacked_records(self, job: bytes, steps: list[Result]) -> list[StepRecord]:
-        """Return one for each ended task of a job whose layers the leader passes on, given its writers."""
-        of_writers = {step.task: self.records(step) for step in steps if step.job == job}
-        records = []
-        rows = self._opened.call("outcomes", {"job": job, "steps": True}, ASK_TIMEOUT_S)
-        for task, name, producers, of_success, of_failure in rows:
-            packed = of_failure or from_behind_task_record(without_origin(of_success))
-            found = of_writers.get(task) or self._parse(packed)
-            record = found[0] if found else StepRecord((0, 0), (), "", "", is_checked=False)
-            records.append(_placed(record, task, name)._replace(parents=tuple(producers)))
-        return records
-
-    def missing_edges(self, job: bytes, steps: list[Result]) -> list[MissingEdge]:
-        """Return those of a job that has not succeeded: one may be why a step has failed."""
-        records = [record for one in steps for record in self.records(one)]
-        if any([record.is_stacked for record in records]):
-            return missing_edges(self.stacked_records(job, steps))
-        rows = job_details(asker(self._opened), short(job))["tasks_detail"]
-        question = {
-            "job": job,
-            "tasks": [row["task"] for row in rows if row["state"] == "failed" and row["node"]],
-        }
-        for _, row in self._opened.call("outcomes", question, ASK_TIMEOUT_S)["outcomes"]:
-            if failure := completion_untrusted(row).failure:
-                records += step_records_untrusted(failure.records)
-        return missing_edges(records)
+    def graph_records(self, listing: Listing) -> list[StepRecord]:
+        """Return the records of all ended tasks of a graph, with their edges, for `missing_edges`."""
+        steps = {outputs[-1].order: outputs[-1] for outputs in listing if outputs[-1].step}
+        found: dict[int, list[StepRecord]] = {}
+        for job, order_of in listing.orders():  # a retry comes before the job that it goes on from
+            rows = self._opened.call("outcomes", {"job": job, "steps": True}, ASK_TIMEOUT_S)
+            for task, name, producers, of_success, of_failure in rows:
+                if task < 0:  # those that targets have left out
+                    for record in self._parse(of_failure):
+                        parents = tuple(map(order_of, record.parents))
+                        number = order_of(record.order[0])
+                        found[number] = [record._replace(order=(number, 0), parents=parents)]
+                elif (number := order_of(task)) not in found:
+                    own = without_origin(of_success)
+                    if own != of_success:
+                        self._reused.add((job, task))
+                    runs = self.records(steps[number]) if number in steps else []
+                    runs = runs or self._parse(of_failure or from_behind_task_record(own)) or [_NO_USES]
+                    parents = tuple(map(order_of, producers))
+                    found[number] = [
+                        _placed(run, number, name, False)._replace(parents=parents) if run.is_stacked else run
+                        for run in runs
+                    ]
+        numbered = [run for runs in found.values() for run in runs if not run.is_stacked]
+        return numbered or _with_fan_outs_joined(found)
 
     def unrelocated(self, steps: list[Result]) -> list[str]:
         """Return the files whose last version works only on its node."""
@@ -159,8 +161,44 @@ class StepResults:
                 yield _archive(step, tails, dict.fromkeys(tails, Original(b"", 0, APPENDED)), {})
 
 
-def _placed(record: StepRecord, task: int, name: str) -> StepRecord:
-    return record._replace(order=(task, 0), step=name, name=name)
+def kept_as_it_was(scratch: dict[str, MissingEdge], root: Path) -> list[str]:
+    """Return, and tell of, those `scratch_files` that must not replace a file in a folder."""
+    names = [name for name in sorted(scratch) if os.path.lexists(root / name)]
+    for name in names:
+        say_once(
+            f"{name!r} stays as it was, since tasks {scratch[name].writer.name!r} and "
+            f"{scratch[name].user.name!r} both write it; "
+            "if you want the version of one, let that need the other"
+        )
+    return names
+
+
+def _placed(record: StepRecord, task: int, name: str, is_reused: bool) -> StepRecord:
+    if not record.is_stacked:
+        return record
+    return record._replace(
+        order=(task, record.order[1]),
+        step=record.step or name,
+        name=record.name or name,
+        is_reused=record.is_reused or is_reused,
+    )
+
+
+def _with_fan_outs_joined(runs_by_task: dict[int, list[StepRecord]]) -> list[StepRecord]:
+    """Return some records with all items of a fan-out as one step, which has the number of its first task."""
+    numbers: dict[int, int] = {}
+    firsts: dict[tuple[str, tuple[int, ...]], int] = {}
+    counts = Counter[int]()
+    joined = []
+    for task, runs in sorted(runs_by_task.items()):
+        parents = tuple({numbers[parent]: None for parent in runs[0].parents if parent in numbers})
+        is_item = runs[0].name != runs[0].step
+        number = numbers[task] = firsts.setdefault((runs[0].step, parents), task) if is_item else task
+        for run in runs:
+            patterns = () if counts[number] else run.for_files
+            joined.append(run._replace(order=(number, counts[number]), parents=parents, for_files=patterns))
+            counts[number] += 1
+    return joined
 
 
 def _key_of(output: Result) -> object:

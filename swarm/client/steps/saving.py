@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Protocol, final
+from typing import TYPE_CHECKING, Any, final
 
 from swarm.client.connection.script_restart import Patient
-from swarm.client.console.stderr import say, say_once
+from swarm.client.console.stderr import say
 from swarm.client.jobs.task_errors import error_of
 from swarm.client.management.kept_originals import KeptOriginals
 from swarm.client.management.misses import allows_missing, misses_of
 from swarm.client.management.result_files import stage_result
 from swarm.client.management.results import Listing, Result, list_results
 from swarm.client.management.session import Session
-from swarm.client.steps.results import StepResults
+from swarm.client.steps.results import StepResults, kept_as_it_was
 from swarm.core.errors import GraphError, SwarmError
 from swarm.exec.ipc.missed_files import OUTSIDE_MARK, advice_for
 from swarm.exec.ipc.variables import ALLOW_MISSING_VARIABLE, NODE_VARIABLE, UNCHECKED_VARIABLE
@@ -23,7 +23,6 @@ from swarm.trees.originals import UNRELOCATED
 from swarm.trees.results import ResultWriter
 from swarm.trees.staging import Staged
 from swarm.wire.facts import MISSING_EDGE, PROGRAM_NOT_FOUND, Failure
-from swarm.wire.job_part import STEPS
 from swarm.wire.messages import ERROR_TASK
 from swarm.workspace.steps import layers
 from swarm.workspace.steps.edges import MissingEdge, missing_edges, scratch_files, why_unverified
@@ -32,26 +31,9 @@ from swarm.workspace.steps.unpacking import apply_changes
 from swarm.workspace.tracing.builds import absent_here
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable
-
-    from swarm.client.connection.engine import Engine
     from swarm.client.jobs.job import ClientJob
     from swarm.workspace.project import Workspace
     from swarm.workspace.steps.records import StepRecord
-
-
-class LiveSession(Session, Protocol):
-    """An open mesh, as a graph with files needs it."""
-
-    environment: bytes
-    on_close: list[Callable[[bool], object]]
-
-    @property
-    def engine(self) -> Engine:
-        """Its connection."""
-
-    def run_trio(self, function: Callable[[], Awaitable[Any]], timeout: float | None = None) -> Any:
-        """Run an async function in the session's thread."""
 
 
 @final
@@ -59,32 +41,19 @@ class FileSaver:
     """Serves one job; its methods block, and raise SwarmError and OSError.
 
     Args:
-        folder, left_out: as for `GraphFiles`.
+        folder: as for `GraphFiles`.
     """
 
-    def __init__(
-        self, mesh: Session, job: ClientJob, folder: Workspace | Path, left_out: list[StepRecord]
-    ) -> None:
+    def __init__(self, mesh: Session, job: ClientJob, folder: Workspace | Path) -> None:
         self._mesh: Any = Patient(mesh)  # a graph outlives the loss of its leader
         self._job = job.job
         self._news = job.news
-        self._is_stacked = STEPS not in job.meta
         self._is_of_task = "caller" in job.meta
-        self._left_out = left_out
         self._folder = folder
         self._root = folder if isinstance(folder, Path) else folder.root
         self._results = StepResults(self._mesh)
         self._saved_tasks: set[int] = set()
         self._saved: dict[str, tuple[int, int]] = {}  # the order of the last change of each name
-
-    def has_readers(self) -> bool:
-        """Return whether a finished task has used a file that another may yet turn out to write."""
-        records = self._results.stacked_records(
-            self._job, self._steps(list_results(self._mesh, self._job)[1])
-        )
-        names = [name for record in records for name in (*record.seen, *record.listed)]
-        is_unseen = any([record.is_checked for record in records])
-        return is_unseen or not all([name.endswith(".py") for name in names])
 
     def save(self, state: str) -> SwarmError | None:
         """Save the files of the tasks that have finished since the last call.
@@ -97,28 +66,18 @@ class FileSaver:
         """
         listing = list_results(self._mesh, self._job)[1]
         steps = self._steps(listing)
-        records = [record for step in steps for record in self._results.records(step)]
-        is_stacked = self._is_stacked
-        scratch: dict[str, MissingEdge] = {}
-        if state and is_stacked:
-            records = self._results.stacked_records(self._job, steps)
-            edges = missing_edges([*records, *self._left_out])
-            scratch = scratch_files(records)
-        else:  # commands have a task that checks them, which has not run if the job has failed
-            edges = [] if state in ("", "done") else self._results.missing_edges(self._job, steps)
-        for edge in edges:
+        # Until the end, it is not known which steps are unordered.
+        records = self._results.graph_records(listing) if state else []
+        for edge in missing_edges(records):
             return error_of(Failure(ERROR_TASK, MISSING_EDGE, str(edge), "", b""), edge.user.name, "")
-        is_known = state or not is_stacked  # until the end, the records of functions lack their edges
-        if is_known and UNCHECKED_VARIABLE not in os.environ and (why := why_unverified(records)):
+        if UNCHECKED_VARIABLE not in os.environ and (why := why_unverified(records)):
             return GraphError(f"{why}; order them, or use `swarm submit --unchecked`")
         if self._is_of_task:
-            self._repeat_uses(records)
-        self._save_new(steps, scratch)
-        if state and (reused := sum([record.is_reused for record in records])):
-            _say(f"reused {reused:,} of {len(records):,} tasks")
+            self._repeat_uses(records or [run for step in steps for run in self._results.records(step)])
+        self._save_new(steps, scratch_files(records))
         if state != "done":
             return None
-        return self._missed_error(listing) or (None if is_stacked else self._late_error(listing, steps))
+        return self._missed_error(listing) or self._late_error(listing, steps)
 
     def _missed_error(self, listing: Listing) -> SwarmError | None:
         if NODE_VARIABLE in os.environ:  # the command that has submitted this program reports on it
@@ -145,13 +104,9 @@ class FileSaver:
         new = [step for step in steps if step.task not in self._saved_tasks]
         self._saved_tasks.update([step.task for step in new])
         files = layers.combined([change for step in new for change in self._results.changes(step)])
-        for name, edge in scratch.items():
-            if name in files and name not in self._saved and os.path.lexists(self._root / name):
-                del files[name]
-                say_once(
-                    f"{name!r} stays as it was, since tasks {edge.writer.name!r} and {edge.user.name!r} both "
-                    "write it; if you want the version of one, let that need the other"
-                )
+        unsaved = {name: scratch[name] for name in scratch.keys() & files.keys() - self._saved.keys()}
+        for name in kept_as_it_was(unsaved, self._root):
+            del files[name]
         if isinstance(self._folder, Path):
             for name in sorted(files):
                 first = files[name][0]

@@ -1,7 +1,6 @@
-"""What makes a program or a call a step of a graph in the workspace. It is the end of the task's payload.
+"""What a command of a graph, or a function of a submitted workflow, has at the end of its payload.
 
-Behind its own inputs, such a task has perhaps its item's file, the layers of its ancestors, and perhaps its
-earlier runs. Behind its own outputs, it has its layer and its records (`swarm.workspace.steps`).
+Such a task always has its layer and its records (`swarm.workspace.steps`) behind its own outputs.
 """
 
 from __future__ import annotations
@@ -14,22 +13,21 @@ STEP_MARK: Final = b"\xffswarm step\xff"
 CHECK_NAME: Final = "(check edges)"
 MERGE_NAME: Final = "(merge files)"
 RUN, MERGE, CONCATENATE, CHECK = range(4)
-"""A task runs the user's work, or does one of these with its inputs: layers, standard outputs or records."""
+"""A task runs the user's work. The others occur only in stored jobs; see `steps.numbered_steps`."""
 
 
 class StepOrder(NamedTuple):
-    """See the module's text.
+    """See the module's text. Clients leave the fields of numbered steps as they are.
 
     Attributes:
-        number, parents, step, is_shown, for_files: as in `StepRecord`.
-        item: its position among the tasks of its step.
-        layer_count, has_earlier_runs: its further inputs.
-        batches: if the node matches `for_files`, among how many tasks the items are divided; else 0.
+        step, is_shown, for_files: as in `StepRecord`.
+        batches, item: if the node matches `for_files`, how many tasks share the items, and which this is.
         values, columns: then the rows of ``for_each``, and the names of their columns.
         is_compared: its outputs have to be equal on all nodes, as for a quorum.
-        file: the submitted file that is its item, if an input has the content.
-        is_serial: it runs after all earlier steps and items, and sees their files.
-        sibling_count: how many of its layers, the last ones, are those of earlier items.
+        file: the submitted file that is its item. An input behind its `input_count` own ones has the content.
+        is_serial: each item of its batch sees the files of those before it.
+        is_stacked: False for a numbered step, whose layers are inputs that its client has chosen.
+        action, number, parents, layer_count, has_earlier_runs, sibling_count: of a numbered step.
     """
 
     action: int = RUN
@@ -48,12 +46,12 @@ class StepOrder(NamedTuple):
     file: str = ""
     is_serial: bool = False
     sibling_count: int = 0
+    is_stacked: bool = False
+    input_count: int = 0
 
     def added_to(self, payload: bytes, is_program: bool) -> bytes:
         """Return a payload with this order. It stays a pickle, or a program's map."""
-        # A job with `--id` is named by these bytes, so fields of later releases are there only when used.
-        count = len(self) if self.is_serial else self._fields.index("file") + bool(self.file)
-        packed = pack(list(self[:count]))
+        packed = pack(list(self))
         ending = packed + len(packed).to_bytes(4, "little") + STEP_MARK
         described: Any = unpack_untrusted(payload) if is_program else None
         return pack({**described, "step": ending}) if is_program else payload + ending

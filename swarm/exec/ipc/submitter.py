@@ -82,9 +82,12 @@ def umask_variables() -> dict[str, str]:
     """On the client: return those that give tasks its umask. A task passes on the rest of its submitter."""
     if sys.platform == "win32":
         return {}
-    return (
-        _parsed(os.environ.get(SUBMITTER_VARIABLE, "[[], {}, null]"))._replace(umask=own_umask()).variables()
-    )
+    return inherited_shell()._replace(umask=own_umask()).variables()
+
+
+def inherited_shell() -> Submitter:
+    """Return the submitter of the script or task that this process is; it has no nodes if there is none."""
+    return _parsed(os.environ.get(SUBMITTER_VARIABLE, "[[], {}, null]"))
 
 
 def _parsed(text: str) -> Submitter:

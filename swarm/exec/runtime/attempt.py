@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, final
 
+from swarm.exec.ipc.step_orders import StepOrder
 from swarm.wire.messages import KIND_PYTHON
 from swarm.workspace.tracing.trace import Trace
 
@@ -46,6 +47,7 @@ class Attempt:
         was_asked: whether a call has done what no other call of its range may do, such as `this_task()`.
         saving: the state of its checkpoints, from the first use.
         staged: the paths that a call has returned as results.
+        step: the order that its payload has ended with, if any.
         trace: of the last program, script or step that it has tried to start.
         cpu_s, waited_s: how long its commands have computed, and how long they neither computed nor queued.
     """
@@ -54,6 +56,7 @@ class Attempt:
     was_asked = False
     saving: Saving | None = None
     staged: tuple[Path, ...] = ()
+    step: StepOrder | None = None
     trace = Trace()
     cpu_s = 0.0
     waited_s = 0.0

@@ -195,7 +195,9 @@ class ExecutorEnvironment:
             from swarm.exec.runtime.folders.task_tree import TaskTree  # most executors have none
 
             want_workspaces()
-            passes_files = bool(description.variables.get(PASSES_FILES_VARIABLE))
+            passes_files = any(
+                map(description.variables.get, (PASSES_FILES_VARIABLE, listing_order.STEP_VARIABLE))
+            )
             self.tree = self.tree or TaskTree(
                 attempt, description.workspace, files[0], self._home, self._store, self._fetch, passes_files
             )

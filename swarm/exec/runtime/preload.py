@@ -31,7 +31,7 @@ _COMMANDS: Final = (
     *("swarm.exec.runtime.evidence", "swarm.exec.runtime.reuse.task_record"),
 )
 _STEPS: Final = (
-    *(*_COMMANDS, "swarm.exec.runtime.steps.step_task"),
+    *(*_COMMANDS, "swarm.exec.runtime.steps.command_steps"),
     *("swarm.workspace.steps.overlay", "swarm.exec.placeholders.fan_out"),
 )
 _GRAPHS: Final = (

@@ -392,6 +392,10 @@ class Runner:
         if not self._has_run_in_tree:
             self._has_run_in_tree = True
             self._observer = self._observer_for(tree)
+        if attempt.payload.endswith(STEP_MARK):
+            from swarm.exec.runtime.steps.stacked_steps import begin_step  # only graphs need it
+
+            inputs = begin_step(tree, attempt, inputs)
         work = partial(tree.run_task, partial(self._outputs, attempt, inputs))
         return work() if self._observer is None else self._observer.run(attempt, work)
 
@@ -415,7 +419,7 @@ class Runner:
             self._end_start()  # a call does that when its function is loaded
         if (attempt.memory_bytes or attempt.disk_bytes) and self._fence.is_on:
             return self._outputs_within_limits(attempt, inputs)
-        if attempt.kind == KIND_PYTHON and not (attempt.environment and attempt.payload.endswith(STEP_MARK)):
+        if attempt.kind == KIND_PYTHON:
             if attempt.payload[:1] == MARK:
                 writer = OutputWriter(self._store, attempt.stem)
                 return run_items(self._python, attempt, inputs, writer, self._folder.calls)
@@ -481,7 +485,7 @@ class Runner:
         mapped_bytes = sum([given.mapped_bytes() for given in inputs]) if attempt.memory_bytes else 0
         try:
             with self._fence.around(attempt.kind, attempt.memory_bytes + mapped_bytes, attempt.disk_bytes):
-                if attempt.kind == KIND_PYTHON and not attempt.payload.endswith(STEP_MARK):
+                if attempt.kind == KIND_PYTHON:
                     return self._python.run(
                         attempt,
                         attempt.payload,
@@ -529,10 +533,10 @@ class Runner:
             from swarm.exec.runtime.calls.comparisons import run_comparison  # few jobs have any
 
             return run_comparison(attempt.payload, inputs, context.scratch)
-        if tree is not None and attempt.payload.endswith(STEP_MARK):
-            from swarm.exec.runtime.steps.step_task import StepTask  # only graphs need it
+        if tree is not None and attempt.step is not None:
+            from swarm.exec.runtime.steps.command_steps import CommandStep  # only graphs need it
 
-            step = StepTask(context, inputs, tree, self._python)
+            step = CommandStep(context, attempt.step, inputs, tree)
             return self._reviewed(context, step.run, step.logging_to(self._say), step.fan_out)
         if attempt.kind == KIND_PROGRAM:
             command = partial(run_program, context, attempt.payload, inputs, attempt.output_count)
@@ -562,8 +566,7 @@ class Runner:
 
 
 def _is_one_call(attempt: Attempt) -> bool:
-    payload = attempt.payload
-    return attempt.kind == KIND_PYTHON and not payload.startswith(MARK) and not payload.endswith(STEP_MARK)
+    return attempt.kind == KIND_PYTHON and not attempt.payload.startswith(MARK)
 
 
 def _follow_node(kind: int, *fields: Any) -> None:

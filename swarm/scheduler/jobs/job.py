@@ -69,6 +69,7 @@ from swarm.scheduler.records.job_facts import Holding
 from swarm.wire.checkpoint import Checkpoint, Scope
 from swarm.wire.facts import REUSED, Completion, Failure, Output
 from swarm.wire.job_part import (
+    COMMANDS,
     HOME,
     KEYS,
     KEYS_MAX,
@@ -80,7 +81,7 @@ from swarm.wire.job_part import (
 )
 from swarm.wire.messages import ENCODING_GROUP, ERROR_CANCELLED, ERROR_DEPENDENCY, KIND_DATA, KIND_GROUP
 from swarm.wire.snapshots import PAYLOAD_KEY
-from swarm.wire.step_outputs import has_step_outputs, is_complete
+from swarm.wire.step_outputs import has_step_outputs, is_complete, may_lack_edge
 
 VERDICT_DONE: Final = "done"
 VERDICT_FAILED: Final = "failed"
@@ -131,6 +132,7 @@ class Job:
         checkpointed: settled tasks with large outputs.
         classes: the different options of its tasks -> the `klass` of the tasks that have them.
         has_brought: whether some of its data was put into the stores of nodes, and may be out of reach.
+        has_steps, has_numbered_steps: whether its meta has `COMMANDS` or `STEPS`, and the latter.
         has_layers: whether a task has written files that the leader passes on; see `layers`.
         has_pinned: whether some of its tasks are pinned to a node.
         lent: the data that its client can send again -> whether it is due for replicas.
@@ -196,6 +198,7 @@ class Job:
         self.fails_whole = True
         self.is_in_order = False
         self.has_steps = False
+        self.has_numbered_steps = False
         self.has_layers = False
         self.retry_of = b""
         self.shift = 0
@@ -594,7 +597,8 @@ class Job:
         self.is_session = meta.get("session") is True
         self.script = self.parent
         self.is_in_order = meta.get("in_order") is True
-        self.has_steps = meta.get(STEPS) is True
+        self.has_numbered_steps = meta.get(STEPS) is True
+        self.has_steps = self.has_numbered_steps or meta.get(COMMANDS) is True
         self.life = life_of(meta)
         self.caller = caller_of(meta)
         self.script_attempt = attempt_of(meta)
@@ -737,7 +741,7 @@ class Job:
         self.transition(task, DONE)
         self.changed = True
         self.won.append(task.index)
-        if has_step_outputs(outputs) and not self.has_steps:
+        if has_step_outputs(outputs) and not self.has_numbered_steps:
             self.has_layers = task.is_kept = True
         if task.is_kept:
             self.updates.append(completion)
@@ -792,7 +796,7 @@ class Job:
             return
         task.failure = failure
         self._end(task, FAILED, failure)
-        if failure.records and failure.type_name == "FileNotFoundError" and not self.has_steps:
+        if may_lack_edge(failure) and not self.has_numbered_steps:
             self.fails_whole = False  # an edge may be missing, and only the other tasks can show which
         if self.fails_whole and not self.reason:
             self.reason = f"task {task.spec.name} failed: {failure.summary()}"

@@ -28,7 +28,15 @@ from swarm.scheduler.records.core import JobRecords
 from swarm.wire.codec import pack
 from swarm.wire.facts import Completion, Output, digest_of
 from swarm.wire.failed_inputs import digest_of_failure
-from swarm.wire.job_part import STEPS, JobPart, TaskSpec, data_payload, has_record, options_untrusted
+from swarm.wire.job_part import (
+    COMMANDS,
+    STEPS,
+    JobPart,
+    TaskSpec,
+    data_payload,
+    has_record,
+    options_untrusted,
+)
 from swarm.wire.messages import ENCODING_MEMBER, ENCODING_RAW, KIND_DATA, KIND_PROGRAM
 from swarm.wire.snapshots import PAYLOAD_KEY
 
@@ -184,7 +192,16 @@ def again(job: Job, records: JobRecords, cursor: Cursor, first: int, may_split: 
         "priority": job.priority,
         **{
             key: job.meta.get(key)
-            for key in ["keep_s", "origins", "allows_missing", "in_order", STEPS, PAYLOAD_KEY]
+            for key in [
+                "keep_s",
+                "origins",
+                "allows_missing",
+                "in_order",
+                "has_workspace",
+                STEPS,
+                COMMANDS,
+                PAYLOAD_KEY,
+            ]
         },
         "total": job.counts()[0],
         "again": plan.runs,

@@ -9,14 +9,20 @@ from swarm.scheduler.jobs.job import Job
 from swarm.scheduler.jobs.task_pages import DATA, selector
 from swarm.scheduler.jobs.task_states import DONE, FAILED
 from swarm.scheduler.leader.paging import Cursor
+from swarm.wire.job_part import LEFT_OUT
 
 _ENDED: Final = selector([DONE, FAILED], excluded=DATA)
 _PAGE_BYTES: Final = 4 * 1024 * 1024
 
 
 def step_rows(job: Job, cursor: Cursor) -> list[object]:
-    """Return [task, name, producers, its first output's record, its failure's records] of ended tasks."""
+    """Return [task, name, producers, its first output's record, its failure's records] of ended tasks.
+
+    The job's `LEFT_OUT` records come first, as those of task -1.
+    """
     rows: list[object] = []
+    if cursor.is_new and LEFT_OUT in job.meta:
+        rows.append([-1, "", [], b"", job.meta[LEFT_OUT]])
     size = 0
     for task in job.tasks.read(cursor.select(job, _ENDED)):
         if size > _PAGE_BYTES and cursor.is_paged:

@@ -67,6 +67,7 @@ from swarm.wire.job_part import AVOID, TaskOptions
 from swarm.wire.messages import (
     ASSIGN,
     CANCEL_ATTEMPTS,
+    KIND_PROGRAM,
     KIND_SCRIPT,
     OBJECT_GIVE,
     OBJECT_WANTED,
@@ -559,7 +560,7 @@ class Dispatcher:
         self._describe_groups(job, task, worker.node)
         order = make_assignment(job, task, attempt, worker.node, is_lent, saved)
         order.is_intermediate = self._is_intermediate(job, task)
-        if job.has_steps:
+        if job.has_numbered_steps:
             leave_layers_remote(job, task, worker, order)
         if job.home and job.has_commands():
             prefer_peers(job, task, worker, order)
@@ -602,7 +603,9 @@ class Dispatcher:
     def _run_ahead(self, job: Job, task: Task, worker: Worker) -> None:
         # What is made again may come out otherwise, and must not meet what was built on it before. Where
         # runs have differed, a node may have an earlier result, and would take it for the awaited one.
-        # The run of a step may not count, which only its review can tell.
+        # The run of a command may not count, which only its review can tell.
+        if task.spec.kind == KIND_PROGRAM and task.spec.options.environment:
+            return
         while not worker.quarantine and task.lost is None and not job.unsure and not job.has_steps:
             follower = choose_ahead(job, task, worker, self._config)
             if follower is None or follower.spec.options.resources:

@@ -26,23 +26,20 @@ class StepRecord(NamedTuple):
         step, name: of its step, and of this run.
         is_shown: whether its standard output or value is for the user, and not for other steps.
         for_files: in the first run of a fan-out, its patterns.
-        key: equal for equal commands, or functions, with equal arguments.
+        key, of_node, stdout_bytes: only in the records of release 0.9 and earlier; `of_node` shows a trace.
         seen: all that it has read, tested or missed.
         listed: the names in each folder that it has listed, and whether they were inherited.
         wildcards: for each of those folders, the patterns of the names that can matter to it.
         made: the names that it has created, even for a moment.
         changes: by name the kind and digest of each, and whether the name has appeared or disappeared.
-        of_node: a packed `TaskRecord`, for what it has used besides the workspace; b"" if it was not traced.
         doubts: as for `pack_originals`.
-        stdout_bytes: how much of its task's first output is its own.
         printed: the standard output of a function in a submitted workflow.
-        is_checked: whether it needs a trace: False under ``--unchecked``, and if all that a function has
-            used is known.
+        is_checked: whether it lacks a trace that it needs; none is needed under ``--unchecked``.
         left_outside, used_outside: the files that it has left on its node, and the paths there at which it
             may have expected an ancestor's. They begin with ``/`` or ``~/``.
         unrelocated: its files that work only on its node.
-        is_stacked: whether the leader passes its layer on (`layers.stacked`). Its place in the graph and its
-            names are then blank, and it may write the same scratch file as an unordered step.
+        is_stacked: whether the leader passes its layer on (`layers.stacked`). Its place in the graph is then
+            blank, and so are the names of a function without a `StepOrder`.
         is_serial: as in `StepOrder`; such a run needs no trace.
     """
 

@@ -9,7 +9,7 @@ from sims.scenario.churn import read_churn
 from sims.scenario.reading import read_scenario
 from sims.workload.graph_file import read_json
 from swarm.cli.submit.map_tables import read_lines
-from swarm.client.jobs.graphs import read_graph
+from swarm.client.jobs.graph_plans import read_graph
 from swarm.client.specs.environments import packed_environment
 from swarm.client.specs.scripts import script_payload
 from swarm.core.errors import ConfigError, SwarmError

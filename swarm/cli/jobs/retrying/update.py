@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import stat
 import tempfile
-import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, final
 
@@ -35,9 +34,9 @@ class Update:
     """The update of an ended job, given its short id.
 
     Attributes:
+        job: as given.
         earlier: how that was submitted.
         keep_after: the value of ``--keep-newer``.
-        steps: after :meth:`find_steps`, those that a graph has finished.
 
     Raises:
         SwarmError: this computer does not know its command line.
@@ -49,6 +48,7 @@ class Update:
                 f"this computer does not know the command line of job {job}; "
                 "use --update where it was submitted, or submit it again"
             )
+        self.job = job
         self.earlier, self.keep_after, self._job = earlier, keep_after, parse_short(job, JOB_ID_SIZE)
 
     def run(self, options: list[str], values: dict[str, Any]) -> int:
@@ -95,15 +95,6 @@ class Update:
         job.meta["reused"] = [number for pair in plan.reused.items() for number in pair]
         complain(f"job {short(job.job)} {reuse_line(len(plan.reused), total, plan.reasons)}")
 
-    def find_steps(self, opened: Mesh, now: Submission, args: JobArguments) -> None:
-        """Do for a graph in the workspace, before it has tasks, what :meth:`reuse` does for other jobs."""
-        from swarm.client.packages.status import status
-        from swarm.client.reuse.finished_steps import FinishedSteps
-
-        results = list_results(opened, self._job, say=complain)[1]
-        with status(lambda: "fetching the finished steps"):
-            self.steps = FinishedSteps(opened, results, self._present(opened, results, now, args))
-
     def _present(self, opened: Mesh, results: Listing, now: Submission, args: JobArguments) -> Present:
         return Present(
             Path(args.working_dir or "").resolve(),
@@ -121,16 +112,6 @@ class Update:
             for one in names
             if (root / one).exists() and has_changed_since(root / one, self.earlier.began_at)
         ]
-
-
-def update_latest(opened: Mesh, workflow: str) -> None:
-    """Make the running command the update of the latest ended job that has run a workflow in this folder."""
-    for row in reversed(opened.jobs()):
-        earlier = submission_of(row["job"]) if row["state"] in ("done", "failed", "cancelled") else None
-        if earlier is not None and earlier.folder == str(Path.cwd()) and "--workspace" in earlier.words:
-            if Path(workflow) in map(Path, earlier.words):
-                click.get_current_context().meta[UPDATE] = Update(row["job"], time.time())
-                return
 
 
 def _restore_input(submission: Submission) -> None:

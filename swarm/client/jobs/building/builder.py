@@ -109,9 +109,9 @@ _FRESH_S: Final = 0.01
 _UNRUN: Final = (KIND_DATA, KIND_GROUP)
 _needed: Final[ContextVar[tuple[Call | Program, ...]]] = ContextVar("needed", default=())
 
-Extension = Callable[[bytes, Inputs, bytes], tuple[bytes, int]]
-"""Makes a task the step of a graph, whose job only one thread builds. Given the payload, the inputs and the
-environment, it adds inputs, and returns another payload and the number of further outputs."""
+Extension = Callable[[bytes, Inputs], tuple[bytes, Sequence[Data]]]
+"""Gives a task a `StepOrder`, in a job that only one thread builds. Given the payload and the inputs, it
+returns another payload, and last inputs that do not count in the task's key."""
 
 
 class _PlainCall:
@@ -130,7 +130,7 @@ class JobBuilder:
         run_count: how many tasks were added that are not mere data.
         level: the highest feature level that a task of those parts needs.
         nodes: in the job of a graph, the task of each node added so far.
-        fan_outs: the nodes among those that may have further tasks.
+        fan_outs: all tasks of those nodes that have several.
         tolerated: the tasks whose failures the next ones take as inputs.
         environment: of tasks that name none; see `TaskOptions`.
         shares_folder: whether tasks that name an environment still have the workspace of that one.
@@ -172,7 +172,7 @@ class JobBuilder:
         self.parts_taken, self.part_tasks = 0, PART_TASKS_MAX
         self.run_count = self.level = 0
         self.nodes: Final[dict[Hashable, int]] = {}
-        self.fan_outs: Final[set[Hashable]] = set()
+        self.fan_outs: Final[dict[Hashable, list[int]]] = {}
         self.tolerated: set[int] = set()
         self.environment, self.brings_foreign = b"", False
         self.shares_folder = False
@@ -196,7 +196,7 @@ class JobBuilder:
         self.is_detached = self.is_named = self._has_catalog = False
         self.folder_layers: Callable[[bytes], list[Data]] | None = None
         self.returned: Any = None
-        self.as_step: Callable[[TaskOptions], TaskOptions] | None = None
+        self.as_step: Callable[[TaskOptions, bool], TaskOptions] | None = None
         self._offered = ""
         self._fixed_inputs: dict[bytes, list[int]] = {b"": []}  # of environments without a workspace
         self.following: Follower | None = None
@@ -690,6 +690,10 @@ class JobBuilder:
             raise GraphError(f"task {self.task_name(task)!r} has no output {name!r}; it has {known}")
         return names.index(name) if name else 0
 
+    def tasks_of(self, node: Hashable) -> list[int]:
+        """Return the tasks of one of `nodes`."""
+        return self.fan_outs.get(node) or [self.nodes[node]]
+
     def output_names(self, task: int) -> tuple[str, ...]:
         """Return the names of a task's outputs, () when it has only its result."""
         bundled = self._bundled_outputs
@@ -856,10 +860,11 @@ class JobBuilder:
             manifest = self._job_environments().manifest_for(options.environment)
         flat: list[int] = []
         pending = PendingTask(kind, name, -1, payload, flat, len(names) or 1, options, None)
+        items: Sequence[Data] = ()
         if self._extend is not None:
             inputs = inputs or Inputs(self)
-            pending.payload, further = self._extend(payload, inputs, options.environment)
-            pending.output_count += further
+            pending.payload, items = self._extend(payload, inputs)
+            pending.output_count += 2
         if self.tolerated and inputs is not None:
             pending.options = self._tolerating(options, inputs)
         layers = self._layers_for(pending, None if adopted else inputs) if self.folder_layers else None
@@ -870,6 +875,7 @@ class JobBuilder:
             is_call = kind == KIND_PYTHON and not payload.startswith(MARK)  # a range may end in any byte
             slices = slices_asked(payload) if names and is_call else 0
             if inputs is not None:
+                inputs.sources += items
                 self._number(inputs, pending)
                 pending.output_count = 1 if slices else pending.output_count
             own_count = len(flat)
@@ -1109,7 +1115,7 @@ class JobBuilder:
             return future
         options = task.options
         if self.as_step is not None and (options.environment or options.validation is not None):
-            options = self.as_step(options)
+            options = self.as_step(options, self._extend is not None)
         if isinstance(task, Program):
             future = self._add_program(replace(task, options=options), needs)
         else:

@@ -45,7 +45,7 @@ class StepObserver(Protocol):
 
     originals: dict[str, Original]
 
-    def observe(self, variables: dict[str, str] | None, trace: Trace, seen: Observations | None) -> None:
+    def observe(self, trace: Trace, seen: Observations | None) -> None:
         """Take what the program has done."""
 
 
@@ -186,7 +186,7 @@ def _run(
         if task_files is not None:
             process.cpu_share = stack.enter_context(closing(CpuShare(context.attempt, process.pid(), home)))
         if step is not None:
-            stack.callback(lambda: step.observe(command.variables, process.trace, process.seen))
+            stack.callback(lambda: step.observe(process.trace, process.seen))
         try:
             process.finish(PIECE_SIZE if task_files is None else FAILED_STDOUT_SIZE_MAX)
         except AttemptFailed as error:

@@ -1,4 +1,4 @@
-"""From the files that a step has left to the changes of its layer."""
+"""From the files that a step has left to its layer and its records."""
 
 from __future__ import annotations
 
@@ -7,12 +7,37 @@ import stat
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from swarm.exec.ipc.step_orders import StepOrder
+from swarm.exec.runtime.attempt import Attempt
+from swarm.exec.runtime.data.files import wrong
+from swarm.exec.runtime.data.task_data import OutputWriter
+from swarm.exec.runtime.failures import AttemptFailed
 from swarm.exec.runtime.folders.task_tree import TaskTree
-from swarm.trees.layout import from_result_name
+from swarm.trees.layout import from_result_name, is_within
 from swarm.trees.originals import APPENDED, DELETED, NEW_MODE, Original
 from swarm.trees.walk import walk
+from swarm.wire.facts import Output
+from swarm.wire.layer_views import INDEX_BYTES_MAX, packed_index
+from swarm.wire.messages import ENCODING_LAYER, ENCODING_STEP
 from swarm.workspace.steps import layers
+from swarm.workspace.steps.indexes import index_of
 from swarm.workspace.steps.layers import FILE, FOLDER, LINK, NOTE, REMOVED, TAIL, Change
+from swarm.workspace.steps.records import StepRecord, packed_records
+
+
+def first_record(order: StepOrder, item: int, name: str) -> StepRecord:
+    """Return the record of a run before it begins, given its position in its batch and its name."""
+    return StepRecord(
+        (order.number, item),
+        order.parents,
+        order.step,
+        name,
+        order.is_shown,
+        order.for_files if order.is_stacked or not item else (),
+        is_checked=False,
+        is_stacked=order.is_stacked,
+        is_serial=order.is_serial and (order.is_stacked or not order.batches),
+    )
 
 
 def changes_in(folder: Path, given: Mapping[str, Original], is_compared: bool = False) -> Iterator[Change]:
@@ -41,8 +66,43 @@ def changes_in(folder: Path, given: Mapping[str, Original], is_compared: bool = 
         yield Change((0, 0), from_result_name(name), REMOVED)
 
 
-def with_notes(
-    tree: TaskTree, made: list[Change], order: tuple[int, int], began: float, is_compared: bool = False
+def placed_changes(
+    tree: TaskTree, made: list[Change], order: StepOrder, record: StepRecord, began: float
+) -> list[tuple[Change, bool]]:
+    """Return `Overlay.placed` of what a run has made, given the `time.time` at which it began.
+
+    Raises:
+        AttemptFailed: a file lies above the workspace, and would not arrive there.
+    """
+    for change in made:
+        if change.kind != FOLDER and is_within(tree.header.layout.tree_name(change.name), ".."):
+            raise written_outside(change.name)
+    position = (len(tree.layers), record.order[1]) if record.is_stacked else record.order
+    made = _with_notes(tree, made, position, began, order.is_compared)
+    return tree.watcher.files.overlay.placed([change._replace(order=record.order) for change in made], False)
+
+
+def written_outside(path: str, other_cure: str = "") -> AttemptFailed:
+    """Return the error of a step that has written a file outside the workspace."""
+    cure = "write it into the current folder, or make its folder and add that with --with"
+    return wrong(f"the step writes {path!r} outside the workspace; {cure}{other_cure}")
+
+
+def stored_outputs(
+    attempt: Attempt, store: Path, changes: list[Change], records: list[StepRecord]
+) -> list[Output]:
+    """Return the layer and the records of a task, as the outputs behind its own; raises AttemptFailed."""
+    writer = OutputWriter(store, attempt.stem)
+    last = writer.keep(attempt.output_count + 1, ENCODING_STEP, packed_records(records))
+    layer = writer.keep_stream(attempt.output_count, ENCODING_LAYER, layers.packed_layer(changes), False)
+    index = packed_index(index_of(changes))
+    if len(index) <= INDEX_BYTES_MAX:
+        layer = Output(layer.digest, layer.size, layer.encoding, layer.data, (), index)
+    return [layer, last]
+
+
+def _with_notes(
+    tree: TaskTree, made: list[Change], order: tuple[int, int], began: float, is_compared: bool
 ) -> list[Change]:
     """Add notes to the changes of the run that has ended, in place of the times of this node's clock."""
     folder_times, links, _ = tree.notes

@@ -1,35 +1,56 @@
-"""Makes steps of the tasks of a graph whose layers the leader passes on (`swarm.scheduler.jobs.layers`).
+"""Runs the tasks of a graph, whose layers the leader passes on (`swarm.scheduler.jobs.layers`).
 
-They run as any call or program does. Only one that has used the workspace gets a `StepRecord`, and only one
-that has written to it gets a layer (`swarm.wire.step_outputs`).
+A function runs as any call does. Unless it has a `StepOrder`, only one that has used the workspace gets a
+`StepRecord`, and only one that has written to it gets a layer (`swarm.wire.step_outputs`).
 """
 
 from __future__ import annotations
 
+import contextlib
+import os
+import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any, Final, final
 
+from swarm.exec.ipc.step_orders import RUN, StepOrder, split_order
 from swarm.exec.isolation.scratch_removal import remove_folder
 from swarm.exec.runtime.attempt import Attempt
 from swarm.exec.runtime.current import current
 from swarm.exec.runtime.data.files import wrong
-from swarm.exec.runtime.data.task_data import OutputWriter
+from swarm.exec.runtime.data.packed_inputs import unpack_members
+from swarm.exec.runtime.data.task_data import TaskInput
 from swarm.exec.runtime.failures import AttemptFailed
-from swarm.exec.runtime.folders.task_tree import Left, TaskTree
+from swarm.exec.runtime.folders.task_tree import TaskTree
 from swarm.exec.runtime.reuse.call_records import CallRecords
-from swarm.exec.runtime.steps.gathered import changes_in, with_notes
+from swarm.exec.runtime.steps.gathered import changes_in, first_record, placed_changes, stored_outputs
+from swarm.exec.runtime.steps.numbered_steps import take_layers
 from swarm.wire.facts import Output, outputs_untrusted
-from swarm.wire.layer_views import INDEX_BYTES_MAX, packed_index
-from swarm.wire.messages import ENCODING_LAYER, ENCODING_STEP
-from swarm.workspace.steps.indexes import index_of
-from swarm.workspace.steps.layers import NOTE, Change, packed_layer
+from swarm.wire.messages import KIND_PROGRAM
+from swarm.workspace.steps.layers import NOTE, Change
 from swarm.workspace.steps.records import StepRecord, behind_task_record, packed_records
 
-_BLANK: Final = StepRecord((0, 0), (), "", "", is_checked=False, is_stacked=True)
+_NO_ORDER: Final = StepOrder(is_stacked=True)
+_BLANK: Final = first_record(_NO_ORDER, 0, "")
 _BESIDE_BYTES_MAX: Final = 8 * 1024
 """Of a record that rides in `Output.record`, which the leader keeps in memory."""
+
+
+def begin_step(tree: TaskTree, attempt: Attempt, inputs: list[TaskInput]) -> list[TaskInput]:
+    """Take the order out of an attempt's payload, give the tree its files, and return the work's inputs."""
+    attempt.payload, order = split_order(attempt.payload, attempt.kind == KIND_PROGRAM)
+    attempt.step = order
+    inputs = unpack_members(inputs)
+    if order.action != RUN:
+        return inputs
+    attempt.output_count -= 2
+    if not order.is_stacked:
+        tree.watcher.files.overlay.show(take_layers(order, inputs))
+    if order.file and len(inputs) > order.input_count:
+        item = inputs.pop()
+        tree.watcher.files.overlay.fill(order.file, item.digest, item.source())
+    return inputs
 
 
 @final
@@ -48,13 +69,21 @@ class StackedSteps:
     def run(self, attempt: Attempt, work: Callable[[], list[Any]]) -> list[object]:
         """Run a task in the tree, and return its outputs as they travel; raises AttemptFailed."""
         tree = self._tree
+        order = attempt.step
         began = time.time()
         held = tree.held
         try:
-            outputs = self._records.run(attempt, work)
-            if tree.left is None and self._records.seen is None:
+            if order is None:
+                outputs = self._records.run(attempt, work)
+                if tree.left is None and self._records.seen is None:
+                    return outputs
+                record = self._record_of_uses(_BLANK)
+            elif attempt.kind == KIND_PROGRAM:  # a `CommandStep` makes its own layer and records
+                outputs = work() if order.is_compared else self._records.run(attempt, work)
+                self._records.take_seen()
                 return outputs
-            record = self._record_of_uses(tree.left)
+            else:
+                outputs, record = self._call_in_workflow(attempt, order, work)
             for name in [name for name in held if name in record.seen and record.seen[name].is_read]:
                 raise wrong(f"the task reads {name!r}, which an earlier task still has open; close it there")
             return self._with_files(attempt, outputs, record, began)
@@ -68,18 +97,31 @@ class StackedSteps:
                 # A log may stay open. Any other file would hide the next task's version.
                 current.is_retiring |= not all(tree.held.values())
 
-    def _record_of_uses(self, left: Left | None) -> StepRecord:
+    def _call_in_workflow(
+        self, attempt: Attempt, order: StepOrder, work: Callable[[], list[Any]]
+    ) -> tuple[list[object], StepRecord]:
+        """Call a function, and keep its standard output in its record, to be printed in the steps' order."""
+        tree = self._tree
+        printed = bytearray()
+        with contextlib.nullcontext() if tree.header.is_live else _capturing(tree, printed):
+            outputs = work() if order.is_compared else self._records.run(attempt, work)
+        record = first_record(order, 0, attempt.name)._replace(printed=tree.printed(bytes(printed)))
+        return outputs, self._record_of_uses(record)
+
+    def _record_of_uses(self, record: StepRecord) -> StepRecord:
         seen = self._records.take_seen()
         if seen is None:
-            return _BLANK
-        record = _BLANK if seen.is_complete or self._tree.is_tracing() else _BLANK._replace(is_checked=True)
+            return record
+        if not (seen.is_complete or self._tree.is_tracing()):
+            record = record._replace(is_checked=True)
         if not (seen.versions or seen.created):
             return record
+        left = self._tree.left
         return self._tree.watcher.files.overlay.with_uses(record, seen, left.declared if left else [])
 
     def _records_of_failure(self, error: AttemptFailed) -> bytes:
         """Return what may show a missing edge. For a missing file, the leader then lets the job go on."""
-        record = self._record_of_uses(self._tree.left)
+        record = self._record_of_uses(_BLANK)
         missed = [name for name, seen in record.seen.items() if seen.is_missed and not name.endswith(".py")]
         if record == _BLANK or (error.failure.type_name == "FileNotFoundError" and not missed):
             return b""
@@ -88,7 +130,14 @@ class StackedSteps:
     def _with_files(
         self, attempt: Attempt, outputs: list[Any], record: StepRecord, began: float
     ) -> list[Any]:
-        placed = self._placed(self._tree.left, began) if self._tree.left else []
+        tree = self._tree
+        order = attempt.step or _NO_ORDER
+        placed: list[tuple[Change, bool]] = []
+        if left := tree.left:
+            made: list[Change] = tree.untraced(
+                list, changes_in(left.folder, left.originals, order.is_compared)
+            )
+            placed = placed_changes(tree, made, order, record, began)
         changes = {
             change.name: (change.kind, change.digest, is_renamed)
             for change, is_renamed in placed
@@ -96,26 +145,36 @@ class StackedSteps:
         }
         if record == _BLANK and not changes:
             return outputs
-        packed = packed_records([record._replace(changes=changes)])
-        if not changes and len(packed) <= _BESIDE_BYTES_MAX:
+        record = record._replace(changes=changes)
+        packed = packed_records([record])
+        if attempt.step is None and not changes and len(packed) <= _BESIDE_BYTES_MAX:
             (first,) = outputs_untrusted(outputs[:1])
             both = behind_task_record(first.record, packed)
             first = Output(first.digest, first.size, first.encoding, first.data, first.unstarted, both)
             return [first.to_wire(), *outputs[1:]]
         layer = [change for change, _ in placed] if changes else []
-        return [*outputs, *self._tree.untraced(self._store_outputs, attempt, layer, packed)]
+        further = tree.untraced(stored_outputs, attempt, self._store, layer, [record])
+        return [*outputs, *[output.to_wire() for output in further]]
 
-    def _placed(self, left: Left, began: float) -> list[tuple[Change, bool]]:
-        tree = self._tree
-        made: list[Change] = tree.untraced(list, changes_in(left.folder, left.originals))
-        made = with_notes(tree, made, (len(tree.layers), 0), began)
-        return tree.watcher.files.overlay.placed([change._replace(order=(0, 0)) for change in made], False)
 
-    def _store_outputs(self, attempt: Attempt, changes: list[Change], records: bytes) -> list[object]:
-        writer = OutputWriter(self._store, attempt.stem)
-        last = writer.keep(attempt.output_count + 1, ENCODING_STEP, records)
-        layer = writer.keep_stream(attempt.output_count, ENCODING_LAYER, packed_layer(changes), False)
-        index = packed_index(index_of(changes))
-        if len(index) <= INDEX_BYTES_MAX:
-            layer = Output(layer.digest, layer.size, layer.encoding, layer.data, (), index)
-        return [layer.to_wire(), last.to_wire()]
+@contextlib.contextmanager
+def _capturing(tree: TaskTree, printed: bytearray) -> Iterator[None]:
+    """Add the standard output of a block to a buffer; if the block fails, pass it on as an error."""
+    path = tree.home / "printed"
+    mark = os.urandom(16)  # opening /dev/stdout overwrites it, and what was printed
+    path.write_bytes(mark)
+    before = os.dup(1)
+    try:
+        with path.open("a", 1, "utf-8", "surrogateescape") as file, contextlib.redirect_stdout(file):
+            os.dup2(file.fileno(), 1)
+            yield
+    except AttemptFailed:
+        sys.stderr.write(path.read_bytes().removeprefix(mark).decode(errors="replace"))
+        raise
+    finally:
+        os.dup2(before, 1)
+        os.close(before)
+    content = path.read_bytes()
+    if not content.startswith(mark):
+        raise wrong("the step has overwritten its output through /dev/stdout; append to that, as with >>")
+    printed += content.removeprefix(mark)

@@ -119,7 +119,7 @@ def _read_rows(job: Job, parts: list[object], tasks: list[object]) -> Iterator[i
         task = job.tasks.get(fields.take_index())
         if task is not None:
             _restore(task, fields)
-            job.has_layers |= has_step_outputs(task.outputs or []) and not job.has_steps
+            job.has_layers |= has_step_outputs(task.outputs or []) and not job.has_numbered_steps
         job.tasks.repack(mark)
         yield 1
 

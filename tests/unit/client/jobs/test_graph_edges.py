@@ -8,6 +8,7 @@ import pytest
 
 import swarm
 from swarm.client.console import stderr
+from swarm.client.jobs.graph_plans import read_graph
 from swarm.client.jobs.graphs import add_graph
 from swarm.client.jobs.job import ClientJob
 from swarm.core.errors import GraphError
@@ -40,7 +41,7 @@ def built(graph, defaults=None, targets=()):
     """Return the tasks of a graph by name, and their names by number."""
     job = ClientJob(b"j" * 10, {"name": "test", "session": True}, FakeOwner())
     job.builder.list_nodes = lambda: [BOARD]
-    add_graph(job, graph, (), defaults or {}, None, targets)
+    add_graph(job, read_graph(graph, targets), (), defaults or {})
     tasks = take(job).tasks
     return {task.name: task for task in tasks if task.kind != KIND_DATA}, [task.name for task in tasks]
 

@@ -113,7 +113,7 @@ def test_swarm_graph_keeps_its_numbers() -> None:
         ({"nodes": [command("a")], "link": []}, ["node-link graph", "'link'", "did you mean 'links'?"]),
         ({"nodes": [command("a")], "graph": 3}, ["'graph'", "int"]),
         ({"tasks": [{"id": "a"}]}, ["'a'", "command", "call"]),
-        ({"tasks": [{"id": "a", "command": "cc -c"}]}, ["'a'", "'cc -c'"]),
+        ({"tasks": [{"id": "a", "command": "cc -c", "shell": False}]}, ["'a'", "'cc -c'"]),
         ({"tasks": [{"id": "a", "call": "m:"}]}, ["'a'", "'m:'"]),
         ({"tasks": [{"id": "a", "call": "m:f", "args": 3}]}, ["'a'", "args"]),
         ({"tasks": [command("a", executor="x")]}, ["'a'", "no 'call'"]),

@@ -9,6 +9,7 @@ import pytest
 
 import swarm
 from swarm.client.connection.idempotency import name_work
+from swarm.client.jobs.graph_plans import read_graph
 from swarm.client.jobs.graphs import add_graph, new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.core.errors import (
@@ -41,7 +42,7 @@ def test_a_graph_becomes_a_job(job: ClientJob) -> None:
     graph.add_node("after", task=lambda: 1)
     graph.add_edges_from([("a", "sum"), ("b", "sum")])
     graph.add_edge("sum", "after", order_only=True)
-    kept = add_graph(job, graph, ["a"], {"retries": 3})
+    kept = add_graph(job, read_graph(graph), ["a"], {"retries": 3})
     assert list(kept) == ["a", "after"]
     part = job.builder.take_part(job.is_complete)
     assert part is not None
@@ -63,7 +64,7 @@ def test_the_work_of_a_node_is_an_argument_of_another(job: ClientJob) -> None:
     graph.add_node("link", task=swarm.program(["ld", compiled["a.o"]]))
     graph.add_node("sum", task=swarm.task(max, [halves[1]], swarm.as_file(compiled)))
     graph.add_edges_from([("compile", "link"), ("compile", "sum"), ("halve", "sum")])
-    add_graph(job, graph, (), {})
+    add_graph(job, read_graph(graph), (), {})
     assert (compiled.future, halves.future) == (None, None), "they hold no results"
     tasks = {task.name: task for task in take(job).tasks if task.kind != KIND_DATA}
     assert list(tasks) == ["cc", "halve", "ld", "sum"]
@@ -81,7 +82,7 @@ def test_the_work_of_another_node_needs_an_edge(job: ClientJob, is_nested: bool)
     graph.add_node("halve", task=halves)
     graph.add_node("show", task=swarm.task(print, swarm.task(abs, halves[1]) if is_nested else halves[1]))
     with pytest.raises(GraphError, match="task 'show': it uses the result of 'halve' and no edge"):
-        add_graph(job, graph, (), {})
+        add_graph(job, read_graph(graph), (), {})
 
 
 def test_tasks_that_share_arguments_are_looked_into_once(job: ClientJob) -> None:
@@ -90,7 +91,7 @@ def test_tasks_that_share_arguments_are_looked_into_once(job: ClientJob) -> None
         doubled = swarm.task(max, doubled, doubled)
     graph: networkx.DiGraph[Any] = networkx.DiGraph()
     graph.add_node("doubled", task=doubled)
-    add_graph(job, graph, (), {})
+    add_graph(job, read_graph(graph), (), {})
     assert job.builder.run_count == 61
 
 
@@ -113,7 +114,7 @@ def test_workflows(job: ClientJob) -> None:
             {"id": "root", "call": "math:sqrt", "args": [{"task": "sum"}]},
         ]
     }
-    kept = add_graph(job, document, (), {})
+    kept = add_graph(job, read_graph(document), (), {})
     assert list(kept) == ["root"]
     tasks = {task.name: task for task in take(job).tasks if task.kind != KIND_DATA}
     assert (tasks["make"].options.cpus, tasks["make"].options.memory_bytes) == (2.0, 10**7)
@@ -130,7 +131,7 @@ def test_workflows_call_own_executors(job: ClientJob) -> None:
             {"id": "b", "executor": {"task": "link", "output": "worker"}, "call": "x y"},
         ]
     }
-    kept = add_graph(job, document, [], {})
+    kept = add_graph(job, read_graph(document), [], {})
     assert list(kept) == ["a", "b"]
     tasks = {task.name: task for task in take(job).tasks}
     link = job.builder.nodes["link"]
@@ -149,7 +150,7 @@ def test_swarm_graphs_are_replayed(job: ClientJob) -> None:
             {"id": 2, "duration_s": 0, "outputs": [], "inputs": [[1, 0]]},
         ],
     }
-    add_graph(job, document, (), {})
+    add_graph(job, read_graph(document), (), {})
     tasks = [task for task in take(job).tasks if task.kind != KIND_DATA]
     assert [task.output_count for task in tasks] == [2, 1, 1]
     assert [task.inputs for task in tasks] == [[], [1, 1], [2, 0]]
@@ -194,23 +195,23 @@ def test_wrong_graphs_submit_nothing(
     job: ClientJob, document: object, error: type[Exception], word: str
 ) -> None:
     with pytest.raises(error, match=word):
-        add_graph(job, document, (), {})
+        add_graph(job, read_graph(document), (), {})
 
 
 def test_graph_nodes_without_work_or_edges_are_named(job: ClientJob) -> None:
     graph: networkx.DiGraph[Any] = networkx.DiGraph()
     graph.add_node("idle")
     with pytest.raises(GraphError, match=r"'idle'.*no attribute 'task'"):
-        add_graph(job, graph, (), {})
+        add_graph(job, read_graph(graph), (), {})
     graph = networkx.DiGraph()
     graph.add_node("a", task=swarm.task(max, 1, 2))
     graph.add_node("b", task=swarm.task(max, swarm.result_of("a")))
     with pytest.raises(GraphError, match=r"add that edge"):
-        add_graph(job, graph, (), {})
+        add_graph(job, read_graph(graph), (), {})
     graph = networkx.DiGraph()
     graph.add_node("a", task=7)
     with pytest.raises(GraphError, match=r"'task' is 7"):
-        add_graph(job, graph, (), {})
+        add_graph(job, read_graph(graph), (), {})
 
 
 def subtract(a: int, b: int) -> int:
@@ -227,7 +228,7 @@ def test_edges_bring_the_arguments_that_a_function_still_lacks(job: ClientJob, w
     for number in range(count):
         graph.add_node(number, task=swarm.task(max, 1, 2))
         graph.add_edge(number, "difference")
-    assert list(add_graph(job, graph, (), {})) == ["difference"]
+    assert list(add_graph(job, read_graph(graph), (), {})) == ["difference"]
 
 
 def test_results_are_appended_in_the_order_of_the_edges(job: ClientJob) -> None:
@@ -235,7 +236,7 @@ def test_results_are_appended_in_the_order_of_the_edges(job: ClientJob) -> None:
     graph.add_nodes_from("abc", task=list)
     graph.add_node("all", task=max)
     graph.add_edges_from([("b", "all"), ("c", "all"), ("a", "all")])
-    add_graph(job, graph, (), {})
+    add_graph(job, read_graph(graph), (), {})
     last = take(job).tasks[-1]
     sources = [last.inputs[2 * position] for _, position in arguments(last.payload)[0]]
     assert sources == [job.builder.nodes[name] for name in "bca"]
@@ -244,7 +245,7 @@ def test_results_are_appended_in_the_order_of_the_edges(job: ClientJob) -> None:
 def test_only_the_same_work_under_the_same_word_is_the_same_job(owner: FakeOwner) -> None:
     def job_id(word: str, number: int) -> bytes:
         job = new_job(owner, "test", is_session=False)
-        add_graph(job, {"tasks": [{"id": "a", "call": "math:sqrt", "args": [number]}]}, (), {})
+        add_graph(job, read_graph({"tasks": [{"id": "a", "call": "math:sqrt", "args": [number]}]}), (), {})
         name_work(job, word)
         return job.job
 
@@ -255,12 +256,12 @@ def test_only_the_same_work_under_the_same_word_is_the_same_job(owner: FakeOwner
 def test_arguments_that_do_not_fit_are_told_with_the_task(job: ClientJob) -> None:
     document = {"tasks": [{"id": "a", "call": f"{__name__}:subtract", "args": [1]}]}
     with pytest.raises(GraphError, match=r"task 'a': subtract\(\): missing a required argument: 'b'"):
-        add_graph(job, document, (), {})
+        add_graph(job, read_graph(document), (), {})
 
 
 def test_keeping_an_unknown_node(job: ClientJob) -> None:
     with pytest.raises(GraphError, match=r"'ghost'"):
-        add_graph(job, {"tasks": [{"id": "a", "command": ["x"]}]}, ["ghost"], {})
+        add_graph(job, read_graph({"tasks": [{"id": "a", "command": ["x"]}]}), ["ghost"], {})
 
 
 @pytest.mark.timeout(30)
@@ -269,4 +270,4 @@ def test_a_function_that_captures_its_own_graph_is_named(job: ClientJob) -> None
     for name in "abc":
         graph.add_node(name, task=swarm.task(lambda: len(graph), name=name))
     with pytest.raises(GraphError, match="'a' refers to itself"):
-        add_graph(job, graph, (), {})
+        add_graph(job, read_graph(graph), (), {})

@@ -14,6 +14,7 @@ import swarm
 from swarm.client.connection.script_restart import ask_patiently, pick_up_graph
 from swarm.client.errors import Diverged, Refused
 from swarm.client.jobs.building.task_keys import TaskKeys
+from swarm.client.jobs.graph_plans import read_graph
 from swarm.client.jobs.graphs import add_graph
 from swarm.client.jobs.job import ClientJob
 from swarm.client.jobs.reruns import Rerun, script_job
@@ -197,7 +198,7 @@ def test_while_there_is_no_leader_a_script_asks_again() -> None:
 
 def test_the_files_of_a_graph_wait_for_a_leader(tmp_path) -> None:
     mesh = FakeMesh(Refused("no leader", 3), Refused("no such job", 1))
-    saver = FileSaver(mesh, ClientJob(NEW, {}, FakeOwner()), tmp_path, [])
+    saver = FileSaver(mesh, ClientJob(NEW, {}, FakeOwner()), tmp_path)
     with pytest.raises(Refused, match="no such"):
         saver.save("done")
 
@@ -208,7 +209,7 @@ def graph_job(*words: str) -> tuple[ClientJob, dict[Any, Any], list[int]]:
     graph = networkx.DiGraph()
     for word in words:
         graph.add_node(word, task=swarm.task(str.upper if word < "c" else str.title, word * 2))
-    futures = add_graph(job, graph, (), {})
+    futures = add_graph(job, read_graph(graph), (), {})
     return job, futures, [future.task for future in futures.values()]
 
 

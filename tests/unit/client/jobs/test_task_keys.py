@@ -20,6 +20,7 @@ SCRIPT = """
 import dataclasses, enum, functools, pathlib, sys
 import networkx, helper, swarm
 from swarm.client.jobs.building.task_keys import TaskKeys
+from swarm.client.jobs.graph_plans import read_graph
 from swarm.client.jobs.graphs import add_graph, new_job
 from swarm.serialization.serialize import leave_out_folder
 from tests.unit.client.client_harness import FakeOwner
@@ -55,7 +56,7 @@ def digest(step=1, x=0, edges=("a", "b"), twins=(0, 1), large=0, keep=(), **opti
     graph.add_node("command", command=["echo", "hello"])
     job = new_job(FakeOwner(), "graph", is_session=False)
     job.builder.keys = TaskKeys(job.builder, is_graph=True)
-    kept = add_graph(job, graph, keep, {})
+    kept = add_graph(job, read_graph(graph), keep, {})
     return job.builder.keys.of_graph([future.task for future in kept.values()], "fail").hex()
 
 leave_out_folder(str(HERE))

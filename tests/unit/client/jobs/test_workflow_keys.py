@@ -4,7 +4,8 @@ import json
 
 import pytest
 
-from swarm.client.jobs.graphs import import_function, read_graph
+from swarm.client.jobs.graph_plans import read_graph
+from swarm.client.jobs.graphs import import_function
 from swarm.client.specs.options import make_options
 from swarm.core.errors import ConfigError, GraphError
 
@@ -17,7 +18,7 @@ WRONG = [
     ({**CALL, "inputs": {"a": "text:1"}}, "'inputs' applies only"),
     ({**ECHO, "shell": "false"}, "'shell' is true or false"),
     ({**ECHO, "shell": True, "command": ["echo", "hi"]}, "only 'echo' would run"),
-    ({**ECHO, "command": "echo hi | wc -c"}, "add shell = true"),
+    ({**ECHO, "command": "echo hi | wc -c", "shell": False}, "leave out shell = false"),
     ({**ECHO, "memory": 512}, "memory 512 is 512 bytes; write 512G"),
     ({**ECHO, "disk": "2"}, "disk 2 is 2 bytes"),
     ({**ECHO, "env": {"A": ["x"]}}, "'env': 'A' is text or a number"),
@@ -42,7 +43,7 @@ def test_a_wrong_key_is_refused_briefly(task, message):
 
 def test_values_arrive_as_the_file_spells_them():
     task = {**ECHO, "env": {"F": True, "N": 4}, "tags": {"ssd": True}, "args": [], "memory": 10**9}
-    tasks, _, graph = read_graph({"tasks": [task], "environment": {"env_vars": {"G": False}}})
+    tasks, graph, *_ = read_graph({"tasks": [task], "environment": {"env_vars": {"G": False}}})
     assert tasks[0].attributes["env"] == {"F": "true", "N": "4"}
     assert tasks[0].attributes["tags"] == {"ssd": "true"}
     assert graph.graph["environment"] == {"env_vars": {"G": "false"}}
@@ -63,7 +64,7 @@ def test_node_link_labels_are_names_and_no_edges_are_dropped():
 
 
 def test_too_many_tasks_are_refused_before_parsing(tmp_path, monkeypatch):
-    monkeypatch.setattr("swarm.client.jobs.graphs.TASKS_MAX", 2)
+    monkeypatch.setattr("swarm.client.jobs.graph_plans.TASKS_MAX", 2)
     path = tmp_path / "w.json"
     path.write_text(json.dumps({"tasks": [{**CALL, "args": [{"id": 1}] * 5}]}))
     assert len(read_graph(path)[0]) == 1

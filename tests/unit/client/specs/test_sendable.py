@@ -10,6 +10,7 @@ import pytest
 
 from swarm.client.connection.locate import parse_address
 from swarm.client.connection.session import Session
+from swarm.client.jobs.graph_plans import read_graph
 from swarm.client.jobs.graphs import add_graph, new_job
 from swarm.client.jobs.job import ClientJob
 from swarm.client.specs.options import make_options, size_bytes
@@ -35,7 +36,7 @@ def named(name: str) -> Callable[[], int]:
 
 
 def graph(**attributes: Any) -> None:
-    add_graph(job(), {"tasks": [{"id": "a", "command": ["true"], **attributes}]}, (), {})
+    add_graph(job(), read_graph({"tasks": [{"id": "a", "command": ["true"], **attributes}]}), (), {})
 
 
 WRONG: dict[str, Callable[[], object]] = {
@@ -56,7 +57,9 @@ WRONG: dict[str, Callable[[], object]] = {
     "an id in a workflow": lambda: graph(id=BAD),
     "a variable in a workflow": lambda: graph(env={"A": BAD}),
     "an input in a workflow": lambda: graph(inputs={"in": {"text": BAD}}),
-    "a call in a workflow": lambda: add_graph(job(), {"tasks": [{"id": "a", "call": f"{BAD}:f"}]}, (), {}),
+    "a call in a workflow": lambda: add_graph(
+        job(), read_graph({"tasks": [{"id": "a", "call": f"{BAD}:f"}]}), (), {}
+    ),
     "an argument of a question": lambda: Session().call("job", {"job": BAD}, print),
 }
 
@@ -109,7 +112,7 @@ def test_a_workflow_nested_too_deeply(tmp_path: Path) -> None:
     path = tmp_path / "deep.json"
     path.write_text("[" * 100_000)
     with pytest.raises(ConfigError, match="nested too deeply"):
-        add_graph(job(), path, (), {})
+        add_graph(job(), read_graph(path), (), {})
 
 
 def test_names_of_files_are_made_readable() -> None:
