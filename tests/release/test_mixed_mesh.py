@@ -148,7 +148,7 @@ def test_an_old_client_runs_calls_and_moves_objects(current, tmp_path):
 SWARM = ("-m", "swarm")
 WITH_FILES = (
     ["copies.py"],
-    [*SWARM, "map", "--workspace", "--range", "0-7", "--", "sh", "-c", "cp [x] {}.out"],
+    [*SWARM, "map", "--workspace", "--range", "0-7", "--", "sh", "-c", r"cp $(printf \\170) {}.out"],
     [*SWARM, "submit", "--workspace", "files.py"],
     [*SWARM, "submit", "--workspace", "steps.toml"],
 )
