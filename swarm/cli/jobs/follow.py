@@ -13,7 +13,6 @@ from swarm.cli.shared import complain
 from swarm.client.management.queries import ASK_TIMEOUT_S
 from swarm.core.errors import TransportError
 from swarm.core.ids import JOB_ID_SIZE, parse_short, short
-from swarm.wire.job_part import COMMANDS, REUSE
 
 if TYPE_CHECKING:
     from swarm.cli.jobs.terminal import OutputTaker
@@ -52,7 +51,7 @@ class Follower:
         self._job = job
         self.map_output: Final = MapOutput(job, on_output)
         self._on_output: OutputTaker = (
-            self.map_output.take if job.is_map() or REUSE in job.meta or COMMANDS in job.meta else on_output
+            self.map_output.take if job.is_map() or job.builder.as_step is not None else on_output
         )
         self._on_step = on_step
         job.wants_progress = on_step is not None
