@@ -78,4 +78,6 @@ def workspace_environment(mesh: Mesh, workspace: object) -> dict[str, Any] | Non
 
     It is None if they have no workspace, and empty if they have that of the mesh.
     """
-    return mesh.environment_for(workspace) or ({} if mesh.has_folder else None)
+    if workspace is False:
+        return {} if mesh.has_explicit_workspace else None
+    return mesh.environment_for(workspace) or {}

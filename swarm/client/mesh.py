@@ -111,6 +111,7 @@ class Mesh:
         following: adds the packages and modules that tasks import to their environments.
         desk: answers what tasks ask of this program.
         has_folder: whether tasks see the program's folder, and their files return to it.
+        has_explicit_workspace: whether the program has asked for that, so that it holds for Dask and joblib.
         is_embedded: whether all its nodes run on this host for this program, as after `swarm.local`.
         shows_output: whether what tasks print appears on stderr; see `swarm.client.console.task_output`.
         signing_key: signs what is submitted, None for unsigned work.
@@ -120,6 +121,7 @@ class Mesh:
         self.name: Final = name
         self.environment = b""
         self.shows_output = self.is_private = self.is_embedded = self.has_folder = False
+        self.has_explicit_workspace = False
         self.signing_key: SigningKey | None = None
         self.engine: Final = Engine(Session(), transport, addresses, name)
         session = self.engine.session
@@ -189,6 +191,7 @@ class Mesh:
         self._folder.use(environment)
         self.environment = self._folder.environment
         self.has_folder = self._folder.has_folder
+        self.has_explicit_workspace = self.has_folder and not self._folder.is_implicit
         self._own_folder = self._folder.own
 
     def use_workspace(self, workspace: WorkspaceOption, environment: Mapping[str, Any] | None) -> None:
@@ -479,7 +482,7 @@ class Mesh:
         self._follow_folder()
         job = new_job(self, name, is_session=not detached, on_error=on_error, more=more)
         if not workspace:
-            job.builder.environment = self._folder.bare
+            job.builder.environment = self._folder.without_saving()
             job.builder.shares_folder = False
         elif not (detached or owner or auxiliary):
             self._folder.take_files_of(job)

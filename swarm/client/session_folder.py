@@ -34,6 +34,7 @@ class SessionFolder:
         bare: the same without a workspace that this process serves.
         own: the folder of the script or task that this process is, if its tasks run there.
         has_folder: whether tasks see the program's folder, and their files return to it.
+        is_implicit: whether the program has not passed the option.
         follows: whether the workspace changes with the current directory.
     """
 
@@ -43,6 +44,7 @@ class SessionFolder:
         self.has_folder = self.follows = False
         self._takes_layers = False
         self._pinned_folder: Callable[[], str] = str
+        self.is_implicit: Final = option is None
         self._option = option
         self._by_folder: dict[str, bytes] = {}
 
@@ -70,8 +72,8 @@ class SessionFolder:
             self.bare = environments.with_workspace_of(b"", self.bare, self)
         elif self.own is not None and (is_plain or not self.bare):
             self.bare = environments.in_own_folder(named, self.own.entered, self)
-        if option in (INHERIT, False) and os.environ.get(IN_PLACE_VARIABLE):  # their tasks' files may be lost
-            self.bare = environments.with_variables(self.bare, {IN_PLACE_VARIABLE: ""}, self)
+        if option in (INHERIT, False):
+            self.bare = self.without_saving()
         self.environment = self.bare
         if is_plain and self.own is not None and not process_box:  # a process may submit without end
             self.has_folder = self._takes_layers = True
@@ -80,6 +82,14 @@ class SessionFolder:
             self.follows = is_plain
             self.environment = self._live(self.bare if self.own else named, is_plain or option)
             self._by_folder = dict.fromkeys([os.path.realpath("."), _current_folder()], self.environment)
+
+    def without_saving(self) -> bytes:
+        """Return `bare` for tasks whose files nobody expects, so that losing one is no failure."""
+        if not os.environ.get(IN_PLACE_VARIABLE):
+            return self.bare
+        from swarm.client.specs.environments import with_variables
+
+        return with_variables(self.bare, {IN_PLACE_VARIABLE: ""}, self)
 
     def take_files_of(self, job: ClientJob) -> None:
         """Have what the futures of a new job write saved in the folder of this script or task."""

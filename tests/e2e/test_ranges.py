@@ -181,7 +181,8 @@ def test_large_results_generators_and_odd_arguments(mesh, tmp_path):
     assert calls(tmp_path) == Counter(range(COUNT))
 
 
-def test_each_call_starts_afresh(mesh):
+def test_each_call_starts_afresh(mesh, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
     seen = []
 
     def use(items):
@@ -196,7 +197,9 @@ def test_each_call_starts_afresh(mesh):
         for row[0] in range(COUNT):
             yield row
 
-    assert mesh.gather(mesh.map(use, rows()), WAIT_S) == [(1, [], True, [n]) for n in range(COUNT)]
+    with mesh.folder_as_now():  # else the later items of a generator would see what the first has saved
+        futures = mesh.map(use, rows())
+    assert mesh.gather(futures, WAIT_S) == [(1, [], True, [n]) for n in range(COUNT)]
 
 
 def test_items_that_ask_are_tasks_of_their_own(mesh):

@@ -53,8 +53,8 @@ def test_a_script_and_its_tasks_find_the_files_as_they_are_on_the_laptop(house):
     house.write("jobs/sum.py", script)
     output, errors = house.sh("swarm submit --save got --tree jobs/sum.py")
     assert output == "80 3 True\n"
-    assert all(part in errors for part in ("sending jobs/rate, log, sales", "--with .key", "stage('log')"))
-    assert house.sh("cat log got/log got/out/sales/1.csv")[0] == "33script3"
+    assert all(part in errors for part in ("sending jobs/rate, log, sales", "--with .key"))
+    assert house.sh("cat log got/log got/out/sales/1.csv")[0] == f"33{'task' * 10}script3"
     assert house.sh("swarm submit --no-stdin --command -- sh -c 'cat sales/*.csv'")[0] == "33"
 
 
@@ -160,7 +160,7 @@ def test_services_and_schedules_run_the_laptops_script(house):
         house.sh("swarm cron remove timed; swarm service stop app")
 
 
-def test_tasks_that_do_without_the_laptops_files_are_reported(house):
+def test_tasks_find_the_laptops_files_however_they_look(house):
     for name in ("a", "b", "c", "d", "e", "f", "g"):
         house.write(f"{name}/1.csv", "1")
     script = """
@@ -190,17 +190,7 @@ def test_tasks_that_do_without_the_laptops_files_are_reported(house):
             mesh.submit(lambda: list((HERE / "g").glob("*"))).result()
     """
     house.write("a.py", script)
-
-    def run(line):
-        output, errors = house.sh(line)
-        return output, sorted(re.findall(r"uses the path '(.*?)'", errors))
-
-    absolute = f"{house.work}/g/*"
-    assert run("python a.py") == (
-        "1\n",
-        [absolute, "a/1.csv", "b/*.csv", "c/**/*.csv", "d/*", "e/1.csv", "f/*.csv"],
-    )
-    assert run("python a.py sent") == ("7\n", [absolute])
+    assert [house.sh(line)[0] for line in ("python a.py sent", "python a.py")] == ["7\n", "7\n"]
 
 
 def test_files_that_a_list_names_are_sent(house):

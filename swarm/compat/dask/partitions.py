@@ -80,8 +80,9 @@ class Partition:
 
 
 def _new_job(mesh: swarm.Mesh) -> OpenJob:
-    # The tasks of an embedded mesh run in the caller's very folder, as those of Dask's own schedulers do.
-    return mesh.open_job("dask", in_order=True, workspace=not mesh.is_embedded)
+    # Collections share their files by themselves, and on an embedded mesh run in the caller's very folder.
+    workspace = mesh.has_explicit_workspace and not mesh.is_embedded
+    return mesh.open_job("dask", in_order=True, workspace=workspace)
 
 
 @contextlib.contextmanager

@@ -42,7 +42,7 @@ class SwarmBackend(AutoBatchingMixin, ParallelBackendBase):
     default_n_jobs = -1
     supports_retrieve_callback = True
 
-    def __init__(self, nesting_level: int | None = None, *, workspace: Any = None) -> None:
+    def __init__(self, nesting_level: int | None = None, *, workspace: object = False) -> None:
         super().__init__(nesting_level=nesting_level)
         self._workspace = workspace
         self.parallel: Any = None
@@ -81,16 +81,12 @@ class SwarmBackend(AutoBatchingMixin, ParallelBackendBase):
             mesh = self._mesh = call.enter_context(default_mesh())
             self._memmaps = call.enter_context(contextlib.closing(Memmaps()))
             self._caches = Caches()
-            if mesh.is_private:
-                mesh.use_workspace(self._workspace, None)
-            is_own = mesh.is_embedded or mesh.is_private
-            environment = workspace_environment(mesh, None if is_own else self._workspace)
+            environment = None if mesh.is_embedded else workspace_environment(mesh, self._workspace)
             self._options = {"environment": environment} if environment else {}
-            if not mesh.is_embedded and (environment is None or self._workspace is False):
+            if not mesh.is_embedded and environment is None:
                 call.callback(self._caches.warn)
-            self._job = call.enter_context(
-                mesh.open_job("joblib", in_order=True, workspace=not mesh.is_embedded)
-            )
+            job = mesh.open_job("joblib", in_order=True, workspace=environment is not None)
+            self._job = call.enter_context(job)
             # Where the slots are the limit, a second batch waits behind each one, which hides the round trip.
             threads = 2 * self._n_jobs if self.parallel.n_jobs == -1 else self._n_jobs
             self._threads = ThreadPoolExecutor(threads, "swarm joblib")

@@ -92,8 +92,11 @@ def test_zarr_arrays_have_their_values(mesh):
     dask.delayed(lambda array: array.__setitem__((0, 0), 101))(array).compute()
     assert da.from_zarr(array).sum().compute() == 500
     for store in ("a.zarr", Path("a.zarr").absolute(), f"file://{Path.cwd()}/a.zarr"):
-        with pytest.raises(Exception, match=r"FileNotFoundError.*a\.zarr.*localfiles\.share"):
-            mesh.submit(lambda array: array[:].sum(), zarr.open(store, mode="r")).result(60)
+        call = (lambda array: array[:].sum(), zarr.open(store, mode="r"))
+        assert mesh.submit(*call).result(60) == 500
+        cure = r"FileNotFoundError.*a\.zarr.*localfiles\.share"
+        with swarm.connect(workspace=False) as bare, pytest.raises(Exception, match=cure):
+            bare.submit(*call).result(60)
     lazy = da.from_zarr("a.zarr")
     Path("a.zarr").rename("moved")
     with pytest.raises(FileNotFoundError, match=r"a\.zarr"):
